@@ -50,12 +50,13 @@ pub fn distance_within(a: Point, b: Point, radius_m: u32) -> Option<u32> {
     Some(distance_m(a, b)).filter(|distance_m| *distance_m <= radius_m)
 }
 
-/// The surroundings of a point as a flat map, to exclude far points quickly. Longitudes are scaled
-/// by the cosine of the point's own latitude.
+/// The surroundings of a point, to measure many distances from it without trigonometry. A flat map
+/// excludes far points. Its longitudes are scaled by the cosine of the point's own latitude.
 #[derive(Debug, Clone, Copy)]
 pub struct Flat {
     center: Point,
     lng_scale: f64,
+    sin_lat: f64,
     /// True if the map is accurate enough at this latitude.
     flat: bool,
 }
@@ -64,12 +65,42 @@ pub struct Flat {
 const FLAT_WRONG_PCT: f64 = 1.0;
 /// Beyond this latitude [`Flat`] excludes no point.
 const MAP_LAT_MAX_DEG: f64 = 70.0;
+/// Up to this difference of latitude and of longitude, three terms of a series replace a sine or an
+/// arcsine. It is 55 km of latitude, and the fourth term is less than a nanometre.
+const SERIES_MAX_DEG: f64 = 0.5;
 
 impl Flat {
     /// Returns the map around a point.
     pub fn around(center: Point) -> Self {
         let flat = center.lat().abs() <= MAP_LAT_MAX_DEG;
-        Self { center, lng_scale: center.lat().to_radians().cos(), flat }
+        let (sin_lat, lng_scale) = center.lat().to_radians().sin_cos();
+        Self { center, lng_scale, sin_lat, flat }
+    }
+
+    /// Returns the same as [`distance_m`] from the centre. Searches in a shortage of cars spent a
+    /// quarter of their time in its trigonometry.
+    #[inline]
+    pub fn distance_m(&self, to: Point) -> u32 {
+        let north = to.lat() - self.center.lat();
+        let east = to.lng() - self.center.lng();
+        if north.abs().max(east.abs()) > SERIES_MAX_DEG {
+            return distance_m(self.center, to);
+        }
+        let sin = |x: f64| x * (1.0 + x * x * (x * x * (1.0 / 120.0) - 1.0 / 6.0));
+        let asin = |x: f64| x * (1.0 + x * x * (x * x * (3.0 / 40.0) + 1.0 / 6.0));
+        let half_lat = sin(north.to_radians() / 2.0);
+        let half_lng = sin(east.to_radians() / 2.0);
+        // The cosine of the sum of two angles: the centre's latitude, and the difference.
+        let cos_north = 1.0 - 2.0 * half_lat * half_lat;
+        let cos_lat = self.lng_scale * cos_north - self.sin_lat * sin(north.to_radians());
+        let chord_sq = half_lat * half_lat + self.lng_scale * cos_lat * half_lng * half_lng;
+        whole_m(2.0 * EARTH_RADIUS_M * asin(chord_sq.sqrt()))
+    }
+
+    /// Returns the distance from the centre if it is at most `radius_m`.
+    #[inline]
+    pub fn distance_within(&self, to: Point, radius_m: u32) -> Option<u32> {
+        Some(self.distance_m(to)).filter(|distance_m| *distance_m <= radius_m)
     }
 
     /// Returns a lower bound of the distance to `to`, in metres, if `to` is within 25 km. 0 if the
@@ -281,7 +312,8 @@ fn unit(at: LatLng) -> [f64; 3] {
     reason = "no distance is below zero or above half the earth's girth, 20,015,109 m"
 )]
 fn whole_m(metres: f64) -> u32 {
-    metres.round() as u32
+    // `round` is a call of the C library on most processors.
+    (metres + 0.5) as u32
 }
 
 #[cfg(test)]
@@ -418,6 +450,19 @@ mod tests {
                 let true_m = distance_m(from, point);
                 assert!(nearest_m <= true_m, "{name}: {from:?} to {point:?}");
                 assert!(!flat.surely_beyond(point, true_m), "{name}: {from:?} to {point:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_series_give_the_same_metres_as_trigonometry() {
+        let mut rng = ChaCha8Rng::seed_from_u64(11);
+        for (name, lat, lng) in places() {
+            for spread_m in [10.0, 5_000.0, 40_000.0].repeat(2_000) {
+                let from = near(&mut rng, lat, lng, spread_m);
+                let to = near(&mut rng, lat, lng, spread_m);
+                let series_m = Flat::around(from).distance_m(to);
+                assert_eq!(series_m, distance_m(from, to), "{name}: {from:?} to {to:?}");
             }
         }
     }

@@ -12,7 +12,7 @@
 //!   it.
 
 use super::{meets, spare_of};
-use crate::geo::distance_within;
+use crate::geo::Flat;
 use proto::record::cell::{Candidate, Demand};
 use proto::record::driver::{DriverAvailability, DriverStatus};
 use proto::{BookingId, MonoMs, Point};
@@ -94,18 +94,20 @@ impl Board {
     }
 
     /// Returns how many other bookings than `booking` wait within `radius_m` of `center`, at most
-    /// [`WAITING_MAX`].
+    /// `max`.
     pub fn waiting_near(
         &self,
         center: Point,
         radius_m: u32,
         booking: BookingId,
+        max: usize,
         now: MonoMs,
     ) -> u32 {
+        let flat = Flat::around(center);
         let others = self.living(now).filter(|post| post.demand.booking != booking);
         let near = others
-            .filter(|post| distance_within(center, post.demand.pickup, radius_m).is_some())
-            .take(WAITING_MAX)
+            .filter(|post| flat.distance_within(post.demand.pickup, radius_m).is_some())
+            .take(max)
             .count();
         u32::try_from(near).expect("at most POSTS_MAX")
     }
@@ -132,20 +134,24 @@ impl Board {
         if standing.status != DriverStatus::Free {
             return Vec::new();
         }
+        let flat = Flat::around(car.point);
         let mut woken: Vec<(i64, BookingId, u32, u8)> = self
             .living(now)
             .filter(|post| meets(standing, &post.demand.need))
             .filter_map(|post| {
                 let Demand { booking, pickup, radius_m, need, priority_ms, .. } = post.demand;
-                let distance_m = distance_within(pickup, car.point, radius_m)?;
+                let distance_m = flat.distance_within(pickup, radius_m)?;
                 let eta_ms = i64::try_from(eta_ms(distance_m)).unwrap_or(i64::MAX);
                 let cost_ms = eta_ms.saturating_sub(priority_ms);
                 let spare = spare_of(standing, &need);
                 Some((cost_ms, booking, distance_m, spare))
             })
             .collect();
+        if woken.len() > max {
+            woken.select_nth_unstable(max);
+            woken.truncate(max);
+        }
         woken.sort_unstable();
-        woken.truncate(max);
         woken
             .into_iter()
             .map(|(_, booking, distance_m, spare)| {

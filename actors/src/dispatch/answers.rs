@@ -26,15 +26,11 @@ impl Dispatch {
         self.crowd = findings.crowd;
         self.queued = findings.queued;
         self.counted_on = None;
-        if !self.queued {
-            // Drivers who stand at one place cost the same. The longest waiting one comes first.
-            findings.candidates.sort_by_key(|it| (Reverse(it.idle_ms), it.candidate.driver));
-        }
-        let mut ranked = Vec::new();
-        let mut unfit = Vec::new();
+        let mut fitting = Vec::new();
+        let mut unfit = Vec::with_capacity(findings.candidates.len());
         for prospect in &findings.candidates {
             match self.appraise(now, prospect) {
-                Ok(fit) => ranked.push(fit),
+                Ok(fit) => fitting.push((fit, prospect.idle_ms)),
                 Err(filter) => {
                     let Candidate { driver, distance_m, .. } = prospect.candidate;
                     unfit.push(Dropped { driver, filter, distance_m });
@@ -42,8 +38,10 @@ impl Dispatch {
             }
         }
         if !self.queued {
-            ranked.sort_by_key(|candidate| candidate.cost_ms);
+            // Drivers who stand at one place cost the same. The longest waiting one comes first.
+            fitting.sort_by_key(|(fit, idle_ms)| (fit.cost_ms, Reverse(*idle_ms), fit.driver));
         }
+        let mut ranked: Vec<Ranked> = fitting.into_iter().map(|(fit, _)| fit).collect();
         ranked.dedup_by_key(|candidate| candidate.driver);
         for (place, candidate) in (1..).zip(&mut ranked) {
             candidate.rank = place;

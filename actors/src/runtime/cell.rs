@@ -21,7 +21,7 @@ mod replicas;
 mod ring_key_cache;
 
 use super::Runtime;
-use crate::cell::board::{Board, WAKE_MAX};
+use crate::cell::board::{Board, WAITING_MAX, WAKE_MAX};
 use crate::cell::crowd::CrowdCounter;
 use crate::cell::demand::DemandCounts;
 use crate::cell::index::{self, Hits, PingOutcome, Query, Restood, Supply, Tally};
@@ -290,7 +290,7 @@ impl Cell {
     /// Returns how many other bookings on this board wait within the circle of a demand.
     pub(super) fn waiting_near(&self, demand: &Demand, now: MonoMs) -> u32 {
         let Demand { booking, pickup, radius_m, .. } = *demand;
-        self.state().board.waiting_near(pickup, radius_m, booking, now)
+        self.state().board.waiting_near(pickup, radius_m, booking, WAITING_MAX, now)
     }
 
     /// Returns how many other bookings than that of a demand were made here within `within_ms`, and

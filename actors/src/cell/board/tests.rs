@@ -159,8 +159,9 @@ fn others_waiting_are_counted_without_oneself_and_without_the_dead() {
     board.post(demand(1, 0, 0), MonoMs(0));
     board.post(demand(2, 100, 0), MonoMs(1_000));
     board.post(demand(3, 2_000, 0), MonoMs(1_000));
-    let near =
-        |radius_m, id, now| board.waiting_near(east_m(0), radius_m, booking(id), MonoMs(now));
+    let near = |radius_m, id, now| {
+        board.waiting_near(east_m(0), radius_m, booking(id), WAITING_MAX, MonoMs(now))
+    };
     assert_eq!(near(1_000, 1, 1_000), 1);
     assert_eq!(near(1_000, 9, 1_000), 2);
     assert_eq!(near(3_000, 9, 1_000), 3);
@@ -256,8 +257,8 @@ proptest! {
                     let near = others
                         .filter(|(demand, _)| distance_m(demand.pickup, centre) <= radius_m)
                         .count();
-                    let counted = board.waiting_near(centre, radius_m, except, MonoMs(now));
-                    prop_assert_eq!(counted as usize, near.min(WAITING_MAX));
+                    let counted = board.waiting_near(centre, radius_m, except, 5, MonoMs(now));
+                    prop_assert_eq!(counted as usize, near.min(5));
                 }
             }
             board.check_invariants();

@@ -1,19 +1,19 @@
 //! The search for drivers near a point. It visits the buckets by their smallest possible distance,
 //! and stops when no remaining bucket can improve the answer. So it works "ring by ring", without
-//! visiting cells that are empty or belong to another ring key. Within a bucket, a driver that is
-//! too far even on a flat map ([`Flat`]) costs a few multiplications and no trigonometry.
+//! visiting cells that are empty or belong to another ring key. Within a bucket, a driver costs a
+//! few multiplications and no trigonometry ([`Flat`]).
 
 use super::standing::at_second;
 use super::{Entry, Known, SEARCH_LOAD, Supply};
 use crate::cell::{spare_of, unmet};
-use crate::geo::{Flat, SEARCH_RADIUS_MAX_M, distance_m, distance_within};
+use crate::geo::{Flat, SEARCH_RADIUS_MAX_M, distance_within};
 use h3o::CellIndex;
 use proto::record::booking::Need;
 use proto::record::cell::{Candidate, Ending, Seek};
 use proto::record::driver::{DriverAvailability, DriverStatus, NextStop};
 use proto::record::explain::{DROPPED_MAX, Dropped, Filter};
 use proto::record::vehicle::Capabilities;
-use proto::{MonoMs, Point, WallMs};
+use proto::{DriverId, MonoMs, Point, WallMs};
 
 /// A search for drivers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,6 +73,7 @@ impl Supply {
         if max == 0 {
             return Hits::default();
         }
+        let query = &Query { radius_m, ..*query };
         let flat = Flat::around(query.center);
         let mut order: Vec<(u32, CellIndex, usize)> = self
             .buckets
@@ -108,7 +109,7 @@ impl Supply {
                 {
                     continue; // a rider is aboard
                 }
-                let filter = match entry.candidate(query, radius_m, now) {
+                let filter = match entry.candidate(query, &flat, now) {
                     Ok(candidate) => {
                         let idle_since = at_second(self.idle_since_s[*slot as usize]);
                         found.push(Candidate { idle_since, ..candidate });
@@ -120,7 +121,7 @@ impl Supply {
                     && query.ending_m > 0
                     && let Some(NextStop::Dropoff { at: ends, counts: true }) = self.stops.get(slot)
                     && !flat.surely_beyond(*ends, ending_within_m)
-                    && let Some(soon) = entry.ending(query, *ends, radius_m, now)
+                    && let Some(soon) = entry.ending(query, *ends, &flat, now)
                 {
                     ending.push(soon);
                     if ending.len() > ENDING_MAX {
@@ -129,18 +130,25 @@ impl Supply {
                         ending_within_m = ending_within_m.min(worst_m);
                     }
                 } else if tell && dropped.len() < DROPPED_MAX {
-                    dropped.push(entry.dropped(query, filter));
+                    let distance_m = flat.distance_m(entry.point);
+                    dropped.push(Dropped { driver: entry.driver, filter, distance_m });
                 }
             }
-            found.sort_unstable_by_key(|candidate| (candidate.distance_m, candidate.driver));
-            found.truncate(max);
             if found.len() >= max {
-                within_m = found.last().map_or(0, |worst| worst.distance_m);
+                let (_, worst, _) = found.select_nth_unstable_by_key(max - 1, nearest_first);
+                within_m = worst.distance_m;
+                found.truncate(max);
             }
         }
+        found.sort_unstable_by_key(nearest_first);
         least_way_first(&mut ending);
         Hits { candidates: found, ending, dropped }
     }
+}
+
+/// Returns the key by which the drivers of an answer are sorted.
+const fn nearest_first(candidate: &Candidate) -> (u32, DriverId) {
+    (candidate.distance_m, candidate.driver)
 }
 
 /// Sorts the drivers by their way to the centre, and keeps the first [`ENDING_MAX`].
@@ -152,17 +160,17 @@ fn least_way_first(ending: &mut Vec<Ending>) {
 impl Entry {
     /// Returns a driver with a rider aboard as a result of the search. `None` if the end of the
     /// ride is too far, or the driver does not meet the need.
-    fn ending(&self, query: &Query, ends: Point, radius_m: u32, now: MonoMs) -> Option<Ending> {
+    fn ending(&self, query: &Query, ends: Point, flat: &Flat, now: MonoMs) -> Option<Ending> {
         let left_m = distance_within(self.point, ends, query.ending_m)?;
         let seek = Seek::All;
         // Checks the driver as if they were at the end of the ride.
         let there = Self { point: ends, ..*self };
-        let car = there.candidate(&Query { seek, ..*query }, radius_m, now).ok()?;
+        let car = there.candidate(&Query { seek, ..*query }, flat, now).ok()?;
         Some(Ending { car: Candidate { point: self.point, ..car }, ends, left_m })
     }
 
     /// Returns the driver as a result of the search, or the reason why they are left out.
-    fn candidate(&self, query: &Query, radius_m: u32, now: MonoMs) -> Result<Candidate, Filter> {
+    fn candidate(&self, query: &Query, flat: &Flat, now: MonoMs) -> Result<Candidate, Filter> {
         let known = self.known.ok_or(Filter::Unknown)?;
         let Known { version, capabilities, city, kind, status, seats_free, accepts_pct } = known;
         let Self { driver, point, at, seen, .. } = *self;
@@ -200,12 +208,7 @@ impl Entry {
             unmet(&standing, &need).map_or(Ok(()), Err)?;
             spare = spare_of(&standing, &need);
         }
-        let distance_m = distance_within(query.center, point, radius_m).ok_or(Filter::TooFar)?;
+        let distance_m = flat.distance_within(point, query.radius_m).ok_or(Filter::TooFar)?;
         Ok(Candidate { driver, point, at, distance_m, status, version, spare, idle_since })
-    }
-
-    fn dropped(&self, query: &Query, filter: Filter) -> Dropped {
-        let distance_m = distance_m(query.center, self.point);
-        Dropped { driver: self.driver, filter, distance_m }
     }
 }

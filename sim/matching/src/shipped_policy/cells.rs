@@ -5,7 +5,7 @@ use actors::cell::board::{Board, WAKE_MAX};
 use actors::cell::crowd::CrowdCounter;
 use actors::cell::index::{ENDING_MAX, Query, Restood, Supply};
 use actors::cell::recent::RecentRiders;
-use actors::geo;
+use actors::geo::{self, Flat};
 use actors::policy::Policy;
 use h3o::{CellIndex, Resolution};
 use proto::record::CityId;
@@ -24,8 +24,8 @@ const KEY_REACH_M: u32 = 5_000;
 
 /// The drivers and the recent riders of one ring key.
 struct Area {
-    /// The middle of the cell.
-    center: Point,
+    /// The surroundings of the middle of the cell.
+    around: Flat,
     supply: Supply,
     riders: RecentRiders,
     crowd: CrowdCounter,
@@ -37,12 +37,12 @@ impl Area {
         let center = CellIndex::try_from(key).map_or(place, geo::center_of);
         let riders = RecentRiders::default();
         let crowd = CrowdCounter::default();
-        Self { center, supply: Supply::new(BELIEVED_MS), riders, crowd }
+        Self { around: Flat::around(center), supply: Supply::new(BELIEVED_MS), riders, crowd }
     }
 
     /// Returns true if something in the area may be within `radius_m` of a place.
     fn is_near(&self, place: Point, radius_m: u32) -> bool {
-        geo::distance_within(place, self.center, radius_m.saturating_add(KEY_REACH_M)).is_some()
+        self.around.distance_m(place) <= radius_m.saturating_add(KEY_REACH_M)
     }
 }
 
@@ -177,15 +177,16 @@ impl Cells {
             found.extend(hits.candidates);
             ending.extend(hits.ending);
         }
-        found.sort_unstable_by_key(|candidate| (candidate.distance_m, candidate.driver));
+        // The stable sort merges the sorted answers.
+        found.sort_by_key(|candidate| (candidate.distance_m, candidate.driver));
         found.truncate(query.max.into());
         ending.sort_by_key(|it: &Ending| (it.way_m(), it.car.driver));
         ending.truncate(ENDING_MAX);
         (found, ending, partial)
     }
 
-    /// Adds a booking to the demand board. Returns how many others wait nearby, and the others that
-    /// were made nearby within `within_ms`.
+    /// Adds a booking to the demand board. Returns 1 if another one waits nearby, and the others
+    /// that were made nearby within `within_ms`.
     pub(in crate::shipped_policy) fn post(
         &mut self,
         demand: Demand,
@@ -193,7 +194,8 @@ impl Cells {
         now: MonoMs,
     ) -> (u32, Crowd) {
         let Demand { booking, pickup, radius_m, .. } = demand;
-        let waiting = self.board.waiting_near(pickup, radius_m, booking, now);
+        // Only the explanation of a booking needs their number, and no run reads it.
+        let waiting = self.board.waiting_near(pickup, radius_m, booking, 1, now);
         let key = self.key(pickup);
         if self.board.post(demand, now)
             && let Some(area) = self.areas.get_mut(&key)
