@@ -49,6 +49,12 @@ pub enum OfflineError {
         /// The number of partitions of the cluster.
         partitions: u16,
     },
+    /// The node stopped before it knew the number of partitions. So any of them may be missing.
+    #[error(
+        "this node stopped while it joined, and does not know the partitions of the cluster; \
+         nothing was changed; recover another node"
+    )]
+    NotJoined,
 }
 
 /// A group's replica in a directory.
@@ -187,7 +193,7 @@ pub(crate) fn alone<S: Store>(log: &S, me: NodeId) -> Result<(Batch, usize), Off
     // What remains of a removed replica is only its vote. Other nodes have the group.
     tails.retain(|_, tail| !tail.is_left());
     // The other nodes must start with empty disks, also those with the only replica of a partition.
-    let partitions = founding::remembered(log)?.map_or(0, |founded| founded.partitions);
+    let partitions = founding::remembered(log)?.ok_or(OfflineError::NotJoined)?.partitions;
     let missing = (1..=partitions).filter(|group| !tails.contains_key(&GroupId(*group))).count();
     if missing > 0 {
         return Err(OfflineError::Incomplete { missing, partitions });

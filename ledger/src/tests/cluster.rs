@@ -531,6 +531,18 @@ async fn a_node_without_some_partition_does_not_go_on_alone() {
     assert_eq!(refused.to_string(), expected.to_string());
 }
 
+/// A node that joins gets the number of partitions by gossip, which these tests do not have.
+#[tokio::test(start_paused = true)]
+async fn a_node_that_does_not_know_the_partitions_does_not_go_on_alone() {
+    let mut cluster = Cluster::of(3).await;
+    let node = NodeId(4);
+    cluster.start(node).await.unwrap();
+    cluster.until_whole().await;
+    cluster.crash(node, 0).await;
+    let refused = offline::alone(&cluster.disks[&node].log.open(), node).unwrap_err();
+    assert!(matches!(refused, offline::OfflineError::NotJoined), "{refused}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_lost_its_quorum_for_a_while_serves_again() {
     let cluster = Cluster::of(3).await;
