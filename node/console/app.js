@@ -19,7 +19,7 @@ import { h, icon, mark, show } from './dom.js';
 import { pageOf, time } from './format.js';
 import { callerOf, onIncidents, openIncidents, watchIncidents } from './incidents.js';
 import { readWarnings, warningCount } from './live.js';
-import { failure, head, say } from './ui.js';
+import { failure, head, say, showDialog } from './ui.js';
 import * as map from './pages/map.js';
 import * as search from './pages/search.js';
 
@@ -234,9 +234,7 @@ function signIn(why) {
             ),
         );
         // The page cannot be used without a token.
-        dialog.addEventListener('cancel', (event) => event.preventDefault());
-        document.body.append(dialog);
-        dialog.showModal();
+        showDialog(dialog, () => true);
     });
     return signingIn;
 }

@@ -280,7 +280,7 @@ export function change({ title, text, button, danger = false, fields = [], run }
     return new Promise((resolve) => {
         const refused = h('div');
         const submit = h('button', { type: 'submit', class: danger ? 'danger' : 'primary' }, button);
-        const cancel = h('button', { type: 'button', onclick: () => dialog.close() }, 'Go back');
+        const cancel = h('button', { type: 'button', onclick: () => end() }, 'Go back');
         let done = false;
         let key = newKey();
         const onsubmit = async (/** @type {SubmitEvent} */ event) => {
@@ -296,7 +296,7 @@ export function change({ title, text, button, danger = false, fields = [], run }
             try {
                 const result = await run(values, key);
                 done = true;
-                dialog.close();
+                end();
                 if (typeof result === 'string') say(result);
             } catch (error) {
                 refused.replaceChildren(failure(error));
@@ -318,20 +318,33 @@ export function change({ title, text, button, danger = false, fields = [], run }
             refused,
             h('div', { class: 'buttons' }, cancel, submit),
         );
-        // The Escape key.
-        const oncancel = (/** @type {Event} */ event) => {
-            if (cancel.disabled) event.preventDefault();
-        };
-        const dialog = h('dialog', { 'aria-labelledby': 'dialog-title', oncancel }, form);
-        dialog.addEventListener('close', () => {
+        const dialog = h('dialog', { 'aria-labelledby': 'dialog-title' }, form);
+        const end = () => {
+            dialog.close();
             dialog.remove();
             resolve(done);
-        });
-        document.body.append(dialog);
-        dialog.showModal();
+        };
+        showDialog(dialog, () => cancel.disabled, end);
         // It must not stand over another page, whose user would confirm the wrong change.
-        addEventListener('hashchange', () => dialog.close(), { once: true });
+        addEventListener('hashchange', end, { once: true });
     });
+}
+
+/**
+ * Shows a dialog until it is removed. The Escape key calls `escaped`, unless the dialog must stay.
+ * @param {HTMLDialogElement} dialog
+ * @param {() => boolean} stays
+ * @param {() => void} [escaped]
+ */
+export function showDialog(dialog, stays, escaped) {
+    // A page can refuse only the first Escape in a row. So the dialog closes, and opens again.
+    dialog.addEventListener('close', () => {
+        if (!dialog.isConnected) return;
+        if (stays()) dialog.showModal();
+        else escaped?.();
+    });
+    document.body.append(dialog);
+    dialog.showModal();
 }
 
 /** @param {Field} field */

@@ -94,6 +94,16 @@ async fn an_operator_finds_out_why_a_driver_came_cancels_a_booking_and_sees_a_no
     let bob = cluster.rider_at(3, "bob").await;
     let waits = cluster.book(&bob, north_of(SQUARE, 60_000.0)).await;
     browser.go(&format!("{console}#/bookings/{waits}")).await;
+    let chosen = cabs[0]["driver_id"].as_str().unwrap().to_owned();
+    drive(&cluster, &mut cabs).await;
+    browser.click("//button[. = 'Offer to a driver']").await;
+    browser.write("//input[@name='driver_id']", &chosen).await;
+    browser.click("//dialog//button[. = 'Send the offer']").await;
+    eventually("the chosen driver has the offer", async || {
+        let offers = cluster.get(cluster.any(), &format!("/v1/drivers/{chosen}/offers")).await;
+        (offers.json["offers"][0]["booking_id"] == waits).then_some(())
+    })
+    .await;
     browser.click("//button[. = 'Cancel booking']").await;
     browser.run("history.back(); arguments[0]();", json!([])).await;
     let closed = async || (!browser.has("//dialog").await).then_some(());
@@ -106,6 +116,11 @@ async fn an_operator_finds_out_why_a_driver_came_cancels_a_booking_and_sees_a_no
     assert_eq!(cancelled["cancelled_by"], "SYSTEM", "{cancelled}");
     browser.shows("Cancelled").await;
     browser.shows("the rider called").await;
+
+    browser.go(&format!("{console}#/riders/{bob}")).await;
+    browser.click("//button[. = 'Ban']").await;
+    browser.click("//dialog//button[. = 'Ban']").await;
+    browser.shows("Lift ban").await;
 
     // The connection is lost while the browser loads a script.
     browser.tools("Network.enable", json!({})).await;
@@ -133,6 +148,12 @@ async fn support_sees_only_emergencies_and_takes_one_over() {
     cluster.ask(1, "POST /v1/sos/1").json(&tap).send().await.expect(201);
 
     browser.go(&format!("http://{}/console/", cluster.http(1))).await;
+    // The Escape key does not end the question, however often it is pressed.
+    for _ in 0..3 {
+        browser.write(TOKEN, "\u{e00c}").await;
+        let is_open = async || browser.has("//dialog[@open]").await.then_some(());
+        eventually("the page still asks for a token", is_open).await;
+    }
     browser.write(TOKEN, &issuer.token("support", Some("eve"))).await;
     browser.click(SIGN_IN).await;
     browser.click("//main//a[contains(., 'Ada Lovelace')]").await;

@@ -7,6 +7,7 @@ import { beforeEach, test } from 'node:test';
 class Element {
     children = [];
     listeners = {};
+    isConnected = true;
     append(...children) {
         this.children.push(...children);
     }
@@ -17,12 +18,18 @@ class Element {
         this.listeners[name] = listener;
     }
     close() {
-        this.listeners.close?.();
+        this.open = false;
+        // A browser sends the event later.
+        queueMicrotask(() => this.listeners.close?.());
     }
     setAttribute() {}
     removeAttribute() {}
-    showModal() {}
-    remove() {}
+    showModal() {
+        this.open = true;
+    }
+    remove() {
+        this.isConnected = false;
+    }
 }
 
 /** The elements that were created, by their names. */
@@ -131,13 +138,16 @@ test('a change without an answer keeps its key, so that a second click makes it 
 });
 
 test('a question stays open while its change is made', async () => {
-    let isOpen = false;
-    const escape = () => created.dialog.oncancel({ preventDefault: () => (isOpen = true) });
-    const changed = change({ title: 'Refund?', text: '', button: 'Refund', run: async () => escape() });
-    escape();
-    assert.equal(isOpen, false);
+    const afterEscape = [];
+    const run = async () => {
+        for (let escape = 0; escape < 2; escape += 1) {
+            await created.dialog.close();
+            afterEscape.push(created.dialog.open);
+        }
+    };
+    const changed = change({ title: 'Refund?', text: '', button: 'Refund', run });
     await created.form.onsubmit({ preventDefault() {} });
-    assert.deepEqual([isOpen, await changed], [true, true]);
+    assert.deepEqual([afterEscape, await changed, created.dialog.open], [[true, true], true, false]);
 });
 
 test('a page is read again if a change may have been made', async () => {
