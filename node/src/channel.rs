@@ -3,10 +3,12 @@
 //!
 //! * `channels`: the services in the file of `--channels`. `settings`: the file.
 //! * `apns`, `fcm`, `web_push`, `sms`, `mail`: an adapter for each service.
+//! * `device`: the check of the address of a push.
 //! * `http`: what those with an HTTP API have in common. `token`: the proof of who the sender is.
 
 mod apns;
 mod channels;
+mod device;
 mod fcm;
 mod http;
 mod mail;
@@ -16,9 +18,9 @@ mod token;
 mod web_push;
 
 pub use channels::{Channels, Service};
+pub(crate) use device::{BadDevice, checked_device};
 pub(crate) use mail::Untaken;
 pub use settings::BadChannels;
-pub(crate) use web_push::is_subscription;
 
 use ledger::BoxFuture;
 use proto::WallMs;

@@ -6,6 +6,7 @@ use crate::people::SQUARE;
 use crate::sinks::knows;
 use axum::extract::Request;
 use axum::http::StatusCode;
+use proto::IncidentId;
 use reqwest::Url;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -89,7 +90,8 @@ impl Services {
             let error = json!({ "details": [{ "errorCode": "UNREGISTERED" }] });
             return (StatusCode::NOT_FOUND, json!({ "error": error }).to_string());
         }
-        let about = data["offer_id"].as_str().or(data["booking_id"].as_str()).unwrap();
+        let ids = ["offer_id", "booking_id", "incident_id"];
+        let about = ids.into_iter().find_map(|name| data[name].as_str()).unwrap();
         self.take(to, format!("{} {about}", data["notice"].as_str().unwrap()));
         (StatusCode::OK, "{}".to_owned())
     }
@@ -320,4 +322,35 @@ async fn a_receipt_arrives_although_the_mail_server_was_down_and_a_node_died() {
         lines.find(|line| line.starts_with("Message-ID: <")).unwrap().to_owned()
     };
     assert_eq!(receipts.iter().map(id).collect::<BTreeSet<_>>().len(), 1, "{receipts:?}");
+}
+
+#[tokio::test]
+async fn support_gets_an_emergency_by_push_sms_and_mail() {
+    let services = Services::start().await;
+    let mails = MailServer::start().await;
+    let channels = settings(&services, mails.as_ref());
+    let mut tier = vec![
+        json!({ "name": "eve", "device": { "kind": "fcm", "token": "eves-phone" } }),
+        json!({ "name": "night desk", "phone": "+15550199" }),
+    ];
+    tier.extend(mails.is_some().then(|| json!({ "name": "all", "mail": "sos@example.com" })));
+    let sos = NamedTempFile::new().unwrap();
+    fs::write(&sos, json!({ "tiers": [tier] }).to_string()).unwrap();
+    let [channels_path, sos_path] = [&channels, &sos].map(|file| file.path().to_str().unwrap());
+    let flags = ["--channels", channels_path, "--sos-settings", sos_path, "--partitions=3"];
+    let cluster = Cluster::start(1, &flags).await;
+
+    let incident = IncidentId::from_raw(3).to_string();
+    let tap = json!({ "entries": [{ "n": 0, "raised": { "lat": SQUARE.0, "lng": SQUARE.1 } }] });
+    cluster.ask(1, &format!("POST /v1/sos/{incident}")).json(&tap).send().await.expect(201);
+    for (to, words) in [("eves-phone", "emergency"), ("+15550199", "Emergency")] {
+        let words = format!("{words} {incident}");
+        let is_it = |taken: &Taken| taken.to == to && taken.what.starts_with(&words);
+        let has_it = async || services.taken().iter().any(is_it).then_some(());
+        eventually(&format!("{to} is informed"), has_it).await;
+    }
+    match &mails {
+        Some(mails) => assert!(mails.mail(&incident).await.contains("To: sos@example.com")),
+        None => eprintln!("SKIPPED: an emergency by mail, there is no aiosmtpd on this machine"),
+    }
 }

@@ -63,7 +63,7 @@ impl Browser {
 }
 
 /// Returns true if a text is the subscription of a browser.
-pub(crate) fn is_subscription(text: &str) -> bool {
+pub(super) fn is_subscription(text: &str) -> bool {
     Browser::read(text).is_some()
 }
 

@@ -188,10 +188,7 @@ async fn inform(sos: &Sos, id: IncidentId, due: &Due) -> Result<Delivered, Faile
     let own = settings.centres.iter().find(|centre| centre.name == due.recipient);
     let (recipient, own) = match (due.action, person) {
         (Action::InformContact, _) => (Recipient::Phone(Phone(due.recipient.clone())), None),
-        (Action::InformSupport, Some(Reach::Phone(phone))) => {
-            (Recipient::Phone(phone.clone()), None)
-        }
-        (Action::InformSupport, Some(Reach::Mail(mail))) => (Recipient::Mail(mail.clone()), None),
+        (Action::InformSupport, Some(Reach::Service(recipient))) => (recipient.clone(), None),
         (Action::InformSupport, Some(Reach::Url(url))) => {
             (Recipient::Centre(due.recipient.clone()), Some(url))
         }
@@ -225,6 +222,7 @@ fn notice(
     let text = sos.text(id, incident, action);
     let mut notice = Notice::new(recipient, language, text, sos.clock.wall().plus_ms(VALID_MS));
     notice.title = "Emergency".to_owned();
+    notice.data = [("notice", "emergency".to_owned()), ("incident_id", id.to_string())].into();
     if matches!(notice.recipient, Recipient::Centre(_)) {
         notice.incident = serde_json::to_value(sos.shown(id, incident, Vec::new())).ok();
     }

@@ -2,10 +2,10 @@
 //! the cluster, because a node that runs alone cannot read documents.
 
 use super::centre::Centre;
-use crate::channel::Service;
+use crate::channel::{Recipient, Service, checked_device};
 use crate::config::{Secret, secret_file};
 use actors::incident::escalation::Recipients;
-use proto::api::{SosSettings, SosText};
+use proto::api::{NewDevice, SosSettings, SosText};
 use proto::record::Phone;
 use proto::record::contact::Private;
 use reqwest::Url;
@@ -83,10 +83,8 @@ pub(super) struct Person {
 pub(super) enum Reach {
     /// By a system that takes the same requests as a dispatch centre, such as a pager service.
     Url(Centre),
-    /// By SMS.
-    Phone(Phone),
-    /// By mail.
-    Mail(Private),
+    /// By SMS, mail or push.
+    Service(Recipient),
 }
 
 impl Default for Settings {
@@ -150,6 +148,7 @@ struct PersonEntry {
     token_file: Option<String>,
     phone: Option<String>,
     mail: Option<String>,
+    device: Option<NewDevice>,
 }
 
 /// Reads and checks the file. Paths in it are relative to its folder.
@@ -214,13 +213,18 @@ fn checked(file: File, folder: &Path) -> Result<Settings, String> {
     let mut checked_tiers = Vec::new();
     for tier in tiers {
         let mut people = Vec::new();
-        for PersonEntry { name: wanted, url, token_file, phone, mail } in tier {
+        for PersonEntry { name: wanted, url, token_file, phone, mail, device } in tier {
             let name = name(wanted)?;
-            let reach = match (url, phone, mail) {
-                (Some(url), None, None) => Reach::Url(centre(&name, &url, token_file)?),
-                (None, Some(phone), None) => Reach::Phone(Phone(phone)),
-                (None, None, Some(mail)) => Reach::Mail(Private(mail)),
-                _ => return Err(format!("{name} must have one of url, phone and mail")),
+            let reach = match (url, phone, mail, device) {
+                (Some(url), None, None, None) => Reach::Url(centre(&name, &url, token_file)?),
+                (None, Some(phone), None, None) => Reach::Service(Recipient::Phone(Phone(phone))),
+                (None, None, Some(mail), None) => Reach::Service(Recipient::Mail(Private(mail))),
+                (None, None, None, Some(device)) => {
+                    let device = checked_device(Private(name.clone()), device);
+                    let device = device.map_err(|error| format!("device of {name}: {error}"))?;
+                    Reach::Service(Recipient::Device(device))
+                }
+                _ => return Err(format!("{name} must have one of url, phone, mail and device")),
             };
             people.push(Person { name, reach });
         }
@@ -250,10 +254,9 @@ fn token(file: &Path) -> Result<Secret, String> {
 impl Settings {
     /// Returns whom the node informs, without those for whom it has no service.
     pub(super) fn recipients(&self, has: impl Fn(Service) -> bool) -> Recipients {
-        let is_reached = |person: &&Person| match person.reach {
+        let is_reached = |person: &&Person| match &person.reach {
             Reach::Url(_) => true,
-            Reach::Phone(_) => has(Service::Sms),
-            Reach::Mail(_) => has(Service::Mail),
+            Reach::Service(recipient) => Service::of(recipient).is_some_and(&has),
         };
         let names = |tier: &Vec<Person>| {
             tier.iter().filter(is_reached).map(|person| person.name.clone()).collect()
@@ -335,6 +338,10 @@ mod tests {
                 "used twice",
             ),
             (json!({ "tiers": [[{ "name": "eve" }]] }), "eve must have one of"),
+            (
+                json!({ "tiers": [[{ "name": "eve", "device": { "kind": "apns", "token": "x" } }]] }),
+                "device of eve: token: must be",
+            ),
             (
                 json!({ "tiers": [[{ "name": "eve", "url": "https://a.b", "token_file": "none" }]] }),
                 "token_file",

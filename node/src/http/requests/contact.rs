@@ -1,22 +1,16 @@
 //! Checks of mail addresses, emergency contacts and devices. No error repeats the value.
 
 use super::text;
-use crate::channel::is_subscription;
+use crate::channel::{BadDevice, checked_device};
 use crate::http::problem::Problem;
 use email_address::EmailAddress;
-use proto::api::{self, PushService};
-use proto::record::contact::{
-    Contact, Device, DeviceKind, EMERGENCY_MAX, EmergencyContact, Private,
-};
+use proto::api;
+use proto::record::contact::{Contact, Device, EMERGENCY_MAX, EmergencyContact, Private};
 
 /// The longest mail address, in bytes (RFC 5321).
 const MAIL_MAX: usize = 254;
-/// The longest token of a device, in bytes.
-const TOKEN_MAX: usize = 1_024;
 /// The longest name of a device, in bytes.
 const DEVICE_MAX: usize = 64;
-/// The longest bundle id, in bytes.
-const APP_MAX: usize = 128;
 
 /// Checks a mail address and emergency contacts.
 pub(in crate::http) fn contact(new: api::NewContact) -> Result<Contact, Problem> {
@@ -56,38 +50,7 @@ pub(in crate::http) fn device_name(text: String) -> Result<Private, Problem> {
 
 /// Checks the registration of a device.
 pub(in crate::http) fn device(id: Private, new: api::NewDevice) -> Result<Device, Problem> {
-    let api::NewDevice { kind, token, app } = new;
-    let kind = match kind {
-        PushService::Apns => DeviceKind::Apns,
-        PushService::Fcm => DeviceKind::Fcm,
-        PushService::Web => DeviceKind::Web,
-        PushService::Unknown => {
-            return Err(Problem::bad("kind", "must be apns, fcm or web"));
-        }
-    };
-    // Tokens become parts of URLs and JSON.
-    let is_valid = match kind {
-        DeviceKind::Apns => token.bytes().all(|byte| byte.is_ascii_hexdigit()),
-        DeviceKind::Fcm => token.bytes().all(|byte| byte.is_ascii_graphic()),
-        DeviceKind::Web => is_subscription(&token),
-    };
-    if !is_valid || !(1..=TOKEN_MAX).contains(&token.len()) {
-        let what = match kind {
-            DeviceKind::Apns => "must be the device token in hex digits",
-            DeviceKind::Fcm => "must be the registration token",
-            DeviceKind::Web => "must be the subscription of the browser as JSON",
-        };
-        return Err(Problem::bad("token", what));
-    }
-    let app = app.unwrap_or_default();
-    let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b".-".contains(&byte);
-    if app.len() > APP_MAX || !app.bytes().all(is_part) {
-        return Err(Problem::bad("app", "must be a bundle id, as in com.example.rides"));
-    }
-    if kind == DeviceKind::Apns && app.is_empty() {
-        return Err(Problem::bad("app", "is missing; it must be the bundle id of the app"));
-    }
-    Ok(Device { id, kind, token: Private(token), app })
+    checked_device(id, new).map_err(|BadDevice { field, what }| Problem::bad(field, what))
 }
 
 #[cfg(test)]
