@@ -8,6 +8,7 @@ use governor::nanos::Nanos;
 use governor::state::keyed::HashMapStateStore;
 use governor::{Quota, RateLimiter};
 use proto::code::{Code, Refusal};
+use proto::slot::frozen_hash;
 use proto::units::Clock;
 use proto::{DriverId, RiderId};
 use std::collections::BTreeMap;
@@ -216,10 +217,18 @@ impl Rates {
         let detail =
             "too many backup requests of this driver; nothing was changed; try again later";
         let backups = &self.backups;
-        backups.admit(&driver, NonZeroU32::MIN, detail).map_err(|refusal| {
-            backups.admit(&driver, BACKUPS_OF_EXCHANGE, detail).err().unwrap_or(refusal)
-        })
+        let Err(refusal) = backups.admit(&driver, NonZeroU32::MIN, detail) else { return Ok(()) };
+        let refusal = backups.admit(&driver, BACKUPS_OF_EXCHANGE, detail).err().unwrap_or(refusal);
+        let retry_after_ms = refusal.retry_after_ms.map(|ms| spread(ms, driver));
+        Err(Refusal { retry_after_ms, ..refusal })
     }
+}
+
+/// Returns one to two times a delay, by the driver. Otherwise phones that were refused together
+/// would return in the same second, again and again.
+fn spread(delay_ms: u32, driver: DriverId) -> u32 {
+    let [share, ..] = frozen_hash(&driver.to_raw().to_le_bytes()).to_le_bytes();
+    delay_ms.saturating_add(delay_ms / 256 * u32::from(share))
 }
 
 #[cfg(test)]
@@ -288,7 +297,7 @@ mod tests {
         let rates = rates(&clock);
         let dee = DriverId::of_name("dee");
         let asks = || rates.admit_backup(dee).map_err(|it| (it.code, it.retry_after_ms));
-        let refused = |after_ms| Err((Code::RateLimited, Some(after_ms)));
+        let refused = |after_ms| Err((Code::RateLimited, Some(spread(after_ms, dee))));
         let burst = || (0..BACKUPS_AT_ONCE.get()).all(|_| asks() == Ok(()));
         assert!(burst());
         assert_eq!(asks(), refused(30_000));
@@ -302,6 +311,19 @@ mod tests {
         clock.0.store(150_000, Ordering::Relaxed);
         assert!(burst());
         assert_eq!(asks(), refused(30_000));
+    }
+
+    #[test]
+    fn phones_that_are_refused_together_return_in_different_seconds() {
+        let rates = rates(&Arc::default());
+        let mut by_second: BTreeMap<u32, u32> = BTreeMap::new();
+        for driver in (0..3_000).map(DriverId::from_raw) {
+            let refusal =
+                std::iter::repeat_with(|| rates.admit_backup(driver)).find_map(Result::err);
+            *by_second.entry(refusal.unwrap().retry_after_ms.unwrap() / 1_000).or_default() += 1;
+        }
+        assert!(by_second.keys().copied().eq(30..60), "{by_second:?}");
+        assert!(by_second.values().all(|phones| *phones < 150), "{by_second:?}");
     }
 
     #[test]

@@ -91,7 +91,7 @@ async fn refused_for_repeating(at: SocketAddr, driver: &str, keys: &[&str]) {
         let (status, problem) = exchange(at, driver, keys, json!({})).await;
         if status != 200 {
             assert_eq!((status, &problem["code"]), (429, &json!("RATE_LIMITED")), "{problem}");
-            assert!((1..=30_000).contains(&problem["retry_after_ms"].as_u64().unwrap()));
+            assert!((1..60_000).contains(&problem["retry_after_ms"].as_u64().unwrap()));
             return;
         }
     }
