@@ -14,20 +14,26 @@ fn count(figures: &Value, name: &str) -> u64 {
     figures[name].as_u64().unwrap_or_else(|| panic!("no `{name}` in {figures}"))
 }
 
-#[test]
-fn trips_of_a_lost_region_go_on_in_the_other_one() {
+/// Runs the demo, whose verdict must be GREEN. Returns its report.
+fn demo(flags: &str) -> Value {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("report.json");
     // Six nodes run at once.
     let _turn = Turn::alone();
     let mut command = deaf(Path::new("timeout"));
     command.args(["-k", "5", WITHIN_S, env!("CARGO_BIN_EXE_hansom"), "demo", "--regions", "2"]);
-    command.args("--speed 40 --no-page --seconds 6 --bookings 60 --fleet-size 60".split(' '));
+    command.args("--speed 40 --no-page --bookings 60 --fleet-size 60".split(' '));
+    command.args(flags.split(' '));
     let output = command.arg("--json").arg(&file).output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
     let table = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{said}\n{table}");
-    let report: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+    serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap()
+}
+
+#[test]
+fn trips_of_a_lost_region_go_on_in_the_other_one() {
+    let report = demo("--seconds 6");
     let figures = &report["regions"];
     assert!(count(figures, "stored") > 5, "{figures}");
     assert_eq!(count(figures, "restored"), count(figures, "stored"), "{figures}");
@@ -36,6 +42,16 @@ fn trips_of_a_lost_region_go_on_in_the_other_one() {
     let phones = &report["phones"];
     assert!(count(phones, "stored") > 100, "{phones}");
     assert!(phones["bytes"]["p50"].as_f64() > Some(100.0), "{phones}");
+}
+
+#[test]
+fn the_drill_finds_a_wrong_seal_key_before_the_region_is_lost() {
+    let report = demo("--seconds 14 --wrong-seal-key");
+    let figures = &report["regions"];
+    assert_eq!(count(&figures["drill"], "restored"), 0, "{figures}");
+    assert!(figures["drill_unreadable"].as_f64() > Some(0.0), "{figures}");
+    assert!(count(figures, "stored") > 0, "{figures}");
+    assert_eq!(count(figures, "restored"), count(figures, "stored"), "{figures}");
 }
 
 #[test]

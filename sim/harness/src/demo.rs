@@ -151,6 +151,8 @@ pub(crate) struct Settings {
     pub(crate) plant: Option<String>,
     /// Whether there is a second region, and the first one is lost.
     pub(crate) two_regions: bool,
+    /// Whether the second region has another seal key until a drill has found it.
+    pub(crate) wrong_seal_key: bool,
     /// Number of trips that wait until the region is lost. 0 if none does.
     pub(crate) crowd: usize,
 }

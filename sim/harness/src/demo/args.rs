@@ -137,6 +137,11 @@ pub struct Args {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=20_000), conflicts_with_all = ["seconds", "bookings", "fleet_size", "data", "demand", "roads"], help_heading = "What is done to the nodes")]
     pub under_way: Option<u16>,
 
+    /// With --regions 2, start the second region with a wrong seal key. The drill finds that it
+    /// cannot read the phones' copies, and it gets the right key before the first region is lost.
+    #[arg(long, conflicts_with = "under_way", help_heading = "What is done to the nodes")]
+    pub wrong_seal_key: bool,
+
     /// Use a constant load: N riders who book again as soon as their last ride is over, instead of
     /// once. Lasts for --seconds, or as long as --kills takes. [default: 300 with --kills, and as
     /// many cars]
@@ -217,6 +222,7 @@ Examples:
   hansom demo --nodes 5 --kills 30 --kill-all
   hansom demo --riders 300 --operations 500 --seconds 60 --no-kill
   hansom demo --regions 2
+  hansom demo --regions 2 --wrong-seal-key
   hansom demo --regions 2 --under-way 10000 --no-page
 ";
 
@@ -262,6 +268,9 @@ impl Args {
         let has_two_regions = self.regions == 2;
         if self.under_way.is_some() && !has_two_regions {
             return usage("--under-way needs --regions 2");
+        }
+        if self.wrong_seal_key && !has_two_regions {
+            return usage("--wrong-seal-key needs --regions 2");
         }
         let differs = self.kill_all || self.sink.is_some() || !self.policies.is_empty();
         if has_two_regions && (differs || self.steady().is_some()) {
@@ -322,6 +331,7 @@ impl Args {
             #[cfg(not(feature = "plant"))]
             plant: None,
             two_regions: has_two_regions,
+            wrong_seal_key: self.wrong_seal_key,
             crowd: self.under_way.map_or(0, usize::from),
         })
     }

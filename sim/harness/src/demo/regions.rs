@@ -13,6 +13,7 @@
 //! their region.
 
 pub(super) mod crowd;
+mod keys;
 mod loss;
 mod office;
 
@@ -20,7 +21,6 @@ use super::nemesis::Nemesis;
 use super::output::Home;
 use super::page::Page;
 use super::page::timeline::Timeline;
-use super::seal_keys::seal_keys;
 use super::stay::Town;
 use super::{DemoError, Failure, Finished, Settings, millis, secret, whole_at_end};
 use crate::checker;
@@ -37,6 +37,7 @@ use crate::nodes::metrics::Counters;
 use crate::nodes::process::{Cluster, ClusterError, Plan};
 use crate::report::progress::{Progress, say};
 use crate::report::{Harm, PhoneFigures, RegionFigures, Report, Run, Sources};
+use keys::SealKeys;
 use loss::Stage;
 use office::Office;
 use proto::units::Clock;
@@ -54,6 +55,7 @@ struct Regions {
     second: Nemesis,
     /// The nodes of the region in use, by seat.
     doors: NodeAddresses,
+    keys: SealKeys,
 }
 
 impl Regions {
@@ -64,29 +66,30 @@ impl Regions {
         home: &Path,
         clock: &Arc<dyn Clock>,
     ) -> Result<Self, DemoError> {
-        let plan = |region: u64| {
+        let keys = SealKeys::create(&settings.program, home, settings.wrong_seal_key).await?;
+        let plan = |region: u64, keys: &[String]| {
             let own = ["--region".to_owned(), region.to_string()];
             Plan {
                 program: settings.program.clone(),
                 nodes: settings.nodes,
                 directory: home.join(format!("region-{region}")),
-                flags: [flags, &own[..]].concat(),
+                flags: [flags, keys, &own[..]].concat(),
                 // Regions share the phones' copies, but do not trust each other's nodes.
                 key: secret(settings.seed ^ region),
                 edge: false,
             }
         };
         let failed = |error: ClusterError| Failure::from(error).with_logs(home, String::new());
-        let first = Cluster::start(plan(1)).map_err(failed)?;
+        let first = Cluster::start(plan(1, &keys.first)).map_err(failed)?;
         let first = Nemesis::new(first, Arc::clone(clock));
         // The first region uses its ports when it is ready, so the second one gets others.
         ready(&first, home, clock).await?;
-        let second = Cluster::start_beside(plan(2), settings.nodes).map_err(failed)?;
-        let second = Nemesis::new(second, Arc::clone(clock));
+        let second = Cluster::start_beside(plan(2, &keys.second), settings.nodes);
+        let second = Nemesis::new(second.map_err(failed)?, Arc::clone(clock));
         ready(&second, home, clock).await?;
         let doors = first.doors();
         let doors = NodeAddresses::new((0..doors.seats()).map(|seat| doors.at(seat)).collect());
-        Ok(Self { first, second, doors })
+        Ok(Self { first, second, doors, keys })
     }
 
     /// Returns when a node has ended without having been killed.
@@ -137,7 +140,6 @@ pub(super) async fn run(
     let city = &settings.city;
     let split = city.busy_cells();
     let mut flags = flags::flags(&settings.habits, city.roads.assumption(), &split);
-    flags.extend(seal_keys(&settings.program, &home.path).await?);
     flags.extend(["--partitions".to_owned(), PARTITIONS.to_string()]);
     if let Some(fault) = &settings.plant {
         flags.extend(["--plant".to_owned(), fault.clone()]);
@@ -282,7 +284,9 @@ async fn play(
     violations.extend(lost.judge());
     let times = (loss.lost.since(began), history.ms(loss.taken));
     let figures = RegionFigures::of(&seen, &lost, &violations, times);
-    let figures = RegionFigures { drill: loss.drill, ..figures };
+    let unreadable = counters.labelled("hansom_drill_trips_total", "result", "unreadable");
+    let drill_unreadable = unreadable.unwrap_or_default();
+    let figures = RegionFigures { drill: loss.drill, drill_unreadable, ..figures };
     let requests = lost.kept.iter().filter(|one| is_booking(one)).count();
     let report = Report::of(Sources {
         run: Run { requests, ..run },

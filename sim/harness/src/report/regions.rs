@@ -30,6 +30,8 @@ pub struct RegionFigures {
     pub readable_ms: Spread,
     /// The result of a drill before the loss. `None` if there was none.
     pub drill: Option<Drill>,
+    /// Trips of the drill whose copies did not open, as the metrics of the nodes count them.
+    pub drill_unreadable: f64,
 }
 
 impl RegionFigures {
@@ -66,6 +68,7 @@ impl RegionFigures {
             booked_again: lost.booked_again.len(),
             readable_ms: Spread::of(readable.collect()),
             drill: None,
+            drill_unreadable: 0.0,
         }
     }
 
@@ -102,7 +105,9 @@ impl RegionFigures {
         ];
         if let Some(Drill { trips, stored, restored, .. }) = self.drill {
             let value = format!(
-                "{trips} trips, {stored} stored on phones, {restored} could be restored in region 2"
+                "{trips} trips, {stored} stored on phones, {restored} could be restored in region 2, \
+                 {} unreadable",
+                self.drill_unreadable
             );
             rows.push(["drill before the loss".to_owned(), value]);
         }

@@ -57,8 +57,11 @@ impl Stage<'_> {
         known: proto::api::Regions,
         mut office: Office,
     ) -> Result<Loss, Failure> {
-        let Regions { first, second, doors } = self.regions;
+        let Regions { first, second, doors, keys } = self.regions;
         self.until_due(&office).await;
+        if keys.differ() {
+            self.repair_keys().await;
+        }
         let drill = self.drilled().await;
         for seat in 0..first.seats() {
             first.remember(seat, self.client).await;
@@ -90,6 +93,23 @@ impl Stage<'_> {
         let (taken, ()) = tokio::try_join!(take, leave)?;
         self.tally.set_stable(true);
         Ok(Loss { lost, taken, drill })
+    }
+
+    /// Waits for the result of the drill, and then gives region 2 the right seal keys.
+    async fn repair_keys(&self) {
+        for _ in 0..QUIET_LOOKS_MAX {
+            if let Some(Drill { stored, restored, .. }) = self.drilled().await {
+                self.voice
+                    .say(&format!("drill: region 2 can restore {restored} of {stored} trips"));
+                break;
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        // Without the keys no trip is restored, and the checker says so.
+        match self.regions.keys.copy_to(&self.regions.second).await {
+            Ok(()) => self.voice.say("region 2 has got the seal keys of region 1"),
+            Err(error) => self.voice.say(&format!("region 2 did not get the seal keys: {error}")),
+        }
     }
 
     /// Returns the result of the last drill.
