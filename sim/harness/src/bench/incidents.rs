@@ -287,7 +287,10 @@ impl<'a> Bench<'a> {
             let clock = Arc::clone(self.clock);
             let at = self.ride[0];
             let positions = u64::from(self.args.seconds) * 1_000 / POSITION_MS;
+            // Real phones do not all send in the same millisecond.
+            let begins_ms = POSITION_MS * u64::from(number) / u64::from(self.args.incidents);
             tasks.spawn(async move {
+                sleep(Duration::from_millis(begins_ms)).await;
                 log.tap(clock.wall(), SosRaised::at(at), clock.mono());
                 for _ in 1..positions {
                     sender.exchange(&mut log, &*clock, POSITION_MS).await;
