@@ -41,8 +41,12 @@ pub struct Received {
     stored: BTreeMap<(u16, String), EventId>,
     /// The messages that were taken, in their order.
     pub taken: Vec<Taken>,
+    /// The index in `taken` of each message.
+    index_of: BTreeMap<EventId, usize>,
     /// Messages that were dropped, because they had been taken before.
     pub repeats: u64,
+    /// Those of them that say something else than the first time, each after the first one.
+    pub changed: Vec<[Event; 2]>,
     /// Messages before which others are missing.
     pub gaps: Vec<EventId>,
 }
@@ -55,6 +59,7 @@ impl Received {
         match judge(stored, event.event_id, event.previous_event_id) {
             Verdict::Repeat => {
                 self.repeats += 1;
+                self.compare(event);
                 return;
             }
             Verdict::Missing => self.gaps.push(event.event_id),
@@ -63,7 +68,18 @@ impl Received {
         self.stored.insert(key, event.event_id);
         let at_ms = event.timestamp.parse().map_or(0, jiff::Timestamp::as_millisecond);
         let after_ms = now_ms as f64 - at_ms as f64;
+        self.index_of.insert(event.event_id, self.taken.len());
         self.taken.push(Taken { event, at_ms: now_ms, after_ms });
+    }
+
+    /// Notes a repeat that differs from the first message in more than `previous_event_id`.
+    fn compare(&mut self, repeat: Event) {
+        let Some(index) = self.index_of.get(&repeat.event_id) else { return };
+        let first = &self.taken[*index].event;
+        let repeat = Event { previous_event_id: first.previous_event_id, ..repeat };
+        if repeat != *first {
+            self.changed.push([first.clone(), repeat]);
+        }
     }
 
     /// Returns the rates around the time in which a broker was down, in milliseconds since 1970.

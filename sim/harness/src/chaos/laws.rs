@@ -6,10 +6,10 @@
 use super::fault::Kind;
 use super::fault_record::{FaultRecord, OfKind};
 use super::locate::{Look, Served};
-use super::notices::Journal;
-use proto::Code;
+use super::notices::{Journal, event_of};
+use proto::{Code, EventId};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A broken law.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -75,6 +75,21 @@ pub(super) fn notices(journal: &Journal) -> Vec<Broken> {
     let repeated = journal.times.iter().filter(|(_, times)| **times > 1);
     repeated
         .map(|(id, times)| Broken::new("notices", format!("{id} was delivered {times} times")))
+        .collect()
+}
+
+/// **Each notice to a rider tells of a change that a consumer of events has too.** `consumed` are
+/// its messages. The changes of drivers' records have no messages.
+pub(super) fn notices_are_true<'a>(
+    journal: &Journal,
+    consumed: impl Iterator<Item = &'a EventId>,
+) -> Vec<Broken> {
+    let command = |event: EventId| (event.partition, event.index);
+    let commands: BTreeSet<_> = consumed.copied().map(command).collect();
+    let is_true = |id: &str| event_of(id).is_some_and(|event| commands.contains(&command(event)));
+    let wrong = journal.arrived_ms.keys().filter(|id| id.contains("/rdr_") && !is_true(id));
+    wrong
+        .map(|id| Broken::new("notices", format!("no message tells of the change of {id}")))
         .collect()
 }
 
@@ -171,6 +186,16 @@ pub(super) fn void(
 mod tests {
     use super::*;
     use crate::nodes::takeover::FirstSuccess;
+
+    #[test]
+    fn a_notice_to_a_rider_needs_a_message_of_its_command() {
+        let ids = ["evt_1_5_0/rdr_A/sms/0", "evt_1_6_0/rdr_A/sms/0", "evt_2_9_0/drv_B/fcm/0"];
+        let arrived_ms = ids.map(|id| (id.to_owned(), 0)).into();
+        let journal = Journal { arrived_ms, ..Journal::default() };
+        let consumed: [EventId; 1] = ["evt_1_5_1".parse().unwrap()];
+        let what = format!("no message tells of the change of {}", ids[1]);
+        assert_eq!(notices_are_true(&journal, consumed.iter()), [Broken::new("notices", what)]);
+    }
 
     fn record(kind: Kind, at_ms: u64, healed_ms: u64) -> FaultRecord {
         FaultRecord {

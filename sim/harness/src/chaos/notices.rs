@@ -57,12 +57,15 @@ impl Journal {
     /// events.
     pub(super) fn delays(&self, times: &BTreeMap<EventId, f64>) -> Spread {
         let delay = |(id, arrived_ms): (&String, &u64)| {
-            // The id of a notice begins with that of its event.
-            let event: EventId = id.split('/').next()?.parse().ok()?;
-            Some(*arrived_ms as f64 - times.get(&event)?)
+            Some(*arrived_ms as f64 - times.get(&event_of(id)?)?)
         };
         Spread::of(self.arrived_ms.iter().filter_map(delay).collect())
     }
+}
+
+/// Returns the event of a notice, with whose id that of the notice begins.
+pub(super) fn event_of(notice: &str) -> Option<EventId> {
+    notice.split('/').next()?.parse().ok()
 }
 
 /// The services without their clock.

@@ -3,6 +3,7 @@
 
 use super::args::Settings;
 use super::fault::Kind;
+use super::laws;
 use super::locate::Locator;
 use super::network::Network;
 use super::notices::NoticeServices;
@@ -295,7 +296,7 @@ impl Settings {
             };
             called = Some(IncidentFigures::of(&seen, &read.alarms, disturbed));
         }
-        let (operated, found) = Box::pin(operators.audit()).await;
+        let (operated, mut found) = Box::pin(operators.audit()).await;
         let mut counters = nemesis.before_the_kills();
         for node in 0..self.nodes {
             // If a node returns no metrics, the report lacks its figures.
@@ -320,6 +321,9 @@ impl Settings {
         let city = Report { payments: paid, incidents: called, events: sent, phones, ..city };
         let panics = panics(&nemesis.cluster().logs());
         let journal = self.notices.as_ref().map(NoticeServices::journal).unwrap_or_default();
+        if events.is_some() {
+            found.extend(laws::notices_are_true(&journal, event_times.keys()));
+        }
         let report = ChaosReport::of(Sources {
             setup: self.setup(network, left_out),
             records: board.records(),
