@@ -220,9 +220,16 @@ async fn every_step_of_a_ride_is_a_command() {
     })
     .await;
 
-    let book = format!("book --rider ada --from {PICKUP} --to {THERE} --vehicle suv --seats 5");
+    let ride = format!("--rider ada --from {PICKUP} --to {THERE} --seats 5");
+    in_order(&done(&cluster, &format!("quote {ride}")).await, &["SUV", "EUR", "--quote"]);
+    let quotes = json(&cluster, &format!("quote {ride}")).await;
+    let mut rides = quotes["rides"].as_array().unwrap().iter();
+    let quote =
+        rides.find(|ride| ride["vehicle_type"] == "SUV").unwrap()["quote"].as_str().unwrap();
+    let book = format!("book {ride} --vehicle suv");
     let mut wait = Background::start(client(&cluster, "offers dee --wait"));
-    let booking = json(&cluster, &book).await["booking_id"].as_str().unwrap().to_owned();
+    let booked = json(&cluster, &format!("{book} --quote={quote}")).await;
+    let booking = booked["booking_id"].as_str().unwrap().to_owned();
     // An error has its code, and says what to do.
     let busy = fails(&cluster, &book, 1).await;
     in_order(&busy, &["refused with 409 RIDER_HAS_ACTIVE_BOOKING: ", "cancel --rider"]);

@@ -4,6 +4,7 @@ use crate::nodes::{Cluster, eventually};
 use crate::people::{SQUARE, north_of};
 use reqwest::Response;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -134,6 +135,33 @@ async fn the_map_shows_what_cars_do_and_costs_nothing_while_it_is_closed() {
         let before = asked(&cluster).await;
         sleep(MOMENT).await;
         (asked(&cluster).await == before).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_map_has_the_cars_that_a_search_finds() {
+    let cluster = Cluster::start(3, &[]).await;
+    // They stand in a line of 9 km, which crosses cells of several ring keys.
+    let mut drivers = Vec::new();
+    for (number, node) in (1..=3).cycle().take(7).enumerate() {
+        let at = north_of(SQUARE, 1_500.0 * number as f64 - 5_000.0);
+        drivers.push((cluster.free_driver_at(node, &format!("cab{number}"), at).await, at));
+    }
+    let nearby = format!("/v1/nearby?lat={}&lng={}&radius_m=8000", SQUARE.0, SQUARE.1);
+    let mut tab = Tab::open(&cluster, 2, CITY).await.unwrap();
+    eventually("the search finds all cars, and the map has the same", async || {
+        for (driver, at) in &drivers {
+            cluster.ping(driver, *at).await;
+        }
+        let found = cluster.get(cluster.any(), &nearby).await.json;
+        let found = found["drivers"].as_array()?.iter();
+        let found: BTreeSet<&str> =
+            found.filter_map(|it| it["driver_id"].as_str()?.strip_prefix("drv_")).collect();
+        let cars = tab.next("cars").await;
+        let shown: BTreeSet<&str> =
+            cars["id"].as_array()?.iter().filter_map(Value::as_str).collect();
+        (found.len() == drivers.len() && shown == found).then_some(())
     })
     .await;
 }

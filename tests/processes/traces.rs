@@ -1,6 +1,6 @@
 //! Traces: a collector gets the spans of a dispatch from three nodes, and they form one tree.
 
-use crate::nodes::{Cluster, eventually, note_seen};
+use crate::nodes::{Cluster, PHONE, eventually, note_seen};
 use crate::people::SQUARE;
 use crate::phone::Phone;
 use axum::Router;
@@ -73,6 +73,8 @@ async fn the_spans_of_one_dispatch_from_three_nodes_form_one_tree() {
     let others: Vec<u64> = (1..=3).filter(|node| *node != cell).collect();
     let driver = cluster.free_driver_at(others[0], "dee", SQUARE).await;
     let rider = cluster.rider_at(others[1], "ada").await;
+    let number = serde_json::json!({ "phone": PHONE });
+    cluster.ask(1, &format!("PATCH /v1/riders/{rider}")).json(&number).send().await.expect(200);
     let mut phone = Phone::open(&cluster, cluster.any(), &driver).await;
     let booking = cluster.book(&rider, SQUARE).await;
     phone.wait_for("offer").await;
@@ -118,9 +120,12 @@ async fn the_spans_of_one_dispatch_from_three_nodes_form_one_tree() {
     assert_eq!(text(&whole.attributes, "hansom.booking_id"), booking);
     for body in &*collector.requests.lock().unwrap() {
         let body = String::from_utf8_lossy(body);
-        for private in [ADDRESS, "ada ", "dee "] {
+        for private in [ADDRESS, PHONE, "ada ", "dee "] {
             assert!(!body.contains(private), "a span contains `{private}`");
         }
+    }
+    for node in cluster.running() {
+        assert!(!cluster.get(node, "/metrics").await.expect(200).text.contains(PHONE));
     }
 }
 

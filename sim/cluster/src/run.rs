@@ -410,6 +410,17 @@ pub fn visit(
     longest: Duration,
     visitor: impl FnOnce() -> Pin<Box<dyn Future<Output = turmoil::Result>>> + Send + 'static,
 ) -> Duration {
+    visit_with_crashes(seed, flags, longest, |_| None, visitor)
+}
+
+/// Like [`visit`]. `off` returns the node that has no power at a simulated time.
+pub fn visit_with_crashes(
+    seed: u64,
+    flags: &'static [&'static str],
+    longest: Duration,
+    off: fn(Duration) -> Option<usize>,
+    visitor: impl FnOnce() -> Pin<Box<dyn Future<Output = turmoil::Result>>> + Send + 'static,
+) -> Duration {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let thread = std::thread::spawn(move || {
         begin(seed);
@@ -431,13 +442,25 @@ pub fn visit(
             centre,
             sink,
         };
-        let _cluster = Cluster::start(&mut sim, plan);
+        let cluster = Cluster::start(&mut sim, plan);
         sim.client("visitor", visitor());
         let over = |sim: &mut turmoil::Sim<'_>| {
             libc_overrides::set_now(sim.elapsed());
             sim.step().unwrap_or_else(|error| panic!("{error}"))
         };
-        while !over(&mut sim) {}
+        let mut crashed = None;
+        while !over(&mut sim) {
+            let wanted = off(sim.elapsed());
+            if wanted == crashed {
+                continue;
+            }
+            if let Some(node) = std::mem::replace(&mut crashed, wanted) {
+                cluster.restart(&mut sim, node);
+            }
+            if let Some(node) = wanted {
+                cluster.crash(&mut sim, node, 0);
+            }
+        }
         sim.elapsed()
     });
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))

@@ -1,5 +1,5 @@
-//! Riders who find no car raise the surge of their area. Every node shows the same one, no rider
-//! pays more than they were shown, and a switch ends it.
+//! Riders who find no car raise the surge of their area. Every node shows the same one, also after
+//! crashes. No rider pays more than they were shown, and a switch ends it.
 
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{Lines, Party, Phone};
@@ -7,7 +7,7 @@ use sim_cluster::clients::prices::{sedan, surge_of};
 use sim_cluster::clients::retries::{Rules, TRY_WITHIN};
 use sim_cluster::clients::{CORNER, now_ms, open, settled, text};
 use sim_cluster::random::SeededRng;
-use sim_cluster::run::visit;
+use sim_cluster::run::visit_with_crashes;
 use sim_cluster::world::libc_overrides;
 use std::rc::Rc;
 use std::time::Duration;
@@ -15,13 +15,18 @@ use tokio::time::sleep;
 
 const NODES: [usize; 3] = [0, 1, 2];
 /// The longest simulated duration of the test.
-const LONGEST: Duration = Duration::from_secs(600);
+const LONGEST: Duration = Duration::from_secs(700);
 /// When riders begin to book. The nodes' counts are complete after five minutes.
 const BOOKED_AT: Duration = Duration::from_secs(281);
 /// Number of riders without a car.
 const RIDERS: usize = 8;
 /// Number of minutes in which prices are compared.
 const MINUTES: usize = 3;
+/// When the first node crashes: after those minutes, and two seconds before riders and cars are
+/// counted. The others follow a minute apart.
+const CRASHED_AT: Duration = Duration::from_secs(503);
+/// How long each of them is off, in seconds.
+const OFF_S: u64 = 7;
 /// How long nodes may show the surge of the last minute.
 const CHANGES_WITHIN: Duration = Duration::from_secs(1);
 /// How long after the switch prices may have surge.
@@ -76,9 +81,21 @@ async fn shown(rider: &mut Phone) -> Value {
     sedan(&settled("asking for prices", rider.post("/v1/quotes", ride(CORNER.0)).await))
 }
 
+/// Returns the node that is off at a time.
+fn off(now: Duration) -> Option<usize> {
+    let since_s = now.checked_sub(CRASHED_AT)?.as_secs();
+    let node = NODES.get(usize::try_from(since_s / 60).ok()?)?;
+    (since_s % 60 < OFF_S).then_some(*node)
+}
+
+/// Waits until all nodes must have the surge of the next minute.
+async fn next_minute() {
+    sleep(Duration::from_millis(60_000 - now_ms() % 60_000) + CHANGES_WITHIN).await;
+}
+
 #[test]
 fn all_nodes_show_one_surge_and_nobody_pays_more_than_they_were_shown() {
-    visit(1, &[], LONGEST, || {
+    visit_with_crashes(1, &[], LONGEST, off, || {
         Box::pin(async move {
             open(&NODES).await;
             let lines = Lines::to(NODES.into(), LONGEST, Rules::ToTheEnd);
@@ -95,22 +112,28 @@ fn all_nodes_show_one_surge_and_nobody_pays_more_than_they_were_shown() {
                 settled("booking", rider.post("/v1/bookings", ride(CORNER.0)).await);
             }
             let mut here = Vec::new();
-            let mut quotes = Vec::new();
+            let mut quote = Value::Null;
             for _ in 0..MINUTES {
-                quotes = vec![shown(&mut early).await, shown(&mut late).await];
-                let left_ms = 60_000 - now_ms() % 60_000;
-                sleep(Duration::from_millis(left_ms) + CHANGES_WITHIN).await;
+                quote = shown(&mut early).await;
+                next_minute().await;
                 here.push(surges(&mut early).await[0]);
             }
             assert!(here.is_sorted() && here[0] < here[MINUTES - 1], "{here:?}");
-            let paid = book(&mut early, &quotes[0]).await;
-            assert!(paid > 1.0 && paid <= surge_of(&quotes[0]), "{paid}, {quotes:?}");
+            let paid = book(&mut early, &quote).await;
+            assert!(paid > 1.0 && paid <= surge_of(&quote), "{paid}, {quote}");
+
+            for _ in NODES {
+                next_minute().await;
+                here.push(surges(&mut early).await[0]);
+            }
+            let quote = shown(&mut late).await;
+            assert!(surge_of(&quote) > 1.0, "no crash ends the surge at once: {here:?}");
 
             let off = json!({ "body": true });
             settled("turning surge off", operator.put("/v1/documents/off.surge", off).await);
             sleep(ENDS_WITHIN).await;
             assert_eq!(surges(&mut late).await, [1.0; PLACES as usize]);
-            assert_eq!(book(&mut late, &quotes[1]).await, 1.0);
+            assert_eq!(book(&mut late, &quote).await, 1.0);
             Ok(())
         })
     });
