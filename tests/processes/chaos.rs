@@ -29,6 +29,7 @@ fn chaos(flags: &[&str], report: &Path) -> (Value, String) {
 }
 
 /// Checks that each kind of fault happened, that it hit a leader, and that no invariant was broken.
+#[expect(clippy::print_stderr, reason = "a test says what it leaves out")]
 fn proves(report: &Value, kinds: &[&str]) {
     assert_eq!(report["verdict"], "GREEN", "{report}");
     assert_eq!(report["broken"].as_array().unwrap().len(), 0, "{report}");

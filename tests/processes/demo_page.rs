@@ -19,7 +19,11 @@ use tempfile::TempDir;
 const WITHIN_S: &str = "1800";
 /// A town with fewer cars than riders, in which a node is killed again and again. It is down for at
 /// most ten seconds.
-const TOWN: &str = "--kills 50 --riders 44 --fleet-size 40 --operations 60 --speed 20 --roads";
+const TOWN: &str = "--riders 44 --fleet-size 40 --operations 60 --speed 20 --roads";
+/// Kills for the pictures, and further ones for each that is measured. A node that has no cells on
+/// the map when it is killed cannot be measured.
+const KILLS: u32 = 50;
+const KILLS_FOR_EACH: u32 = 8;
 const LOG: &str = "log";
 
 /// Pauses the page.
@@ -51,7 +55,7 @@ struct Demo {
 
 impl Demo {
     /// Starts the demo, and waits until a node serves its page.
-    async fn start() -> Self {
+    async fn start(kills: u32) -> Self {
         let turn = Turn::alone();
         let page = free_address().to_string();
         let directory = tempfile::tempdir().unwrap();
@@ -59,7 +63,7 @@ impl Demo {
         let process = deaf(Path::new("timeout"))
             .args(["--foreground", "-k", "60", WITHIN_S, env!("CARGO_BIN_EXE_hansom"), "demo"])
             .args(TOWN.split(' '))
-            .args(["--page", &page])
+            .args(["--page", &page, "--kills", &kills.to_string()])
             .stdout(log.try_clone().unwrap())
             .stderr(log)
             .spawn()
@@ -102,7 +106,8 @@ async fn capture(browser: &Browser, name: &str, wanted: &str, lost: Option<&str>
 #[tokio::test]
 async fn the_city_goes_on_while_the_cells_and_partitions_of_killed_nodes_are_marked() {
     let Some(browser) = Browser::open().await else { return };
-    let demo = Demo::start().await;
+    let kills: u32 = std::env::var("HANSOM_KILLS").map_or(0, |kills| kills.parse().unwrap());
+    let demo = Demo::start(KILLS + KILLS_FOR_EACH * kills).await;
     browser.go(&format!("{}#/demo", demo.console)).await;
     browser.run(BEGUN, json!([])).await;
     browser.run(&format!("{PAUSE} arguments[0]();"), json!([])).await;
@@ -134,7 +139,6 @@ async fn the_city_goes_on_while_the_cells_and_partitions_of_killed_nodes_are_mar
     })
     .await;
 
-    let kills: u32 = std::env::var("HANSOM_KILLS").map_or(0, |kills| kills.parse().unwrap());
     let mut took_ms = Vec::new();
     for _ in 0..kills {
         let is_whole = format!("not({HATCHED})");
@@ -142,6 +146,7 @@ async fn the_city_goes_on_while_the_cells_and_partitions_of_killed_nodes_are_mar
         browser.run("test.resume(); arguments[0]();", json!([])).await;
         let kill = browser.run("test.pauseAt(...arguments);", json!([HATCHED, CELLS])).await;
         browser.run("test.resume(); arguments[0]();", json!([])).await;
+        println!("{} of {kills}: {kill}", took_ms.len() + 1);
         took_ms.push(kill["after_ms"].as_u64().unwrap());
     }
     took_ms.sort_unstable();
