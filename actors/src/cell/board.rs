@@ -31,8 +31,8 @@ pub const POST_TTL_MS: u64 = 3_000;
 /// each, is half a megabyte.
 pub const POSTS_MAX: usize = 4_096;
 
-/// Counting of bookings that wait nearby stops here. Dispatch only needs to know whether there are
-/// any, and counting all of a full board took most of a search's time.
+/// A node stops counting the bookings that wait nearby here. Dispatch only needs to know whether
+/// there are any, and counting all of a full board took most of a search's time.
 pub const WAITING_MAX: usize = 256;
 
 /// Number of bookings that one freed car wakes. If a few of them get another driver meanwhile, some

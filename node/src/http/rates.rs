@@ -224,8 +224,8 @@ impl Rates {
     }
 }
 
-/// Returns one to two times a delay, by the driver. Otherwise phones that were refused together
-/// would return in the same second, again and again.
+/// Adds a jitter of up to 100 % to a delay. It is a hash of the driver. Without it, phones that
+/// were refused together would return in the same second, again and again.
 fn spread(delay_ms: u32, driver: DriverId) -> u32 {
     let [share, ..] = frozen_hash(&driver.to_raw().to_le_bytes()).to_le_bytes();
     delay_ms.saturating_add(delay_ms / 256 * u32::from(share))

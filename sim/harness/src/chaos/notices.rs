@@ -63,7 +63,7 @@ impl Journal {
     }
 }
 
-/// Returns the event of a notice, with whose id that of the notice begins.
+/// Returns the event of a notice. The id of a notice begins with the id of its event.
 pub(super) fn event_of(notice: &str) -> Option<EventId> {
     notice.split('/').next()?.parse().ok()
 }
