@@ -186,6 +186,8 @@ impl Finished {
 /// The nodes' `--replace-after-ms` if a disk is deleted on purpose. It is longer than the killed
 /// node is down. The default of a minute is right where an operator may only have unplugged a node.
 const REPLACE_AFTER_MS: u64 = 7_000;
+/// The name of the nodes' file of sinks, in the directory of a run.
+pub(crate) const SINKS_FILE: &str = "sinks.json";
 /// How long nodes may take to become ready, in wall time.
 pub(crate) const READY_WITHIN_S: u64 = 30;
 
@@ -476,6 +478,7 @@ impl Settings {
         Ok((report, history, town))
     }
 }
+
 /// Prepares a NATS server for the events of a run, and writes the nodes' file of sinks.
 pub(crate) async fn open_bus(
     address: &str,
@@ -484,13 +487,15 @@ pub(crate) async fn open_bus(
 ) -> Result<Bus, DemoError> {
     let failed = |source| DemoError::System { what: format!("use the sink {address}"), source };
     let bus = Bus::open(address, clock).await.map_err(failed)?;
-    std::fs::write(home.join("sinks.json"), bus.settings()).map_err(failed)?;
+    std::fs::write(home.join(SINKS_FILE), bus.settings()).map_err(failed)?;
     Ok(bus)
 }
-/// The nodes' flags for that server.
+
+/// The nodes' flags for the file of sinks.
 pub(crate) fn sink_flags(home: &Path) -> [String; 2] {
-    ["--sinks".to_owned(), home.join("sinks.json").display().to_string()]
+    ["--sinks".to_owned(), home.join(SINKS_FILE).display().to_string()]
 }
+
 /// Prints the first event of each topic, until it is dropped.
 async fn show_events(bus: Option<&Bus>, voice: &Voice) -> Infallible {
     match bus {

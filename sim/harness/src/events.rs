@@ -10,7 +10,7 @@ pub(crate) use server::NatsServer;
 
 use crate::checker::Violation;
 use crate::checker::events::judge_events;
-use crate::event_records::{Outage, Received, Taken};
+use crate::event_records::{Received, Taken};
 use crate::history::AtEnd;
 use crate::report::EventFigures;
 use crate::report::progress::Voice;
@@ -22,7 +22,6 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
-use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -83,11 +82,6 @@ impl Bus {
 
     fn received(&self) -> MutexGuard<'_, Received> {
         self.received.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns the rates around the time in which the server was down.
-    pub(crate) fn around(&self, outage: &Range<u64>) -> Outage {
-        self.received().around(outage)
     }
 
     /// Returns when each event happened that has arrived, in milliseconds since 1970.

@@ -11,16 +11,19 @@
 //!   whether the rate has recovered.
 //! * `ride_log`: the result of each ride. `watch`: figures of nodes, machine and clients in each
 //!   second. `pairs`: the ratios of minutes with something and without it.
+//! * `sinks`: starts and stops the servers of sinks, and computes how fast the sinks catch up.
 
 mod pairs;
 mod recovery;
 mod ride_log;
 mod script;
 mod search;
+mod sinks;
 mod watch;
 
 pub use script::Disturbance;
-pub use watch::Second;
+pub use sinks::CatchUp;
+pub use watch::{Second, SinkSecond};
 
 use super::BenchError;
 use super::output::{Measured, table};
@@ -38,10 +41,8 @@ use crate::clients::register::must;
 use crate::clients::workload::Workload;
 use crate::demo::nemesis::Nemesis;
 use crate::demo::{
-    DemoError, Failure, open_bus, payments, raise_file_limit, seal_keys, secret, sink_flags,
+    DemoError, Failure, SINKS_FILE, payments, raise_file_limit, seal_keys, secret, sink_flags,
 };
-use crate::event_records::Outage;
-use crate::events::{Bus, NatsServer};
 use crate::history::History;
 use crate::nodes::process::{Cluster, Plan};
 use crate::provider::ProviderServer;
@@ -51,6 +52,7 @@ use proto::Point;
 use proto::units::Clock;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use sinks::SinkServers;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -69,15 +71,12 @@ Examples:
   hansom bench rides --rate 60 --disturb traced,untraced,traced,untraced \\
       --node-flags '--otlp http://127.0.0.1:4318 --otlp-ratio 1'
                                         the effect of traces on the time to an offer
-  hansom bench rides --rate 60 --disturb sink,sink-down
-                                        the same for events to a NATS server, which must be installed
+  hansom bench rides --rate 60 --disturb sink,sink-down,sink --sink-servers tests/sinks/servers
+                                        the same for sinks that are down, and how fast they catch up
   hansom bench rides --rate 60 --disturb paid,unpaid,paid,unpaid
                                         the effect of payments on the time to end a trip
   hansom bench rides --rate 60 --disturb copied,uncopied,copied,uncopied
-                                        the effect of copies on drivers' phones on the steps of a trip
-  hansom bench rides --rate 60 --recover 300 \\
-      --disturb paid,unpaid,paid,unpaid,sink-stop,paid,unpaid,paid,unpaid,sink-start
-                                        payments, and a NATS server that is down for seven minutes")]
+                                        the effect of copies on drivers' phones on the steps of a trip")]
 pub struct RidesArgs {
     /// The capacity in rides a second [default: measured first]
     #[arg(long, value_name = "N", value_parser = positive)]
@@ -100,6 +99,19 @@ pub struct RidesArgs {
     /// How long the load continues after each disturbance, in seconds. The first 15 do not count.
     #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(45..=3_600))]
     pub recover: u64,
+    /// How long the times last that are compared, such as `paid` and `unpaid`, in seconds.
+    #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(5..=3_600))]
+    pub compared: u64,
+    /// How long `sink-down` lasts, in seconds.
+    #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(5..=3_600))]
+    pub outage: u64,
+    /// A program that runs servers for the nodes' events. `sink` and `sink-down` need it.
+    ///
+    /// Its argument is a directory for data. When the servers listen, it prints the nodes' file of
+    /// sinks as one line. When its input ends, it stops them. The repository has one for NATS,
+    /// Kafka, PostgreSQL and webhooks: tests/sinks/servers.
+    #[arg(long, value_name = "PROGRAM", required_if_eq_any = [("disturb", "sink"), ("disturb", "sink-down")])]
+    pub sink_servers: Option<PathBuf>,
     /// Number of cars, each with its own WebSocket.
     #[arg(long, default_value_t = 3_000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=20_000))]
     pub cars: u32,
@@ -224,8 +236,8 @@ pub struct Report {
     pub held_per_s: f64,
     /// The cost of a ride.
     pub cost: Cost,
-    /// The events before and after the disturbance `sink-down`.
-    pub outage: Option<Outage>,
+    /// How each sink has caught up after each `sink-down`.
+    pub sinks: Vec<CatchUp>,
     /// The disturbances.
     pub rows: Vec<Row>,
     /// The figures of each second.
@@ -266,14 +278,8 @@ impl Report {
                 format!("{:.0} %", row.stolen_pct),
             ]
         });
-        let Self { nodes, cars, capacity_per_s, held_per_s, cost, outage, .. } = self;
-        let events = outage.map_or_else(String::new, |outage| {
-            let Outage { live_per_s, live_p99_ms, caught_up_per_s } = outage;
-            format!(
-                "{live_per_s:.0} events/s arrived {live_p99_ms:.0} ms after the change (p99), and \
-                 {caught_up_per_s:.0} events/s after the NATS server was down\n"
-            )
-        });
+        let Self { nodes, cars, capacity_per_s, held_per_s, cost, sinks, .. } = self;
+        let events = sinks.iter().fold(String::new(), |text, sink| format!("{text}{sink}\n"));
         let pairs = pairs::lines(&self.rows);
         let Cost { cpu_ms, client_cpu_ms, commands, reads, forwards, frames } = cost;
         format!(
@@ -351,9 +357,9 @@ async fn once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, BenchE
     let program = program.map_err(|source| system("find this program", source))?;
     let mut flags: Vec<String> = args.node_flags.split_whitespace().map(str::to_owned).collect();
     flags.extend(["--replace-after-ms".to_owned(), REPLACE_AFTER_MS.to_string()]);
-    let mut events = None;
-    if args.disturb.iter().any(|disturbance| disturbance.needs_sink()) {
-        events = Some(Mutex::new(start_sink(directory.path(), clock).await?));
+    let mut sinks = None;
+    if let Some(program) = &args.sink_servers {
+        sinks = Some(start_sinks(program, directory.path()).await?);
         flags.extend(sink_flags(directory.path()));
     }
     let failed = |error: DemoError| BenchError::Talk(error.to_string());
@@ -376,30 +382,39 @@ async fn once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, BenchE
         edge: false,
     };
     let nemesis = Nemesis::new(Cluster::start(plan)?, Arc::clone(clock));
-    let played = Box::pin(play(args, &nemesis, clock, events.as_ref(), provider)).await;
+    let played = Box::pin(play(args, &nemesis, clock, sinks.as_ref(), provider)).await;
+    if let Some(Sinks { servers, .. }) = sinks {
+        // They must end before their directory is deleted.
+        let _late = servers.into_inner().stop().await;
+    }
     played.map_err(|failure| BenchError::Failed {
         source: Box::new(BenchError::Talk(failure.to_string())),
         tails: nemesis.tails(),
     })
 }
 
-/// Starts a NATS server for the events, and prepares its stream.
-async fn start_sink(home: &Path, clock: &Arc<dyn Clock>) -> Result<(NatsServer, Bus), BenchError> {
-    let server = NatsServer::start(Ipv4Addr::LOCALHOST.into(), home).await;
-    let server = server
-        .map_err(|source| BenchError::System { what: "start a NATS server".into(), source })?
-        .ok_or_else(|| {
-            BenchError::Usage("disturbances of the sink need the program nats-server".into())
-        })?;
-    let bus = open_bus(&server.address(), home, clock).await;
-    Ok((server, bus.map_err(|error| BenchError::Talk(error.to_string()))?))
+/// The sinks of a run.
+struct Sinks {
+    servers: Mutex<SinkServers>,
+    names: Vec<String>,
+}
+
+/// Starts the servers of the sinks, and writes the nodes' file of sinks.
+async fn start_sinks(program: &Path, home: &Path) -> Result<Sinks, BenchError> {
+    let what = format!("start the sinks with {}", program.display());
+    let failed = |source| BenchError::System { what: what.clone(), source };
+    let mut servers = SinkServers::new(program, home);
+    let file = servers.start().await.map_err(failed)?;
+    let names = sinks::names(&file).map_err(|error| failed(error.into()))?;
+    std::fs::write(home.join(SINKS_FILE), file).map_err(failed)?;
+    Ok(Sinks { servers: Mutex::new(servers), names })
 }
 
 async fn play(
     args: &RidesArgs,
     nemesis: &Nemesis,
     clock: &Arc<dyn Clock>,
-    events: Option<&Mutex<(NatsServer, Bus)>>,
+    sinks: Option<&Sinks>,
     provider: Option<Arc<ProviderServer>>,
 ) -> Result<Report, Failure> {
     let switches = Arc::new(Switches::default());
@@ -441,10 +456,12 @@ async fn play(
         tally: &tally,
         history: &history,
         rate: &rate,
+        sinks: sinks.map_or(&[], |sinks| &sinks.names),
         seconds: std::sync::Mutex::default(),
     };
     let (close, closing) = channel::channel(false);
-    let script = script::Script::new(args, &watch, events, &switches);
+    let servers = sinks.map(|sinks| &sinks.servers);
+    let script = script::Script::new(args, &watch, servers, &switches);
     let played = async {
         let played = script.play().await;
         rate.set(0.0);
@@ -476,6 +493,13 @@ mod tests {
         assert!(Cli::try_parse_from(["x", "--rate", "inf"]).is_err());
         let args = Cli::try_parse_from(["x", "--rate", "2.5", "--disturb", "kill"]).unwrap().args;
         assert_eq!((args.rate, args.disturb), (Some(2.5), vec![Disturbance::Kill]));
+    }
+
+    #[test]
+    fn an_outage_of_sinks_needs_their_servers() {
+        let parse = |line: &str| Cli::try_parse_from(line.split(' ')).is_ok();
+        assert!(!parse("x --disturb kill,sink-down"));
+        assert!(parse("x --disturb kill,sink-down --sink-servers ./servers"));
     }
 
     #[test]

@@ -63,17 +63,12 @@ impl NatsServer {
         let mut dice = SeededRng::of(seed, "nats-server");
         loop {
             sleep(Duration::from_millis(5_000 + dice.below(15_000) as u64)).await;
-            self.stop().await;
+            let _it_may_be_gone = self.process.kill().await;
             sleep(Duration::from_millis(500 + dice.below(3_000) as u64)).await;
             if let Ok(process) = spawn(&self.directory, self.at) {
                 self.process = process;
             }
         }
-    }
-
-    /// Kills the server.
-    pub(crate) async fn stop(&mut self) {
-        let _it_may_be_gone = self.process.kill().await;
     }
 
     /// Starts the server again if it is down, so that the last messages arrive.

@@ -37,8 +37,14 @@ impl Counters {
 
     /// Returns a metric's value for one label value, summed over its other labels.
     pub fn labelled(&self, name: &str, label: &str, value: &str) -> Option<f64> {
-        let pair = format!("{label}=\"{value}\"");
-        let mut series = self.of(name).filter(|(series, _)| series.contains(&pair)).peekable();
+        self.with(name, &[(label, value)])
+    }
+
+    /// Returns a metric's value for several label values, summed over its other labels.
+    pub fn with(&self, name: &str, labels: &[(&str, &str)]) -> Option<f64> {
+        let pairs: Vec<_> = labels.iter().map(|(label, to)| format!("{label}=\"{to}\"")).collect();
+        let has_all = |series: &str| pairs.iter().all(|pair| series.contains(pair));
+        let mut series = self.of(name).filter(|(series, _)| has_all(series)).peekable();
         series.peek()?;
         Some(series.map(|(_, value)| value).sum())
     }

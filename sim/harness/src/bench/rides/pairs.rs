@@ -1,5 +1,5 @@
 //! Compares minutes with something and minutes without it. The speed of a machine changes, so each
-//! minute is compared with its neighbour only, and the median of all pairs counts.
+//! minute is compared with the mean of its neighbours only, and the median of all pairs counts.
 
 use super::Row;
 use crate::stats::Spread;
@@ -25,16 +25,21 @@ const COMPARED: [(&str, &str, &str, Figure); 4] = [
 pub(super) fn lines(rows: &[Row]) -> String {
     let mut text = String::new();
     for (with, without, what, figure) in COMPARED {
-        let named = |name: &'static str| rows.iter().filter(move |row| row.what == name);
         let counts = |row: &Row| row.stolen_pct <= STOLEN_MAX_PCT || row.to_s - row.from_s > LONG_S;
         let mut pairs = 0;
         let mut ratios = Vec::new();
         let mut more = Vec::new();
-        for (with, without) in named(with).zip(named(without)) {
-            pairs += 1;
-            if counts(with) && counts(without) {
-                ratios.push(figure(with) / figure(without).max(f64::MIN_POSITIVE));
-                more.push(with.commands - without.commands);
+        for (at, with) in rows.iter().enumerate().filter(|(_, row)| row.what == with) {
+            let beside = rows.iter().take(at + 2).skip(at.saturating_sub(1));
+            let mut beside: Vec<&Row> = beside.filter(|row| row.what == without).collect();
+            pairs += usize::from(!beside.is_empty());
+            beside.retain(|row| counts(row));
+            if counts(with) && !beside.is_empty() {
+                let mean = |of: Figure| {
+                    beside.iter().map(|row| of(row)).sum::<f64>() / beside.len() as f64
+                };
+                ratios.push(figure(with) / mean(figure).max(f64::MIN_POSITIVE));
+                more.push(with.commands - mean(|row| row.commands));
             }
         }
         if ratios.is_empty() {
@@ -59,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_minute_is_compared_with_its_neighbour_unless_the_machine_was_slow() {
+    fn each_minute_is_compared_with_its_neighbours_unless_the_machine_was_slow() {
         let row = |what: &str, end_p99_ms, commands, stolen_pct| Row {
             what: what.to_owned(),
             end_p99_ms,
@@ -70,9 +75,9 @@ mod tests {
         let rows = [
             row("paid", 11.0, 15.0, 0.0),
             row("unpaid", 10.0, 13.0, 0.0),
-            row("kill", 99.0, 0.0, 0.0),
-            row("paid", 30.0, 15.5, 0.0),
+            row("paid", 22.5, 15.5, 0.0),
             row("unpaid", 20.0, 13.0, 0.0),
+            row("kill", 99.0, 0.0, 0.0),
             row("paid", 90.0, 15.0, 0.0),
             row("unpaid", 10.0, 13.0, 25.0),
         ];

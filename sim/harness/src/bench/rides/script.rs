@@ -3,12 +3,12 @@
 use super::recovery::{RECOVERS_WITHIN_S, WINDOW_S, rate, worst_window};
 use super::ride_log::{Fared, RideLog};
 use super::search::Search;
+use super::sinks::{CatchUp, SinkServers};
 use super::watch::{Second, Watch};
 use super::{Cost, Report, RidesArgs, Row};
 use crate::clients::context::Switches;
 use crate::clients::counters::Samples;
 use crate::demo::Failure;
-use crate::events::{Bus, NatsServer};
 use crate::random::SeededRng;
 use crate::report::progress::say;
 use crate::stats::Spread;
@@ -34,27 +34,22 @@ pub enum Disturbance {
     Double,
     /// A node loses its disk, and another node replaces it
     Disk,
-    /// Nothing for a minute, to compare with `untraced`
+    /// Nothing, to compare with `untraced`
     Traced,
-    /// Traces are off for a minute. The nodes need --otlp
+    /// Traces are off. The nodes need --otlp
     Untraced,
-    /// Nothing for a minute, while a NATS server gets the events, to compare with `sink-down`
+    /// Nothing, while the sinks get the events, to compare with `sink-down`
     Sink,
-    /// The NATS server that gets the events is down for a minute
+    /// The servers of all sinks are down for the time of --outage
     SinkDown,
-    /// The NATS server stops, and is down during the following ones
-    SinkStop,
-    /// The NATS server starts again. The time since `sink-stop` is compared with as long a time
-    /// before it
-    SinkStart,
-    /// Riders pay by card for a minute, to compare with `unpaid`
+    /// Riders pay by card, to compare with `unpaid`
     Paid,
-    /// Nothing for a minute. The cluster collects no fares
+    /// Nothing. The cluster collects no fares
     Unpaid,
-    /// All drivers' phones exchange copies of trips for a minute, as often as the nodes allow, to
-    /// compare with `uncopied`
+    /// All drivers' phones exchange copies of trips as often as the nodes allow, to compare with
+    /// `uncopied`
     Copied,
-    /// Nothing for a minute. No phone exchanges copies
+    /// Nothing. No phone exchanges copies
     Uncopied,
 }
 
@@ -81,8 +76,6 @@ const BURST_TIMES: f64 = 3.0;
 const FREEZE_S: u32 = 3;
 const AWAY: Duration = Duration::from_secs(5);
 const DOUBLE: Duration = Duration::from_secs(60);
-/// How long traces, payments or copies are on or off.
-const COMPARED: Duration = Duration::from_secs(60);
 /// Payments and copies are switched on this long before their minute. Most rides that began earlier
 /// have ended by then, and phones have used up the bursts of backups that each node allows.
 const SWITCHED_BEFORE: Duration = Duration::from_secs(40);
@@ -95,8 +88,8 @@ const WHOLE_WITHIN_MS: u64 = 60_000;
 pub(super) struct Script<'a> {
     args: &'a RidesArgs,
     watch: &'a Watch<'a>,
-    /// The server that gets the events, if a disturbance needs it.
-    events: Option<&'a Mutex<(NatsServer, Bus)>>,
+    /// The servers of the sinks, if there are any.
+    servers: Option<&'a Mutex<SinkServers>>,
     switches: &'a Switches,
 }
 
@@ -104,10 +97,10 @@ impl<'a> Script<'a> {
     pub(super) const fn new(
         args: &'a RidesArgs,
         watch: &'a Watch<'a>,
-        events: Option<&'a Mutex<(NatsServer, Bus)>>,
+        servers: Option<&'a Mutex<SinkServers>>,
         switches: &'a Switches,
     ) -> Self {
-        Self { args, watch, events, switches }
+        Self { args, watch, servers, switches }
     }
 
     /// Finds the capacity, measures the cost of a ride, and disturbs the cluster.
@@ -125,9 +118,6 @@ impl<'a> Script<'a> {
         say(&format!("{held_per_s:.1} rides/s: {:.2} ms of the nodes' CPU for each", cost.cpu_ms));
         let mut dice = SeededRng::of(self.args.seed, "disturb");
         let mut done = Vec::new();
-        let mut down = None;
-        // When the NATS server stopped, in milliseconds of the run and since 1970.
-        let mut stopped = None;
         for disturbance in &self.args.disturb {
             let switch = self.switch(*disturbance);
             if let Some(switch) = switch {
@@ -136,46 +126,30 @@ impl<'a> Script<'a> {
             }
             let _earlier = self.trip_calls();
             let from_ms = self.now_ms();
-            let began = self.watch.nemesis.clock.wall().0;
             self.disturb(*disturbance, (held_per_s, capacity_per_s), &mut dice).await?;
             let to_ms = self.now_ms();
             let calls = self.trip_calls();
             if let Some(switch) = switch {
                 switch.send_replace(false);
             }
-            if *disturbance == Disturbance::SinkDown {
-                down = Some(began..self.watch.nemesis.clock.wall().0);
-            }
-            if *disturbance == Disturbance::SinkStop {
-                stopped = Some((from_ms, began));
-                continue;
-            }
             sleep(self.rest(*disturbance)).await;
-            if *disturbance == Disturbance::SinkStart {
-                if let Some((stopped_ms, stopped_wall_ms)) = stopped.take() {
-                    down = Some(stopped_wall_ms..began);
-                    let as_long_ms = stopped_ms.saturating_sub(from_ms - stopped_ms);
-                    let before = as_long_ms.max(held_from_ms)..stopped_ms;
-                    done.push((Disturbance::Sink, before, <[Spread; 2]>::default()));
-                    let during = stopped_ms..from_ms;
-                    done.push((Disturbance::SinkDown, during, <[Spread; 2]>::default()));
-                }
-            } else if *disturbance != Disturbance::None {
+            if *disturbance != Disturbance::None {
                 done.push((*disturbance, from_ms..to_ms, calls));
             }
         }
         let log = self.log(RideLog::default());
         let seconds = self.watch.seconds();
+        let outages = done.iter().filter(|(disturbance, ..)| *disturbance == Disturbance::SinkDown);
+        let sinks = outages.flat_map(|(_, outage, _)| {
+            self.watch.sinks.iter().map(|sink| CatchUp::of(sink, outage, &seconds))
+        });
+        let sinks = sinks.collect();
         let rows = done.into_iter().map(|(disturbance, when, calls)| {
             row(disturbance, &when, (held_per_s, self.args.recover), &log, &seconds, calls)
         });
         let rows = rows.collect();
         let RidesArgs { nodes, cars, .. } = *self.args;
-        let mut outage = None;
-        if let (Some(events), Some(down)) = (self.events, &down) {
-            outage = Some(events.lock().await.1.around(down));
-        }
-        Ok(Report { nodes, cars, capacity_per_s, held_per_s, cost, outage, rows, seconds })
+        Ok(Report { nodes, cars, capacity_per_s, held_per_s, cost, sinks, rows, seconds })
     }
 
     fn now_ms(&self) -> u64 {
@@ -208,8 +182,6 @@ impl<'a> Script<'a> {
             | Disturbance::Untraced
             | Disturbance::Sink
             | Disturbance::SinkDown
-            | Disturbance::SinkStop
-            | Disturbance::SinkStart
             | Disturbance::Unpaid
             | Disturbance::Uncopied => None,
         }
@@ -303,6 +275,7 @@ impl<'a> Script<'a> {
         dice: &mut SeededRng,
     ) -> Result<(), Failure> {
         let Watch { nemesis, client, rate, .. } = self.watch;
+        let compared = Duration::from_secs(self.args.compared);
         match disturbance {
             Disturbance::None => {}
             Disturbance::Burst => {
@@ -342,31 +315,27 @@ impl<'a> Script<'a> {
             | Disturbance::Paid
             | Disturbance::Unpaid
             | Disturbance::Copied
-            | Disturbance::Uncopied => sleep(COMPARED).await,
-            Disturbance::SinkDown => {
-                self.stop_sink(true).await;
-                sleep(COMPARED).await;
-                self.stop_sink(false).await;
-            }
-            Disturbance::SinkStop => self.stop_sink(true).await,
-            Disturbance::SinkStart => self.stop_sink(false).await,
+            | Disturbance::Uncopied => sleep(compared).await,
+            Disturbance::SinkDown => self.stop_sinks().await,
             Disturbance::Untraced => {
                 self.stop_traces(true, dice).await;
-                sleep(COMPARED).await;
+                sleep(compared).await;
                 self.stop_traces(false, dice).await;
             }
         }
         Ok(())
     }
 
-    /// Stops the NATS server that gets the events, or starts it again.
-    async fn stop_sink(&self, stops: bool) {
-        let Some(events) = self.events else { return };
-        let mut events = events.lock().await;
-        if stops {
-            events.0.stop().await;
-        } else if let Err(error) = events.0.calm().await {
-            say(&format!("the NATS server does not start again: {error}"));
+    /// Stops the servers of the sinks, and starts them again after the outage.
+    async fn stop_sinks(&self) {
+        let Some(servers) = self.servers else { return };
+        let mut servers = servers.lock().await;
+        if let Err(error) = servers.stop().await {
+            say(&format!("the servers of the sinks do not stop: {error}"));
+        }
+        sleep(Duration::from_secs(self.args.outage)).await;
+        if let Err(error) = servers.start().await {
+            say(&format!("the servers of the sinks do not start again: {error}"));
         }
     }
 
@@ -381,11 +350,6 @@ impl<'a> Script<'a> {
 }
 
 impl Disturbance {
-    /// Returns true if it needs a NATS server.
-    pub(super) fn needs_sink(self) -> bool {
-        matches!(self, Self::Sink | Self::SinkDown | Self::SinkStop | Self::SinkStart)
-    }
-
     /// Returns true if its time is compared with that of another one. Only the others have effects
     /// after their end.
     const fn is_compared(self) -> bool {
@@ -398,14 +362,9 @@ impl Disturbance {
             | Self::Unpaid
             | Self::Copied
             | Self::Uncopied => true,
-            Self::None
-            | Self::Burst
-            | Self::Freeze
-            | Self::Kill
-            | Self::Double
-            | Self::Disk
-            | Self::SinkStop
-            | Self::SinkStart => false,
+            Self::None | Self::Burst | Self::Freeze | Self::Kill | Self::Double | Self::Disk => {
+                false
+            }
         }
     }
 
@@ -432,8 +391,6 @@ impl Disturbance {
             Self::Untraced => "untraced",
             Self::Sink => "sink",
             Self::SinkDown => "sink-down",
-            Self::SinkStop => "sink-stop",
-            Self::SinkStart => "sink-start",
             Self::Paid => "paid",
             Self::Unpaid => "unpaid",
             Self::Copied => "copied",

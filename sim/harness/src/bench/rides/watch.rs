@@ -18,13 +18,6 @@ use std::time::Duration;
 const EVERY: Duration = Duration::from_secs(1);
 /// A node that does not return its counters within this time is left out.
 const COUNTERS_WITHIN: Duration = Duration::from_millis(500);
-/// The nodes' counters in the report.
-const COUNTED: [&str; 4] = [
-    "hansom_ledger_commands_total",
-    "hansom_ledger_reads_total",
-    "hansom_forwards_total",
-    "hansom_ledger_frames_total",
-];
 
 /// Figures since the last reading. Durations are 95th percentiles in milliseconds.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -64,6 +57,32 @@ pub struct Second {
     pub forwards: f64,
     /// Frames between the nodes' ledgers.
     pub frames: f64,
+    /// The sinks of events, by name.
+    pub sinks: BTreeMap<String, SinkSecond>,
+}
+
+/// What a sink has done since the last reading.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct SinkSecond {
+    /// Messages that it has acknowledged.
+    pub messages: f64,
+    /// How long the oldest event has waited that it lacks, in seconds.
+    pub lag_s: f64,
+}
+
+impl SinkSecond {
+    /// Compares two readings of each node that has answered both times.
+    fn of(sink: &str, nodes: &[[&Counters; 2]]) -> Self {
+        let labels = [("sink", sink), ("outcome", "acknowledged")];
+        let sent = |node: &Counters| node.with("hansom_sink_messages_total", &labels);
+        let mut second = Self::default();
+        for [before, now] in nodes {
+            second.messages += (sent(now).unwrap_or(0.0) - sent(before).unwrap_or(0.0)).max(0.0);
+            let lag_s = now.labelled("hansom_sink_lag_seconds", "sink", sink);
+            second.lag_s = second.lag_s.max(lag_s.unwrap_or(0.0));
+        }
+        second
+    }
 }
 
 /// The running totals, from which a [`Second`] has the differences.
@@ -78,7 +97,8 @@ struct Sums {
     cpu_us: Vec<u64>,
     client_cpu_us: u64,
     stolen: Stolen,
-    counted: Vec<[f64; COUNTED.len()]>,
+    /// The counters of each node. `None` if it has not answered.
+    counted: Vec<Option<Counters>>,
 }
 
 /// Reads all figures once a second.
@@ -88,6 +108,8 @@ pub(super) struct Watch<'a> {
     pub(super) tally: &'a ClientCounters,
     pub(super) history: &'a History,
     pub(super) rate: &'a Rate,
+    /// The names of the sinks.
+    pub(super) sinks: &'a [String],
     pub(super) seconds: Mutex<Vec<Second>>,
 }
 
@@ -131,22 +153,23 @@ impl Watch<'_> {
         }
     }
 
-    async fn counters(&self, seat: usize) -> [f64; COUNTED.len()] {
+    async fn counters(&self, seat: usize) -> Option<Counters> {
         let asked = tokio::time::timeout(COUNTERS_WITHIN, self.client.text_of(seat, "/metrics"));
-        let Ok(Ok(text)) = asked.await else { return [f64::NAN; COUNTED.len()] };
-        let counters = Counters::parse(&text);
-        COUNTED.map(|name| counters.sum(name).unwrap_or(f64::NAN))
+        Some(Counters::parse(&asked.await.ok()?.ok()?))
     }
 
     fn second(&self, before: &Sums, now: &Sums) -> Second {
         let lasted_us = (now.at_ms.saturating_sub(before.at_ms).max(1) * 1_000) as f64;
         let pct = |us: u64| 100.0 * us as f64 / lasted_us;
         // A restarted node counts from 0, and one that does not answer counts as idle.
-        let counted = |which: usize| {
-            let nodes = before.counted.iter().zip(&now.counted);
-            let grown = nodes.map(|(before, now)| now[which] - before[which]);
+        let nodes = before.counted.iter().zip(&now.counted);
+        let nodes: Vec<[&Counters; 2]> =
+            nodes.filter_map(|(before, now)| Some([before.as_ref()?, now.as_ref()?])).collect();
+        let counted = |name: &str| {
+            let grown = nodes.iter().filter_map(|[old, new]| Some(new.sum(name)? - old.sum(name)?));
             grown.filter(|grown| *grown > 0.0).sum()
         };
+        let sinks = self.sinks.iter().map(|sink| (sink.clone(), SinkSecond::of(sink, &nodes)));
         let same_nodes = before.processes == now.processes;
         let cpu = now.cpu_us.iter().enumerate().map(|(node, cpu_us)| {
             let earlier = if same_nodes { before.cpu_us[node] } else { *cpu_us };
@@ -170,10 +193,30 @@ impl Watch<'_> {
             cpu_pct: cpu.collect(),
             client_cpu_pct: pct(now.client_cpu_us.saturating_sub(before.client_cpu_us)),
             stolen_pct: now.stolen.since(&before.stolen),
-            commands: counted(0),
-            reads: counted(1),
-            forwards: counted(2),
-            frames: counted(3),
+            commands: counted("hansom_ledger_commands_total"),
+            reads: counted("hansom_ledger_reads_total"),
+            forwards: counted("hansom_forwards_total"),
+            frames: counted("hansom_ledger_frames_total"),
+            sinks: sinks.collect(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_acknowledged_messages_count_and_the_longest_lag() {
+        let node = |acknowledged: u32, lag_s: u32| {
+            Counters::parse(&format!(
+                "hansom_sink_messages_total{{sink=\"bus\",outcome=\"acknowledged\"}} {acknowledged}\n\
+                 hansom_sink_messages_total{{sink=\"bus\",outcome=\"failed\"}} {lag_s}\n\
+                 hansom_sink_messages_total{{sink=\"log\",outcome=\"acknowledged\"}} {lag_s}\n\
+                 hansom_sink_lag_seconds{{sink=\"bus\"}} {lag_s}\n"
+            ))
+        };
+        let nodes = [[&node(5, 0), &node(9, 7)], [&Counters::default(), &node(2, 3)]];
+        assert_eq!(SinkSecond::of("bus", &nodes), SinkSecond { messages: 6.0, lag_s: 7.0 });
     }
 }
