@@ -255,6 +255,9 @@ impl Cities {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::array::uniform3;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
 
     /// A square city of one degree, with its south-west corner here.
     fn square(lat: f64, lng: f64, to: Vec<u16>) -> City {
@@ -386,6 +389,46 @@ mod tests {
         ] {
             let refused = Cities::default().set(CityId(7), city).unwrap_err();
             assert!(refused.contains(says), "{refused}");
+        }
+    }
+
+    /// Latitude and longitude in tenths of a degree, from the middle of a map.
+    type Tenths = (i32, i32);
+
+    /// Returns true if a triangle contains a place: it is on the same hand of all sides. `None` if
+    /// it is on the line of a side.
+    fn is_in([a, b, c]: [Tenths; 3], (lat, lng): Tenths) -> Option<bool> {
+        let hands = [(a, b), (b, c), (c, a)].map(|(from, to)| {
+            ((to.0 - from.0) * (lng - from.1) - (to.1 - from.1) * (lat - from.0)).signum()
+        });
+        (!hands.contains(&0)).then(|| hands.iter().all(|hand| *hand == hands[0]))
+    }
+
+    proptest! {
+        #[test]
+        fn the_city_of_a_point_is_the_first_with_an_odd_number_of_rings_around_it(
+            middle_lng in prop_oneof![Just(0), Just(1_800), -1_800..1_800],
+            maps in vec(vec(uniform3((-20..20, -20..20)), 1..4), 1..5),
+            places in vec((-22..22, -22..22), 50),
+        ) {
+            let degrees = |(lat, lng): Tenths| {
+                let lng = (middle_lng + lng + 1_800).rem_euclid(3_600) - 1_800;
+                (f64::from(lat) / 10.0, f64::from(lng) / 10.0)
+            };
+            let mut cities = Cities::default();
+            for (triangles, id) in maps.iter().zip(1..) {
+                let rings = triangles.iter().map(|corners| corners.map(degrees).into()).collect();
+                cities.set(CityId(id), City { rings, ..square(0.0, 0.0, vec![]) }).unwrap();
+            }
+            for place in places {
+                let has = |triangles: &Vec<[Tenths; 3]>| {
+                    triangles.iter().try_fold(false, |odd, ring| Some(odd != is_in(*ring, place)?))
+                };
+                let Some(has) = maps.iter().map(has).collect::<Option<Vec<_>>>() else { continue };
+                let first = (1..).zip(has).find_map(|(id, has)| has.then_some(CityId(id)));
+                let (lat, lng) = degrees(place);
+                prop_assert_eq!(cities.at(at(lat, lng)), first, "{}, {}", lat, lng);
+            }
         }
     }
 }

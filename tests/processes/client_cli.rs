@@ -423,6 +423,26 @@ async fn a_change_that_nobody_answered_is_settled_by_the_same_command_with_its_k
 }
 
 #[tokio::test]
+async fn a_rider_agrees_to_a_surge_with_the_quote() {
+    let cluster = Cluster::start(1, &[]).await;
+    done(&cluster, "register rider ada").await;
+    let base = serde_json::json!({ "surge_min_bp": 15_000, "surge_max_bp": 15_000 });
+    let policy = serde_json::json!({ "version": 0, "body": { "base": base } });
+    cluster.ask(1, "PUT /v1/documents/policy").json(&policy).send().await.expect(200);
+    let ride = format!("--rider ada --from {PICKUP} --to {THERE}");
+    let sedan = eventually("the quote has the surge", async || {
+        let quotes = json(&cluster, &format!("quote {ride}")).await;
+        let mut rides = quotes["rides"].as_array()?.iter();
+        rides.find(|ride| ride["vehicle_type"] == "SEDAN" && ride["surge"] == 1.5).cloned()
+    })
+    .await;
+    in_order(&fails(&cluster, &format!("book {ride}"), 1).await, &["PRICE_CHANGED", "--quote"]);
+    let quote = sedan["quote"].as_str().unwrap();
+    let booked = json(&cluster, &format!("book {ride} --quote={quote}")).await;
+    assert_eq!(booked["surge_multiplier"], 1.5, "{booked}");
+}
+
+#[tokio::test]
 async fn a_quote_that_nobody_answered_may_be_repeated_without_a_key() {
     let mut quote = hansom();
     quote.args(["client", "--node", &format!("http://{}", free_address()), "quote"]);
