@@ -55,7 +55,7 @@ fn proves(report: &Value, kinds: &[&str]) {
         eprintln!("SKIPPED: the laws of events, there is no nats-server on this machine");
     }
     let operated = &report["figures"]["operated"];
-    for what in ["changes", "lists", "listed", "parked"] {
+    for what in ["changes", "lists", "listed", "parked", "quoted"] {
         assert!(operated[what].as_u64() > Some(0), "no {what}: {operated}");
     }
 }

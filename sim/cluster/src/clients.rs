@@ -301,7 +301,7 @@ impl City {
         for task in drivers.into_iter().chain(others) {
             task.await?;
         }
-        let acked = match operators {
+        let notes = match operators {
             Some(operators) => Some(operators.await?),
             None => None,
         };
@@ -309,8 +309,8 @@ impl City {
         self.read_back().await;
         self.accuse(payments::judge(&self).await);
         self.accuse(events::judge(&self).await);
-        if let Some(acked) = acked {
-            office::audit(&self, &acked).await;
+        if let Some(notes) = notes {
+            office::audit(&self, notes).await;
         }
         if let Some(calls) = calls {
             self.accuse(calls.await??);

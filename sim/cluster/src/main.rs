@@ -91,10 +91,13 @@ struct Args {
     /// Let an operator open the live map in every storm. Otherwise they do in one of 16.
     #[arg(long, conflicts_with = "rush")]
     map: bool,
+    /// Let every storm have two cities and their operators. Otherwise one of eight has.
+    #[arg(long, conflicts_with_all = ["rush", "paid"])]
+    cities: bool,
 
     /// Number of regions. With 2, the first one loses all machines and disks, and drivers' phones
     /// bring its trips to the second one.
-    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=2), conflicts_with_all = ["rush", "paid", "emergencies", "map"])]
+    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=2), conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities"])]
     regions: u16,
 
     /// Append each outcome to this file, and skip seeds whose outcome is in it. The table covers
@@ -200,6 +203,7 @@ impl Args {
             let storm = if paid { storm.paid() } else { storm };
             let storm = if calls { storm.called() } else { storm };
             let storm = if map { storm.watched() } else { storm };
+            let storm = if self.cities { storm.with_cities() } else { storm };
             Job::storm(seed, if regions { storm.in_two_regions(seed) } else { storm }, detail)
         };
         Job { plant: self.plant().map(Into::into), ..job }
@@ -214,8 +218,10 @@ impl Args {
         let paid = self.paid.then(|| vec!["--paid".to_owned()]);
         let calls = self.emergencies.then(|| vec!["--emergencies".to_owned()]);
         let map = self.map.then(|| vec!["--map".to_owned()]);
+        let cities = self.cities.then(|| vec!["--cities".to_owned()]);
         let regions = (self.regions > 1).then(|| vec!["--regions=2".to_owned()]);
-        let manners = rush.into_iter().chain(paid).chain(calls).chain(map).chain(regions);
+        let manners =
+            rush.into_iter().chain(paid).chain(calls).chain(map).chain(cities).chain(regions);
         manners.chain(only).chain(plant).flatten().collect()
     }
 }

@@ -349,6 +349,7 @@ fn outcome(job: &Job, city: &City, storm: Aftermath, took_ms: u64, trace: &Trace
         nexts: city.nexts.get(),
         edits: city.office.edits.get(),
         chosen: city.office.chosen.get(),
+        checks: city.office.checks.get(),
         alarms: city.cluster.centre().map_or(0, |centre| centre.alarms().len()),
         pictures: city.pictures.get(),
         restored,

@@ -18,7 +18,7 @@
 //! 8. **No trip is behind the copy** on its driver's phone ([`phones`]).
 //!
 //! [`cities`] and [`documents`] check what operators configure, for runs in which they do.
-//! [`lists`] checks the lists that they read, and [`cars`] the map of riders.
+//! [`lists`] checks the lists that they read, [`cars`] the map of riders, and [`surge`] quotes.
 //!
 //! Payments ([`payments`]), emergencies ([`incidents`]) and events ([`events`]) have laws of their
 //! own.
@@ -37,6 +37,7 @@ pub mod lists;
 pub mod lost_region;
 pub mod payments;
 pub mod phones;
+pub mod surge;
 #[cfg(test)]
 mod tests;
 

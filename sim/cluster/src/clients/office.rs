@@ -1,17 +1,23 @@
 //! The operators of a storm. They found two cities side by side, change prices, turn surge off and
-//! on, and offer bookings to drivers of their choice.
+//! on, and offer bookings to drivers of their choice. `inspector` observes meanwhile.
 
-use super::prices::{sedan, surge_of};
+mod inspector;
+
+use super::prices::{sedan, surge_line, surge_of};
 use super::{CORNER, City, maybe_id, place, settled, text, until};
 use crate::clients::phone::{NO_ANSWER, Phone, get_once};
 use crate::clients::retries::TRY_WITHIN;
 use crate::laws::Broken;
+use crate::laws::covered::Checks;
 use crate::world::hosts::name;
 use crate::world::libc_overrides;
+use futures_util::future::join_all;
+use inspector::Observed;
 use proto::BookingId;
 use serde_json::{Value, json};
 use sim_harness::checker::cities::Ride;
 use sim_harness::checker::documents::{self, AckedVersion, Version, VersionsPage};
+use sim_harness::checker::surge;
 use std::cell::Cell;
 use std::ops::Range;
 use std::rc::Rc;
@@ -24,6 +30,12 @@ pub const CITIES: &str = "a ride and its drivers belong to one city";
 const HISTORY: &str = "every version once in the history";
 /// The name of the law about the switch.
 const SWITCH: &str = "no surge while it is off";
+/// The name of the law about changes of documents.
+const SPREADS: &str = "a change reaches all nodes within two seconds";
+/// The name of the law about quotes.
+const ONE_SURGE: &str = "all nodes quote one surge, close to that of the neighbours";
+/// How long after the answer to a change a node may lack it.
+const SPREADS_WITHIN: Duration = Duration::from_secs(2);
 /// How long after a node has received the switch its prices may still have surge.
 const SURGE_ENDS_WITHIN: Duration = Duration::from_secs(2);
 
@@ -35,6 +47,8 @@ const SIZE: f64 = 0.2;
 const OFFERS: usize = 3;
 /// Pause after each of these offers, in milliseconds.
 const PAUSE_MS: Range<u64> = 100..700;
+/// The highest surge that a policy may allow, in basis points.
+const SURGE_MAX_BP: usize = 25_000;
 /// After so many changes of prices, operators turn surge off and on.
 const SWITCHED_EVERY: usize = 3;
 
@@ -45,6 +59,24 @@ pub struct Office {
     pub edits: Cell<usize>,
     /// Offers that reached a driver.
     pub chosen: Cell<usize>,
+    /// What they have checked.
+    pub checks: Cell<Checks>,
+}
+
+impl Office {
+    fn count(&self, add: impl FnOnce(&mut Checks)) {
+        let mut checks = self.checks.get();
+        add(&mut checks);
+        self.checks.set(checks);
+    }
+}
+
+/// What the operators know when all faults have ended.
+#[derive(Debug)]
+pub struct Notes {
+    /// The versions of the policy that were acknowledged.
+    acked: Vec<AckedVersion>,
+    observed: Observed,
 }
 
 /// The city in which the driver with this number works.
@@ -95,34 +127,49 @@ pub async fn found(city: &City) {
     .await;
 }
 
-/// Works until all faults have ended. Returns the versions of the policy that were acknowledged.
-pub async fn run(city: Rc<City>) -> Vec<AckedVersion> {
+/// Works until all faults have ended.
+pub async fn run(city: Rc<City>) -> Notes {
+    let (acked, observed) = tokio::join!(work(&city), inspector::run(&city));
+    Notes { acked, observed }
+}
+
+/// Returns the versions of the policy that were acknowledged.
+async fn work(city: &City) -> Vec<AckedVersion> {
     let mut phone = city.phone("office");
     let mut acked: Vec<AckedVersion> = Vec::new();
     while !city.is_closing() {
-        let why = format!("change {}", acked.len() + 1);
-        let surge_bp = 1_000 * phone.dice().one_of(11..19);
-        let rule = json!({ "set": { "surge_min_bp": surge_bp, "surge_max_bp": surge_bp } });
-        let body = json!({ "base": {}, "rules": [rule] });
-        let version = acked.last().map_or(0, |last| last.version);
-        let change = json!({ "version": version, "why": why, "body": body });
-        let set = match phone.put("/v1/documents/policy", change).await {
-            Err(refused) if refused.code == NO_ANSWER => return acked, // the run reports it
-            set => settled("changing the policy", set),
-        };
-        let version = set["version"].as_u64().unwrap_or(0);
-        acked.push(AckedVersion { version, why });
+        let surge_min_bp = 1_000 * phone.dice().one_of(11..19);
+        if set_surge(&mut phone, surge_min_bp, &mut acked).await.is_none() {
+            break; // the run reports it
+        }
         city.office.edits.set(acked.len());
         for _ in 0..OFFERS {
-            offer(&city, &mut phone).await;
+            offer(city, &mut phone).await;
             let pause = phone.dice().ms(PAUSE_MS);
             sleep(pause).await;
         }
         if acked.len().is_multiple_of(SWITCHED_EVERY) {
-            switch(&city, &mut phone).await;
+            switch(city, &mut phone).await;
         }
     }
     acked
+}
+
+/// Sets the lowest surge, and allows the highest. Returns the new version of the policy, or `None`
+/// without an answer.
+async fn set_surge(phone: &mut Phone, min_bp: usize, acked: &mut Vec<AckedVersion>) -> Option<u64> {
+    let why = format!("change {}", acked.len() + 1);
+    let rule = json!({ "set": { "surge_min_bp": min_bp, "surge_max_bp": SURGE_MAX_BP } });
+    let body = json!({ "base": {}, "rules": [rule] });
+    let version = acked.last().map_or(0, |last| last.version);
+    let change = json!({ "version": version, "why": why, "body": body });
+    let set = match phone.put("/v1/documents/policy", change).await {
+        Err(refused) if refused.code == NO_ANSWER => return None,
+        set => settled("changing the policy", set),
+    };
+    let version = set["version"].as_u64().unwrap_or(0);
+    acked.push(AckedVersion { version, why });
+    Some(version)
 }
 
 /// Offers a waiting booking to some driver, who may be busy or of another city.
@@ -192,9 +239,39 @@ async fn switched_off(phone: &mut Phone, node: usize) -> Option<u64> {
     (switch["body"] == true).then(|| switch["version"].as_u64())?
 }
 
-/// Checks the history of the policy, after all nodes have its last version.
-pub async fn audit(city: &City, acked: &[AckedVersion]) {
+/// Checks the laws of operators, after the cluster has come to rest.
+pub async fn audit(city: &City, notes: Notes) {
+    let Notes { mut acked, observed } = notes;
     let mut phone = city.phone("auditor");
+    observed.audit(city);
+    // Without a lowest surge, quotes show the table that was committed during the faults.
+    let Some(version) = set_surge(&mut phone, 10_000, &mut acked).await else { return };
+    sleep(SPREADS_WITHIN).await;
+    let nodes = city.cluster.running();
+    let versions = join_all(nodes.iter().map(|node| get_once(*node, "/v1/documents/policy"))).await;
+    for (node, known) in nodes.iter().zip(versions) {
+        if !known.as_ref().is_ok_and(|(_, policy)| policy["version"] == version) {
+            let what = format!("{} lacks version {version}: {known:?}", name(*node));
+            city.accuse([Broken::new(SPREADS, what)]);
+        }
+    }
+    compare_quotes(city, &nodes).await;
+    read_history(city, &mut phone, &acked).await;
+}
+
+/// Checks the surge that these nodes quote. No minute begins between the end of the faults and the
+/// end of the run.
+async fn compare_quotes(city: &City, nodes: &[usize]) {
+    let line = async |node: &usize| surge_line(&mut city.phone("passer-by"), *node).await;
+    let lines: Result<Vec<_>, _> = join_all(nodes.iter().map(line)).await.into_iter().collect();
+    let wrong = lines.as_deref().map_or_else(|refused| vec![refused.clone()], surge::judge);
+    city.accuse(wrong.into_iter().map(|what| Broken::new(ONE_SURGE, what)));
+    let slopes = lines.iter().flatten().filter(|line| line.varies()).count();
+    city.office.count(|checks| checks.slopes += slopes);
+}
+
+/// Checks the history of the policy.
+async fn read_history(city: &City, phone: &mut Phone, acked: &[AckedVersion]) {
     let mut history: Vec<Version> = Vec::new();
     let mut cursor = String::new();
     loop {

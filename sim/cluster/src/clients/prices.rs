@@ -1,8 +1,11 @@
 //! Riders who see the price before they book, while operators change it.
 
-use super::{City, id, place};
+use super::{CORNER, City, id, place};
 use crate::clients::phone::{Phone, Refused};
+use crate::clients::retries::TRY_WITHIN;
+use crate::world::hosts::name;
 use serde_json::{Value, json};
+use sim_harness::checker::surge::{Line, latitudes};
 use sim_harness::history::What;
 use std::ops::Range;
 use tokio::time::sleep;
@@ -40,6 +43,21 @@ async fn at_the_price(city: &City, phone: &mut Phone, ride: &Value) -> Result<Va
     let surge = booking["surge_multiplier"].as_f64().unwrap_or(f64::MAX);
     city.note(What::priced(id(&booking, "booking_id"), surge_of(&shown), surge));
     Ok(booking)
+}
+
+/// Asks a node for prices along a line that begins in the centre. The error is its first refusal.
+pub async fn surge_line(phone: &mut Phone, node: usize) -> Result<Line, String> {
+    let (south, lng) = CORNER;
+    let mut line = Line { node: name(node), surges: Vec::new() };
+    for lat in latitudes(south) {
+        let destination = json!({ "lat": lat + 0.01, "lng": lng });
+        let ride = json!({ "pickup": { "lat": lat, "lng": lng }, "destination": destination });
+        let ask = ("POST", "/v1/quotes", "price", Some(&ride));
+        let quotes = phone.try_at(node, TRY_WITHIN, ask).await;
+        let quotes = quotes.map_err(|why| format!("{} quotes no price: {why}", line.node))?;
+        line.surges.push(surge_of(&sedan(&quotes)));
+    }
+    Ok(line)
 }
 
 /// The price of a ride with an ordinary car.

@@ -5,6 +5,7 @@
 use crate::plan::fault::Kind;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::AddAssign;
 
 /// Minimum percentage of the planned faults that must have happened. Some wait for a state that
 /// does not occur: a wipe waits while a partition lacks a replica.
@@ -54,12 +55,36 @@ pub struct Done {
     pub edits: usize,
     /// Offers to drivers whom operators chose.
     pub chosen: usize,
+    /// What operators have checked.
+    pub checks: Checks,
     /// Emergencies that the dispatch centre got.
     pub alarms: usize,
     /// Pictures that the live map has shown.
     pub pictures: usize,
     /// Trips of a lost region that went on in the next one.
     pub restored: usize,
+}
+
+/// How much evidence the laws of operators had.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Checks {
+    /// Entries that whole lists had to have.
+    pub listed: usize,
+    /// How often a node showed a parked car.
+    pub parked: usize,
+    /// Ratings that were stored, each beside a second one.
+    pub ratings: usize,
+    /// Nodes that quoted a surge that varies between places.
+    pub slopes: usize,
+}
+
+impl AddAssign for Checks {
+    fn add_assign(&mut self, other: Self) {
+        self.listed += other.listed;
+        self.parked += other.parked;
+        self.ratings += other.ratings;
+        self.slopes += other.slopes;
+    }
 }
 
 /// Returns why a run is invalid. Empty if it is valid.
@@ -114,6 +139,7 @@ mod tests {
         nexts: 0,
         edits: 0,
         chosen: 0,
+        checks: Checks { listed: 0, parked: 0, ratings: 0, slopes: 0 },
         alarms: 0,
         pictures: 0,
         restored: 0,

@@ -47,6 +47,8 @@ const PAYS_MS: u64 = 30_000;
 /// Seeds modulo 32 of the storms with two cities, in which operators change prices and offer
 /// bookings to drivers. None of them is in `NEXTS`, or a seed that once found a mistake.
 const OFFICES: [u64; 4] = [2, 22, 28, 31];
+/// How much longer such a storm may take: operators compare the prices of all nodes.
+const OFFICES_MS: u64 = 10_000;
 /// Seeds modulo 64 of the storms in which riders call for help. None of them is in another list, or
 /// a seed that once found a mistake.
 const CALLS: [u64; 8] = [15, 18, 32, 35, 38, 43, 46, 59];
@@ -152,7 +154,6 @@ impl Schedule {
         // The seed is odd then, so there are no clock jumps.
         let changes = seed % CHANGES_IN == 1;
         let nexts = NEXTS.contains(&(seed % 32));
-        let office = OFFICES.contains(&(seed % 32));
         let request_takes = Duration::ZERO;
         let storm = Self {
             founders,
@@ -164,16 +165,24 @@ impl Schedule {
             changes,
             nexts,
             pays: false,
-            office,
+            office: false,
             calls: false,
             map: false,
             faults,
             heal,
             end,
         };
+        let storm = if OFFICES.contains(&(seed % 32)) { storm.with_cities() } else { storm };
         let storm = if MAPS.contains(&(seed % 64)) { storm.watched() } else { storm };
         let storm = if CALLS.contains(&(seed % 64)) { storm.called() } else { storm };
         if PAYS.contains(&(seed % 16)) { storm.paid() } else { storm }
+    }
+
+    /// The same plan with two cities and their operators. These replace the policy, so no rider
+    /// pays by card.
+    pub fn with_cities(self) -> Self {
+        let end = self.end.max(Duration::from_millis(END_MS + OFFICES_MS));
+        Self { office: true, pays: false, end, ..self }
     }
 
     /// The same plan with riders who call for help.

@@ -1,6 +1,6 @@
 //! Figures of many runs: faults, completed work, and broken laws.
 
-use crate::laws::covered;
+use crate::laws::covered::{self, Checks};
 use crate::plan::fault::Kind;
 use crate::run::{Outcome, replay};
 use comfy_table::{ContentArrangement, Table, presets};
@@ -103,6 +103,8 @@ pub struct Figures {
     pub edits: usize,
     /// Offers to drivers whom operators chose.
     pub chosen: usize,
+    /// What operators have checked.
+    pub checks: Checks,
     /// Emergencies that the dispatch centre got.
     pub alarms: usize,
     /// Pictures that the live map has shown.
@@ -202,6 +204,7 @@ impl Figures {
         self.nexts += done.nexts;
         self.edits += done.edits;
         self.chosen += done.chosen;
+        self.checks += done.checks;
         self.alarms += done.alarms;
         self.pictures += done.pictures;
         self.restored += done.restored;
@@ -287,6 +290,12 @@ impl Figures {
         if self.edits > 0 {
             let value = format!("{} changes of prices, {} offers", self.edits, self.chosen);
             row("operators", value);
+            let Checks { listed, parked, ratings, slopes } = self.checks;
+            let value = format!(
+                "{listed} entries of lists, {parked} views of parked cars, {ratings} ratings, \
+                 {slopes} lines of surge"
+            );
+            row("they checked", value);
         }
         if self.alarms > 0 {
             row("emergencies", format!("{} at the dispatch centre", self.alarms));

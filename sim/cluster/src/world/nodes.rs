@@ -11,7 +11,7 @@ pub use crate::world::hosts::http;
 use crate::world::hosts::ip;
 pub use crate::world::hosts::name;
 use crate::world::hosts::seat;
-use crate::world::libc_overrides::EPOCH;
+use crate::world::libc_overrides::{self, EPOCH};
 use crate::world::net::{PacketLoss, Simulated};
 use crate::world::provider::SimulatedProvider;
 use crate::world::replicas::Replicas;
@@ -400,6 +400,13 @@ impl Cluster {
     /// Applies a function to all disks of a machine.
     pub fn with_disks(&self, index: usize, what: impl Fn(&MemoryDisk)) {
         self.machine(index).disks.borrow().all().into_iter().for_each(what);
+    }
+
+    /// What a machine's wall clock shows, in milliseconds since 1970.
+    pub fn wall_ms(&self, index: usize) -> u64 {
+        let right = EPOCH + libc_overrides::now();
+        let right_ms = u64::try_from(right.as_millis()).expect("this century");
+        right_ms.saturating_add_signed(self.machine(index).off.load(Ordering::Relaxed))
     }
 
     /// Sets the error of a machine's wall clock, in milliseconds.

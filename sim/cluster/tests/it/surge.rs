@@ -3,12 +3,13 @@
 
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{Lines, Party, Phone};
-use sim_cluster::clients::prices::{sedan, surge_of};
-use sim_cluster::clients::retries::{Rules, TRY_WITHIN};
+use sim_cluster::clients::prices::{sedan, surge_line, surge_of};
+use sim_cluster::clients::retries::Rules;
 use sim_cluster::clients::{CORNER, now_ms, open, settled, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit_with_crashes;
 use sim_cluster::world::libc_overrides;
+use sim_harness::checker::surge;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -31,14 +32,11 @@ const OFF_S: u64 = 7;
 const CHANGES_WITHIN: Duration = Duration::from_secs(1);
 /// How long after the switch prices may have surge.
 const ENDS_WITHIN: Duration = Duration::from_secs(2);
-/// The places whose prices are compared: a line of 11 km. Two that follow each other are in the
-/// same area, or in neighbouring ones.
-const PLACES: u8 = 21;
-const STEP_DEGREES: f64 = 0.005;
 
-fn ride(lat: f64) -> Value {
-    let destination = json!({ "lat": lat + 0.02, "lng": CORNER.1 });
-    json!({ "pickup": { "lat": lat, "lng": CORNER.1 }, "destination": destination })
+fn ride() -> Value {
+    let (lat, lng) = CORNER;
+    let destination = json!({ "lat": lat + 0.02, "lng": lng });
+    json!({ "pickup": { "lat": lat, "lng": lng }, "destination": destination })
 }
 
 async fn rider(name: &str, lines: &Rc<Lines>) -> Phone {
@@ -51,34 +49,24 @@ async fn rider(name: &str, lines: &Rc<Lines>) -> Phone {
 
 /// Returns the surge at all places, which must be the same at every node.
 async fn surges(rider: &mut Phone) -> Vec<f64> {
-    let mut by_node = Vec::new();
+    let mut lines = Vec::new();
     for node in NODES {
-        let mut line = Vec::new();
-        for place in 0..PLACES {
-            let ride = ride(CORNER.0 + STEP_DEGREES * f64::from(place));
-            let ask = ("POST", "/v1/quotes", "price", Some(&ride));
-            let quotes = rider.try_at(node, TRY_WITHIN, ask).await.expect("a price");
-            line.push(surge_of(&sedan(&quotes)));
-        }
-        by_node.push(line);
+        lines.push(surge_line(rider, node).await.expect("prices"));
     }
-    assert!(by_node.iter().all(|line| *line == by_node[0]), "nodes differ: {by_node:?}");
-    let line = by_node.swap_remove(0);
-    let flat = line.windows(2).all(|pair| (pair[0] - pair[1]).abs() < 0.401);
-    assert!(flat, "neighbours differ by more than 0.4: {line:?}");
-    line
+    assert_eq!(surge::judge(&lines), Vec::<String>::new());
+    lines.swap_remove(0).surges
 }
 
 /// Books at a price that the rider was shown. Returns the surge of the booking.
 async fn book(rider: &mut Phone, shown: &Value) -> f64 {
-    let mut body = ride(CORNER.0);
+    let mut body = ride();
     body["quote"] = shown["quote"].clone();
     let booking = settled("booking", rider.post("/v1/bookings", body).await);
     booking["surge_multiplier"].as_f64().expect("a factor")
 }
 
 async fn shown(rider: &mut Phone) -> Value {
-    sedan(&settled("asking for prices", rider.post("/v1/quotes", ride(CORNER.0)).await))
+    sedan(&settled("asking for prices", rider.post("/v1/quotes", ride()).await))
 }
 
 /// Returns the node that is off at a time.
@@ -109,7 +97,7 @@ fn all_nodes_show_one_surge_and_nobody_pays_more_than_they_were_shown() {
             sleep(BOOKED_AT.saturating_sub(libc_overrides::now())).await;
             for n in 0..RIDERS {
                 let mut rider = rider(&format!("rider {n}"), &lines).await;
-                settled("booking", rider.post("/v1/bookings", ride(CORNER.0)).await);
+                settled("booking", rider.post("/v1/bookings", ride()).await);
             }
             let mut here = Vec::new();
             let mut quote = Value::Null;
@@ -132,7 +120,8 @@ fn all_nodes_show_one_surge_and_nobody_pays_more_than_they_were_shown() {
             let off = json!({ "body": true });
             settled("turning surge off", operator.put("/v1/documents/off.surge", off).await);
             sleep(ENDS_WITHIN).await;
-            assert_eq!(surges(&mut late).await, [1.0; PLACES as usize]);
+            let line = surges(&mut late).await;
+            assert!(line.iter().all(|surge| *surge == 1.0), "{line:?}");
             assert_eq!(book(&mut late, &quote).await, 1.0);
             Ok(())
         })

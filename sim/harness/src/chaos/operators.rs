@@ -1,13 +1,14 @@
 //! The operators of a run. While faults occur, they change prices, offer waiting bookings to
 //! drivers of their choice, read lists, and let both sides rate a trip twice. After the last fault,
-//! they check how soon changes apply on every node. At the end, they check the history of the
-//! policy, the city of each ride, the lists, and where riders saw parked cars.
+//! they check how soon changes apply on every node, and compare quotes. At the end, they check the
+//! history of the policy, the city of each ride, the lists, and where riders saw parked cars.
 
 use super::laws::Broken;
 use crate::checker::cars;
 use crate::checker::cities::{self, Ride};
 use crate::checker::documents::{self, AckedVersion, Version, VersionsPage};
 use crate::checker::lists::{self, Checked, WholeList};
+use crate::checker::surge::{self, Line};
 use crate::city::City;
 use crate::city::synthetic::{middles, town_of};
 use crate::clients::addresses::Door;
@@ -18,6 +19,7 @@ use crate::clients::workload::People;
 use crate::demo::cities::{policy, prices};
 use crate::history::{History, Seen, Step, What};
 use crate::random::SeededRng;
+use futures_util::future::join_all;
 use proto::api::{BookingList, Cars, DriverFix, Fix, ListedBooking, NewQuote};
 use proto::client::{Party, RetryPolicy};
 use proto::record::VehicleType;
@@ -27,6 +29,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -57,6 +60,13 @@ const LIST_WITHIN: Duration = Duration::from_secs(5);
 const PARKED: VehicleType = VehicleType::Suv;
 /// How far north of the middle of the first city they stand, in degrees. Two are in the same cell.
 const PARKED_NORTH: [f64; 3] = [0.0, 0.0, 0.01];
+/// The highest surge, in basis points. Nodes compute the surge from riders and cars up to there.
+const SURGE_MAX_BP: usize = 20_000;
+/// How far south of the middle of the first city the line of quotes begins, in degrees.
+const LINE_SOUTH: f64 = 0.04;
+/// Quotes are compared in this part of a minute only, in milliseconds. Before it, a node may still
+/// have the last table.
+const QUOTED_MS: Range<u64> = 1_000..50_000;
 /// The limits of a request to one node.
 const ONE_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 2_000, try_ms: 2_000 };
 
@@ -75,6 +85,8 @@ pub struct Done {
     pub listed: usize,
     /// How often a node showed a parked car.
     pub parked: usize,
+    /// Number of nodes whose quotes were compared.
+    pub quoted: usize,
 }
 
 /// The operators.
@@ -169,7 +181,8 @@ impl<'a> Operators<'a> {
     /// Works until all faults have ended.
     pub(super) async fn work(&mut self, over: &AtomicBool) {
         while !over.load(Ordering::Relaxed) {
-            self.change_prices().await;
+            let surge_min_bp = 11_000 + 1_000 * self.dice.below(4);
+            self.change_prices(surge_min_bp).await;
             self.read_list().await;
             let seat = self.dice.below(self.seats.len());
             self.look_at_cars(seat).await;
@@ -181,12 +194,11 @@ impl<'a> Operators<'a> {
         }
     }
 
-    /// Sets another surge. Returns the new version of the policy, or `None` without an answer.
-    async fn change_prices(&mut self) -> Option<u64> {
+    /// Sets the lowest surge. Returns the new version of the policy, or `None` without an answer.
+    async fn change_prices(&mut self, surge_min_bp: usize) -> Option<u64> {
         self.tried += 1;
         let why = format!("change {}", self.tried);
-        let surge_bp = 11_000 + 1_000 * self.dice.below(4);
-        let surge = json!({ "surge_min_bp": surge_bp, "surge_max_bp": surge_bp });
+        let surge = json!({ "surge_min_bp": surge_min_bp, "surge_max_bp": SURGE_MAX_BP });
         let mut rules = prices();
         rules.push(json!({ "set": surge }));
         let body = policy(rules);
@@ -323,8 +335,9 @@ impl<'a> Operators<'a> {
         for seat in 0..self.seats.len() {
             self.look_at_cars(seat).await;
         }
-        for _ in 0..CALM_CHANGES {
-            let Some(version) = self.change_prices().await else {
+        // The last change has no lowest surge, so quotes then show the table.
+        for tenths in (0..CALM_CHANGES).rev() {
+            let Some(version) = self.change_prices(10_000 + 1_000 * tenths).await else {
                 let what = "the policy could not be changed after the last fault";
                 self.broken.push(Broken::new("documents", what));
                 return;
@@ -341,7 +354,39 @@ impl<'a> Operators<'a> {
                 }
             }
         }
+        self.compare_quotes().await;
         self.switch().await;
+    }
+
+    /// Checks the surge that all nodes quote along a line through the first city.
+    async fn compare_quotes(&mut self) {
+        while !QUOTED_MS.contains(&(self.clock.wall().0 % 60_000)) {
+            sleep(PAUSE).await;
+        }
+        let minute = self.minute();
+        let lines = join_all((0..self.seats.len()).map(|seat| self.surge_line(seat))).await;
+        let lines: Vec<Line> = lines.into_iter().flatten().collect();
+        if self.minute() == minute {
+            self.done.quoted = lines.len();
+            let wrong = surge::judge(&lines).into_iter();
+            self.broken.extend(wrong.map(|what| Broken::new("one surge", what)));
+        }
+    }
+
+    /// Returns what a node quotes. `None` if it does not answer.
+    async fn surge_line(&self, seat: usize) -> Option<Line> {
+        let (middle, lng) = middles()[0];
+        let rider = RiderId::of_name("operators");
+        let mut ride = self.ride.clone()?;
+        ride.destination = Point::from_degrees(middle, lng + 0.01).ok()?.into();
+        let mut surges = Vec::new();
+        for lat in surge::latitudes(middle - LINE_SOUTH) {
+            ride.pickup = Point::from_degrees(lat, lng).ok()?.into();
+            let quotes = self.seats[seat].quote(rider, &ride).await.ok()?;
+            let sedan = quotes.rides.iter().find(|it| it.vehicle_type == VehicleType::Sedan)?;
+            surges.push(sedan.surge);
+        }
+        Some(Line { node: format!("seat {}", seat + 1), surges })
     }
 
     async fn has(&self, seat: usize, version: u64) -> bool {

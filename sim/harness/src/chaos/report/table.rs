@@ -36,7 +36,7 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
             of.looks
         )
     };
-    let Done { changes, offers, ratings, lists, listed, parked } = figures.operated;
+    let Done { changes, offers, ratings, lists, listed, parked, quoted } = figures.operated;
     let NoticeFigures { pushes, sms, failed, unanswered } = figures.notices;
     let after = figures.notice_after_ms;
     let states: Vec<String> =
@@ -103,7 +103,8 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
             "operators",
             format!(
                 "{changes} changes of prices, {offers} offers, {ratings} ratings, {lists} lists with \
-                 {listed} expected bookings, {parked} views of parked cars"
+                 {listed} expected bookings, {parked} views of parked cars, \
+                 quotes of {quoted} nodes"
             ),
         ),
         row(
