@@ -14,6 +14,9 @@ use tokio::time::sleep;
 const LOOKS_MS: Range<u64> = 0..2_000;
 /// How often a rider asks for the price of one ride. Nodes with a wrong clock refuse valid quotes.
 const QUOTES_MAX: usize = 20;
+/// How far east of the centre a line of prices is, in degrees. With two cities, the area of the
+/// riders belongs to the eastern one, so only its table has their surge.
+const LINE_EAST: f64 = 0.000_1;
 /// Refusals after which the rider asks for the price again. A node that has just started may lack a
 /// city.
 const AGAIN: &[&str] = &["PRICE_CHANGED", "NOT_SERVED"];
@@ -47,7 +50,8 @@ async fn at_the_price(city: &City, phone: &mut Phone, ride: &Value) -> Result<Va
 
 /// Asks a node for prices along a line that begins in the centre. The error is its first refusal.
 pub async fn surge_line(phone: &mut Phone, node: usize) -> Result<Line, String> {
-    let (south, lng) = CORNER;
+    let south = CORNER.0;
+    let lng = CORNER.1 + LINE_EAST;
     let mut line = Line { node: name(node), surges: Vec::new() };
     for lat in latitudes(south) {
         let destination = json!({ "lat": lat + 0.01, "lng": lng });
