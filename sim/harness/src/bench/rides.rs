@@ -99,7 +99,7 @@ pub struct RidesArgs {
     /// How long the load continues after each disturbance, in seconds. The first 15 do not count.
     #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(45..=3_600))]
     pub recover: u64,
-    /// How long the times last that are compared, such as `paid` and `unpaid`, in seconds.
+    /// Duration of each compared disturbance, such as `paid` and `unpaid`, in seconds.
     #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(5..=3_600))]
     pub compared: u64,
     /// How long `sink-down` lasts, in seconds.

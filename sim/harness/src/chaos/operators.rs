@@ -335,7 +335,7 @@ impl<'a> Operators<'a> {
         for seat in 0..self.seats.len() {
             self.look_at_cars(seat).await;
         }
-        // The last change has no lowest surge, so quotes then show the table.
+        // The last change sets the lowest surge to 1, so quotes then show the table.
         for tenths in (0..CALM_CHANGES).rev() {
             let Some(version) = self.change_prices(10_000 + 1_000 * tenths).await else {
                 let what = "the policy could not be changed after the last fault";

@@ -316,7 +316,7 @@ impl<'a> Script<'a> {
             | Disturbance::Unpaid
             | Disturbance::Copied
             | Disturbance::Uncopied => sleep(compared).await,
-            Disturbance::SinkDown => self.stop_sinks().await,
+            Disturbance::SinkDown => self.interrupt_sinks().await,
             Disturbance::Untraced => {
                 self.stop_traces(true, dice).await;
                 sleep(compared).await;
@@ -327,7 +327,7 @@ impl<'a> Script<'a> {
     }
 
     /// Stops the servers of the sinks, and starts them again after the outage.
-    async fn stop_sinks(&self) {
+    async fn interrupt_sinks(&self) {
         let Some(servers) = self.servers else { return };
         let mut servers = servers.lock().await;
         if let Err(error) = servers.stop().await {
