@@ -16,7 +16,7 @@ mod warnings;
 mod zones;
 
 pub(crate) use documents::{DocumentsArgs, SwitchArgs, documents, switch};
-pub(crate) use partitions::{Action, drain};
+pub(crate) use partitions::{Action, change_nodes};
 pub(crate) use payments::{PaymentsCommand, payments};
 pub(crate) use policy::{PolicyArgs, policy};
 pub(crate) use region::{RegionArgs, region};
@@ -40,10 +40,6 @@ use warnings::{Ring, not_ready, warnings};
 const WITHIN: Duration = Duration::from_secs(5);
 /// The most split cells in a table; a hundred lines would hide the rest.
 const SPLITS_SHOWN: usize = 40;
-
-/// What `ring` shows instead of warnings if the node does not know its cluster yet.
-const NOT_JOINED: &str = "not part of a cluster yet: start all nodes of --initial-nodes, or check \
-                          --seeds, --cluster-key and --cluster";
 
 /// The node to query, and the format of its answer.
 #[derive(Debug, Clone, clap::Args)]
@@ -168,6 +164,11 @@ pub(crate) async fn ring(args: RingArgs) -> ExitCode {
             let reasons = if cluster.ready { Vec::new() } else { not_ready(door).await };
             // A gateway gets no warnings, and an older node has none.
             Ok(Ring { cluster, reasons, warnings: warnings(door).await.ok().flatten() })
+        }
+        Err(ToolError::Refused { node, problem }) => {
+            // A node that waits for its seeds names them only there.
+            let problem = [vec![problem], not_ready(door).await].concat().join("\n  ");
+            Err(ToolError::Refused { node, problem })
         }
         Err(error) => Err(error),
     };
@@ -313,14 +314,11 @@ fn ring_table(ring: &Ring) -> String {
         (false, false) => format!("not ready: {}", ring.reasons.join(", ")),
     };
     let splits = split_table(view);
-    let warnings = match view.partitions {
-        Some(_) => warnings::lines(ring.warnings.as_deref()),
-        None => NOT_JOINED.to_owned(),
-    };
+    let warnings = warnings::lines(ring.warnings.as_deref());
     format!(
-        "cluster {}, view of {} ({ready})\n{members}\npartitions {partitions} · feature level \
+        "cluster {} ({}), view of {} ({ready})\n{members}\npartitions {partitions} · feature level \
          {level} · ring {} · split table {}{splits}\n{warnings}",
-        view.cluster, view.node, view.ring_version, view.split_version
+        view.cluster, view.cluster_id, view.node, view.ring_version, view.split_version
     )
 }
 
@@ -365,23 +363,22 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_its_cluster_tells_what_it_waits_for() {
+    fn a_node_that_is_not_ready_tells_what_it_waits_for() {
         let cluster = Cluster {
             cluster: "hansom".to_owned(),
+            cluster_id: "0".repeat(16),
             node: NodeId(1),
             ring_version: String::new(),
             split_version: String::new(),
             splits: Vec::new(),
             ready: false,
             members: Vec::new(),
-            partitions: None,
+            partitions: Some(64),
             level: None,
         };
         let reasons = vec!["sees 1 of the 2 members it must see".to_owned()];
-        let mut ring = Ring { cluster, reasons, warnings: Some(Vec::new()) };
+        let ring = Ring { cluster, reasons, warnings: Some(Vec::new()) };
         let text = ring_table(&ring);
-        assert!(text.contains("not ready: sees 1") && text.ends_with(NOT_JOINED), "{text}");
-        ring.cluster.partitions = Some(64);
-        assert!(ring_table(&ring).ends_with("no warnings"));
+        assert!(text.contains("not ready: sees 1"), "{text}");
     }
 }

@@ -50,7 +50,7 @@ Exit status: 0 done, 1 failed, 2 bad usage or configuration.";
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a node, or move its replicas to other nodes (`hansom node drain`).
+    /// Run a node, or take one out of its cluster (`hansom node drain`, `hansom node remove`).
     Node(Box<NodeCommand>),
     /// Show the members of a cluster and what each owns.
     Ring(commands::RingArgs),
@@ -156,9 +156,7 @@ fn small_pages() -> std::io::Result<()> {
 async fn run(command: Command) -> ExitCode {
     match command {
         Command::Node(command) => match *command {
-            NodeCommand { action: Some(commands::Action::Drain(args)), .. } => {
-                commands::drain(args).await
-            }
+            NodeCommand { action: Some(action), .. } => commands::change_nodes(action).await,
             NodeCommand { action: None, args } => Box::pin(node::run(args)).await,
         },
         Command::Ring(args) => commands::ring(args).await,

@@ -150,6 +150,24 @@ groups:
             `hansom ring --partitions` shows the partition. Start its `voters`. If all partitions have a leader, a new
             node is missing among the targets of Prometheus.
 
+      - alert: HansomUnderReplicated
+        expr: sum by (job, region) (hansom_partitions_under_replicated) > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $value }} partitions have fewer voters than --replicas"
+          action: The cluster survives fewer failures than it should. `hansom ring` says how many nodes to add.
+
+      - alert: HansomForeignCluster
+        expr: hansom_foreign_nodes > 0
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} meets a node of another cluster"
+          action: >
+            The two clusters exchange nothing, but clients may reach both. `hansom ring` names the address. Take
+            the wrong nodes out of the load balancer, and correct --seeds or empty their data directories.
+
       - alert: HansomTakeoverSlow
         expr: >
           histogram_quantile(0.95, sum by (job, region, le) (rate(hansom_takeover_seconds_bucket[1h]))) > 3

@@ -20,6 +20,9 @@ tests:
       - { series: 'hansom_partitions_led{job="hansom",instance="a"}', values: 22x480 }
       - { series: 'hansom_partitions_led{job="hansom",instance="b"}', values: 22x480 }
       - { series: 'hansom_partitions_led{job="hansom",instance="c"}', values: 21x480 }
+      # A node has just joined, and the partitions are adding it as a voter.
+      - { series: 'hansom_partitions_under_replicated{job="hansom",instance="a"}', values: 0x455 22x24 }
+      - { series: 'hansom_foreign_nodes{job="hansom",instance="a"}', values: 0x480 }
       # A deployment an hour and a half ago moved all partitions.
       - { series: 'process_start_time_seconds{job="hansom",instance="a"}', values: -9000x119 1800x360 }
       - { series: 'hansom_leadership_return_seconds_count{job="hansom",instance="a"}', values: 0x119 65x360 }
@@ -89,6 +92,8 @@ tests:
       - { series: 'hansom_peers_connected{job="hansom",instance="a"}', values: 0x480 }
       - { series: 'hansom_partitions{job="hansom",instance="a"}', values: 65x480 }
       - { series: 'hansom_partitions_led{job="hansom",instance="a"}', values: 64x480 }
+      - { series: 'hansom_partitions_under_replicated{job="hansom",instance="a"}', values: 20x480 }
+      - { series: 'hansom_foreign_nodes{job="hansom",instance="a"}', values: 1x480 }
       - { series: 'process_start_time_seconds{job="hansom",instance="a"}', values: -9000x480 }
       - { series: 'hansom_leadership_return_seconds_count{job="hansom",instance="a"}', values: 0x400 65x80 }
       - { series: 'hansom_takeover_seconds_bucket{job="hansom",instance="a",le="1"}', values: 0x480 }
@@ -169,6 +174,8 @@ tests:
           - { labels: '{alertname="HansomOffersRefused"}', value: 1 }
           - { labels: '{alertname="HansomOverloaded"}', value: 1 }
           - { labels: '{alertname="HansomPartitionWithoutLeader"}', value: 1 }
+          - { labels: '{alertname="HansomUnderReplicated"}', value: 1 }
+          - { labels: '{alertname="HansomForeignCluster"}', value: 1 }
           - { labels: '{alertname="HansomPaymentServiceFails"}', value: 1 }
           - { labels: '{alertname="HansomPaymentsOpen"}', value: 1 }
           - { labels: '{alertname="HansomPeersDisconnected"}', value: 1 }

@@ -23,7 +23,7 @@
 //! The votes and entries of all groups are in one write-ahead log. Snapshots and segments of
 //! archived history are in a second store. Both are [`LogStore`]s. An index in [`SledPages`] finds
 //! the archived records, and is rebuilt if it is lost. [`MemoryDisk`] is a disk for simulations
-//! that loses unsynced writes. A directory belongs to one node of one cluster. Damage is an error
+//! that loses unsynced writes. A directory belongs to one node. Damage is an error
 //! when the store is opened, with group and key. Nothing is skipped.
 
 mod contract;
@@ -44,7 +44,7 @@ pub use partitions::Partitions;
 pub use peers::{FRAME_MAX, Lane, Peers, Receive, Unreachable};
 pub use replicated::Replicated;
 pub use store::{
-    Batch, Capped, DirectoryError, Identity, LogStore, MemoryDisk, MemoryPages, MemoryStore, Pages,
+    Batch, Capped, DirectoryError, DiskId, LogStore, MemoryDisk, MemoryPages, MemoryStore, Pages,
     Pair, SledPages, Store, StoreError,
 };
 pub use task_monitor::{TaskMonitor, restarted};

@@ -7,7 +7,7 @@
 //! | `offline` | inspects, verifies and recovers the data directory of a stopped node |
 //! | `open` | opens the stores and starts the background tasks |
 //! | `peer_requests` | answers other ledgers |
-//! | `tasks` | background tasks: joining, feature levels, heartbeats and elections, members, old replicas |
+//! | `tasks` | background tasks: the first start, feature levels, heartbeats and elections, members, old replicas |
 //! | `ledger_impl` | the `Ledger` trait, for the actors |
 //! | `cluster_changes` | requests to group 0: documents, split cells |
 //! | `leader_hints` | the probable leader of a group |
@@ -15,7 +15,8 @@
 //! | `raft` | all code that names openraft |
 //! | `messages` | messages between ledgers |
 //! | `state` | the state of one replica, its snapshots, and its history |
-//! | `founding` | the founders and the ids of their disks, as stored |
+//! | `bootstrap` | the rules by which an empty node joins or bootstraps a cluster |
+//! | `origin` | the disk, cluster and id of this node, as stored |
 //! | `journal` | the write-ahead log of the node |
 //! | `settings` | settings, dependencies and errors |
 //! | `cluster` | the state of group 0: nodes, and the plan for replicas |
@@ -23,12 +24,12 @@
 //! | `handover` | how long a group has no leader during a hand-over |
 //! | `figures` | the progress of replicas, and groups taken over after a failure |
 
+pub mod bootstrap;
 mod clocks;
 pub(crate) mod cluster;
 mod cluster_changes;
 mod faults;
 mod figures;
-mod founding;
 #[cfg(test)]
 mod fuzz;
 mod handover;
@@ -38,6 +39,7 @@ mod ledger_impl;
 pub(crate) mod messages;
 pub mod offline;
 mod open;
+mod origin;
 mod peer_requests;
 mod raft;
 mod settings;
@@ -47,11 +49,11 @@ mod tasks;
 
 pub use cluster::documents::{Document, DocumentVersions, NewDocument, StoredVersion};
 pub use cluster::rejected::{ChangeRejected, DOCUMENT_BYTES_MAX};
-pub use cluster::{CLUSTER_GROUP, Cluster, DiskId, NodeEntry, NodeStatus, Plan};
+pub use cluster::{CLUSTER_GROUP, Cluster, Join, NodeEntry, NodeStatus, Plan};
 pub use faults::{Fault, Faults};
 pub use figures::{ReplicaProgress, Takeover};
-pub use founding::remembered;
 pub use journal::{Journal, JournalFailed};
+pub use origin::{LastAddresses, Origin, last_addresses};
 pub use settings::{
     LedgerFailure, OpenReplicatedError, Parts, ReplicaStatus, ReplicatedCounts, Retention,
     Settings, Timers, TooOld,
@@ -65,12 +67,15 @@ use crate::peers::Lane;
 use crate::replicated::cluster::splits;
 use crate::replicated::raft::network;
 use crate::replicated::shared::{LocalReplica, Shared};
+use crate::store::DiskId;
+use bootstrap::MemberRecord;
 use cluster::Change;
 use messages::{Body, Reply};
 use network::COMMAND_MAX;
 use proto::{GroupId, NodeId, codec};
 use settings::PROPOSE_WITHIN;
 use state::Stamped;
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -90,17 +95,55 @@ impl Replicated {
     }
 
     /// Returns a watch on the cluster's nodes, plan, split cells and versions of documents, as this
-    /// node last received them. Empty until the cluster is founded.
+    /// node last received them.
     pub fn known(&self) -> watch::Receiver<Arc<ClusterInfo>> {
         self.0.cluster.subscribe()
     }
 
-    /// Returns the partitions of the cluster, once it is founded. `None` if the ledger has ended,
-    /// and the node with it.
-    pub async fn partitions(&self) -> Option<Partitions> {
-        let mut known = self.known();
-        let founded = known.wait_for(|known| known.cluster.version > 0).await.ok()?;
-        Some(Partitions::new(founded.cluster.slots(), Arc::new(self.clone())))
+    /// Returns this node's id, and that of its cluster.
+    pub fn member(&self) -> &MemberRecord {
+        &self.0.member
+    }
+
+    /// Returns the partitions of the cluster.
+    pub fn partitions(&self) -> Partitions {
+        Partitions::new(self.0.member.cluster.slots(), Arc::new(self.clone()))
+    }
+
+    /// Returns the nodes of which a majority must be live: the active ones. After a restart, until
+    /// group 0 has a leader, these are the voters of group 0 in this node's log.
+    pub fn active_nodes(&self) -> BTreeSet<NodeId> {
+        let known = self.0.known();
+        let logged = self.here(CLUSTER_GROUP).map(|here| here.replica.members().voters);
+        logged
+            .filter(|voters| !known.agreed && !voters.is_empty())
+            .unwrap_or_else(|| known.cluster.active().collect())
+    }
+
+    /// Returns the live node that has this disk.
+    pub fn live_node_with(&self, disk: DiskId) -> Option<NodeId> {
+        self.0.known().cluster.node_of(disk).filter(|node| (self.0.living)().contains(node))
+    }
+
+    /// Gives an empty node an id, and returns the record that it must store before it starts. A disk
+    /// that asks again gets the same id. Works on every node.
+    pub async fn admit(&self, join: Join) -> Result<Result<MemberRecord, ChangeRejected>, Refused> {
+        let disk = join.disk;
+        Ok(self.have_changed(Change::Join(join)).await?.and_then(|cluster| {
+            let node = cluster.node_of(disk).ok_or(ChangeRejected::Unknown)?;
+            Ok(MemberRecord { node, cluster, ..self.0.member.clone() })
+        }))
+    }
+
+    /// Deletes a node from group 0. It can never return with its disk, so the caller must have
+    /// checked that no group counts on its vote. Works on every node.
+    pub async fn remove(&self, node: NodeId) -> Result<Result<Cluster, ChangeRejected>, Refused> {
+        self.have_changed(Change::Remove(node)).await
+    }
+
+    /// Sets [`Cluster::lossy`] to 0. Works on every node.
+    pub async fn acknowledge_loss(&self) -> Result<Result<Cluster, ChangeRejected>, Refused> {
+        self.have_changed(Change::AcknowledgeLoss).await
     }
 
     /// Changes the status of a node in group 0. Works on every node: the change is forwarded to the
@@ -110,22 +153,28 @@ impl Replicated {
         node: NodeId,
         standing: NodeStatus,
     ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
-        self.have_changed(Change::Stand(node, standing), Body::Stand(node, standing)).await
+        self.have_changed(Change::Stand(node, standing)).await
     }
 
-    /// Has the leader of group 0 apply a change. If this node does not lead it, it sends `body` to
-    /// the leader.
+    /// Has the leader of group 0 apply a change, and learns the result.
     async fn have_changed(
         &self,
         change: Change,
-        body: Body,
     ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
-        let hint = match self.change(change).await {
+        let changed = self.change_at_leader(change).await?;
+        Ok(changed.inspect(|cluster| self.0.learn(cluster.clone(), true)))
+    }
+
+    async fn change_at_leader(
+        &self,
+        change: Change,
+    ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
+        let hint = match self.change(change.clone()).await {
             Err(Refused::NotLeader { hint: Some(hint) }) => hint,
             other => return other,
         };
-        match self.0.lines.call(hint, Lane::Consensus, PROPOSE_WITHIN, body).await {
-            Ok(Reply::Stood(stood)) => Ok(stood),
+        match self.0.lines.call(hint, Lane::Consensus, PROPOSE_WITHIN, Body::Change(change)).await {
+            Ok(Reply::Changed(changed)) => Ok(changed),
             Ok(_) => Err(Refused::NotLeader { hint: None }),
             Err(_) => Err(Refused::Unknown),
         }

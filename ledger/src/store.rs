@@ -12,7 +12,7 @@ mod pages;
 pub use self::fjall::LogStore;
 pub use capped::Capped;
 pub use directory::DirectoryError;
-pub use identity::Identity;
+pub use identity::DiskId;
 pub use memory::{MemoryDisk, MemoryStore};
 pub(crate) use pages::scan_back_to;
 pub use pages::{MemoryPages, Pages, SledPages};
@@ -53,6 +53,9 @@ pub enum StoreError {
         /// Its format version.
         version: u8,
     },
+    /// A build from before seed lists wrote the directory.
+    #[error("an older build wrote it, and this one cannot read it; see \"Data\" in CHANGELOG.md")]
+    Obsolete,
     /// The value of a key is missing or has an unexpected format.
     #[error("{what} at key {key:02x?} is missing or damaged")]
     Corrupt {

@@ -1,12 +1,13 @@
 //! The properties that a member gossips about itself, as text under short keys.
 
 use crate::config::NAME_LEN_MAX;
-use crate::foundation::Foundation;
 use crate::member::Member;
 use crate::ring::WEIGHT_MAX;
 use proto::NodeId;
 
-const PEER: &str = "peer";
+/// The address for peers. Sent again when the member's host name moves.
+pub(crate) const PEER: &str = "peer";
+const ADVERTISED: &str = "advertised";
 const HTTP: &str = "http";
 const ZONE: &str = "zone";
 /// The member's weight on the ring. Sent again when it changes.
@@ -14,8 +15,6 @@ pub(crate) const WEIGHT: &str = "weight";
 const VERSION: &str = "version";
 /// The version of the split table. Sent again when it changes.
 pub(crate) const SPLIT: &str = "split";
-/// The initial nodes and the number of partitions. Missing until a joining node has received them.
-pub(crate) const FOUNDATION: &str = "foundation";
 /// Present once a member has said goodbye.
 pub(crate) const LEFT: &str = "left";
 
@@ -24,25 +23,32 @@ pub(crate) const LEFT: &str = "left";
 pub(crate) struct Sighting {
     /// The properties it has sent.
     pub(crate) member: Member,
-    /// Its foundation, if it has one.
-    pub(crate) foundation: Option<Foundation>,
     /// True if it has said goodbye.
     pub(crate) left: bool,
 }
 
 /// Returns the properties that a member sends when it starts.
-pub(crate) fn announce(me: &Member, foundation: Option<&Foundation>) -> Vec<(String, String)> {
-    let Member { id: _, generation: _, peer, http, zone, weight, version, split_version } = me;
-    let mut facts = vec![
+pub(crate) fn announce(me: &Member) -> Vec<(String, String)> {
+    let Member {
+        id: _,
+        generation: _,
+        peer,
+        advertised,
+        http,
+        zone,
+        weight,
+        version,
+        split_version,
+    } = me;
+    vec![
         (PEER.to_owned(), peer.to_string()),
+        (ADVERTISED.to_owned(), advertised.to_string()),
         (HTTP.to_owned(), http.to_string()),
         (ZONE.to_owned(), zone.clone()),
         (WEIGHT.to_owned(), weight.to_string()),
         (VERSION.to_owned(), version.clone()),
         (SPLIT.to_owned(), split_version.to_string()),
-    ];
-    facts.extend(foundation.map(|known| (FOUNDATION.to_owned(), known.to_string())));
-    facts
+    ]
 }
 
 /// Parses a member's properties. `None` while some are missing, or if one is invalid.
@@ -56,17 +62,14 @@ pub(crate) fn read<'a>(
         id,
         generation,
         peer: fact(PEER)?.parse().ok()?,
+        advertised: fact(ADVERTISED)?.parse().ok()?,
         http: fact(HTTP)?.parse().ok()?,
         zone: name(ZONE)?,
         weight: fact(WEIGHT)?.parse().ok().filter(|weight| *weight <= WEIGHT_MAX)?,
         version: name(VERSION)?,
         split_version: fact(SPLIT)?.parse().ok()?,
     };
-    let foundation = match fact(FOUNDATION) {
-        Some(text) => Some(text.parse().ok()?),
-        None => None,
-    };
-    Some(Sighting { member, foundation, left: fact(LEFT).is_some() })
+    Some(Sighting { member, left: fact(LEFT).is_some() })
 }
 
 #[cfg(test)]
@@ -74,13 +77,14 @@ mod tests {
     use super::*;
     use fuzz::corrupted;
     use proptest::prelude::*;
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeMap;
 
     fn member() -> Member {
         Member {
             id: NodeId(4),
             generation: 9,
             peer: "127.0.0.1:7104".parse().unwrap(),
+            advertised: "localhost:7104".parse().unwrap(),
             http: "[::1]:8104".parse().unwrap(),
             zone: "a".to_owned(),
             weight: 2,
@@ -90,9 +94,7 @@ mod tests {
     }
 
     fn facts() -> BTreeMap<String, String> {
-        let foundation =
-            Foundation { initial: BTreeSet::from([NodeId(1), NodeId(2)]), partitions: 64 };
-        announce(&member(), Some(&foundation)).into_iter().collect()
+        announce(&member()).into_iter().collect()
     }
 
     fn read_from(facts: &BTreeMap<String, String>) -> Option<Sighting> {
@@ -103,13 +105,12 @@ mod tests {
     fn what_is_announced_is_read() {
         let seen = read_from(&facts()).unwrap();
         assert_eq!(seen.member, member());
-        assert_eq!(seen.foundation.unwrap().to_string(), "64:1,2");
         assert!(!seen.left);
     }
 
     #[test]
     fn a_member_with_a_fact_missing_is_not_seen() {
-        for missing in [PEER, HTTP, ZONE, WEIGHT, VERSION, SPLIT] {
+        for missing in [PEER, ADVERTISED, HTTP, ZONE, WEIGHT, VERSION, SPLIT] {
             let mut facts = facts();
             facts.remove(missing);
             assert_eq!(read_from(&facts), None, "{missing}");
@@ -120,8 +121,7 @@ mod tests {
     fn a_member_with_a_senseless_fact_is_not_seen() {
         let long = "z".repeat(NAME_LEN_MAX + 1);
         let bad = [(PEER, "nowhere"), (WEIGHT, "17"), (WEIGHT, "-1"), (ZONE, &long), (SPLIT, "")];
-        let founded = [(FOUNDATION, "0:1"), (FOUNDATION, "64:"), (FOUNDATION, "64")];
-        for (key, value) in bad.into_iter().chain(founded) {
+        for (key, value) in bad {
             let mut facts = facts();
             facts.insert(key.to_owned(), value.to_owned());
             assert_eq!(read_from(&facts), None, "{key}={value}");
@@ -129,12 +129,11 @@ mod tests {
     }
 
     #[test]
-    fn a_joiner_without_a_foundation_and_a_leaver_are_seen_as_such() {
+    fn a_member_that_has_said_goodbye_is_seen_as_such() {
         let mut facts = facts();
-        facts.remove(FOUNDATION);
         facts.insert(LEFT.to_owned(), "1".to_owned());
         let seen = read_from(&facts).unwrap();
-        assert_eq!((seen.foundation, seen.left), (None, true));
+        assert!(seen.left);
     }
 
     #[test]
@@ -148,11 +147,11 @@ mod tests {
                 facts.insert(key, String::from_utf8_lossy(&value).into_owned());
             }
             // A parsed member must be the same after another round through text.
-            if let Some(Sighting { member, foundation, .. }) = read_from(&facts) {
+            if let Some(Sighting { member, .. }) = read_from(&facts) {
                 let again: BTreeMap<String, String> =
-                    announce(&member, foundation.as_ref()).into_iter().collect();
-                let again = read_from(&again).map(|seen| (seen.member, seen.foundation));
-                prop_assert_eq!(again, Some((member, foundation)));
+                    announce(&member).into_iter().collect();
+                let again = read_from(&again).map(|seen| seen.member);
+                prop_assert_eq!(again, Some(member));
             }
         });
     }

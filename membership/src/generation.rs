@@ -27,7 +27,9 @@ pub enum GenerationError {
     },
     /// The file contains no number. A restart from 1 could repeat a generation, so an operator must
     /// act: remove the data directory and join under a new id.
-    #[error("the file `{FILE}` in {dir} has no number; join with a new directory and node id")]
+    #[error(
+        "the file `{FILE}` in {dir} has no number; empty the directory, and the node joins as a new one"
+    )]
     Damaged {
         /// The data directory.
         dir: String,

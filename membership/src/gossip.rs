@@ -8,7 +8,6 @@
 use crate::config::Config;
 use crate::datagrams::Datagrams;
 use crate::facts::{self, Sighting};
-use crate::foundation::Foundation;
 use crate::heard::{Heard, Stamp};
 use crate::member::Member;
 use crate::seal::Seal;
@@ -23,7 +22,7 @@ use rand::CryptoRng;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// How often a member gossips with three others, and how often it checks which members are alive.
@@ -72,6 +71,8 @@ pub(crate) struct Counters {
     oversized: AtomicU64,
     received: AtomicU64,
     unsealed: AtomicU64,
+    /// The sender of the last such datagram, until it is logged.
+    unsealed_from: Mutex<Option<SocketAddr>>,
     garbled: AtomicU64,
     late: AtomicU64,
     receive_failed: AtomicU64,
@@ -82,6 +83,10 @@ fn count(counter: &AtomicU64) {
 }
 
 impl Counters {
+    pub(crate) fn unsealed_from(&self) -> MutexGuard<'_, Option<SocketAddr>> {
+        self.unsealed_from.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn read(&self) -> GossipCounts {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         GossipCounts {
@@ -101,7 +106,6 @@ impl Counters {
 pub(crate) async fn start(
     config: &Config,
     me: &Member,
-    foundation: Option<&Foundation>,
     socket: SealedSocket,
 ) -> Result<ChitchatHandle, String> {
     let chitchat = ChitchatConfig {
@@ -109,7 +113,7 @@ pub(crate) async fn start(
         cluster_id: config.cluster.clone(),
         gossip_interval: GOSSIP_INTERVAL,
         listen_addr: me.peer,
-        seed_nodes: config.bootstrap.seeds().iter().map(SocketAddr::to_string).collect(),
+        seed_nodes: config.seeds.iter().map(SocketAddr::to_string).collect(),
         failure_detector_config: FailureDetectorConfig {
             phi_threshold: PHI,
             sampling_window_size: WINDOW,
@@ -124,7 +128,7 @@ pub(crate) async fn start(
         extra_liveness_predicate: None,
     };
     let transport = Prepared(Mutex::new(Some(socket)));
-    chitchat::spawn_chitchat(chitchat, facts::announce(me, foundation), &transport)
+    chitchat::spawn_chitchat(chitchat, facts::announce(me), &transport)
         .await
         .map_err(|error| error.to_string())
 }
@@ -139,6 +143,16 @@ pub(crate) fn sightings(me: &ChitchatId, live: &BTreeMap<ChitchatId, NodeState>)
             facts::read(node, id.generation_id, |key| state.get(key))
         })
         .collect()
+}
+
+/// Returns the addresses of live processes that have moved since their start. chitchat keeps
+/// sending to the address with which a process started.
+pub(crate) fn moved(me: &ChitchatId, live: &BTreeMap<ChitchatId, NodeState>) -> Vec<SocketAddr> {
+    let moved = |(id, state): (&ChitchatId, &NodeState)| {
+        let peer = state.get(facts::PEER)?.parse().ok()?;
+        (id != me && peer != id.gossip_advertise_addr).then_some(peer)
+    };
+    live.iter().filter_map(moved).collect()
 }
 
 /// A transport that opens the one socket it was given.
@@ -209,11 +223,7 @@ impl Socket for SealedSocket {
             let datagram = self.buffer.get(..length).unwrap_or_default();
             let Some(bytes) = self.seal.open(datagram) else {
                 count(&self.counters.unsealed);
-                tracing::debug!(
-                    %from,
-                    length,
-                    "dropped a datagram that is not sealed with this cluster's key"
-                );
+                *self.counters.unsealed_from() = Some(from);
                 continue;
             };
             let Some((stamp, mut message)) = bytes.split_first_chunk::<{ Stamp::LEN }>() else {

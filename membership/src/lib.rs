@@ -17,7 +17,7 @@
 //! # The protocol
 //!
 //! Every 100 ms a member exchanges digests with three others. With them go heartbeat counters and
-//! small properties: addresses, zone, weight, version, split table version, foundation (chitchat's
+//! small properties: addresses, zone, weight, version, split table version (chitchat's
 //! scuttlebutt reconciliation). There are no pings. A member is silent when no digest has had a
 //! higher counter of it for eight times the mean interval. It is removed from the view when the
 //! silence has lasted two ticks. Measured: after a crash of one of five members, all others have
@@ -28,17 +28,10 @@
 //!   generation that it has seen die. For some 100 ms after a restart it shows both, and the higher
 //!   one counts.
 //! * **Encryption.** Datagrams are [sealed](seal) with a key derived from the cluster's secret,
-//!   together with the cluster's name. A datagram that does not open is dropped and counted.
-//! * **Members.** Nodes are members of one cluster if they have the same [`Foundation`], the
-//!   initial nodes and the number of partitions. Initial nodes get it from their command line,
-//!   literally equal. A joining node receives it from the members that reply, and gossips it. Only
-//!   then do the other members add it to their rings. A node with another list is ignored by all,
-//!   because it would look for bookings in the wrong partitions.
-//! * **Readiness.** An initial node needs a *majority* of the initial nodes, itself included. A
-//!   joined node needs at least one other member. A `--single` node is ready alone. See
-//!   [`NotReady`] for the reasons. A node that is not ready stays in the others' rings, because
-//!   readiness depends on what it sees, not on what it owns. A node that has just started owns no
-//!   cells until it can serve them ([`Membership::take_weight`]).
+//!   together with the cluster's name and id. A datagram that does not open is dropped and counted.
+//! * **Members.** A process is a member if its datagrams open. So a node starts gossip only once it
+//!   knows its cluster and its id, which `node::discovery` finds out. A node that has just started
+//!   owns no cells until it can serve them ([`Membership::take_weight`]).
 //! * **After a pause** (SIGSTOP, a stalled machine) a process sees all other members as silent,
 //!   although the silence was its own. It detects the pause from its clock and removes no member
 //!   for a second. The two ticks before a removal alone hide most of it. Without both, the process
@@ -68,26 +61,18 @@
 //!   what it received before its last start. A member that starts for the first time, or has lost
 //!   its file of stamps, has no such protection. It could be shown a dead member for as long as the
 //!   recording lasts. It would cost forwards that fail, no durable state.
-//! * Two seeds of two clusters with one name and secret: a joining node uses the first that
-//!   replies.
-//! * No name lookup: seeds are addresses.
 //! * The caller must agree on the split table. Members with different tables refuse each other's
 //!   forwards for the cells concerned. A difference of 5 s is logged, and nothing repairs it.
 //! * Load is not gossiped, and the ring does not follow it. A weight changes when a node begins to
 //!   serve.
 //! * A message is one datagram of 65,507 bytes, enough for about 200 members. With more, joins
 //!   would stall. Counted as `oversized`.
-//! * A deleted data directory starts again at generation 1. The others may have seen that
-//!   generation die, and would not accept it within an hour. So a node with a blank disk needs a
-//!   new id.
-#![warn(missing_docs)]
 
-mod absent;
+pub mod address;
 pub mod config;
 pub mod cover;
 pub mod datagrams;
 mod facts;
-pub mod foundation;
 pub mod generation;
 mod gossip;
 mod heard;
@@ -100,15 +85,15 @@ pub mod seal;
 pub mod split;
 pub mod view;
 
-pub use config::{Bootstrap, Config, ConfigError};
+pub use address::{Address, BadAddress};
+pub use config::{Config, ConfigError};
 pub use cover::KeyNear;
 pub use datagrams::{BoxFuture, Datagrams, Udp};
-pub use foundation::Foundation;
 pub use generation::{GenerationError, next_generation};
 pub use gossip::{GOSSIP_INTERVAL, GossipCounts};
 pub use member::Member;
 pub use membership::{Membership, MembershipError};
-pub use ready::{Expect, NotReady};
+pub use ready::NotReady;
 pub use ring::Ring;
 pub use seal::{ClusterKey, Purpose, Seal};
 pub use split::{SplitError, SplitTable};

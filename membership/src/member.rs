@@ -1,5 +1,6 @@
 //! A member, and the properties that it gossips about itself.
 
+use crate::address::Address;
 use proto::NodeId;
 use std::net::SocketAddr;
 
@@ -12,8 +13,11 @@ pub struct Member {
     pub generation: u64,
     /// The address for peers: TCP for calls, UDP at the same port for gossip.
     pub peer: SocketAddr,
+    /// The same address as the node's operator has given it, perhaps with a host name. By that name
+    /// the others find the node after it has moved.
+    pub advertised: Address,
     /// The address for clients.
-    pub http: SocketAddr,
+    pub http: Address,
     /// The failure domain, such as a rack. Empty if not configured.
     pub zone: String,
     /// Its weight on the ring, in units: 0 to [`crate::ring::WEIGHT_MAX`].
@@ -22,4 +26,21 @@ pub struct Member {
     pub version: String,
     /// The version of its split table.
     pub split_version: u64,
+}
+
+impl Member {
+    /// Returns a member of weight 1 in its first generation, for tests and benchmarks.
+    pub fn at(id: NodeId, peer: SocketAddr) -> Self {
+        Self {
+            id,
+            generation: 1,
+            peer,
+            advertised: peer.into(),
+            http: peer.into(),
+            zone: String::new(),
+            weight: 1,
+            version: String::new(),
+            split_version: 0,
+        }
+    }
 }

@@ -1,22 +1,22 @@
 //! The node's handle on the cluster's members, and the task that updates it.
 
-use crate::absent::Absent;
 use crate::config::{Config, ConfigError};
 use crate::datagrams::Datagrams;
 use crate::facts;
 use crate::gossip::{self, Counters, GOSSIP_INTERVAL, GossipCounts, SealedSocket};
 use crate::heard::Heard;
-use crate::ready::{Expect, NotReady};
+use crate::ready::NotReady;
 use crate::ring::WEIGHT_MAX;
 use crate::roster::Roster;
 use crate::split::SplitTable;
 use crate::view::{Parts, View};
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use chitchat::ChitchatHandle;
 use proto::NodeId;
 use proto::units::{Clock, MonoMs};
 use rand::CryptoRng;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -31,6 +31,10 @@ const PAUSE_MS: u64 = 500;
 const GOODBYE: Duration = Duration::from_millis(300);
 /// After this many ticks (5 s), a member with another split table is logged.
 const ASTRAY_TICKS: u32 = 50;
+/// Ticks between two messages to a seed that is no live member: half a second.
+const SEEDS_TICKS: u64 = 5;
+/// Ticks between two warnings about datagrams that do not open: a minute.
+const UNSEALED_TICKS: u64 = 600;
 
 /// Why a member did not start.
 #[derive(Debug, thiserror::Error)]
@@ -60,6 +64,9 @@ struct Shared {
     splits: Mutex<Arc<SplitTable>>,
     /// The weight on the ring that this member wants.
     weight: AtomicU32,
+    /// The address for peers, if it has changed since the start.
+    peer: ArcSwapOption<SocketAddr>,
+    seeds: ArcSwap<BTreeSet<SocketAddr>>,
     changes: watch::Sender<Arc<View>>,
     counters: Arc<Counters>,
 }
@@ -78,7 +85,8 @@ impl Shared {
         let current = ArcSwap::new(Arc::clone(&view));
         let splits = Mutex::new(view.split_table());
         let weight = AtomicU32::new(view.member(view.me()).map_or(0, |me| me.weight));
-        Arc::new(Self { current, splits, weight, changes, counters: Arc::default() })
+        let (peer, seeds, counters) = Default::default();
+        Arc::new(Self { current, splits, weight, peer, seeds, changes, counters })
     }
 
     fn splits(&self) -> MutexGuard<'_, Arc<SplitTable>> {
@@ -103,7 +111,7 @@ impl Shared {
 
 impl Membership {
     /// Starts gossip on a socket that is bound to the member's peer address. Returns at once. The
-    /// first view contains only this member, and is not ready unless the member expects no others.
+    /// first view contains only this member.
     /// `rng` creates the nonces that seal datagrams. It must be seeded by the operating system,
     /// except in a simulation.
     pub async fn start(
@@ -114,27 +122,24 @@ impl Membership {
     ) -> Result<Self, MembershipError> {
         config.check()?;
         config.me.split_version = config.splits.version();
-        let known = config.bootstrap.foundation(config.me.id);
-        let foundation = known.or_else(|| config.remembered.clone());
         let mut observer = Observer {
-            roster: Roster::new(config.me.clone(), foundation.clone()),
+            roster: Roster::new(config.me.clone()),
             me: config.me.id,
-            expect: config.bootstrap.expect(),
             splits: Arc::new(config.splits.clone()),
             astray: BTreeMap::new(),
             last_tick: clock.mono(),
             clock,
-            strangers: BTreeSet::new(),
-            absent: Absent::default(),
+            ticks: 0,
+            quiet_until: 0,
+            moved: Vec::new(),
         };
         let shared = Shared::new(View::new(observer.parts()));
         let heard = Heard::start(config.kept_in.clone(), config.me.id, config.me.generation);
         let counters = Arc::clone(&shared.counters);
         let socket =
             SealedSocket::new(Box::new(datagrams), &config, heard, Box::new(rng), counters);
-        let gossip = gossip::start(&config, &config.me, foundation.as_ref(), socket)
-            .await
-            .map_err(MembershipError::Gossip)?;
+        let gossip =
+            gossip::start(&config, &config.me, socket).await.map_err(MembershipError::Gossip)?;
         let (stop, stopped) = watch::channel(false);
         let task = tokio::spawn({
             let shared = Arc::clone(&shared);
@@ -183,6 +188,19 @@ impl Membership {
         drop(views.wait_for(shows).await);
     }
 
+    /// Changes the address under which the other members reach this one, after its host name has
+    /// moved. They receive it with the next gossip.
+    pub fn set_peer(&self, peer: SocketAddr) {
+        self.shared.peer.store(Some(Arc::new(peer)));
+    }
+
+    /// Sets the addresses at which missing members may be. Gossip forgets a silent member after an
+    /// hour, and never learns where it has moved. So this member calls each of these addresses
+    /// twice a second while no live member has it.
+    pub fn set_seeds(&self, seeds: BTreeSet<SocketAddr>) {
+        self.shared.seeds.store(Arc::new(seeds));
+    }
+
     /// Returns counters of gossip datagrams.
     pub fn gossip_counts(&self) -> GossipCounts {
         self.shared.counters.read()
@@ -222,15 +240,17 @@ enum Turn {
 struct Observer {
     roster: Roster,
     me: NodeId,
-    expect: Expect,
     /// The table whose version was gossiped last.
     splits: Arc<SplitTable>,
     /// For how many ticks each member has had a different table.
     astray: BTreeMap<NodeId, u32>,
     clock: Arc<dyn Clock>,
     last_tick: MonoMs,
-    strangers: BTreeSet<NodeId>,
-    absent: Absent,
+    ticks: u64,
+    /// The first tick at which a datagram that does not open is logged again.
+    quiet_until: u64,
+    /// The addresses of live members that have moved since their start.
+    moved: Vec<SocketAddr>,
 }
 
 impl Observer {
@@ -238,8 +258,6 @@ impl Observer {
         Parts {
             me: self.me,
             members: self.roster.members(),
-            expect: self.expect,
-            foundation: self.roster.foundation().cloned(),
             splits: Arc::clone(&self.splits),
             fault: self.roster.fault(),
         }
@@ -268,15 +286,18 @@ impl Observer {
             };
             match turn {
                 Turn::Changed => {
-                    let sightings = gossip::sightings(&me, &live.borrow_and_update());
-                    self.see(sightings, &gossip).await;
+                    let live = live.borrow_and_update();
+                    self.roster.see(gossip::sightings(&me, &live));
+                    self.moved = gossip::moved(&me, &live);
                 }
                 Turn::Ticked => {
                     self.tick();
                     self.say_splits(shared, &gossip).await;
                     self.say_weight(shared, &gossip).await;
                     self.look_for_strays();
-                    self.call_absent(&gossip);
+                    self.say_peer(shared, &gossip).await;
+                    self.call_seeds(shared, &gossip);
+                    self.log_unsealed(shared);
                 }
                 Turn::Ended => {
                     tracing::error!(member = %self.me, "gossip has failed, restart this node");
@@ -297,28 +318,8 @@ impl Observer {
         }
     }
 
-    /// Updates the live members. A joining node that has just received the foundation gossips it
-    /// from then on. Only then do the other members count it.
-    async fn see(&mut self, sightings: Vec<facts::Sighting>, gossip: &ChitchatHandle) {
-        let unfounded = self.roster.foundation().is_none();
-        self.roster.see(sightings);
-        if unfounded && let Some(foundation) = self.roster.foundation() {
-            tracing::info!(member = %self.me, %foundation, "received initial nodes and partitions");
-            let text = foundation.to_string();
-            gossip
-                .with_chitchat(|chitchat| chitchat.self_node_state().set(facts::FOUNDATION, &text))
-                .await;
-        }
-        for stranger in self.roster.strangers().difference(&self.strangers) {
-            tracing::warn!(
-                member = %stranger,
-                "ignoring a node with other initial nodes or partitions"
-            );
-        }
-        self.strangers.clone_from(self.roster.strangers());
-    }
-
     fn tick(&mut self) {
+        self.ticks += 1;
         let now = self.clock.mono();
         let since_ms = now.since(self.last_tick);
         self.last_tick = now;
@@ -376,19 +377,50 @@ impl Observer {
             .collect();
     }
 
-    /// Gossips with members that have left or failed, because they may only have been cut off.
-    fn call_absent(&mut self, gossip: &ChitchatHandle) {
-        for peer in self.absent.tick() {
+    /// Gossips the address for peers if it is new.
+    async fn say_peer(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
+        if let Some(peer) = shared.peer.load_full()
+            && self.roster.set_peer(*peer)
+        {
+            let text = peer.to_string();
+            gossip
+                .with_chitchat(|chitchat| chitchat.self_node_state().set(facts::PEER, &text))
+                .await;
+        }
+    }
+
+    /// Gossips with the addresses that chitchat does not know.
+    fn call_seeds(&self, shared: &Shared, gossip: &ChitchatHandle) {
+        let view = shared.current.load();
+        let seeds = shared.seeds.load();
+        let is_due = self.ticks.is_multiple_of(SEEDS_TICKS);
+        let is_missing = |at: &&SocketAddr| view.members().iter().all(|live| live.peer != **at);
+        for peer in seeds.iter().filter(|at| is_due && is_missing(at)).chain(&self.moved) {
             // It fails if gossip has ended, which the next turn handles.
-            let _ended = gossip.gossip(peer);
+            let _ended = gossip.gossip(*peer);
+        }
+    }
+
+    /// Logs datagrams that did not open, at most once a minute. With a wrong cluster key, they are
+    /// all that a node receives.
+    fn log_unsealed(&mut self, shared: &Shared) {
+        if self.ticks >= self.quiet_until
+            && let Some(from) = shared.counters.unsealed_from().take()
+        {
+            self.quiet_until = self.ticks + UNSEALED_TICKS;
+            tracing::warn!(
+                %from,
+                total = shared.counters.read().unsealed,
+                "dropping gossip that does not open: its sender has another cluster key, or \
+                 belongs to another cluster"
+            );
         }
     }
 
     /// Publishes a view if it differs from the last.
-    fn publish(&mut self, shared: &Shared) {
+    fn publish(&self, shared: &Shared) {
         if let Some((last, next)) = shared.publish(|_| self.parts()) {
             log_changes(&last, &next);
-            self.absent.see(&last, &next);
         }
     }
 }
@@ -419,12 +451,7 @@ fn log_changes(last: &View, next: &View) {
             );
         }
     }
-    let was = last.ready();
-    let is = next.ready();
-    if was != is {
-        match is {
-            Ok(()) => tracing::info!(member = %next.me(), "this node is ready"),
-            Err(reason) => tracing::info!(member = %next.me(), %reason, "this node is not ready"),
-        }
+    if let (Ok(()), Err(reason)) = (last.ready(), next.ready()) {
+        tracing::info!(member = %next.me(), %reason, "this node is not ready");
     }
 }

@@ -3,19 +3,17 @@
 //!
 //! * Of two generations of one id the higher counts, at once. For 100 to 400 ms after a restart,
 //!   gossip shows both as live.
-//! * A node becomes a member as soon as it has this cluster's foundation. A node with another
-//!   foundation is a stranger, and a node without one is still joining.
 //! * A goodbye removes a member at once. Silence removes it after [`REMOVAL_TICKS`]: a process that
 //!   resumes after a pause sees all others as silent twice, for some 100 ms.
 //! * After a pause of this process no member is removed for [`HOLD_TICKS`], because the silence was
 //!   its own.
 
 use crate::facts::Sighting;
-use crate::foundation::Foundation;
 use crate::member::Member;
 use crate::ready::NotReady;
 use proto::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
 /// How many ticks in a row a member must be missing before it is removed. Two, because the second
 /// silence after a pause lasts one or two ticks. Each further tick would delay the detection of a
@@ -29,9 +27,7 @@ pub(crate) const HOLD_TICKS: u32 = 10;
 #[derive(Debug)]
 pub(crate) struct Roster {
     me: Member,
-    foundation: Option<Foundation>,
     shown: BTreeMap<NodeId, Shown>,
-    strangers: BTreeSet<NodeId>,
     superseded: Option<u64>,
     hold_ticks: u32,
 }
@@ -45,15 +41,8 @@ struct Shown {
 
 impl Roster {
     /// Creates a roster with this member alone.
-    pub(crate) fn new(me: Member, foundation: Option<Foundation>) -> Self {
-        Self {
-            me,
-            foundation,
-            shown: BTreeMap::new(),
-            strangers: BTreeSet::new(),
-            superseded: None,
-            hold_ticks: 0,
-        }
+    pub(crate) fn new(me: Member) -> Self {
+        Self { me, shown: BTreeMap::new(), superseded: None, hold_ticks: 0 }
     }
 
     /// Sets the version of this member's split table.
@@ -68,22 +57,17 @@ impl Roster {
         news
     }
 
+    /// Sets this member's address for peers. Returns false if it is unchanged.
+    pub(crate) fn set_peer(&mut self, peer: SocketAddr) -> bool {
+        std::mem::replace(&mut self.me.peer, peer) != peer
+    }
+
     /// Returns the members in order of id, this one included.
     pub(crate) fn members(&self) -> Vec<Member> {
         let mut members: BTreeMap<NodeId, &Member> =
             self.shown.iter().map(|(id, shown)| (*id, &shown.member)).collect();
         members.insert(self.me.id, &self.me);
         members.into_values().cloned().collect()
-    }
-
-    /// Returns the cluster's foundation, once known. It never changes after that.
-    pub(crate) const fn foundation(&self) -> Option<&Foundation> {
-        self.foundation.as_ref()
-    }
-
-    /// Returns the live processes with another foundation.
-    pub(crate) const fn strangers(&self) -> &BTreeSet<NodeId> {
-        &self.strangers
     }
 
     /// Returns a reason not to be ready that does not depend on the other members.
@@ -94,17 +78,13 @@ impl Roster {
     /// Takes the live processes, without this one, and updates the members.
     pub(crate) fn see(&mut self, sightings: Vec<Sighting>) {
         let newest = self.newest(sightings);
-        self.learn(&newest);
-        self.strangers.clear();
         let mut seen = BTreeSet::new();
         for (id, sighting) in newest {
             if sighting.left {
                 self.shown.remove(&id);
-            } else if sighting.foundation.is_some() && sighting.foundation == self.foundation {
+            } else {
                 self.shown.insert(id, Shown { member: sighting.member, missing: None });
                 seen.insert(id);
-            } else if sighting.foundation.is_some() && self.foundation.is_some() {
-                self.strangers.insert(id);
             }
         }
         for (id, shown) in &mut self.shown {
@@ -149,18 +129,6 @@ impl Roster {
         }
         newest
     }
-
-    /// Adopts the foundation that all other nodes agree on, if this member has none.
-    fn learn(&mut self, newest: &BTreeMap<NodeId, Sighting>) {
-        if self.foundation.is_none() {
-            let mut told =
-                newest.values().filter(|s| !s.left).filter_map(|s| s.foundation.as_ref());
-            let first = told.next();
-            if told.all(|other| Some(other) == first) {
-                self.foundation = first.cloned();
-            }
-        }
-    }
 }
 
 #[cfg(test)]
@@ -168,29 +136,15 @@ mod tests {
     use super::*;
 
     fn member(id: u64, generation: u64) -> Member {
-        let address = "127.0.0.1:1".parse().unwrap();
-        Member {
-            id: NodeId(id),
-            generation,
-            peer: address,
-            http: address,
-            zone: String::new(),
-            weight: 1,
-            version: String::new(),
-            split_version: 0,
-        }
-    }
-
-    fn founded(text: &str) -> Option<Foundation> {
-        Some(text.parse().unwrap())
+        Member { generation, ..Member::at(NodeId(id), "127.0.0.1:1".parse().unwrap()) }
     }
 
     fn sighting(id: u64, generation: u64) -> Sighting {
-        Sighting { member: member(id, generation), foundation: founded("4:1,2,3"), left: false }
+        Sighting { member: member(id, generation), left: false }
     }
 
     fn roster() -> Roster {
-        Roster::new(member(1, 1), founded("4:1,2,3"))
+        Roster::new(member(1, 1))
     }
 
     fn shown(roster: &Roster) -> Vec<(u64, u64)> {
@@ -254,29 +208,6 @@ mod tests {
         roster.tick();
         roster.tick();
         assert_eq!(shown(&roster), [(1, 1)]);
-    }
-
-    #[test]
-    fn who_stands_on_another_foundation_is_a_stranger() {
-        let mut roster = roster();
-        let stranger = Sighting { foundation: founded("8:1,2,3"), ..sighting(2, 1) };
-        let joiner = Sighting { foundation: None, ..sighting(4, 1) };
-        roster.see(vec![stranger, sighting(3, 1), joiner]);
-        assert_eq!(shown(&roster), [(1, 1), (3, 1)]);
-        assert_eq!(roster.strangers(), &BTreeSet::from([NodeId(2)]));
-    }
-
-    #[test]
-    fn a_joiner_learns_the_foundation_that_all_agree_on_and_keeps_it() {
-        let mut joiner = Roster::new(member(9, 1), None);
-        let other = Sighting { foundation: founded("8:2"), ..sighting(2, 1) };
-        joiner.see(vec![sighting(1, 1), other.clone()]);
-        assert_eq!(joiner.foundation(), None, "without agreement there is no foundation");
-        joiner.see(vec![sighting(1, 1), sighting(3, 1)]);
-        assert_eq!(joiner.foundation().cloned(), founded("4:1,2,3"));
-        assert_eq!(shown(&joiner), [(1, 1), (3, 1), (9, 1)]);
-        joiner.see(vec![other]);
-        assert_eq!(joiner.foundation().cloned(), founded("4:1,2,3"));
     }
 
     #[test]

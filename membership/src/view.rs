@@ -2,14 +2,13 @@
 //! whole. A request uses one view from beginning to end, and never sees half of a change.
 
 use crate::cover::{KeyNear, Surroundings};
-use crate::foundation::Foundation;
 use crate::member::Member;
-use crate::ready::{Expect, NotReady};
+use crate::ready::NotReady;
 use crate::ring::Ring;
 use crate::split::SplitTable;
 use h3o::CellIndex;
 use proto::{NodeId, Point};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The contents of a view.
@@ -19,13 +18,9 @@ pub struct Parts {
     pub me: NodeId,
     /// The live members. Of two with one id the higher generation counts.
     pub members: Vec<Member>,
-    /// The members it must see to be ready.
-    pub expect: Expect,
-    /// The foundation, if it is known.
-    pub foundation: Option<Foundation>,
     /// The split cells.
     pub splits: Arc<SplitTable>,
-    /// A reason not to be ready that does not follow from the members.
+    /// Why the view cannot be trusted.
     pub fault: Option<NotReady>,
 }
 
@@ -88,16 +83,9 @@ impl View {
         self.parts == other.parts
     }
 
-    /// Creates a cluster of one, for `--single` and for tests.
-    pub fn single(me: Member, partitions: u16) -> Self {
-        Self::new(Parts {
-            me: me.id,
-            foundation: Some(Foundation { initial: BTreeSet::from([me.id]), partitions }),
-            members: vec![me],
-            expect: Expect::Itself,
-            splits: Arc::default(),
-            fault: None,
-        })
+    /// Creates the view of member `me` without split cells, for tests and benchmarks.
+    pub fn of(me: NodeId, members: Vec<Member>) -> Self {
+        Self::new(Parts { me, members, splits: Arc::default(), fault: None })
     }
 
     /// Returns the member that this view belongs to.
@@ -129,12 +117,6 @@ impl View {
     /// Returns the split table's checksum.
     pub fn split_version(&self) -> u64 {
         self.parts.splits.version()
-    }
-
-    /// Returns the initial nodes and the number of partitions, once known. They never change after
-    /// that.
-    pub const fn foundation(&self) -> Option<&Foundation> {
-        self.parts.foundation.as_ref()
     }
 
     /// Returns the ring key of a cell that is r8 or finer.
@@ -183,11 +165,7 @@ impl View {
 
     /// Returns whether this member may serve requests, or why not.
     pub fn ready(&self) -> Result<(), NotReady> {
-        if let Some(fault) = self.parts.fault {
-            return Err(fault);
-        }
-        let live: Vec<NodeId> = self.parts.members.iter().map(|member| member.id).collect();
-        self.parts.expect.check(&live, self.parts.foundation.as_ref())
+        self.parts.fault.map_or(Ok(()), Err)
     }
 }
 
@@ -214,72 +192,24 @@ mod tests {
     use h3o::{LatLng, Resolution};
 
     fn member(id: u64, generation: u64, weight: u32) -> Member {
-        let address = "127.0.0.1:1".parse().unwrap();
-        Member {
-            id: NodeId(id),
-            generation,
-            peer: address,
-            http: address,
-            zone: String::new(),
-            weight,
-            version: String::new(),
-            split_version: 0,
-        }
+        Member { generation, weight, ..Member::at(NodeId(id), "127.0.0.1:1".parse().unwrap()) }
     }
 
-    fn parts(ids: &[u64], initial: &[u64], expect: Expect) -> Parts {
-        Parts {
-            me: NodeId(1),
-            members: ids.iter().map(|id| member(*id, 1, 1)).collect(),
-            expect,
-            foundation: Some(Foundation {
-                initial: initial.iter().map(|id| NodeId(*id)).collect(),
-                partitions: 64,
-            }),
-            splits: Arc::default(),
-            fault: None,
-        }
-    }
-
-    fn ready(ids: &[u64], initial: &[u64], expect: Expect) -> Result<(), NotReady> {
-        View::new(parts(ids, initial, expect)).ready()
+    fn parts(ids: &[u64]) -> Parts {
+        let members = ids.iter().map(|id| member(*id, 1, 1)).collect();
+        Parts { me: NodeId(1), members, splits: Arc::default(), fault: None }
     }
 
     #[test]
-    fn an_initial_node_is_ready_with_a_majority_of_the_initial_nodes() {
-        let expect = Expect::MajorityOfInitial;
-        assert_eq!(ready(&[1], &[1, 2, 3], expect), Err(NotReady::TooFew { seen: 1, expected: 2 }));
-        assert_eq!(ready(&[1, 3], &[1, 2, 3], expect), Ok(()));
-        assert_eq!(
-            ready(&[1, 2, 8, 9], &[1, 2, 3, 4, 5], expect),
-            Err(NotReady::TooFew { seen: 2, expected: 3 }),
-            "joined nodes do not count for the majority"
-        );
-        assert!(ready(&[1, 2], &[1, 2, 3, 4], expect).is_err(), "half is not a majority");
-    }
-
-    #[test]
-    fn a_joined_node_is_ready_with_one_other_and_a_foundation() {
-        assert_eq!(
-            ready(&[1], &[2], Expect::Another),
-            Err(NotReady::TooFew { seen: 1, expected: 2 })
-        );
-        assert_eq!(ready(&[1, 2], &[2], Expect::Another), Ok(()));
-        let unfounded = Parts { foundation: None, ..parts(&[1, 2], &[2], Expect::Another) };
-        assert_eq!(View::new(unfounded).ready(), Err(NotReady::Unfounded));
-    }
-
-    #[test]
-    fn a_single_node_is_ready_alone_and_a_fault_comes_first() {
-        assert_eq!(ready(&[1], &[1], Expect::Itself), Ok(()));
-        let fault = Some(NotReady::Superseded { generation: 9 });
-        let parts = Parts { fault, ..parts(&[1], &[1], Expect::Itself) };
-        assert_eq!(View::new(parts).ready(), Err(NotReady::Superseded { generation: 9 }));
+    fn a_view_is_ready_unless_it_has_a_fault() {
+        assert_eq!(View::new(parts(&[1])).ready(), Ok(()));
+        let fault = NotReady::Superseded { generation: 9 };
+        assert_eq!(View::new(Parts { fault: Some(fault), ..parts(&[1]) }).ready(), Err(fault));
     }
 
     #[test]
     fn of_two_generations_the_higher_stays() {
-        let mut two = parts(&[1], &[1], Expect::Itself);
+        let mut two = parts(&[1]);
         two.members.extend([member(2, 7, 1), member(2, 6, 1), member(0, 1, 1)]);
         let view = View::new(two);
         let ids: Vec<(u64, u64)> = view.members().iter().map(|m| (m.id.0, m.generation)).collect();
@@ -290,7 +220,7 @@ mod tests {
 
     #[test]
     fn the_owners_of_a_circle_own_its_keys_and_share_them_out() {
-        let view = View::new(parts(&[1, 2, 3], &[1], Expect::Itself));
+        let view = View::new(parts(&[1, 2, 3]));
         let manhattan = Point::from_degrees(40.7580, -73.9855).unwrap();
         let owners = view.owners_within(manhattan, 5_000);
         let keys: Vec<u64> = owners.values().flatten().copied().collect();
@@ -304,7 +234,7 @@ mod tests {
 
     #[test]
     fn the_parts_of_a_split_cell_are_shared_out_and_the_rest_stays_where_it_was() {
-        let whole = View::new(parts(&[1, 2, 3], &[1], Expect::Itself));
+        let whole = View::new(parts(&[1, 2, 3]));
         let manhattan = LatLng::new(40.7580, -73.9855).unwrap();
         for coarse in manhattan.to_cell(Resolution::Six).grid_disk::<Vec<_>>(3) {
             let fine = coarse.center_child(Resolution::Seven).unwrap();
@@ -335,11 +265,10 @@ mod tests {
         let place = Point::from_degrees(40.7580, -73.9855).unwrap();
         let coarse = LatLng::new(place.lat(), place.lng()).unwrap().to_cell(Resolution::Six);
         let splits = Arc::new(SplitTable::new([coarse]).unwrap());
-        let mut last = View::new(parts(&[1, 2], &[1], Expect::Itself));
-        let split = Parts { splits, ..parts(&[1, 2], &[1], Expect::Itself) };
-        let joined =
-            Parts { members: parts(&[1, 2, 3], &[1], Expect::Itself).members, ..split.clone() };
-        for next in [split, joined, parts(&[1], &[1], Expect::Itself)] {
+        let mut last = View::new(parts(&[1, 2]));
+        let split = Parts { splits, ..parts(&[1, 2]) };
+        let joined = Parts { members: parts(&[1, 2, 3]).members, ..split.clone() };
+        for next in [split, joined, parts(&[1])] {
             assert!(!last.keys_within(place, 3_000).is_empty());
             last = View::reusing(next.clone(), Some(&last));
             let afresh = View::new(next);
@@ -352,13 +281,13 @@ mod tests {
 
     #[test]
     fn a_change_that_the_ring_does_not_see_keeps_the_ring() {
-        let first = View::new(parts(&[1, 2], &[1], Expect::Itself));
-        let mut restarted = parts(&[1], &[1], Expect::Itself);
+        let first = View::new(parts(&[1, 2]));
+        let mut restarted = parts(&[1]);
         restarted.members.push(member(2, 2, 1));
         let next = View::reusing(restarted, Some(&first));
         assert!(Arc::ptr_eq(&first.ring, &next.ring) && !next.same(&first));
-        let third = View::reusing(parts(&[1], &[1], Expect::Itself), Some(&next));
+        let third = View::reusing(parts(&[1]), Some(&next));
         assert!(third.ring_version() != next.ring_version());
-        assert_eq!(third.ring(), View::new(parts(&[1], &[1], Expect::Itself)).ring());
+        assert_eq!(third.ring(), View::new(parts(&[1])).ring());
     }
 }

@@ -5,12 +5,13 @@ pub mod partitions;
 pub mod state;
 pub mod warnings;
 
+use crate::discovery::Discovery;
 use crate::router::{NodeRouter, Owner};
 use actors::geo::cell_of;
 use h3o::CellIndex;
-use ledger::replicated::{CLUSTER_GROUP, NodeStatus, Splits};
+use ledger::replicated::{CLUSTER_GROUP, Splits};
 use ledger::{Ledger, Replicated};
-use membership::{Membership, NotReady, View};
+use membership::{Membership, View};
 use proto::api::{self, KeyKind, Lookup, Member, SplitCell};
 use proto::envelope::Route;
 use proto::ids::IdError;
@@ -28,23 +29,21 @@ pub struct Facts {
     pub router: Arc<NodeRouter>,
     /// The partitions and their replicas.
     pub ledger: Replicated,
+    pub(crate) discovery: Arc<Discovery>,
 }
 
 impl Facts {
     /// Returns `Ok` if new clients should use this node, or else the reason.
     pub fn ready(&self) -> Result<(), String> {
-        let view = self.membership.view();
-        match (view.ready(), self.too_few(&view)) {
-            // The founders count until the current members are known.
-            (Ok(()) | Err(NotReady::TooFew { .. }), Some(Ok(()))) | (Ok(()), None) => {}
-            // Dead members may be listed for a while. But a quorum has just confirmed this node as
-            // its leader, so the node is on the majority side of a network partition.
-            (Ok(()) | Err(NotReady::TooFew { .. }), _) if self.leads() => {}
-            (Ok(()) | Err(NotReady::TooFew { .. }), Some(Err(why))) | (Err(why), _) => {
-                return Err(why.to_string());
-            }
+        if self.ledger.has_resigned() {
+            return Err("is stopping".to_owned());
         }
-        self.has_actors()?;
+        // Dead members may be listed for a while. But if a quorum has just confirmed this node as
+        // its leader, the node is on the majority side of a network partition.
+        if !self.leads() {
+            self.sees_majority()?;
+        }
+        self.serves()?;
         if let Some(ahead_ms) = self.ledger.clock_error_ms() {
             return Err(wrong_clock(ahead_ms));
         }
@@ -59,13 +58,10 @@ impl Facts {
     /// its current ones can't. Phones report positions to both sides, and the quorum of each
     /// partition decides what is durable.
     ///
-    /// A node that restarts during a network partition serves as well. Its actors start only if it
-    /// knows the cluster, and for that it has met the other nodes, in this start or an earlier one.
+    /// A node that restarts during a network partition serves as well.
     pub fn serves(&self) -> Result<(), String> {
-        match self.membership.view().ready() {
-            Ok(()) | Err(NotReady::TooFew { .. }) => self.has_actors(),
-            Err(why) => Err(why.to_string()),
-        }
+        self.membership.view().ready().map_err(|why| why.to_string())?;
+        if self.router.serves() { Ok(()) } else { Err("is starting or stopping".to_owned()) }
     }
 
     /// Returns true if a quorum of some partition confirms this node as its leader.
@@ -73,21 +69,23 @@ impl Facts {
         !self.ledger.leadership().borrow().is_empty()
     }
 
-    fn has_actors(&self) -> Result<(), String> {
-        if self.router.serves() { Ok(()) } else { Err("has no actors yet, or no more".to_owned()) }
-    }
-
-    /// Checks that a majority of the active nodes is live. `None` while the active nodes are
-    /// unknown.
-    fn too_few(&self, view: &View) -> Option<Result<(), NotReady>> {
-        let known = self.ledger.known().borrow().clone();
-        let active = known.cluster.nodes.iter().filter(|(_, n)| n.standing == NodeStatus::Active);
-        let active: Vec<NodeId> = active.map(|(id, _)| *id).collect();
-        let seen = active.iter().filter(|id| view.member(**id).is_some()).count();
-        let expected = active.len() / 2 + 1;
-        let enough =
-            if seen < expected { Err(NotReady::TooFew { seen, expected }) } else { Ok(()) };
-        (known.cluster.version > 0).then_some(enough)
+    /// Checks that a majority of the active nodes is live. The error names the missing ones, and what
+    /// is wrong with the seeds.
+    fn sees_majority(&self) -> Result<(), String> {
+        let view = self.membership.view();
+        let (seen, missing): (Vec<NodeId>, Vec<NodeId>) =
+            self.ledger.active_nodes().into_iter().partition(|id| view.member(*id).is_some());
+        let expected = (seen.len() + missing.len()) / 2 + 1;
+        if seen.len() >= expected {
+            return Ok(());
+        }
+        let missing: Vec<String> = missing.iter().map(NodeId::to_string).collect();
+        let sees = format!(
+            "sees {} of the {expected} members it must see, and misses {}",
+            seen.len(),
+            missing.join(", ")
+        );
+        Err([vec![sees], self.discovery.problems()].concat().join("; "))
     }
 
     /// Returns the cluster as this node knows it.
@@ -102,7 +100,7 @@ impl Facts {
         let members = view.members().iter().map(|member| Member {
             node: member.id,
             generation: member.generation,
-            peer: member.peer.to_string(),
+            peer: member.advertised.to_string(),
             http: member.http.to_string(),
             zone: member.zone.clone(),
             share_of_ring: shares.get(&member.id).copied().unwrap_or(0.0),
@@ -111,14 +109,15 @@ impl Facts {
         });
         api::Cluster {
             cluster: self.cluster.clone(),
+            cluster_id: self.ledger.member().cluster_id.to_string(),
             node: view.me(),
             ring_version: format!("{:016x}", view.ring_version()),
             split_version: format!("{:016x}", view.split_version()),
             splits: split_cells(&view, &known.splits),
             ready: self.ready().is_ok(),
             members: members.collect(),
-            partitions: (known.cluster.version > 0).then_some(known.cluster.partitions),
-            level: (known.cluster.version > 0).then_some(known.cluster.level.0),
+            partitions: Some(known.cluster.partitions),
+            level: Some(known.cluster.level.0),
         }
     }
 

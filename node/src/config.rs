@@ -25,8 +25,9 @@ use crate::log::LogFormat;
 use crate::policy::PolicyBody;
 use actors::fault::Faults;
 use ledger::replicated::Faults as LedgerFaults;
-use membership::{Bootstrap, ClusterKey, SplitTable};
-use proto::{NodeId, RegionId};
+use ledger::replicated::bootstrap::{ClusterId, Layout};
+use membership::{Address, ClusterKey, SplitTable};
+use proto::RegionId;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -83,8 +84,6 @@ pub struct Config {
     pub cluster: String,
     /// The region of this cluster.
     pub region: RegionId,
-    /// The id of this node.
-    pub node: NodeId,
     /// The failure domain of this node.
     pub zone: String,
     /// The directory of the durable state.
@@ -92,19 +91,26 @@ pub struct Config {
     /// The address of the listener for clients.
     pub http: SocketAddr,
     /// The address under which clients reach this node; `None` if it is `http`.
-    pub http_advertised: Option<SocketAddr>,
+    pub http_advertised: Option<Address>,
     /// The address of the listener for metrics; `None` if they are served at `http`.
     pub metrics: Option<SocketAddr>,
     /// The address of the listener for edge gateways; `None` if there is none.
     pub edge: Option<SocketAddr>,
     /// The address of the listener for peers, TCP and UDP.
     pub peer: SocketAddr,
-    /// The address under which peers reach this node; `None` if it is `peer`.
-    pub peer_advertised: Option<SocketAddr>,
-    /// How this node finds the cluster.
-    pub bootstrap: Bootstrap,
-    /// The number of nodes that store each partition.
-    pub replicas: u8,
+    /// The address under which peers reach this node. `None` if it is `peer`, or, if that is
+    /// unspecified, the address from which this machine reaches the seeds.
+    pub peer_advertised: Option<Address>,
+    /// Empty for `--single`.
+    pub seeds: Vec<Address>,
+    /// True if this node only ever joins a cluster.
+    pub no_bootstrap: bool,
+    /// How long an empty seed waits for a call from a cluster that exists, in milliseconds.
+    pub bootstrap_wait_ms: u64,
+    /// `None` if the flag is not given. Then the node takes the value of its cluster.
+    pub partitions: Option<u16>,
+    /// The same for the number of nodes that store each partition.
+    pub replicas: Option<u8>,
     /// The number of members that hold each cell, including its owner.
     pub cell_replicas: u8,
     /// The time after which an unreachable node is replaced, in milliseconds.
@@ -166,10 +172,43 @@ pub struct Config {
     pub log_format: LogFormat,
 }
 
+/// The layout of a cluster that is bootstrapped without `--partitions` and `--replicas`.
+const LAYOUT_DEFAULT: Layout = Layout { partitions: 64, replicas: 3 };
+
+/// A flag contradicts what was fixed when the cluster was bootstrapped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the cluster was bootstrapped with {0}, which cannot change; nothing was changed; start this \
+     node with these values, or without the two flags"
+)]
+pub struct OtherLayout(Layout);
+
 impl Config {
     /// Returns the name under which nodes and data directories know this cluster.
     pub(crate) fn name_among_nodes(&self) -> String {
         name_among_nodes(&self.cluster, self.region)
+    }
+
+    /// Returns the text that gossip and calls carry, so that only members of one cluster talk.
+    pub fn name_among_members(&self, id: ClusterId) -> String {
+        format!("{} #{id}", self.name_among_nodes())
+    }
+
+    /// Returns the layout with which this node would bootstrap a cluster.
+    pub fn layout(&self) -> Layout {
+        self.layout_or(LAYOUT_DEFAULT)
+    }
+
+    /// Checks the flags against the layout of a cluster that exists.
+    pub(crate) fn check_layout(&self, fixed: Layout) -> Result<(), OtherLayout> {
+        if self.layout_or(fixed) == fixed { Ok(()) } else { Err(OtherLayout(fixed)) }
+    }
+
+    fn layout_or(&self, other: Layout) -> Layout {
+        Layout {
+            partitions: self.partitions.unwrap_or(other.partitions),
+            replicas: self.replicas.unwrap_or(other.replicas),
+        }
     }
 }
 

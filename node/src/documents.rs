@@ -390,7 +390,7 @@ fn not_set(name: &str, rejected: ChangeRejected) -> Refusal {
         | ChangeRejected::DocumentsTooLarge
         | ChangeRejected::TooManyDocuments { .. } => Code::TooLarge,
         ChangeRejected::NotFounded
-        | ChangeRejected::OtherDisk
+        | ChangeRejected::TooManyNodes
         | ChangeRejected::Unknown
         | ChangeRejected::TooFew
         | ChangeRejected::TooOld { .. }

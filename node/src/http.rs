@@ -343,6 +343,8 @@ fn operated() -> OpenApiRouter<App> {
         .routes(routes!(live::live))
         .routes(routes!(operations::drain))
         .routes(routes!(operations::activate))
+        .routes(routes!(operations::remove_node))
+        .routes(routes!(operations::acknowledge_loss))
         .routes(routes!(operations::policy, operations::set_policy))
         .routes(routes!(policy::policy_at))
         .routes(routes!(zones::zones, zones::set_zones))

@@ -2,6 +2,7 @@
 //!
 //! * [`config`]: the configuration, checked before a port is bound.
 //! * [`startup`]: the start-up, from the data directory to the open listeners.
+//! * [`discovery`]: how a node finds its cluster from a seed list, and finds members that moved.
 //! * [`peer`]: calls between nodes. [`router`]: which node serves a request.
 //! * [`http`]: HTTP and WebSocket for clients. [`auth`]: the identity in a token. [`pings`],
 //!   [`sockets`], [`streams`]: the hot paths of clients.
@@ -25,6 +26,7 @@ pub mod channel;
 pub mod clock;
 pub mod cluster;
 pub mod config;
+pub mod discovery;
 pub mod documents;
 mod edge;
 mod eta;

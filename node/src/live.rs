@@ -16,6 +16,7 @@ mod pace;
 pub(crate) mod streets;
 
 use crate::cluster::Facts;
+use crate::cluster::state::ClusterState;
 use actors::fault::Faults;
 use actors::map;
 use bytes::Bytes;
@@ -226,6 +227,13 @@ impl Live {
         extent
     }
 
+    /// Returns the state of the cluster, with the figures of the members that respond in time.
+    pub(crate) async fn cluster_state(&self) -> ClusterState {
+        let query = MapQuery { figures: true, ..MapQuery::default() };
+        let views = self.ask_members(&query).await.views.into_iter();
+        self.facts.state(views.filter_map(|(node, view)| Some((node, view.figures?))).collect())
+    }
+
     /// Asks all members, and waits for [`ANSWER_WITHIN_MS`] at most.
     async fn ask_members(&self, query: &MapQuery) -> Answers {
         let view = self.facts.membership.view();
@@ -268,10 +276,7 @@ impl Live {
             match &mut picture {
                 Some(picture) => self.show_map(picture, &feed, lag_ms).await,
                 None if rhythm.is_due(true, pace::nodes_ticks(lag_ms)) => {
-                    let query = MapQuery { figures: true, ..MapQuery::default() };
-                    let views = self.ask_members(&query).await.views.into_iter();
-                    let figures = views.filter_map(|(node, view)| Some((node, view.figures?)));
-                    let state = self.facts.state(figures.collect());
+                    let state = self.cluster_state().await;
                     set(&feed.nodes, "nodes", &nodes::nodes(&state, self.clock.wall()));
                 }
                 None => {}
@@ -423,18 +428,7 @@ mod tests {
 
     /// Returns a cluster of one node, which owns all cells.
     fn alone() -> View {
-        let address = "127.0.0.1:1".parse().unwrap();
-        let me = Member {
-            id: ME,
-            generation: 1,
-            peer: address,
-            http: address,
-            zone: String::new(),
-            weight: 1,
-            version: String::new(),
-            split_version: 0,
-        };
-        View::single(me, 16)
+        View::of(ME, vec![Member::at(ME, "127.0.0.1:1".parse().unwrap())])
     }
 
     fn town() -> MapBox {

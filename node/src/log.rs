@@ -40,7 +40,16 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), LogError> {
         LogFormat::Text => lines.with_ansi(false).boxed(),
         LogFormat::Json => lines.json().boxed(),
     };
+    if format == LogFormat::Json {
+        std::panic::set_hook(Box::new(|panic| log_as_json(&panic.to_string())));
+    }
     registry().with(filter).with(lines).try_init().map_err(|_| LogError::Twice)
+}
+
+/// Writes an error as a line of JSON, whatever the filter is, and also before logging has started.
+pub(crate) fn log_as_json(message: &str) {
+    let logger = registry().with(fmt::layer().with_writer(std::io::stderr).json());
+    tracing::subscriber::with_default(logger, || tracing::error!("{message}"));
 }
 
 /// The format of log lines.

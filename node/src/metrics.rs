@@ -224,6 +224,8 @@ pub struct Metrics {
     pub peers_connected: Gauge,
     /// Live members, including this one.
     pub members_live: Gauge,
+    pub foreign_nodes: Gauge,
+    pub partitions_under_replicated: Gauge,
     /// 1 if new clients should use this node, as `/readyz` reports.
     pub ready: Gauge,
     /// How far the wall clock is ahead of the other nodes, in seconds; negative if it is behind.
@@ -273,6 +275,7 @@ fn new<M: Metric + Clone + Default>(r: &mut Registry, name: &str, help: &str) ->
 
 impl Default for Metrics {
     /// Creates all metrics in the order of their text. The encoder appends `_total` to counters.
+    #[expect(clippy::too_many_lines, reason = "a table of all metrics")]
     fn default() -> Self {
         let seconds = || Histogram::new(SECONDS);
         let by_label = seconds as fn() -> Histogram;
@@ -360,6 +363,16 @@ impl Default for Metrics {
             streams: new(r, "streams_open", "Open streams by kind of client"),
             peers_connected: new(r, "peers_connected", "Peers with a connection"),
             members_live: new(r, "members_live", "Live members"),
+            foreign_nodes: new(
+                r,
+                "foreign_nodes",
+                "Nodes of other clusters that call this node, or are among its seeds",
+            ),
+            partitions_under_replicated: new(
+                r,
+                "partitions_under_replicated",
+                "Partitions led here with fewer voters than --replicas; 0 in a cluster of one node",
+            ),
             ready: new(
                 r,
                 "ready_bool",

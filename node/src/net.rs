@@ -2,8 +2,8 @@
 //! streams. Nothing else in this crate names a socket type.
 
 use futures_util::future::BoxFuture;
-use membership::Datagrams;
-use std::net::SocketAddr;
+use membership::{Address, Datagrams};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::{fmt, io};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpSocket;
@@ -28,6 +28,17 @@ pub trait Net: Send + Sync + fmt::Debug + 'static {
     fn bind(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>>;
     /// Binds an address for datagrams.
     fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>>;
+    /// Looks a host name up. The operating system may cache the result; this node never does.
+    fn resolve<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async move {
+            match address {
+                Address::Ip(at) => Ok(vec![*at]),
+                Address::Name { host, port } => {
+                    Ok(tokio::net::lookup_host((host.as_str(), *port)).await?.collect())
+                }
+            }
+        })
+    }
 }
 
 /// Accepts streams.
@@ -64,6 +75,15 @@ impl Net for Tcp {
             async move { Ok(Box::new(membership::Udp::bind(at).await?) as Box<dyn Datagrams>) },
         )
     }
+}
+
+/// Returns the address from which this machine would send to another one. Sends nothing.
+pub(crate) fn source_towards(to: SocketAddr) -> io::Result<IpAddr> {
+    let any: IpAddr =
+        if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = std::net::UdpSocket::bind((any, 0))?;
+    socket.connect(to)?;
+    Ok(socket.local_addr()?.ip())
 }
 
 /// Opens a stream to a service outside the cluster, by host name and port.

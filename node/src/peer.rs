@@ -12,6 +12,8 @@
 //! * Authentication of peers: [`handshake`].
 //! * State changes that a caller's disconnect can't interrupt: [`crate::router`] spawns them.
 //!
+//! A node without an id cannot call. It finds its cluster by [`probe`]s on the same port.
+//!
 //! After the handshake everything is encrypted ([`encryption`]), so the network between nodes need
 //! not be private.
 //!
@@ -24,6 +26,7 @@ pub mod codec;
 pub mod encryption;
 pub mod handshake;
 pub mod pool;
+pub mod probe;
 pub mod replicas;
 pub mod service;
 

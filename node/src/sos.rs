@@ -88,7 +88,6 @@ pub(crate) type ListPlace = (bool, WallMs, IncidentId);
 
 /// What the service needs.
 pub(crate) struct SosDeps {
-    pub(crate) node: NodeId,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) mint: Arc<SeededRandom>,
     pub(crate) metrics: Arc<Metrics>,
@@ -104,7 +103,8 @@ pub(crate) struct SosDeps {
 
 /// The emergency service of a node.
 pub(crate) struct Sos {
-    node: NodeId,
+    /// Set once the node has read or got its id.
+    node: OnceLock<NodeId>,
     store: IncidentStore,
     file: Option<PathBuf>,
     settings: ArcSwap<Settings>,
@@ -148,24 +148,15 @@ impl Sos {
         journal: Journal,
         stored: Vec<(IncidentId, Incident)>,
     ) -> Result<Arc<Self>, BadSosSettings> {
-        let SosDeps {
-            node,
-            clock,
-            mint,
-            metrics,
-            settings: file,
-            channels,
-            simulated,
-            monitor,
-            faults,
-        } = deps;
+        let SosDeps { clock, mint, metrics, settings: file, channels, simulated, monitor, faults } =
+            deps;
         let settings = file.as_deref().map(settings::read).transpose()?.unwrap_or_default();
         let _threads = threads.enter();
         let source = mint.random();
         let store =
             IncidentStore::start(journal, stored, source, Arc::clone(&clock), &monitor, faults);
         let sos = Arc::new(Self {
-            node,
+            node: OnceLock::new(),
             store,
             file,
             settings: ArcSwap::from_pointee(settings),
@@ -190,9 +181,19 @@ impl Sos {
         Ok(sos)
     }
 
+    /// Returns the id of this node. It is [`NodeId::NONE`] until the node knows it, because the
+    /// service starts first.
+    pub(crate) fn node(&self) -> NodeId {
+        self.node.get().copied().unwrap_or(NodeId::NONE)
+    }
+
+    pub(crate) fn set_node(&self, node: NodeId) {
+        let _set_before = self.node.set(node);
+    }
+
     /// Connects the service to those of the other nodes.
     pub(crate) fn attach_peers(self: &Arc<Self>, membership: &Membership, pool: Arc<Pool>) {
-        let peers = Peers::new(self.node, membership.clone(), pool);
+        let peers = Peers::new(self.node(), membership.clone(), pool);
         if self.peers.set(peers).is_ok() {
             let service = Arc::downgrade(self);
             let views = membership.watch();
@@ -244,7 +245,7 @@ impl Sos {
 
     /// Returns the live members. A node that knows no others is alone.
     fn live(&self) -> Vec<NodeId> {
-        self.peers().map_or_else(|| vec![self.node], Peers::live)
+        self.peers().map_or_else(|| vec![self.node()], Peers::live)
     }
 
     /// Returns true if the node can send messages by this service.
@@ -537,7 +538,7 @@ impl Sos {
         agent: &str,
         task: u8,
     ) -> Result<api::Incident, Refusal> {
-        let node = self.node;
+        let node = self.node();
         let detail = agent.to_owned();
         let decide = |incident: &Incident| {
             let tasks = incident::tasks(incident);

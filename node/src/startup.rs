@@ -3,7 +3,7 @@
 //! settings fail here, before the first request.
 //!
 //! Killing the process is a safe way to stop it: whatever was acknowledged is on disk already. An
-//! orderly stop only saves the other nodes the time to detect the failure.
+//! orderly stop only saves the other nodes the time to detect the failure and to elect new leaders.
 
 mod build;
 mod deps;
@@ -23,6 +23,7 @@ pub use join::{PriorityThreads, threads};
 
 use super::print;
 use crate::config::{Args, Config, ConfigError};
+use crate::log::{self, LogFormat};
 use crate::metrics::Metrics;
 use crate::startup::emergency::Emergency;
 use crate::startup::parts::NodeParts;
@@ -33,12 +34,16 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// How long a stop waits for the disk of the emergency service. A sync takes milliseconds.
 const EMERGENCIES_WITHIN: Duration = Duration::from_secs(2);
+
+/// How long a stop waits until other nodes lead the partitions of this one.
+const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
 
 /// Open files besides those of clients: 4,096 phones at `--sos`, 256 gateways, 320 connections of
 /// peers, and the stores.
@@ -64,10 +69,11 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
-    /// Starts a node. When this returns, its ports are bound and its own partitions are loaded.
-    /// `/readyz` reports whether it serves requests.
+    /// Starts a node. When this returns, it is a member of a cluster, and its own partitions are
+    /// loaded. An empty node may wait for its seeds for any time. `/readyz` reports meanwhile what
+    /// it waits for, and afterwards whether it serves requests.
     pub async fn start(config: Config, seams: NodeDeps) -> Result<Self, StartError> {
-        start::start(config, seams, Build::this()).await
+        start::start(config, seams, Build::this(), None).await
     }
     /// Returns the address for clients.
     pub const fn http(&self) -> SocketAddr {
@@ -97,12 +103,18 @@ impl Node {
     pub fn membership(&self) -> &Membership {
         &self.parts.membership
     }
-    /// Waits for a failure after the start, and returns it. For example, a node that joins opens
-    /// its store only after it has learned the cluster's partitions.
+    /// Waits for a failure after the start, and returns it.
     pub async fn failed(&mut self) -> StartError {
         match self.failures.recv().await {
             Some(error) => error,
             None => std::future::pending().await,
+        }
+    }
+    /// Prepares a planned stop: reports that this node is not ready, and hands its partitions over to
+    /// other leaders, for at most 5 s. It serves clients meanwhile.
+    pub async fn resign(&self) {
+        if timeout(HAND_OVER_WITHIN, self.parts.ledger.resign()).await.is_err() {
+            tracing::warn!("some partitions were not handed over, and will elect their leaders");
         }
     }
     /// Closes the listeners, leaves the cluster and closes the store.
@@ -142,7 +154,17 @@ pub async fn run(args: Args) -> ExitCode {
 
 /// Does what [`run`] does, with another build. Tests of upgrades use it.
 pub async fn run_as(args: Args, build: Build) -> ExitCode {
+    // Without a handler, SIGHUP ends the process. One that comes during the start is kept.
+    let hangups = signal(SignalKind::hangup());
     let only_print = args.print_config;
+    let log_format = args.log_format;
+    let complain = |sentence: &str, status: u8| {
+        match log_format {
+            LogFormat::Text => print::talk(sentence),
+            LogFormat::Json => log::log_as_json(sentence),
+        }
+        ExitCode::from(status)
+    };
     let config = match args.into_config() {
         Ok(config) => config,
         Err(error) => return complain(&format!("hansom node: {error}"), 2),
@@ -151,11 +173,14 @@ pub async fn run_as(args: Args, build: Build) -> ExitCode {
         let lines = config.to_string();
         return print::finish("hansom node", Ok::<_, ConfigError>(lines.trim_end()));
     }
-    if let Err(error) = crate::log::start(&config.log, config.log_format) {
+    if let Err(error) = log::start(&config.log, config.log_format) {
         return complain(&format!("hansom node: {error}"), 1);
     }
     raise_file_limit(config.limits.connections_max);
-    match serve(config, build).await {
+    let hangups = hangups.inspect_err(|error| {
+        tracing::warn!(%error, "cannot handle SIGHUP; new keys and settings need a restart");
+    });
+    match serve(config, build, hangups.ok()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => complain(&format!("hansom node: {}", chain(&error)), error.status()),
     }
@@ -178,16 +203,25 @@ fn raise_file_limit(clients_max: usize) {
     }
 }
 
-async fn serve(config: Config, build: Build) -> Result<(), StartError> {
+async fn serve(config: Config, build: Build, hangups: Option<Signal>) -> Result<(), StartError> {
     let mut seams = NodeDeps::real()?;
     if !config.peer.ip().is_unspecified() {
         seams.net = Arc::new(crate::net::TcpFrom(config.peer));
     }
-    let mut node = start::start(config, seams, build).await?;
+    let mut stop = Box::pin(told_to_stop());
+    let mut node = tokio::select! {
+        biased;
+        () = &mut stop => {
+            tracing::info!("stopping before the start has ended");
+            return Ok(());
+        }
+        started = Box::pin(start::start(config, seams, build, hangups)) => started?,
+    };
     tokio::select! {
         error = node.failed() => Err(error),
-        () = told_to_stop() => {
+        () = stop => {
             tracing::info!("stopping");
+            node.resign().await;
             node.stop().await;
             Ok(())
         }
@@ -196,7 +230,6 @@ async fn serve(config: Config, build: Build) -> Result<(), StartError> {
 
 /// Waits for SIGTERM or an interrupt from the keyboard.
 pub async fn told_to_stop() {
-    use tokio::signal::unix::{SignalKind, signal};
     let mut terminate = match signal(SignalKind::terminate()) {
         Ok(terminate) => terminate,
         Err(error) => {
@@ -222,11 +255,6 @@ fn chain(error: &dyn std::error::Error) -> String {
         cause = error.source();
     }
     text
-}
-
-fn complain(sentence: &str, status: u8) -> ExitCode {
-    print::talk(sentence);
-    ExitCode::from(status)
 }
 
 #[cfg(test)]

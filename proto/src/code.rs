@@ -194,6 +194,8 @@ codes! {
     CashNotDue = 6011, "CASH_NOT_DUE", final;
     /// The ride was paid in cash, so there is no card to refund.
     PaidInCash = 6012, "PAID_IN_CASH", final;
+    /// The node runs, or some partition still needs its vote.
+    NodeInUse = 2017, "NODE_IN_USE", final;
 }
 
 impl fmt::Display for Code {

@@ -18,9 +18,10 @@
 //!   interprets them.
 //! * `api`, with the feature of that name: the JSON types of the HTTP API.
 //! * `client`, with the feature of that name: the client library for programs outside the cluster.
-#![warn(missing_docs)]
 
 #[cfg(feature = "api")]
+// Their comments are the descriptions in the OpenAPI document.
+#[warn(missing_docs)]
 pub mod api;
 #[cfg(feature = "client")]
 pub mod client;

@@ -21,7 +21,6 @@
 //! # Not done
 //! * The way from a door to the road, or across a car park, takes no time.
 //! * Observed times are lost when the process ends, and they do not fade.
-#![warn(missing_docs)]
 
 mod address;
 mod build;

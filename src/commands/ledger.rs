@@ -2,9 +2,12 @@
 
 use actors::fault::Faults;
 use actors::machine::Machine;
+use actors::runtime::deps::RandomSource as _;
 use ledger::replicated::CLUSTER_GROUP;
+use ledger::replicated::bootstrap::{ClusterId, MemberRecord};
 use ledger::replicated::offline::{self, GroupOnDisk, OfflineError, OnDisk};
 use node::print;
+use node::random::SeededRandom;
 use proto::machine::StateMachine;
 use proto::record::Key;
 use std::collections::BTreeMap;
@@ -21,8 +24,8 @@ pub(crate) enum LedgerCommand {
     /// Reports damage, and exits with 1 if there is any.
     Verify(Directory),
     /// Make this node the only voter after a majority of disks was lost for good. Changes that the
-    /// lost nodes had committed and this node had not received are lost. /healthz reports the loss
-    /// for ever. Do this on one node only: the one whose `inspect` shows the highest indexes. It is
+    /// lost nodes had committed and this node had not received are lost. The cluster warns of the
+    /// loss until `hansom node acknowledge-loss`. Do this on one node only: the one whose `inspect` shows the highest indexes. It is
     /// refused if the node has no replica of some partition.
     UnsafeRecover(Recovery),
 }
@@ -61,11 +64,15 @@ pub(crate) fn run(command: LedgerCommand) -> ExitCode {
             inspect(&dir).map(|found| warning(&found))
         }
         LedgerCommand::UnsafeRecover(Recovery { dir, i_accept_losses: true }) => {
-            offline::go_on_alone(&dir).map(|groups| {
+            let Ok(rng) = SeededRandom::from_os() else {
+                let error = "the operating system returns no random bytes; nothing was changed";
+                return print::finish("hansom ledger", Err::<String, _>(error));
+            };
+            offline::go_on_alone(&dir, ClusterId(rng.random())).map(|groups| {
                 format!(
-                    "this node is now the only voter of {groups} partitions; give it a new cluster \
-                     key, because an old node that returns would damage the data; start it as \
-                     before, then let new nodes join with --seeds, under ids that were never used"
+                    "this node is now the only voter of {groups} partitions; start it as before; \
+                     the other old nodes now belong to another cluster, so empty their data \
+                     directories before you start them"
                 )
             })
         }
@@ -125,6 +132,15 @@ fn counts<'a>(groups: impl Iterator<Item = &'a GroupOnDisk>) -> String {
     if texts.is_empty() { "nothing".to_owned() } else { texts.join(", ") }
 }
 
+fn owner(found: &OnDisk) -> String {
+    match &found.member {
+        Some((name, MemberRecord { node, cluster_id, .. })) => {
+            format!("ledger of node {node} in cluster {name} ({cluster_id}), {}", found.disk)
+        }
+        None => format!("{}, which belongs to no cluster yet", found.disk),
+    }
+}
+
 fn table(found: &OnDisk) -> String {
     let header = [
         "partition",
@@ -157,12 +173,9 @@ fn table(found: &OnDisk) -> String {
         ]
     });
     let table = print::list(header, rows);
-    let founders: Vec<String> = found.founders.iter().map(ToString::to_string).collect();
-    let disk = found.disk.map_or("none".to_owned(), |disk| format!("{:032x}", disk.0));
     format!(
-        "{}\ndisk {disk}, began with {}\n{table}\nentities, if all log entries are committed: {}",
-        found.identity,
-        founders.join(" "),
+        "{}\n{table}\nentities, if all log entries are committed: {}",
+        owner(found),
         counts(found.groups.iter())
     )
 }
@@ -173,7 +186,7 @@ fn verdict(found: &OnDisk) -> String {
     format!(
         "{}: no damage. {} partitions, {snapshots} snapshots and {entries} log entries were \
          read and replayed: {}",
-        found.identity,
+        owner(found),
         found.groups.len(),
         counts(found.groups.iter())
     )
@@ -185,7 +198,7 @@ fn warning(found: &OnDisk) -> String {
          {} partitions. Use it only if a majority of the disks of a partition is lost for good:\n\
          * changes that the other nodes committed and this disk did not receive are lost;\n\
          * if another old node still runs, or is recovered as well, the two become two clusters;\n\
-         * /healthz of this cluster reports `lossy` from then on.",
+         * /healthz of this cluster reports `lossy` until `hansom node acknowledge-loss`.",
         table(found),
         found.groups.len()
     )

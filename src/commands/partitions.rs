@@ -1,6 +1,6 @@
-//! `hansom ring --partitions` and `hansom node drain`.
+//! `hansom ring --partitions` and the subcommands of `hansom node`.
 
-use super::{Asking, NodeOption, ToolError, ask, tell, word};
+use super::{Asking, NodeOption, ToolError, ask, exchange, tell, word};
 use node::print;
 use proto::NodeId;
 use proto::api::{Cluster, NodeStatus, Partition, Partitions};
@@ -19,6 +19,33 @@ pub(crate) enum Action {
     /// Move the replicas of a node to other nodes, so that it can be stopped for good. It serves
     /// requests until it has none left. Refused if too few other nodes would remain.
     Drain(DrainArgs),
+    /// Delete a node from the list of nodes, after it was drained and stopped, or replaced. Refused
+    /// while it runs, or while some partition needs its vote. Its data directory can never be used
+    /// again.
+    Remove(RemoveArgs),
+    /// End the warning that data may be lost, which `hansom ledger unsafe-recover` has raised. Check
+    /// the rides of that time first.
+    AcknowledgeLoss(NodeOption),
+}
+
+/// The options of `hansom node remove`.
+#[derive(Debug, Clone, clap::Args)]
+#[command(after_long_help = "\
+Example: take node 3 out of the cluster for good
+  hansom node drain 3
+  systemctl disable --now hansom      (on the machine of node 3)
+  hansom node remove 3")]
+pub(crate) struct RemoveArgs {
+    /// Id of the node, as `hansom ring --partitions` shows it.
+    #[arg(value_parser = node_id)]
+    id: NodeId,
+    #[command(flatten)]
+    door: NodeOption,
+}
+
+fn node_id(text: &str) -> Result<NodeId, &'static str> {
+    let number = text.strip_prefix('n').unwrap_or(text).parse();
+    number.map(NodeId).map_err(|_| "must be a node id, such as n3 or 3")
 }
 
 /// The options of `hansom node drain`.
@@ -28,8 +55,9 @@ Examples:
   hansom node drain 3
   hansom node drain 3 --undo")]
 pub(crate) struct DrainArgs {
-    /// Number of the node.
-    pub(crate) id: u64,
+    /// Id of the node, as `hansom ring` shows it.
+    #[arg(value_parser = node_id)]
+    pub(crate) id: NodeId,
     /// Cancel the drain: the node takes replicas again.
     #[arg(long)]
     pub(crate) undo: bool,
@@ -87,16 +115,29 @@ impl Drain {
     }
 }
 
-/// `hansom node drain`.
-pub(crate) async fn drain(args: DrainArgs) -> ExitCode {
-    print::finish("hansom node drain", drained(args).await)
+/// Runs a subcommand of `hansom node`.
+pub(crate) async fn change_nodes(action: Action) -> ExitCode {
+    match action {
+        Action::Drain(args) => print::finish("hansom node drain", drained(args).await),
+        Action::Remove(RemoveArgs { id, door }) => {
+            let path = format!("/v1/cluster/nodes/{id}");
+            let removed = exchange(&door, reqwest::Method::DELETE, &path, &[], None).await;
+            let removed = removed.map(|_: Partitions| format!("{id} is removed"));
+            print::finish("hansom node remove", removed)
+        }
+        Action::AcknowledgeLoss(door) => {
+            let told = tell(&door, "/v1/cluster/acknowledge-loss").await;
+            let told = told.map(|_: Partitions| "the cluster no longer warns of lost data");
+            print::finish("hansom node acknowledge-loss", told)
+        }
+    }
 }
 
 async fn drained(args: DrainArgs) -> Result<String, DrainError> {
     let verb = if args.undo { "activate" } else { "drain" };
     let path = format!("/v1/cluster/nodes/{}/{verb}", args.id);
     let told: Partitions = tell(&args.door, &path).await?;
-    let name = NodeId(args.id);
+    let name = args.id;
     if args.undo || args.no_wait {
         return Ok(format!("{name} is {}", if args.undo { "active" } else { "draining" }));
     }
@@ -121,7 +162,9 @@ async fn drained(args: DrainArgs) -> Result<String, DrainError> {
                     }
                     Progress::Left(0) => {
                         bar.finish_and_clear();
-                        return Ok(format!("{name} holds no replica any more; it can be stopped"));
+                        return Ok(format!(
+                            "{name} holds no replica any more; stop it, and then run `hansom node remove {name}`"
+                        ));
                     }
                     Progress::Left(left) => {
                         all = all.max(left);

@@ -16,6 +16,7 @@ async fn bodies(cluster: &Cluster, what: &str, who: (&str, &str), table: &[(&str
 }
 
 #[tokio::test]
+#[expect(clippy::too_many_lines, reason = "a table of requests")]
 async fn bodies_that_make_no_sense_are_refused_by_name() {
     let (cluster, riders) = Cluster::with_riders().await;
     let nobody = ("x-nobody", "1");

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 const BODY_MAX: usize = 256 << 10;
 
 #[tokio::test]
+#[expect(clippy::too_many_lines, reason = "a table of requests")]
 async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name() {
     let (cluster, riders) = Cluster::with_riders().await;
     let rider = &riders[0];

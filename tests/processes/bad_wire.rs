@@ -6,6 +6,7 @@ use crate::people::{SQUARE, now_ms};
 use crate::phone::Phone;
 use clap::Parser;
 use futures_util::future::join_all;
+use ledger::replicated::bootstrap::ClusterId;
 use node::clock::SystemClock;
 use node::net::{BoxStream, Net, Tcp};
 use node::peer::encryption::Private;
@@ -140,8 +141,8 @@ async fn until_cut_off(address: SocketAddr, bytes: &[u8]) {
     assert!(rest.len() < 1_000, "an unauthenticated peer received {} bytes", rest.len());
 }
 
-/// Returns the identity of a node of this cluster, or of one with another secret.
-fn identity(node: u64, cluster: &str, secret: &str) -> Identity {
+/// Returns the identity of a node with the id of this cluster, and with its name and secret or others.
+async fn identity(of: &Cluster, cluster: &str, secret: &str) -> Identity {
     #[derive(Parser)]
     struct Line {
         #[command(flatten)]
@@ -149,7 +150,9 @@ fn identity(node: u64, cluster: &str, secret: &str) -> Identity {
     }
     let line = ["x", "--single", "--cluster", cluster, "--cluster-key", secret];
     let config = Line::parse_from(line).args.into_config().unwrap();
-    Identity { cluster: cluster.to_owned(), node: NodeId(node), key: config.hello_key }
+    let id = of.get(1, "/v1/cluster").await.text("cluster_id");
+    let cluster = config.name_among_members(ClusterId(u64::from_str_radix(&id, 16).unwrap()));
+    Identity { cluster, node: NodeId(9), key: config.hello_key }
 }
 
 async fn greet(
@@ -206,10 +209,10 @@ async fn strangers_at_the_peer_port_are_cut_off_while_the_members_go_on_talking(
     cluster.all_serve_all(&riders).await;
     drop(crowd);
 
-    let wrong_key = identity(9, "hansom", "another secret, as long as it");
+    let wrong_key = identity(&cluster, "hansom", "another secret, as long as it").await;
     let (_, met) = greet(cluster.peer(1), 1, &wrong_key).await;
     assert!(matches!(met, Err(HelloError::WereTurnedAway(HandshakeRefusal::Key))), "{met:?}");
-    let elsewhere = identity(9, "elsewhere", SECRET);
+    let elsewhere = identity(&cluster, "elsewhere", SECRET).await;
     let (_, met) = greet(cluster.peer(1), 1, &elsewhere).await;
     assert!(matches!(met, Err(HelloError::WereTurnedAway(HandshakeRefusal::Cluster))), "{met:?}");
     cluster.all_serve_all(&riders).await;
@@ -218,7 +221,7 @@ async fn strangers_at_the_peer_port_are_cut_off_while_the_members_go_on_talking(
 #[tokio::test]
 async fn a_member_gone_mad_costs_its_own_connection_and_no_other() {
     let (cluster, riders) = Cluster::with_riders().await;
-    let me = identity(9, "hansom", SECRET);
+    let me = identity(&cluster, "hansom", SECRET).await;
     let oversized = u32::try_from(FRAME_MAX + 1).unwrap().to_be_bytes();
     let empty = [0; 4];
     let garbage = [&100_u32.to_be_bytes()[..], &[0xee; 100]].concat();
@@ -292,31 +295,14 @@ async fn strangers_to_the_gossip_are_not_heard() {
     }
     cluster.all_serve_all(&riders).await;
 
-    // One node has no valid key. Another one has the key, but the list of another cluster. A member
-    // answers the second one that it is not a member, and that node ends.
+    // A node without the right key gets no id, and never gossips.
     let directory = tempfile::tempdir().unwrap();
-    let seed = cluster.peer(1);
-    let lone = free_address();
-    let seeds = vec![
-        "--seeds".to_owned(),
-        seed.to_string(),
-        "--peer".to_owned(),
-        free_address().to_string(),
-    ];
-    let list = vec!["--initial-nodes".to_owned(), format!("8={lone},1={seed}")];
-    let wrong = "another secret, as long as it";
-    let start = |id: u64, secret: &str, bootstrap: &[String]| {
-        let http = free_address();
-        let mut command = hansom();
-        command
-            .args(["node", "--node-id", &id.to_string(), "--http", &http.to_string()])
-            .args(bootstrap);
-        command.arg("--data-dir").arg(directory.path().join(id.to_string()));
-        command.env("HANSOM_CLUSTER_KEY", secret).stderr(std::process::Stdio::null());
-        (http, command.spawn().unwrap())
-    };
-    let (http, mut keyless) = start(9, wrong, &seeds);
-    let (_, mut unlisted) = start(8, SECRET, &list);
+    let http = free_address();
+    let mut command = hansom();
+    command.args(["node", "--http", &http.to_string(), "--peer", &free_address().to_string()]);
+    command.args(["--seeds", &cluster.peer(1).to_string()]).arg("--data-dir").arg(directory.path());
+    command.env("HANSOM_CLUSTER_KEY", "another secret, as long as it");
+    let mut keyless = command.stderr(std::process::Stdio::null()).spawn().unwrap();
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let url = format!("http://{http}/v1/riders");
     let refused = eventually("the keyless node answers", async || {
@@ -324,7 +310,6 @@ async fn strangers_to_the_gossip_are_not_heard() {
         Some(answer.status().as_u16())
     })
     .await;
-    let ended = eventually("the unlisted node ends", async || unlisted.try_wait().unwrap()).await;
     // Longer than all nodes need to list a new member. A member may be missing for a moment, after
     // the machine has paused it.
     for _ in 0..20 {
@@ -340,6 +325,7 @@ async fn strangers_to_the_gossip_are_not_heard() {
     keyless.kill().unwrap();
     keyless.wait().unwrap();
     assert_eq!((refused, ready.status().as_u16()), (503, 503));
-    assert_eq!(ended.code(), Some(2));
+    let log = std::fs::read_to_string(cluster.log(1)).unwrap();
+    assert_eq!(log.matches("dropping gossip that does not open").count(), 1, "{log}");
     cluster.all_serve_all(&riders).await;
 }

@@ -6,7 +6,6 @@ use crate::nodes::{deaf, hansom};
 use crate::test_lock::Turn;
 use serde_json::Value;
 use std::path::Path;
-use std::process::Command;
 
 /// Timeout in seconds, far longer than a run takes. `timeout` then ends the command with SIGTERM,
 /// and its nodes with it.
@@ -29,7 +28,6 @@ fn chaos(flags: &[&str], report: &Path) -> (Value, String) {
 }
 
 /// Checks that each kind of fault happened, that it hit a leader, and that no invariant was broken.
-#[expect(clippy::print_stderr, reason = "a test says what it leaves out")]
 fn proves(report: &Value, kinds: &[&str]) {
     assert_eq!(report["verdict"], "GREEN", "{report}");
     assert_eq!(report["broken"].as_array().unwrap().len(), 0, "{report}");
@@ -48,11 +46,9 @@ fn proves(report: &Value, kinds: &[&str]) {
     assert!(report["figures"]["located_in_cuts"]["looks"].as_u64().is_some());
     let notices = &report["figures"]["notices"];
     assert!(notices["pushes"].as_u64() > Some(0) && notices["sms"].as_u64() > Some(0), "{notices}");
-    if Command::new("nats-server").arg("--version").output().is_ok() {
+    if crate::skip::has("nats-server", crate::skip::NATS) {
         let topics = &report["city"]["events"]["by_topic"];
         assert!(topics["trip.completed"].as_u64() > Some(0), "{topics}");
-    } else {
-        eprintln!("SKIPPED: the laws of events, there is no nats-server on this machine");
     }
     let operated = &report["figures"]["operated"];
     for what in ["changes", "lists", "listed", "parked", "quoted"] {

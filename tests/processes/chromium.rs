@@ -46,7 +46,6 @@ pub(crate) struct Browser {
 
 impl Browser {
     /// Starts a browser. Returns `None` and says so if there is none on this machine.
-    #[expect(clippy::print_stderr, reason = "a test says why it does nothing")]
     pub(crate) async fn open() -> Option<Self> {
         let at = free_address();
         let driver = Command::new("chromedriver")
@@ -55,9 +54,7 @@ impl Browser {
             .stderr(Stdio::null())
             .spawn();
         let Ok(driver) = driver else {
-            let in_ci = std::env::var("CI").is_ok_and(|value| value == "true");
-            assert!(!in_ci, "the Debian packages chromium and chromium-driver are missing");
-            eprintln!("SKIPPED: there is no chromedriver on this machine");
+            crate::skip::skip(crate::skip::CHROMIUM);
             return None;
         };
         let client = Client::builder().no_proxy().build().unwrap();

@@ -93,7 +93,7 @@ impl Background {
     /// output.
     pub(crate) async fn interrupted(&mut self) -> (i32, String, String) {
         let pid = self.child.id().to_string();
-        assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
+        crate::nodes::send(pid.parse().unwrap(), rustix::process::Signal::INT);
         self.ended().await
     }
 

@@ -42,21 +42,14 @@ async fn nonsense_is_refused_with_status_2_and_a_sentence_before_a_port_is_bound
     let data = directory.path().join("data");
     // arguments -> a word of the error
     let table = [
-        ("", "--node-id"),
-        ("--node-id 1", "--initial-nodes"),
-        ("--node-id 0 --single", "--node-id"),
-        ("--node-id x --single", "--node-id"),
+        ("", "--seeds"),
         ("--single --seeds 127.0.0.1:1", "--seeds"),
-        ("--node-id 1 --seeds nowhere", "nowhere"),
-        ("--node-id 1 --seeds ,", "--seeds"),
-        ("--node-id 1 --initial-nodes 127.0.0.1:1", "127.0.0.1:1"),
-        ("--node-id 1 --initial-nodes 1=127.0.0.1:0", "127.0.0.1:0"),
-        ("--node-id 1 --initial-nodes 1=127.0.0.1:1,1=127.0.0.1:2", "twice"),
-        ("--node-id 1 --initial-nodes 1=127.0.0.1:1,2=127.0.0.1:1", "twice"),
-        ("--node-id 3 --initial-nodes 1=127.0.0.1:1,2=127.0.0.1:2", "3="),
-        ("--node-id 1 --initial-nodes 1=127.0.0.1:1 --peer 127.0.0.1:2", "--peer"),
-        ("--node-id 1 --initial-nodes 1=10.0.0.1:7101", "HANSOM_CLUSTER_KEY"),
-        ("--node-id 4 --seeds 10.0.0.1:7101", "--peer"),
+        ("--seeds nowhere", "nowhere"),
+        ("--seeds ,", "--seeds"),
+        ("--seeds 127.0.0.1:0", "127.0.0.1:0"),
+        ("--seeds localhost:1,localhost:1", "twice"),
+        ("--seeds 10.0.0.1:7101", "HANSOM_CLUSTER_KEY"),
+        ("--single --peer 7101", "--peer"),
         ("--single --cluster-key short", "--cluster-key"),
         ("--single --peer 0.0.0.0:7101 --cluster-key 0123456789abcdef", "--peer-advertised"),
         ("--single --partitions 0", "--partitions"),
@@ -109,7 +102,7 @@ async fn the_printed_configuration_hides_the_cluster_key() {
 #[tokio::test]
 async fn variables_take_what_operators_write() {
     let single = "--print-config";
-    let listed = "--node-id 1 --initial-nodes 1=127.0.0.1:7101 --print-config";
+    let listed = "--seeds 127.0.0.1:7101 --print-config";
     for (value, arguments, status) in [
         ("1", single, 0),
         ("yes", single, 0),
@@ -145,7 +138,7 @@ async fn secrets_are_read_from_files() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("key");
     std::fs::write(&file, format!("{SECRET}\n")).unwrap();
-    let open = "--node-id 1 --initial-nodes 1=10.0.0.1:7101 --print-config";
+    let open = "--seeds 10.0.0.1:7101 --print-config";
     let with_file = |path: &std::path::Path| {
         let mut command = node(open);
         command.arg("--cluster-key-file").arg(path);
@@ -185,25 +178,21 @@ async fn a_data_directory_that_does_not_fit_the_flags_is_refused_with_status_2()
         command
     };
     let peer = free_address();
-    let same = format!("--node-id 1 --initial-nodes 1={peer}");
+    let same = format!("--single --peer {peer}");
     let (status, _, talk) = run(start(&same)).await;
     assert_eq!(status, 1, "two processes on one directory: {talk}");
     assert!(talk.contains("data directory"), "{talk}");
 
     cluster.kill(1);
-    let other_node = format!("--node-id 2 --initial-nodes 2={peer}");
-    let other_cluster = format!("{same} --cluster elsewhere");
-    for (arguments, word) in [(other_node, "n1"), (other_cluster, "hansom")] {
-        let (status, _, talk) = run(start(&arguments)).await;
-        assert_eq!(status, 2, "{arguments}: {talk}");
-        assert!(talk.contains("data directory") && talk.contains(word), "{talk}");
-    }
-    let more_partitions = format!("{same} --partitions 128");
-    let more_nodes = format!("{same},2={}", free_address());
-    for arguments in [more_partitions, more_nodes] {
-        let (status, _, talk) = run(start(&arguments)).await;
-        assert_eq!(status, 2, "{arguments}: {talk}");
-        assert!(talk.contains("by the nodes 1 with 64 partitions"), "{arguments}: {talk}");
+    for (flags, words) in
+        [("--cluster elsewhere", "\"hansom\""), ("--partitions 128", "--partitions 8")]
+    {
+        let (status, _, talk) = run(start(&format!("{same} {flags} --log-format json"))).await;
+        assert_eq!(status, 2, "{flags}: {talk}");
+        let lines = talk.lines().map(|line| serde_json::from_str(line).expect(&talk));
+        let lines: Vec<serde_json::Value> = lines.collect();
+        let last = lines.last().unwrap()["fields"]["message"].as_str().unwrap();
+        assert!(last.contains(words), "{flags}: {talk}");
     }
     // The directory still works for its own node.
     cluster.restart(1).await;

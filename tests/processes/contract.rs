@@ -465,6 +465,8 @@ impl Contract {
             let what = format!("POST /v1/cluster/nodes/77/{word}");
             self.refuses(&what, "NODE_NOT_FOUND", |ask| ask).await;
         }
+        self.refuses("DELETE /v1/cluster/nodes/77", "NODE_NOT_FOUND", |ask| ask).await;
+        self.refuses("DELETE /v1/cluster/nodes/3", "NODE_IN_USE", |ask| ask).await;
         self.refuses("POST /v1/cluster/nodes/3/drain", "TOO_FEW_NODES", |ask| ask).await;
         let late = json!({ "version": 77, "set": {} });
         self.refuses("PATCH /v1/policy", "POLICY_CHANGED", |ask| ask.json(&late)).await;

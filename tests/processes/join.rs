@@ -1,7 +1,7 @@
 //! Nodes find each other, and each of them answers for all data.
 
 use crate::configuration::run;
-use crate::nodes::{Cluster, eventually, hansom, number};
+use crate::nodes::{ALL_PARTITIONS, Cluster, eventually, hansom, number};
 use crate::people::{At, SQUARE, north_of};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,7 +57,7 @@ async fn one_ring(cluster: &Cluster) -> String {
 
 #[tokio::test]
 async fn three_nodes_form_a_cluster_and_a_fourth_takes_its_share_of_the_cells() {
-    let mut cluster = Cluster::start(3, &[]).await;
+    let mut cluster = Cluster::start(3, &[ALL_PARTITIONS]).await;
     let before = owners(&cluster).await;
     let three = one_ring(&cluster).await;
 
@@ -91,21 +91,22 @@ async fn three_nodes_form_a_cluster_and_a_fourth_takes_its_share_of_the_cells() 
 }
 
 #[tokio::test]
-async fn a_cluster_whose_founders_are_all_gone_comes_back_after_all_its_nodes_died() {
-    let mut cluster = Cluster::start(3, &["--partitions=8"]).await;
+async fn a_cluster_whose_seeds_are_all_gone_comes_back_after_all_its_nodes_died() {
+    let mut cluster = Cluster::start(3, &[]).await;
     let rider = cluster.rider_at(1, "ada").await;
-    for founder in 1..=3 {
+    for seed in 1..=3 {
         cluster.join().await;
-        let drain = format!("POST /v1/cluster/nodes/{founder}/drain");
+        let drain = format!("POST /v1/cluster/nodes/{seed}/drain");
         cluster.ask(cluster.any(), &drain).send().await.expect(200);
         cluster.spread().await;
-        cluster.stop(founder).await;
+        cluster.stop(seed).await;
     }
     for node in 4..=6 {
         cluster.kill(node);
     }
-    for (node, seed) in [(4, 5), (5, 6), (6, 4)] {
-        cluster.reseed(node, seed);
+    // All their seeds are gone, and one of them has moved. It remembers where the others were.
+    cluster.move_peer(4);
+    for node in [4, 5] {
         cluster.spawn(node);
     }
     cluster.settled().await;
@@ -113,8 +114,8 @@ async fn a_cluster_whose_founders_are_all_gone_comes_back_after_all_its_nodes_di
 }
 
 #[tokio::test]
-async fn a_drain_through_any_node_waits_until_the_leaving_node_has_no_vote() {
-    let mut cluster = Cluster::start(3, &["--partitions=8"]).await;
+async fn a_node_is_drained_through_any_node_then_stopped_and_removed_for_good() {
+    let mut cluster = Cluster::start(3, &[]).await;
     let fourth = cluster.join().await;
     cluster.spread().await;
     let mut command = hansom();
@@ -126,6 +127,22 @@ async fn a_drain_through_any_node_waits_until_the_leaving_node_has_no_vote() {
         let voters = partition["voters"].as_array().into_iter().flatten();
         assert!(voters.into_iter().all(|voter| voter != "n1"), "{partition}");
     }
+
+    let url = format!("http://{}", cluster.http(fourth));
+    let remove = async || {
+        let mut command = hansom();
+        command.args(["node", "remove", "n1", "--node", &url]);
+        run(command).await
+    };
+    let (status, _, talk) = remove().await;
+    assert!(status == 1 && talk.contains("n1 is running"), "{talk}");
+    cluster.stop(1).await;
+    eventually("the node is removed", async || (remove().await.0 == 0).then_some(())).await;
+    let listed = cluster.get(fourth, "/v1/cluster/partitions").await.expect(200).json;
+    assert_eq!(listed["nodes"].as_array().unwrap().len(), 3, "{listed}");
+    cluster.spawn(1);
+    let (status, log) = cluster.ends(1).await;
+    assert!(status == 2 && log.contains("n1 was removed from its cluster"), "{log}");
 }
 
 #[tokio::test]
@@ -199,7 +216,7 @@ async fn an_operator_sees_members_and_owners_from_the_command_line() {
     .await;
     eventually("the table has all members", async || {
         let (status, table, talk) = run(&["ring"]);
-        assert!(status == 0 && table.contains("partitions 64"), "{table}{talk}");
+        assert!(status == 0 && table.contains("partitions 8"), "{table}{talk}");
         table.contains("n3").then_some(())
     })
     .await;

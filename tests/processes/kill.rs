@@ -184,12 +184,19 @@ async fn a_cluster_that_lost_all_its_nodes_at_once_comes_back_whole() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_told_to_stop_says_goodbye_and_comes_back() {
+async fn a_node_that_is_told_to_stop_hands_over_says_goodbye_and_comes_back() {
     let mut cluster = Cluster::start(3, &[]).await;
     let driver = cluster.driver_at(1, "dee").await;
     let mut phone = Phone::open(&cluster, 2, &driver).await;
     let rider = cluster.rider_at(2, "ada").await;
+    // It has no file to read again, and SIGHUP must not end it.
+    cluster.hang_up(2);
+    cluster.spread().await;
+    let led = cluster.leads().await[&2];
     cluster.stop(2).await;
+    let log = std::fs::read_to_string(cluster.log(2)).unwrap();
+    let (_, since_signal) = log.split_once("stopping").unwrap();
+    assert_eq!(since_signal.matches("leadership handed over").count(), led, "{log}");
     assert_eq!(phone.closed_with().await.map(|(code, _)| code), Some(1001));
     cluster.settled().await;
     cluster.all_serve_all(std::slice::from_ref(&rider)).await;

@@ -135,6 +135,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/regions/trips", ""),
     ("POST /v1/cluster/nodes/{id}/drain", "O"),
     ("POST /v1/cluster/nodes/{id}/activate", "O"),
+    ("DELETE /v1/cluster/nodes/{id}", "O"),
+    ("POST /v1/cluster/acknowledge-loss", "O"),
     ("GET /v1/sos/settings", "RrDdGOSV"),
     // An emergency is accepted from all callers.
     ("POST /v1/sos/{id}", "RrDdGOSV"),

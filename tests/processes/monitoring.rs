@@ -2,6 +2,7 @@
 
 use crate::nodes::{Cluster, eventually, free_address};
 use crate::people::SQUARE;
+use crate::skip::{PROMETHEUS, has};
 use reqwest::Url;
 use reqwest::header::{HeaderName, HeaderValue};
 use serde_json::{Value, json};
@@ -81,11 +82,7 @@ fn older_format(text: &str) -> String {
 
 #[tokio::test]
 async fn prometheus_accepts_the_names_and_every_panel_has_data_after_a_ride() {
-    let quiet = |program: &str| {
-        Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status()
-    };
-    if quiet("prometheus").is_err() || quiet("promtool").is_err() {
-        eprintln!("SKIPPED: there is no Prometheus on this machine");
+    if !has("prometheus", PROMETHEUS) || !has("promtool", PROMETHEUS) {
         return;
     }
     let version = HeaderName::from_static("x-app-version");

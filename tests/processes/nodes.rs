@@ -7,6 +7,7 @@ use crate::test_lock::Turn;
 use futures_util::FutureExt as _;
 use proto::RiderId;
 use reqwest::header::HeaderMap;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,10 @@ const PROBES: u64 = 12;
 /// How long nodes match a position, in milliseconds. By default it is 10 s, and some tests need
 /// longer for the steps between a position and the search that must find it.
 const FRESH_MS: &str = "60000";
+/// The partitions of a cluster, unless its test has the flag. An idle cluster needs CPU for each.
+pub(crate) const PARTITIONS: u16 = 8;
+/// The flag for tests that need as many partitions as a real cluster has.
+pub(crate) const ALL_PARTITIONS: &str = "--partitions=64";
 /// The most characters of an answer in the message of a failed wait.
 const SEEN_MAX: usize = 1_000;
 
@@ -109,13 +114,20 @@ pub(crate) fn deaf(binary: &Path) -> Command {
     command
 }
 
+/// Sends a signal to a process that runs.
+pub(crate) fn send(process: u32, signal: Signal) {
+    kill_process(Pid::from_raw(process.try_into().unwrap()).unwrap(), signal).unwrap();
+}
+
 struct Node {
     http: SocketAddr,
     edge: SocketAddr,
     sos: SocketAddr,
     peer: SocketAddr,
-    /// The flags by which it finds the others.
-    bootstrap: Vec<String>,
+    /// Its first id, which names its directory and its log.
+    machine: u64,
+    /// The flags by which it finds the others, and others that only it has.
+    own_flags: Vec<String>,
     /// The build that it runs.
     binary: PathBuf,
     child: Option<Child>,
@@ -123,11 +135,11 @@ struct Node {
 
 impl Node {
     /// Creates a node of this build, which is not started yet.
-    fn new(peer: SocketAddr, bootstrap: Vec<String>) -> Self {
+    fn new(machine: u64, peer: SocketAddr, own_flags: Vec<String>) -> Self {
         let http = free_address();
         let edge = free_address();
         let sos = free_address();
-        Self { http, edge, sos, peer, bootstrap, binary: HANSOM.into(), child: None }
+        Self { http, edge, sos, peer, machine, own_flags, binary: HANSOM.into(), child: None }
     }
 }
 
@@ -146,7 +158,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts nodes 1 to `count` from one `--initial-nodes` list, and waits until they agree.
+    /// Starts nodes 1 to `count` from one seed list, and waits until they agree.
     pub(crate) async fn start(count: u64, flags: &[&str]) -> Self {
         Self::start_for(count, flags, HeaderMap::new()).await
     }
@@ -179,16 +191,30 @@ impl Cluster {
         headers: HeaderMap,
         certificate: Option<&Path>,
     ) -> Self {
-        let addresses: Vec<(u64, SocketAddr)> =
-            (1..=count).map(|id| (id, free_address())).collect();
-        let list: Vec<String> =
-            addresses.iter().map(|(id, address)| format!("{id}={address}")).collect();
-        let bootstrap = vec!["--initial-nodes".to_owned(), list.join(",")];
-        let node = |peer| Node::new(peer, bootstrap.clone());
-        let mut cluster = Self {
-            nodes: addresses.into_iter().map(|(id, peer)| (id, node(peer))).collect(),
+        let mut cluster = Self::prepare(turn, count, flags, headers);
+        cluster.certificate = certificate.map(Path::to_owned);
+        for id in 1..=count {
+            cluster.spawn(id);
+        }
+        cluster.settled().await;
+        cluster
+    }
+
+    /// Prepares nodes 1 to `count` with one seed list, and starts none of them.
+    pub(crate) fn unstarted(count: u64, flags: &[&str]) -> Self {
+        Self::prepare(Turn::beside(), count, flags, HeaderMap::new())
+    }
+
+    fn prepare(turn: Turn, count: u64, flags: &[&str], headers: HeaderMap) -> Self {
+        let peers: Vec<SocketAddr> = (0..count).map(|_| free_address()).collect();
+        let seeds: Vec<String> = peers.iter().map(ToString::to_string).collect();
+        let own = vec![format!("--seeds={}", seeds.join(","))];
+        // The first nodes get their ids in the order of the list.
+        let nodes = (1..).zip(peers).map(|(id, peer)| (id, Node::new(id, peer, own.clone())));
+        Self {
+            nodes: nodes.collect(),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
-            certificate: certificate.map(Path::to_owned),
+            certificate: None,
             client: reqwest::Client::builder()
                 .no_proxy()
                 .default_headers(headers)
@@ -199,30 +225,50 @@ impl Cluster {
             ended: BTreeSet::new(),
             directory: tempfile::tempdir().unwrap(),
             _turn: turn,
-        };
-        for id in 1..=count {
-            cluster.spawn(id);
         }
-        cluster.settled().await;
-        cluster
+    }
+
+    fn next_id(&self) -> u64 {
+        self.nodes.keys().max().unwrap() + 1
+    }
+
+    /// Prepares one more node with these flags of its own. Returns the id that it gets if it joins.
+    pub(crate) fn add(&mut self, own: &[&str]) -> u64 {
+        let id = self.next_id();
+        self.nodes.insert(id, Node::new(id, free_address(), Vec::new()));
+        self.set_own_flags(id, own);
+        id
     }
 
     /// Starts one more node, which gets the address of one that runs. Waits until all agree.
     pub(crate) async fn join(&mut self) -> u64 {
-        let seed = self.peer(self.running()[0]);
-        let id = self.nodes.keys().max().unwrap() + 1;
-        assert!(!self.ended.contains(&id), "an id is never used again");
-        let bootstrap = vec!["--seeds".to_owned(), seed.to_string()];
-        self.nodes.insert(id, Node::new(free_address(), bootstrap));
+        let id = self.add(&[&format!("--seeds={}", self.peer(self.running()[0]))]);
         self.spawn(id);
         self.settled().await;
         id
     }
 
-    /// Sets the seed of a node that joined, from its next start on.
-    pub(crate) fn reseed(&mut self, id: u64, seed: u64) {
-        let seed = self.peer(seed).to_string();
-        self.nodes.get_mut(&id).unwrap().bootstrap = vec!["--seeds".to_owned(), seed];
+    /// Deletes the disk of a node that is down, and starts it with the same command line. Returns
+    /// its new id, once all agree.
+    pub(crate) async fn rejoin(&mut self, old: u64) -> u64 {
+        self.wipe(old);
+        let id = self.next_id();
+        let node = self.nodes.remove(&old).unwrap();
+        self.nodes.insert(id, node);
+        self.spawn(id);
+        self.settled().await;
+        id
+    }
+
+    /// Replaces the flags that only this node has, such as its seeds, from its next start on.
+    pub(crate) fn set_own_flags(&mut self, id: u64, own: &[&str]) {
+        self.nodes.get_mut(&id).unwrap().own_flags =
+            own.iter().map(|it| (*it).to_owned()).collect();
+    }
+
+    /// Gives a node another port for peers, from its next start on.
+    pub(crate) fn move_peer(&mut self, id: u64) {
+        self.nodes.get_mut(&id).unwrap().peer = free_address();
     }
 
     /// Starts a process that is down, without waiting for it.
@@ -232,15 +278,18 @@ impl Cluster {
         let node = self.nodes.get_mut(&id).unwrap();
         assert!(node.child.is_none(), "node {id} runs already");
         let child = deaf(&node.binary)
-            .args(["node", "--node-id", &id.to_string()])
+            .arg("node")
             .args(["--http", &node.http.to_string(), "--edge", &node.edge.to_string()])
             .args(["--peer", &node.peer.to_string(), "--sos", &node.sos.to_string()])
-            .args(&node.bootstrap)
+            .args(&node.own_flags)
             .arg("--data-dir")
             .arg(data)
             .args(&self.flags)
             .env("HANSOM_CLUSTER_KEY", SECRET)
             .env("HANSOM_FRESH_MS", FRESH_MS)
+            .env("HANSOM_PARTITIONS", PARTITIONS.to_string())
+            // No earlier cluster knows the addresses of a test.
+            .env("HANSOM_BOOTSTRAP_WAIT_MS", "0")
             .envs(self.certificate.iter().map(|file| ("SSL_CERT_FILE", file)))
             .stdout(log.try_clone().unwrap())
             .stderr(log)
@@ -262,16 +311,16 @@ impl Cluster {
 
     /// SIGSTOP: the node stands still, its connections stay open.
     pub(crate) fn pause(&mut self, id: u64) {
-        self.signal(id, "-STOP");
+        self.signal(id, Signal::STOP);
     }
     /// SIGCONT: the node continues with the state that it had.
     pub(crate) fn resume(&mut self, id: u64) {
-        self.signal(id, "-CONT");
+        self.signal(id, Signal::CONT);
     }
 
     /// SIGHUP: the node reads its keys again.
     pub(crate) fn hang_up(&self, id: u64) {
-        self.signal(id, "-HUP");
+        self.signal(id, Signal::HUP);
     }
 
     /// The process id of a node that runs.
@@ -279,9 +328,8 @@ impl Cluster {
         self.nodes[&id].child.as_ref().unwrap().id()
     }
 
-    fn signal(&self, id: u64, signal: &str) {
-        let pid = self.process(id).to_string();
-        assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
+    fn signal(&self, id: u64, signal: Signal) {
+        send(self.process(id), signal);
     }
 
     /// Deletes the disk of a node that is down.
@@ -290,7 +338,7 @@ impl Cluster {
         std::fs::remove_dir_all(self.data(id)).unwrap();
     }
 
-    /// Kills all nodes, deletes their disks, and founds the cluster again with other flags.
+    /// Kills all nodes, deletes their disks, and bootstraps the cluster again with other flags.
     pub(crate) async fn found_again(&mut self, flags: &[&str]) {
         for id in self.running() {
             self.kill(id);
@@ -316,7 +364,7 @@ impl Cluster {
 
     /// SIGTERM: the node announces its end to the others, and ends by itself without an error.
     pub(crate) async fn stop(&mut self, id: u64) {
-        self.signal(id, "-TERM");
+        self.signal(id, Signal::TERM);
         let child = self.nodes.get_mut(&id).unwrap().child.as_mut().unwrap();
         let what = format!("node {id} stops");
         let status = eventually(&what, async || child.try_wait().unwrap()).await;
@@ -370,10 +418,10 @@ impl Cluster {
         self.nodes[&id].peer
     }
     pub(crate) fn data(&self, id: u64) -> PathBuf {
-        self.directory.path().join(format!("n{id}"))
+        self.directory.path().join(format!("n{}", self.nodes[&id].machine))
     }
     pub(crate) fn log(&self, id: u64) -> PathBuf {
-        self.directory.path().join(format!("n{id}.log"))
+        self.directory.path().join(format!("n{}.log", self.nodes[&id].machine))
     }
 
     /// Creates a request to a node. `what` is method and path, such as `GET /healthz`.

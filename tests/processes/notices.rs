@@ -132,7 +132,11 @@ impl MailServer {
             look.status().is_ok_and(|status| status.success())
         };
         // Debian's package belongs to Debian's Python, which need not come first in PATH.
-        let python = ["/usr/bin/python3", "python3"].into_iter().find(has_server)?;
+        let python = ["/usr/bin/python3", "python3"].into_iter().find(has_server);
+        let Some(python) = python else {
+            crate::skip::skip(crate::skip::MAIL_SERVER);
+            return None;
+        };
         let at = free_address();
         let directory = tempfile::tempdir().unwrap();
         let child = Self::spawn(python, at, &directory);
@@ -259,12 +263,9 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
         (contacts["devices"] == json!([{ "device": "new", "kind": "fcm" }])).then_some(())
     })
     .await;
-    match &mails {
-        Some(mails) => {
-            let bill = mails.mail(&trip).await;
-            assert!(bill.contains("To: ada@example.com") && bill.contains("the square"), "{bill}");
-        }
-        None => eprintln!("SKIPPED: the bill by mail, there is no aiosmtpd on this machine"),
+    if let Some(mails) = &mails {
+        let bill = mails.mail(&trip).await;
+        assert!(bill.contains("To: ada@example.com") && bill.contains("the square"), "{bill}");
     }
 
     services.hangs.store(true, Ordering::Relaxed);
@@ -281,7 +282,6 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
 #[tokio::test]
 async fn a_receipt_arrives_although_the_mail_server_was_down_and_a_node_died() {
     let Some(mut mails) = MailServer::start().await else {
-        eprintln!("SKIPPED: receipts by mail, there is no aiosmtpd on this machine");
         return;
     };
     let services = Services::start().await;
@@ -349,8 +349,7 @@ async fn support_gets_an_emergency_by_push_sms_and_mail() {
         let has_it = async || services.taken().iter().any(is_it).then_some(());
         eventually(&format!("{to} is informed"), has_it).await;
     }
-    match &mails {
-        Some(mails) => assert!(mails.mail(&incident).await.contains("To: sos@example.com")),
-        None => eprintln!("SKIPPED: an emergency by mail, there is no aiosmtpd on this machine"),
+    if let Some(mails) = &mails {
+        assert!(mails.mail(&incident).await.contains("To: sos@example.com"));
     }
 }

@@ -3,7 +3,8 @@
 
 use crate::nodes::{Cluster, eventually, free_address, note_seen};
 use crate::people::SQUARE;
-use crate::sinks::{knows, skip};
+use crate::sinks::knows;
+use crate::skip::{self, skip};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -34,7 +35,7 @@ impl Server {
         let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten();
         let mut programs = versions.map(|version| version.unwrap().path().join("bin"));
         let Some(programs) = programs.find(|programs| programs.join("initdb").exists()) else {
-            skip("postgresql");
+            skip(skip::POSTGRESQL);
             return None;
         };
         let directory = tempfile::tempdir().unwrap();

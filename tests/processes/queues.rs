@@ -220,6 +220,7 @@ async fn the_order_of_a_queue_is_that_of_arrival_whichever_node_dies_and_the_fir
 }
 
 #[tokio::test]
+#[expect(clippy::too_many_lines, reason = "one scenario, in the order of its steps")]
 async fn a_driver_away_for_a_moment_keeps_the_place_but_not_after_a_refusal_or_a_stop() {
     let grace_s = 15;
     let mut airport = Airport::open(1, grace_s, true, SHORT).await;

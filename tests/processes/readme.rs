@@ -1,8 +1,9 @@
 //! The script in `docs/api.md` works as it is written.
 
 use crate::nodes::Cluster;
+use crate::skip::{CURL, has};
 use serde_json::Value;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 const GUIDE: &str = include_str!("../../docs/api.md");
 
@@ -15,8 +16,7 @@ fn commands(heading: &str) -> &'static str {
 
 #[tokio::test]
 async fn the_ride_by_curl_ends_with_its_booking_completed() {
-    if Command::new("curl").arg("--version").stdout(Stdio::null()).status().is_err() {
-        eprintln!("SKIPPED: there is no curl on this machine");
+    if !has("curl", CURL) {
         return;
     }
     let cluster = Cluster::start(3, &[]).await;

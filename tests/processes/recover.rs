@@ -17,7 +17,7 @@ fn said(output: &Output) -> String {
 #[tokio::test]
 async fn a_cluster_that_lost_a_majority_of_its_disks_goes_on_with_the_last_one() {
     // The booking waits until all replicas have moved, which can take minutes.
-    let flags = ["--replace-after-ms=2000", "--partitions=8", "--booking-ttl-ms=600000"];
+    let flags = ["--replace-after-ms=2000", "--booking-ttl-ms=600000"];
     let mut cluster = Cluster::start_alone(3, &flags).await;
     let mut riders = Vec::new();
     for home in 1..=3 {
@@ -63,6 +63,10 @@ async fn a_cluster_that_lost_a_majority_of_its_disks_goes_on_with_the_last_one()
         health.text.contains("lossy").then_some(())
     })
     .await;
+    let url = format!("http://{}", cluster.http(1));
+    let told = hansom().args(["node", "acknowledge-loss", "--node", &url]).output().unwrap();
+    assert!(told.status.success(), "{}", said(&told));
+    assert_eq!(cluster.get(1, "/healthz").await.text, "alive\n");
     let found = cluster.get(1, &format!("/v1/bookings/{booked}")).await.expect(200);
     assert_eq!(found.json["rider_id"], riders[1]);
 

@@ -122,7 +122,7 @@ async fn a_ride_goes_straight_to_those_who_decide_it_and_around_one_who_dies() {
         seen.ready.then_some(seen)
     })
     .await;
-    assert_eq!(seen.partitions, Some(64));
+    assert_eq!(seen.partitions, Some(crate::nodes::PARTITIONS));
     let lookup = client.lookup(&ada.to_string()).await.unwrap();
     assert!(
         lookup.kind == KeyKind::Rider && lookup.owner.is_some_and(|node| node.0 != leader),

@@ -3,6 +3,7 @@
 
 use crate::nodes::{Cluster, deaf, eventually, hansom};
 use crate::people::SQUARE;
+use crate::skip::{self, skip};
 use crate::test_lock::Turn;
 use axum::Router;
 use axum::body::Bytes;
@@ -26,14 +27,6 @@ use tempfile::{NamedTempFile, TempDir};
 /// What Python needs for the Kafka cluster. `tests/requirements-dev.txt` pins it.
 const KAFKA: &str = "confluent_kafka";
 
-/// Says why a test does nothing. In CI, it fails.
-#[expect(clippy::print_stderr, reason = "a test says why it does nothing")]
-pub(crate) fn skip(missing: &str) {
-    let in_ci = std::env::var("CI").is_ok_and(|value| value == "true");
-    assert!(!in_ci, "{missing} is missing, see .ci/run");
-    eprintln!("SKIPPED: there is no {missing} on this machine");
-}
-
 /// A process that ends with this value.
 struct Process(Child);
 
@@ -51,7 +44,7 @@ async fn nats(directory: &TempDir) -> Option<(Process, String)> {
     command.args(["-a", "127.0.0.1", "-p", "-1", "-js", "-sd"]).arg(path);
     command.arg("--ports_file_dir").arg(path).stderr(Stdio::null());
     let Ok(server) = command.spawn() else {
-        skip("nats-server");
+        skip(skip::NATS);
         return None;
     };
     let server = Process(server);
@@ -99,7 +92,7 @@ impl Kafka {
     fn start(topics: &[&str]) -> Option<Self> {
         let known = Command::new("python3").args(["-c", &format!("import {KAFKA}")]).output();
         if !known.is_ok_and(|output| output.status.success()) {
-            skip(KAFKA);
+            skip(skip::KAFKA);
             return None;
         }
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/kafka.py");

@@ -6,7 +6,7 @@
 
 use crate::client::Ask;
 use crate::load::Load;
-use crate::nodes::{Cluster, eventually};
+use crate::nodes::{ALL_PARTITIONS, Cluster, eventually};
 use crate::people::{SQUARE, booking_body, north_of, now_ms};
 use futures_util::future::join_all;
 use serde_json::json;
@@ -57,7 +57,7 @@ fn show(what: &str, mut took: Vec<Duration>) {
 #[tokio::test]
 async fn partitions_of_a_killed_node_are_taken_over_and_given_back() {
     let kills = std::env::var("HANSOM_KILLS").map_or(KILLS, |kills| kills.parse().unwrap());
-    let mut cluster = Cluster::start_alone(3, &[]).await;
+    let mut cluster = Cluster::start_alone(3, &[ALL_PARTITIONS]).await;
     let mut reads = Vec::new();
     let mut writes = Vec::new();
     for (round, victim) in (1..=3).cycle().take(kills).enumerate() {
@@ -104,7 +104,7 @@ async fn partitions_of_a_killed_node_are_taken_over_and_given_back() {
 }
 
 #[tokio::test]
-async fn a_node_without_its_disk_is_refused_and_a_new_one_takes_its_place() {
+async fn a_node_without_its_disk_is_replaced_by_a_new_one() {
     let mut cluster = Cluster::start_alone(3, IMPATIENT).await;
     let wiped = 2;
     let next = 3;
@@ -122,12 +122,6 @@ async fn a_node_without_its_disk_is_refused_and_a_new_one_takes_its_place() {
 
     cluster.kill(wiped);
     cluster.wipe(wiped);
-    cluster.spawn(wiped);
-    let (status, said) = cluster.ends(wiped).await;
-    let last = said.lines().last().unwrap_or_default();
-    assert_eq!(status, 2, "systemd must not start it again: {last}");
-    assert!(last.contains("another disk") && last.contains("--seeds"), "{last}");
-    assert!(last.starts_with("hansom node: "), "{last}");
 
     // There are three replicas again. The death of another of the first nodes loses nothing.
     let fourth = cluster.join().await;
@@ -154,7 +148,7 @@ async fn a_node_without_its_disk_is_refused_and_a_new_one_takes_its_place() {
 
 #[tokio::test]
 async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
-    let mut cluster = Cluster::start_alone(3, &[]).await;
+    let mut cluster = Cluster::start_alone(3, &[ALL_PARTITIONS]).await;
     let mut riders = Vec::new();
     for home in 1..=3 {
         riders.push(cluster.rider_at(home, "ada").await);
@@ -225,7 +219,7 @@ async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
 
 #[tokio::test]
 async fn a_leader_that_stood_still_for_ten_seconds_acknowledges_nothing_wrong() {
-    let mut cluster = Cluster::start_alone(3, &[]).await;
+    let mut cluster = Cluster::start_alone(3, &[ALL_PARTITIONS]).await;
     let load = Load::during(&mut cluster, async |cluster, load| {
         load.goes_on(60).await;
         let stood = now();

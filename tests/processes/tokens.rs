@@ -89,6 +89,7 @@ async fn metrics_at_an_address_of_their_own_are_not_advertised_to_clients() {
 }
 
 #[tokio::test]
+#[expect(clippy::too_many_lines, reason = "a table of requests")]
 async fn each_role_can_do_only_what_it_is_allowed_to() {
     let issuer = Issuer::new();
     let cluster = cluster(&issuer).await;

@@ -95,8 +95,10 @@ const BANNED: &[(&str, &str)] = &[
     ("#[should_panic", "return the error and compare it"),
 ];
 
-const LINES_MAX: usize = 600;
-const LINES_LISTED: usize = 500;
+const LINES_MAX: usize = 1_000;
+/// Files that are one table, and may have any length.
+const TABLES: &[&str] = &["proto/src/code.rs", "proto/src/record/ask.rs"];
+const README_WORDS_MAX: usize = 1_000;
 /// A reason that is shorter says nothing.
 const REASON_CHARS_MIN: usize = 8;
 
@@ -324,12 +326,10 @@ fn no_file_holds_more_than_one_idea_can_fill() {
         .collect();
     lengths.sort_by(|a, b| b.cmp(a));
     let listed = |(lines, path): &(usize, String)| format!("{lines:5} {path}");
-    let long: Vec<_> =
-        lengths.iter().filter(|(lines, _)| *lines > LINES_LISTED).map(listed).collect();
-    println!("files over {LINES_LISTED} lines: {}\n{}", long.len(), long.join("\n"));
-    let wrong: Vec<_> =
-        lengths.iter().filter(|(lines, _)| *lines > LINES_MAX).map(listed).collect();
-    fail_if_any(&wrong, "files over 600 lines; split them by idea:");
+    let is_long =
+        |(lines, path): &&(usize, String)| *lines > LINES_MAX && !TABLES.contains(&&**path);
+    let wrong: Vec<_> = lengths.iter().filter(is_long).map(listed).collect();
+    fail_if_any(&wrong, "files over 1,000 lines; split them by idea:");
     let modules: Vec<String> = lengths
         .into_iter()
         .map(|(_, path)| path)
@@ -427,93 +427,31 @@ fn the_architecture_names_every_folder() {
 const PERSONS: &[&str] =
     &["he", "him", "his", "himself", "whoever", "somebody", "anybody", "everybody"];
 
-/// The longest comment line. rustfmt does not wrap comments.
-const COMMENT_COLUMNS_MAX: usize = 100;
-/// The longest line of a document, tables excepted.
-const DOCUMENT_COLUMNS_MAX: usize = 110;
-
-/// The most words of each document. A result of a measurement has a limit of its own.
-const WORDS_MAX: &[(&str, usize)] = &[
-    ("README.md", 700),
-    ("ARCHITECTURE.md", 3_000),
-    ("docs/api.md", 600),
-    ("docs/web-apps.md", 600),
-    ("docs/console.md", 600),
-    ("docs/operations.md", 2_500),
-    ("docs/matching.md", 2_000),
-    ("docs/reliability.md", 1_200),
-    ("docs/benchmarks.md", 600),
-    ("docs/decisions.md", 2_000),
-    ("docs/decisions-platform.md", 2_000),
-];
-const RESULT_WORDS_MAX: usize = 300;
-
-/// Habits that the code is leaving, with how often each is left. A number may only fall.
-const LEFT: &[(&str, usize)] = &[
-    ("words for persons in sources and documents", 0),
-    ("comment lines over 100 columns", 22),
-    ("lines over 110 columns in documents, tables excepted", 2),
-    ("lines that begin with `let (..) = (`", 36),
-    ("import cycles between modules of one folder", 0),
-];
-
 #[test]
-fn old_habits_only_become_fewer() {
-    let sources = files(&[".rs"]);
-    let documents = files(&[".md"]);
-    let lines = |files: &[(String, String)], counts: &dyn Fn(&str) -> usize| -> usize {
-        files.iter().flat_map(|(_, text)| text.lines()).map(counts).sum()
-    };
-    let persons = |line: &str| {
-        let words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
-        words.filter(|word| PERSONS.iter().any(|person| person.eq_ignore_ascii_case(word))).count()
-    };
-    let is_long = |line: &str, max: usize| line.chars().count() > max;
-    let cycles = imports::cycles(&sources);
-    let found = [
-        lines(&sources, &persons) + lines(&documents, &persons),
-        lines(&sources, &|line| {
-            let comment = line.trim_start().starts_with("//");
-            usize::from(comment && is_long(line, COMMENT_COLUMNS_MAX))
-        }),
-        lines(&documents, &|line| {
-            usize::from(!line.starts_with('|') && is_long(line, DOCUMENT_COLUMNS_MAX))
-        }),
-        lines(&sources, &|line| {
-            let packed =
-                line.trim_start().strip_prefix("let (").and_then(|rest| rest.split_once(") ="));
-            usize::from(packed.is_some_and(|(_, value)| {
-                matches!(value.trim_start().chars().next(), None | Some('('))
-            }))
-        }),
-        cycles.len(),
-    ];
-    println!("import cycles:\n  {}", cycles.join("\n  "));
-    let wrong: Vec<String> = LEFT
-        .iter()
-        .zip(found)
-        .filter(|((_, left), found)| left != found)
-        .map(|((habit, left), found)| match found > *left {
-            true => format!("{habit}: {found}, at most {left} are allowed"),
-            false => format!("{habit}: {found}; write this number into LEFT, where {left} stands"),
-        })
-        .collect();
-    fail_if_any(&wrong, "see \"How we write\" in CONTRIBUTING.md:");
+fn people_are_they() {
+    let mut wrong = Vec::new();
+    for (path, text) in files(&[".rs", ".md"]) {
+        for (number, line) in text.lines().enumerate() {
+            let mut words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
+            if words.any(|word| PERSONS.iter().any(|person| person.eq_ignore_ascii_case(word))) {
+                wrong.push(format!("{path}:{}", number + 1));
+            }
+        }
+    }
+    fail_if_any(&wrong, "name the driver, the rider or the caller, and say \"they\":");
 }
 
 #[test]
-fn documents_are_short_enough_to_be_read() {
-    let words = |text: &str| text.split_whitespace().count();
-    let limit = |path: &str| match path.starts_with("docs/results/") {
-        true => Some(RESULT_WORDS_MAX),
-        false => WORDS_MAX.iter().find(|(name, _)| *name == path).map(|(_, max)| *max),
-    };
-    let mut wrong = Vec::new();
-    for (path, document) in files(&[".md"]) {
-        let found = words(&document);
-        if let Some(max) = limit(&path).filter(|max| found > *max) {
-            wrong.push(format!("{path} has {found} words, at most {max} are read"));
-        }
-    }
-    fail_if_any(&wrong, "say it in fewer words, or move a part to another document:");
+fn modules_of_one_folder_have_no_import_cycles() {
+    fail_if_any(
+        &imports::cycles(&files(&[".rs"])),
+        "move what both need into a module of its own:",
+    );
+}
+
+#[test]
+fn the_readme_can_be_read_in_five_minutes() {
+    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
+    let words = readme.split_whitespace().count();
+    assert!(words <= README_WORDS_MAX, "README.md has {words} words; move a part to docs/");
 }

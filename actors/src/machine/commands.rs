@@ -11,6 +11,7 @@ use proto::{Code, WallMs};
 
 impl Machine {
     /// Applies a command, without regard to its idempotency key.
+    #[expect(clippy::too_many_lines, reason = "a table of all commands")]
     pub(super) fn command(
         &mut self,
         at: WallMs,

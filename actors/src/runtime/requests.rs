@@ -26,6 +26,7 @@ fn encoded<T: Serialize>(answer: Result<T, Refusal>) -> Result<Vec<u8>, Refusal>
 }
 
 /// Serves a request that came at `came_us`, in microseconds since 1970.
+#[expect(clippy::too_many_lines, reason = "a table of all requests")]
 pub(super) async fn serve(
     runtime: &Runtime,
     request: Request,

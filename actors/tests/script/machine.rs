@@ -107,6 +107,7 @@ pub(super) fn say(applied: &Applied) -> Vec<String> {
     out.into_iter().map(shorten).collect()
 }
 
+#[expect(clippy::too_many_lines, reason = "a table of all commands")]
 fn parse(
     words: &[&str],
     idempotency: Option<Idempotency>,

@@ -9,13 +9,14 @@ pub(super) mod splits;
 use crate::replicated::cluster::documents::{Documents, NewDocument};
 use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::splits::{SplitCell, Splits};
+use crate::store::DiskId;
 use membership::Ring;
 use proto::codec::{self, CodecError};
 use proto::machine::{Applied, Level, StateMachine};
 use proto::slot::SlotMap;
 use proto::{GroupId, NodeId, WallMs};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The group that stores the cluster.
 pub const CLUSTER_GROUP: GroupId = GroupId(0);
@@ -23,10 +24,9 @@ pub const CLUSTER_GROUP: GroupId = GroupId(0);
 pub(crate) const CLUSTER_KEY: &[u8] = b"cluster";
 /// The key of [`Splits`], present once they have been set.
 pub(crate) const SPLITS_KEY: &[u8] = b"splits";
-
-/// Identifies a disk for ever. A node that returns without its disk has a new id, and is refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct DiskId(pub u128);
+/// The most nodes that a cluster lists, with the dead ones that nobody has removed. A machine that
+/// loses its disk at every start would otherwise add nodes for ever.
+const NODES_MAX: usize = 256;
 
 /// The status of a node in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,23 +59,26 @@ pub struct Cluster {
     pub version: u64,
     /// Partitions besides group 0.
     pub partitions: u16,
-    /// Replicas that each group should have.
+    /// The voters that each group should have. With fewer active nodes, it has one on each.
     pub replicas: u8,
     /// The nodes of the cluster.
     pub nodes: BTreeMap<NodeId, NodeEntry>,
-    /// How often the cluster continued although a majority of some group's disks was lost.
+    /// How often the cluster continued although a majority of some group's disks was lost, since an
+    /// operator last acknowledged that.
     pub lossy: u32,
     /// The feature level at which commands are applied. Every node that is not dead supports it.
     pub level: Level,
+    /// The highest id that a node has ever got. No id is given twice.
+    pub last_id: u64,
 }
 
-/// A node that asks to join.
+/// An empty node that asks for an id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Join {
-    pub(crate) node: NodeId,
-    pub(crate) disk: DiskId,
-    pub(crate) zone: String,
-    pub(crate) level: Level,
+pub struct Join {
+    pub disk: DiskId,
+    pub zone: String,
+    /// The highest feature level that its build supports.
+    pub level: Level,
 }
 
 /// A command for group 0.
@@ -83,7 +86,7 @@ pub(crate) struct Join {
 pub(crate) enum Change {
     /// The cluster as founded. Only the first one takes effect.
     Found(Cluster),
-    /// Add a node. A node with the same disk may join again.
+    /// Add a node under a new id. Has no effect if its disk is listed already.
     Join(Join),
     /// Set the status of a known node.
     Stand(NodeId, NodeStatus),
@@ -97,6 +100,12 @@ pub(crate) enum Change {
     SetSplits(u64, Vec<SplitCell>),
     /// Set a document. Its outcome is a `Result<StoredVersion, ChangeRejected>`.
     SetDocument(NewDocument),
+    /// The zone in which a node runs.
+    SetZone(NodeId, String),
+    /// Forget a node. Its disk can never be a member again.
+    Remove(NodeId),
+    /// An operator has seen that data may be lost.
+    AcknowledgeLoss,
 }
 
 /// The nodes that should hold each group, preferred leader first. A pure function of the cluster.
@@ -139,8 +148,20 @@ impl Cluster {
         SlotMap::even(self.partitions.max(1))
     }
 
-    fn active(&self) -> usize {
-        self.nodes.values().filter(|node| node.standing == NodeStatus::Active).count()
+    /// Returns the id of the node with this disk.
+    pub fn node_of(&self, disk: DiskId) -> Option<NodeId> {
+        self.nodes.iter().find(|(_, node)| node.disk == disk).map(|(id, _)| *id)
+    }
+
+    /// Returns the voters below which a group is under-replicated. A cluster of one node is never
+    /// so, because its operator has chosen a single copy.
+    pub fn voters_expected(&self) -> usize {
+        if self.nodes.len() > 1 { usize::from(self.replicas) } else { 1 }
+    }
+
+    pub(crate) fn active(&self) -> impl Iterator<Item = NodeId> {
+        let active = self.nodes.iter().filter(|(_, node)| node.standing == NodeStatus::Active);
+        active.map(|(id, _)| *id)
     }
 
     /// Returns the highest level that every node that is not dead supports. `None` if the cluster
@@ -179,35 +200,46 @@ impl Cluster {
             | Change::Know(..)
             | Change::Raise(_)
             | Change::SetSplits(..)
+            | Change::SetZone(..)
+            | Change::Remove(_)
+            | Change::AcknowledgeLoss
                 if self.version == 0 =>
             {
                 return Err(ChangeRejected::NotFounded);
             }
             // `ClusterMachine` stores these beside the cluster.
             Change::SetSplits(..) | Change::SetDocument(_) => return Ok(()),
-            Change::Join(Join { node, disk, zone, level }) => {
-                let known = self.nodes.get(&node);
-                if known.is_some_and(|known| known.disk != disk) {
-                    return Err(ChangeRejected::OtherDisk);
-                }
+            Change::Join(Join { disk, zone, level }) => {
                 self.carried_out_by(level)?;
-                // A draining node that restarts continues to drain.
-                let standing = match known.map(|known| known.standing) {
-                    Some(NodeStatus::Draining) => NodeStatus::Draining,
-                    Some(NodeStatus::Active | NodeStatus::Dead) | None => NodeStatus::Active,
-                };
-                let listed = NodeEntry { disk, zone, standing, level };
-                if known == Some(&listed) {
+                if self.node_of(disk).is_some() {
                     return Ok(());
                 }
-                self.nodes.insert(node, listed);
+                if self.nodes.len() >= NODES_MAX {
+                    return Err(ChangeRejected::TooManyNodes);
+                }
+                self.last_id += 1;
+                let entry = NodeEntry { disk, zone, standing: NodeStatus::Active, level };
+                self.nodes.insert(NodeId(self.last_id), entry);
             }
+            Change::SetZone(node, zone) => {
+                self.nodes.get_mut(&node).ok_or(ChangeRejected::Unknown)?.zone = zone;
+            }
+            Change::Remove(node) => {
+                let mut others = self.nodes.iter().filter(|(id, _)| **id != node);
+                if !others.any(|(_, other)| other.standing == NodeStatus::Active) {
+                    return Err(ChangeRejected::TooFew);
+                }
+                self.nodes.remove(&node).ok_or(ChangeRejected::Unknown)?;
+            }
+            Change::AcknowledgeLoss => self.lossy = 0,
             Change::Stand(node, standing) => {
-                let active = self.active();
+                let active = self.active().count();
                 let agreed = self.level;
                 let known = self.nodes.get_mut(&node).ok_or(ChangeRejected::Unknown)?;
                 let leaves = known.standing == NodeStatus::Active && standing != NodeStatus::Active;
-                if leaves && active <= usize::from(self.replicas) {
+                // A cluster that has not grown into its replicas may shrink. Else it could never
+                // undo a join, or give up a node that has lost its disk.
+                if leaves && (active == 1 || active == usize::from(self.replicas)) {
                     return Err(ChangeRejected::TooFew);
                 }
                 if known.standing == standing {
@@ -263,8 +295,7 @@ impl StateMachine for ClusterMachine {
             }
             Ok(change) => self.cluster.change(change),
             // A newer build wrote this command. A change that is added after a release must wait
-            // for its feature level. `SetSplits` and `SetDocument` need not, because nothing had
-            // been released before them.
+            // for its feature level.
             Err(_) => Err(ChangeRejected::Unknown),
         };
         let outcome: Result<Cluster, ChangeRejected> = told.map(|()| self.cluster.clone());
@@ -313,18 +344,6 @@ impl StateMachine for ClusterMachine {
     fn open_work(&self) -> Vec<Vec<u8>> {
         Vec::new()
     }
-}
-
-/// The nodes that founded the cluster, with their disks.
-pub(crate) type Founders = BTreeMap<NodeId, DiskId>;
-
-/// The flags that all founders must have in common. With different ones, they would look for the
-/// same data in different partitions, or rely on different majorities.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FoundingFlags {
-    pub(crate) initial: BTreeSet<NodeId>,
-    pub(crate) partitions: u16,
-    pub(crate) replicas: u8,
 }
 
 #[cfg(test)]

@@ -16,6 +16,8 @@ pub enum Fault {
     VoteOvertakes,
     /// A node with a replaced disk is accepted under its old id.
     WipedIsKnown,
+    /// Empty seeds bootstrap a cluster as soon as a majority of them responds.
+    BootstrapWithMajority,
     /// The log is purged below snapshots that were never written.
     PurgeAboveSnapshot,
     /// A snapshot refers to history segments that were never written.
@@ -40,6 +42,7 @@ impl Faults {
         ("vote-not-written", Fault::VoteNotWritten),
         ("vote-overtakes", Fault::VoteOvertakes),
         ("wiped-is-known", Fault::WipedIsKnown),
+        ("bootstrap-with-majority", Fault::BootstrapWithMajority),
         ("purge-above-snapshot", Fault::PurgeAboveSnapshot),
         ("read-without-barrier", Fault::ReadWithoutBarrier),
     ];

@@ -16,7 +16,7 @@ const GAPS_MAX: usize = 1_024;
 const HANDED_OVER_MS: u64 = 1_000;
 
 /// The progress of a replica on this node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaProgress {
     /// The group.
     pub group: GroupId,
@@ -26,6 +26,8 @@ pub struct ReplicaProgress {
     pub led_in: Option<Term>,
     /// The time since the last contact with a leader, in milliseconds.
     pub unled_ms: u64,
+    /// The voters of the group if this node leads it, else empty.
+    pub voters: Vec<NodeId>,
 }
 
 /// A group that this node took over after a failure.
@@ -144,7 +146,9 @@ impl Replicated {
             let group = here.replica.group;
             let led_in = leads.get(&group).copied();
             let unled_ms = now.since(MonoMs(here.led_at.load(Ordering::Relaxed)));
-            ReplicaProgress { group, applied: here.replica.keeper().size().0, led_in, unled_ms }
+            let voters = led_in.into_iter().flat_map(|_| here.replica.members().voters).collect();
+            let applied = here.replica.keeper().size().0;
+            ReplicaProgress { group, applied, led_in, unled_ms, voters }
         });
         progress.collect()
     }

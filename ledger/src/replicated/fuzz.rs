@@ -1,7 +1,7 @@
 //! Feeds slightly corrupted input from peers and from the node's own disk to the decoders: frames,
 //! parts of snapshots, log entries. Each must be refused or read, and never panic.
 
-use super::cluster::{DiskId, Join, NodeStatus};
+use super::cluster::{Change, Join, NodeStatus};
 use crate::replicated::cluster::documents::NewDocument;
 use crate::replicated::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
 use crate::replicated::raft::log;
@@ -9,7 +9,7 @@ use crate::replicated::raft::types::{Append, Ballot, Entry, LogId, RaftEntry, Sn
 use crate::replicated::state::snapshot::{Header, SnapshotAssembler, StateSnapshot};
 use crate::replicated::state::snapshot_files;
 use crate::replicated::state::values::{Piece, Segment, SegmentId, Track};
-use crate::store::{Batch, MemoryDisk, Store};
+use crate::store::{Batch, DiskId, MemoryDisk, Store};
 use bytes::Bytes;
 use fuzz::corrupted;
 use proptest::prelude::*;
@@ -58,7 +58,7 @@ fn frames() -> Vec<Vec<u8>> {
         why: String::new(),
         body: b"{}".to_vec(),
     };
-    let join = Join { node, disk, zone: "a".into(), level };
+    let join = Join { disk, zone: "a".into(), level };
     let vote = bytes.clone();
     let meta = bytes.clone();
     let parts = [
@@ -69,10 +69,9 @@ fn frames() -> Vec<Vec<u8>> {
     let parts = parts.into_iter().map(|part| Body::Snapshot(group, part));
     let bodies = [
         Body::RaftRequest(vec![words(Kind::Append), words(Kind::PreVote), words(Kind::HandOver)]),
-        Body::GetFounders,
-        Body::Join(join),
-        Body::Stand(node, NodeStatus::Draining),
-        Body::Know(level),
+        Body::Change(Change::Join(join)),
+        Body::Change(Change::Stand(node, NodeStatus::Draining)),
+        Body::Change(Change::Know(node, level)),
         Body::SetDocument(document),
         Body::IsMember(group),
         Body::GetTime,

@@ -271,19 +271,23 @@ impl<S: Store> Writer<S> {
         if waiting == 0 {
             return Ok(());
         }
-        let mut waited = Duration::ZERO;
-        loop {
-            let longer = self.sync_takes.saturating_sub(waited).max(self.store.makes_wait(waited));
-            if longer.is_zero() {
-                break;
-            }
-            tokio::time::sleep(longer).await;
-            waited += longer;
-        }
-        self.store.sync()?;
+        sync(&mut self.store, self.sync_takes).await?;
         self.counts.writes.fetch_add(waiting as u64, Ordering::Relaxed);
         self.counts.syncs.fetch_add(1, Ordering::Relaxed);
         Ok(())
+    }
+}
+
+/// Syncs a store, after `takes` or as long as a simulated disk needs.
+pub(super) async fn sync(store: &mut dyn Store, takes: Duration) -> Result<(), StoreError> {
+    let mut waited = Duration::ZERO;
+    loop {
+        let longer = takes.saturating_sub(waited).max(store.makes_wait(waited));
+        if longer.is_zero() {
+            return store.sync();
+        }
+        tokio::time::sleep(longer).await;
+        waited += longer;
     }
 }
 

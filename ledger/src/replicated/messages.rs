@@ -3,11 +3,11 @@
 
 use crate::replicated::cluster::documents::{NewDocument, StoredVersion};
 use crate::replicated::cluster::rejected::ChangeRejected;
-use crate::replicated::cluster::{Cluster, DiskId, Founders, FoundingFlags, Join, NodeStatus};
+use crate::replicated::cluster::{Change, Cluster};
 use crate::replicated::state::snapshot::Header;
 use crate::replicated::state::values::{Piece, SegmentId};
+use crate::store::DiskId;
 use bytes::Bytes;
-use proto::machine::Level;
 use proto::{GroupId, NodeId, WallMs};
 use serde::{Deserialize, Serialize};
 
@@ -26,15 +26,8 @@ pub(crate) enum Body {
     RaftRequest(Vec<RaftRequest>),
     /// A part of a group's snapshot. The reply is `Snapshot`.
     Snapshot(GroupId, Part),
-    /// Founders exchange their disk ids before the cluster is founded. The reply is `GetFounders`.
-    GetFounders,
-    /// A node asks to join. The reply is `Joined`.
-    Join(Join),
-    /// An operator changes the status of a node. For the leader of group 0. The reply is `Stood`.
-    Stand(NodeId, NodeStatus),
-    /// The highest feature level that the sender's build supports. For the leader of group 0. The
-    /// reply is `Stood`.
-    Know(Level),
+    /// A change of the nodes. For the leader of group 0. The reply is `Changed`.
+    Change(Change),
     /// An operator sets a document. For the leader of group 0. The reply is `DocumentSet`.
     SetDocument(NewDocument),
     /// Asks the leader of a group whether the sender is still a member. The reply is `IsMember`,
@@ -75,32 +68,14 @@ pub(crate) enum Reply {
     Answers(Vec<Result<Bytes, String>>),
     /// The missing segments for `Begin` and `Pieces`, the Raft library's reply for `End`.
     Snapshot(Result<Bytes, String>),
-    /// The replying node's disk, the founders if it has them, and its flags.
-    GetFounders {
-        disk: DiskId,
-        founders: Option<Founders>,
-        flags: FoundingFlags,
-    },
-    Joined(Result<Cluster, NotJoined>),
-    Stood(Result<Cluster, ChangeRejected>),
+    Changed(Result<Cluster, ChangeRejected>),
     /// The node cannot handle the request now.
     Busy,
-    /// The node id is known with another disk, or not at all.
+    /// The node id is known with another disk.
     UnknownNode,
     Malformed,
     /// True if the sender is a member of the group.
     IsMember(bool),
     DocumentSet(Result<StoredVersion, ChangeRejected>),
     Time(WallMs),
-}
-
-/// Why a node could not join.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum NotJoined {
-    /// Try again, at this node if there is one.
-    Elsewhere(Option<NodeId>),
-    /// This id had another disk. Its votes and entries are lost, so the id must not be used again.
-    OtherDisk,
-    /// The cluster runs at a feature level that the node's build does not support.
-    TooOld { agreed: Level },
 }

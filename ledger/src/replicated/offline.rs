@@ -1,14 +1,15 @@
 //! Operator commands on the data directory of a stopped node. They show what is in it, check that
 //! it is undamaged, and let it continue alone after most disks were lost for good.
 
-use super::cluster::{CLUSTER_GROUP, Change, ClusterMachine, DiskId};
-use super::founding;
+use super::bootstrap::{ClusterId, MemberRecord};
+use super::cluster::{CLUSTER_GROUP, Change, ClusterMachine};
+use super::origin::Origin;
 use super::settings::Retention;
 use super::state::State;
 use crate::replicated::raft::log::{self, Facts};
 use crate::replicated::settings::TooOld;
 use crate::replicated::state::{Stamped, segment_files, snapshot_files};
-use crate::store::{Batch, DirectoryError, Identity, LogStore, Store, StoreError};
+use crate::store::{Batch, DirectoryError, DiskId, LogStore, Store, StoreError};
 use proto::machine::{Level, StateMachine};
 use proto::{GroupId, NodeId, WallMs, codec};
 use std::path::Path;
@@ -17,7 +18,7 @@ use std::path::Path;
 #[derive(Debug, thiserror::Error)]
 pub enum OfflineError {
     /// The directory holds no ledger.
-    #[error("{0} holds no ledger; give the data directory of a node (hansom-data/nN)")]
+    #[error("{0} holds no ledger; give the data directory of a node (such as hansom-data/7101)")]
     Empty(String),
     /// The directory is in use, or damaged.
     #[error("cannot open the directory: {0}")]
@@ -49,11 +50,8 @@ pub enum OfflineError {
         /// The number of partitions of the cluster.
         partitions: u16,
     },
-    /// The node stopped before it knew the number of partitions. So any of them may be missing.
-    #[error(
-        "this node stopped while it joined, and does not know the partitions of the cluster; \
-         nothing was changed; recover another node"
-    )]
+    /// The node stopped before it had bootstrapped or joined a cluster.
+    #[error("this node has never been a member of a cluster; nothing was changed")]
     NotJoined,
 }
 
@@ -86,18 +84,15 @@ pub struct GroupOnDisk {
 /// The content of a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OnDisk {
-    /// The node and cluster that it belongs to.
-    pub identity: Identity,
-    /// The id of the disk.
-    pub disk: Option<DiskId>,
-    /// The founders of the cluster, or its members when this node joined.
-    pub founders: Vec<NodeId>,
+    pub disk: DiskId,
+    /// The name of its cluster, and its place there. `None` if it has none yet.
+    pub member: Option<(String, MemberRecord)>,
     /// The replicas.
     pub groups: Vec<GroupOnDisk>,
 }
 
 struct Open {
-    identity: Identity,
+    disk: DiskId,
     log: LogStore,
     snapshots: LogStore,
 }
@@ -105,11 +100,11 @@ struct Open {
 fn open(data_dir: &Path) -> Result<Open, OfflineError> {
     let empty = || OfflineError::Empty(data_dir.display().to_string());
     let dir = data_dir.join("log");
-    let identity = Identity::of(&dir)?.ok_or_else(empty)?;
+    let disk = DiskId::of(&dir)?.ok_or_else(empty)?;
     Ok(Open {
-        log: LogStore::open(&dir, &identity)?,
-        snapshots: LogStore::open(&data_dir.join("snapshots"), &identity)?,
-        identity,
+        log: LogStore::open(&dir, disk)?,
+        snapshots: LogStore::open(&data_dir.join("snapshots"), disk)?,
+        disk,
     })
 }
 
@@ -125,8 +120,8 @@ pub fn inspect(
             new_machine(group)
         }
     };
-    let Open { identity, log, snapshots: shelf } = open(data_dir)?;
-    let origin = founding::load(&log)?;
+    let Open { disk, log, snapshots: shelf } = open(data_dir)?;
+    let member = Origin::load(&log)?.and_then(|origin| origin.member);
     let unreadable =
         |error: snapshot_files::UnreadableError| OfflineError::Snapshot(error.to_string());
     let (mut kept, on_shelf) = snapshot_files::load(&shelf).map_err(unreadable)?;
@@ -171,29 +166,33 @@ pub fn inspect(
             keys,
         });
     }
-    let founders = origin.founders.unwrap_or_default().into_keys().collect();
-    Ok(OnDisk { identity, disk: origin.disk, founders, groups })
+    Ok(OnDisk { disk, member, groups })
 }
 
 /// Makes this directory's node the only voter of each of its groups, and records that in group 0.
 /// Entries that a majority had committed and this node had not received are lost. Refused if the
-/// node has no replica of some partition. Returns the number of groups.
-pub fn go_on_alone(data_dir: &Path) -> Result<usize, OfflineError> {
-    let Open { identity, mut log, snapshots: _held } = open(data_dir)?;
-    let (batch, groups) = alone(&log, identity.node)?;
+/// node has no replica of some partition. The cluster gets the id `new_id`, which must be random,
+/// so that an old node that returns is a stranger to it. Returns the number of groups.
+pub fn go_on_alone(data_dir: &Path, new_id: ClusterId) -> Result<usize, OfflineError> {
+    let Open { mut log, snapshots: _held, .. } = open(data_dir)?;
+    let (batch, groups) = alone(&log, new_id)?;
     log.write(batch)?;
     log.sync()?;
     Ok(groups)
 }
 
 /// Returns the writes for that, and the number of groups.
-pub(crate) fn alone<S: Store>(log: &S, me: NodeId) -> Result<(Batch, usize), OfflineError> {
+pub(crate) fn alone<S: Store>(log: &S, new_id: ClusterId) -> Result<(Batch, usize), OfflineError> {
     let mut tails = log::load(log)?;
-    let mut batch = Batch::default();
+    let mut origin = Origin::load(log)?.ok_or(OfflineError::NotJoined)?;
+    let (_, member) = origin.member.as_mut().ok_or(OfflineError::NotJoined)?;
+    member.cluster_id = new_id;
+    let me = member.node;
+    let partitions = member.cluster.partitions;
+    let mut batch = origin.batch();
     // What remains of a removed replica is only its vote. Other nodes have the group.
     tails.retain(|_, tail| !tail.is_left());
     // The other nodes must start with empty disks, also those with the only replica of a partition.
-    let partitions = founding::remembered(log)?.ok_or(OfflineError::NotJoined)?.partitions;
     let missing = (1..=partitions).filter(|group| !tails.contains_key(&GroupId(*group))).count();
     if missing > 0 {
         return Err(OfflineError::Incomplete { missing, partitions });

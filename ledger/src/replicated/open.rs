@@ -4,9 +4,9 @@ use super::clocks::{self, Clocks};
 use super::cluster::{CLUSTER_GROUP, ClusterMachine};
 use super::faults::Faults;
 use super::figures::{OldLeader, Takeovers};
-use super::founding::{self, Origin};
 use super::handover::HandOvers;
 use super::journal::Journal;
+use super::origin::{self, Origin};
 use super::{OpenReplicatedError, Parts, Replicated, Settings};
 use crate::contract::Leadership;
 use crate::replicated::raft::log::{self, GroupLog, StoredLog};
@@ -23,7 +23,7 @@ use crate::task_monitor::TaskMonitor;
 use proto::GroupId;
 use proto::machine::StateMachine;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -39,7 +39,8 @@ const PROPOSALS_MAX: usize = 4_096;
 
 /// What was found on the disk, before anything runs.
 struct Found {
-    origin: Origin,
+    origin: Option<Origin>,
+    has_begun: bool,
     tails: BTreeMap<GroupId, StoredLog>,
     kept: BTreeMap<GroupId, LoadedSnapshot>,
     shelf: SnapshotIndex,
@@ -57,46 +58,62 @@ fn find<S: Store>(log: &S, shelf: &S, pages: &dyn Pages) -> Result<Found, OpenRe
             tracing::info!(%group, added, "added missing history segments to the index");
         }
     }
-    let origin = founding::load(log)?;
+    let origin = Origin::load(log)?;
+    let has_begun = origin::has_begun(log)?;
     let tails = log::load(log)?;
-    Ok(Found { origin, tails, kept, shelf: on_shelf })
+    Ok(Found { origin, has_begun, tails, kept, shelf: on_shelf })
+}
+
+/// Reads both stores, and hands each to a journal: first the log's, then that of the snapshots.
+async fn read_stores<S: Store>(
+    log: S,
+    shelf: S,
+    pages: &Arc<dyn Pages>,
+    simulated: Option<Duration>,
+    settings: &Settings,
+) -> Result<(Found, Journal, Journal), OpenReplicatedError> {
+    Ok(match simulated {
+        Some(sync_takes) => {
+            let found = find(&log, &shelf, &**pages)?;
+            let journal = Journal::on_task(log, sync_takes, settings.faults);
+            (found, journal, Journal::on_task(shelf, sync_takes, Faults::default()))
+        }
+        None => {
+            // Reads on a blocking thread, not on the runtime's threads.
+            let index = Arc::clone(pages);
+            let reading = tokio::task::spawn_blocking(move || {
+                find(&log, &shelf, &*index).map(|found| (found, log, shelf))
+            });
+            let read = reading.await;
+            let read = read.unwrap_or_else(|died| std::panic::resume_unwind(died.into_panic()));
+            let (found, log, shelf) = read?;
+            let on_thread = |name, store, delay| {
+                Journal::on_thread(name, store, delay).map_err(OpenReplicatedError::Thread)
+            };
+            let journal = on_thread("journal", log, settings.sync_delay)?;
+            (found, journal, on_thread("snapshots", shelf, Duration::ZERO)?)
+        }
+    })
 }
 
 impl Replicated {
-    /// Reads the stores and starts their replicas. Returns before the cluster is founded or joined.
+    /// Reads the stores and starts their replicas. Returns before any of them has a leader.
     /// [`crate::contract::Ledger::leadership`] then shows the groups that it leads, and
     /// [`Replicated::broken`] why it cannot serve.
     pub async fn open<S: Store>(
         settings: Settings,
         parts: Parts<S>,
     ) -> Result<Self, OpenReplicatedError> {
-        let Parts { log, snapshots: shelf, pages, simulated, clock, disk, .. } = parts;
+        let Parts { log, snapshots: shelf, pages, simulated, clock, .. } = parts;
         let peers = parts.peers;
         let living = parts.living;
         let new_machine = parts.new_machine;
-        let (found, journal, snapshot_journal) = match simulated {
-            Some(sync_takes) => {
-                let found = find(&log, &shelf, &*pages)?;
-                let journal = Journal::on_task(log, sync_takes, settings.faults);
-                (found, journal, Journal::on_task(shelf, sync_takes, Faults::default()))
-            }
-            None => {
-                // Reads on a blocking thread, not on the runtime's threads.
-                let index = Arc::clone(&pages);
-                let reading = tokio::task::spawn_blocking(move || {
-                    find(&log, &shelf, &*index).map(|found| (found, log, shelf))
-                });
-                let read = reading.await;
-                let read = read.unwrap_or_else(|died| std::panic::resume_unwind(died.into_panic()));
-                let (found, log, shelf) = read?;
-                let on_thread = |name, store, delay| {
-                    Journal::on_thread(name, store, delay).map_err(OpenReplicatedError::Thread)
-                };
-                let journal = on_thread("journal", log, settings.sync_delay)?;
-                (found, journal, on_thread("snapshots", shelf, Duration::ZERO)?)
-            }
+        let (found, journal, snapshot_journal) =
+            read_stores(log, shelf, &pages, simulated, &settings).await?;
+        let Found { origin, has_begun, tails, kept, shelf } = found;
+        let Some(Origin { disk, member: Some((_, member)), .. }) = origin else {
+            return Err(OpenReplicatedError::NoMember);
         };
-        let Found { origin, mut tails, mut kept, shelf } = found;
         log::all_known(&tails, &kept, settings.level)?;
         let in_snapshots = kept.values().map(|kept| kept.image.progress.at);
         let newest = tails.values().filter_map(StoredLog::time).chain(in_snapshots).max();
@@ -108,15 +125,7 @@ impl Replicated {
                  because the time of a partition never goes back"
             );
         }
-        let disk = match origin.disk {
-            Some(known) => known,
-            None => {
-                let named = founding::name_disk(&journal, disk).await;
-                named.map_err(|_| OpenReplicatedError::Journal)?;
-                disk
-            }
-        };
-        let node = settings.node;
+        let node = member.node;
         let machines = move |group: GroupId| -> Box<dyn StateMachine> {
             match group {
                 CLUSTER_GROUP => Box::new(ClusterMachine::default()),
@@ -140,7 +149,7 @@ impl Replicated {
             means,
             lines: PeerSender::new(node, disk, peers, monitor.clone()),
             settings,
-            disk,
+            member,
             clock,
             clocks: Mutex::new(Clocks::default()),
             has_compared: watch::Sender::new(false),
@@ -153,7 +162,7 @@ impl Replicated {
             leadership: Arc::new(watch::Sender::new(Leadership::new())),
             heard: Mutex::default(),
             cluster: watch::Sender::new(Arc::default()),
-            founders: Mutex::new(origin.founders.clone()),
+            resigned: AtomicBool::new(false),
             broken: watch::Sender::new(None),
             proposals: Semaphore::new(PROPOSALS_MAX),
             commands: AtomicU64::default(),
@@ -165,34 +174,16 @@ impl Replicated {
             monitor,
         });
         let ledger = Self(core);
-        let groups: BTreeSet<GroupId> = tails.keys().chain(kept.keys()).copied().collect();
-        for group in groups {
-            let tail = tails.remove(&group).unwrap_or_default();
-            let mut kept = kept.remove(&group);
-            let snapshots = &ledger.0.means.snapshots;
-            if snapshots.newest(group).is_some_and(|index| tail.outlived(index)) {
-                tracing::info!(%group, "finishing the removal of a replica after a restart");
-                let forgotten = snapshots.forget(group).await;
-                forgotten.map_err(|_| OpenReplicatedError::Journal)?;
-                kept = None;
-            }
-            if kept.is_none() && tail.is_left() {
-                ledger.0.left().insert(group, tail);
-                continue;
-            }
-            let started = ledger.start_replica(group, tail, kept).await;
-            started.map_err(|why| OpenReplicatedError::Group(group, why))?;
-        }
+        ledger.start_stored_replicas(tails, kept).await?;
         // Group 0 may have no leader yet, but the other groups must be served. Until then this node
-        // uses the cluster as it was when it founded or joined it.
-        let knows = ledger.0.settings.partitions > 0;
-        if let Some(founders) = origin.founders.as_ref().filter(|_| knows) {
-            ledger.0.learn(ledger.0.as_founded(founders), false);
-        }
+        // uses the cluster as it was when it became a member.
+        ledger.0.learn(ledger.0.member.cluster.clone(), false);
         ledger.0.read_cluster();
         let monitor = &ledger.0.monitor;
         let mut tasks = ledger.0.tasks();
-        tasks.spawn(monitor.must_not_panic("joining", ledger.clone().begin(origin.begun)));
+        if !has_begun && ledger.0.member.cluster.version == 1 {
+            tasks.spawn(monitor.must_not_panic("first start", ledger.clone().start_groups()));
+        }
         tasks.spawn(monitor.must_run("maintenance", ledger.clone().run_maintenance()));
         tasks.spawn(monitor.must_not_panic("feature level", ledger.clone().keep_level()));
         tasks.spawn(monitor.must_run("clocks", ledger.clone().compare_clocks()));
@@ -200,6 +191,33 @@ impl Replicated {
         tasks.spawn(ledger.clone().finish_removals());
         drop(tasks);
         Ok(ledger)
+    }
+
+    /// Starts a replica for each group that has a log or a snapshot on this disk.
+    async fn start_stored_replicas(
+        &self,
+        mut tails: BTreeMap<GroupId, StoredLog>,
+        mut kept: BTreeMap<GroupId, LoadedSnapshot>,
+    ) -> Result<(), OpenReplicatedError> {
+        let groups: BTreeSet<GroupId> = tails.keys().chain(kept.keys()).copied().collect();
+        for group in groups {
+            let tail = tails.remove(&group).unwrap_or_default();
+            let mut kept = kept.remove(&group);
+            let snapshots = &self.0.means.snapshots;
+            if snapshots.newest(group).is_some_and(|index| tail.outlived(index)) {
+                tracing::info!(%group, "finishing the removal of a replica after a restart");
+                let forgotten = snapshots.forget(group).await;
+                forgotten.map_err(|_| OpenReplicatedError::Journal)?;
+                kept = None;
+            }
+            if kept.is_none() && tail.is_left() {
+                self.0.left().insert(group, tail);
+                continue;
+            }
+            let started = self.start_replica(group, tail, kept).await;
+            started.map_err(|why| OpenReplicatedError::Group(group, why))?;
+        }
+        Ok(())
     }
 
     /// Starts a replica from its log and snapshot, and watches its role.
@@ -210,7 +228,7 @@ impl Replicated {
         kept: Option<LoadedSnapshot>,
     ) -> Result<Arc<LocalReplica>, String> {
         let core = &self.0;
-        let Settings { node, timers, seed, faults, .. } = core.settings;
+        let Settings { timers, seed, faults, .. } = core.settings;
         let log = GroupLog::new(group, core.journal.clone(), tail, faults);
         let began_at = log.last();
         let keeper = StateMachineStore::new(group, kept, core.means.clone())?;
@@ -222,7 +240,7 @@ impl Replicated {
         let dialler = RaftClientFactory { group, lines, segments, faults };
         let seed = seed ^ u64::from(group.0) << 48;
         let replica =
-            Replica::start(node, group, timers, log.clone(), keeper, dialler, seed).await?;
+            Replica::start(core.me(), group, timers, log.clone(), keeper, dialler, seed).await?;
         let now = core.clock.mono().0;
         let here = Arc::new(LocalReplica {
             reader: Reader::start(replica.clone(), &core.monitor),

@@ -1,6 +1,5 @@
 //! The settings, dependencies, errors and status of a replicated ledger.
 
-use super::cluster::{DiskId, FoundingFlags};
 use super::faults::Faults;
 use crate::contract::Term;
 use crate::peers::Peers;
@@ -21,17 +20,8 @@ pub(in crate::replicated) const ASK_AGAIN: Duration = Duration::from_millis(200)
 /// The settings of a [`Replicated`](super::Replicated).
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// This node.
-    pub node: NodeId,
     /// The node's failure domain, such as its rack.
     pub zone: String,
-    /// The nodes that found the cluster, the same on all of them. Empty on a node that joins.
-    pub initial: BTreeSet<NodeId>,
-    /// Partitions besides group 0. Only founders decide this; 0 on a node that has not joined yet.
-    pub partitions: u16,
-    /// Replicas of each group. Only founders decide this; with fewer nodes there are fewer
-    /// replicas.
-    pub replicas: u8,
     /// Raft timers of the groups.
     pub timers: Timers,
     /// An unreachable node is replaced after this time, in milliseconds, if enough other nodes are
@@ -81,15 +71,10 @@ impl Default for Retention {
     }
 }
 
-impl Settings {
-    /// Returns the usual settings of a founder.
-    pub fn founder(node: NodeId, initial: BTreeSet<NodeId>, partitions: u16) -> Self {
+impl Default for Settings {
+    fn default() -> Self {
         Self {
-            node,
             zone: String::new(),
-            initial,
-            partitions,
-            replicas: 3,
             timers: Timers::default(),
             grace_ms: 60_000,
             retention: Retention::default(),
@@ -99,17 +84,11 @@ impl Settings {
             level: Level::KNOWN,
         }
     }
-
-    /// Returns the flags that all founders must have in common.
-    pub(crate) fn founding_flags(&self) -> FoundingFlags {
-        let Self { initial, partitions, replicas, .. } = self;
-        FoundingFlags { initial: initial.clone(), partitions: *partitions, replicas: *replicas }
-    }
 }
 
 /// The stores and services that a [`Replicated`](super::Replicated) uses.
 pub struct Parts<S> {
-    /// The store of the write-ahead log.
+    /// The store of the write-ahead log. Its [`Origin`](super::Origin) must make it a member.
     pub log: S,
     /// The store of snapshots and history segments.
     pub snapshots: S,
@@ -120,8 +99,6 @@ pub struct Parts<S> {
     pub simulated: Option<Duration>,
     /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// The id for a blank disk. A disk that has an id keeps it.
-    pub disk: DiskId,
     /// Sends frames to other ledgers.
     pub peers: Arc<dyn Peers>,
     /// Returns the nodes that are alive, including this one.
@@ -136,6 +113,9 @@ pub enum OpenReplicatedError {
     /// The store cannot be read, or its content does not match the expected format.
     #[error("the store cannot be read")]
     Store(#[from] StoreError),
+    /// The disk has neither bootstrapped nor joined a cluster.
+    #[error("the disk belongs to no cluster")]
+    NoMember,
     /// No snapshot of a group can be read.
     #[error("no snapshot can be read: {0}")]
     Snapshot(String),
@@ -159,36 +139,12 @@ pub enum OpenReplicatedError {
 /// Why a ledger stopped serving.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LedgerFailure {
-    /// The cluster has another disk for this node id.
+    /// An operator has removed this node from its cluster.
     #[error(
-        "{says} knows {node} with another disk: this one is blank or not its own, so its votes \
-         and entries are gone; start it with a node id that was never used, and --seeds; if the \
-         cluster is new, the data directory of {says} is an old one"
+        "{0} was removed from its cluster; empty the data directory to let this machine join as a \
+         new node"
     )]
-    OtherDisk {
-        /// This node.
-        node: NodeId,
-        /// The node that refused it.
-        says: NodeId,
-    },
-    /// The disk has the data of another cluster with the same name.
-    #[error(
-        "the data directory belongs to another cluster than {says}; correct --seeds, or start \
-         this node with an empty directory and a node id that was never used"
-    )]
-    OtherCluster {
-        /// A member of the cluster that this node tried to join.
-        says: NodeId,
-    },
-    /// Two of the first nodes have different flags. Nothing was founded.
-    #[error(
-        "{says} has other --initial-nodes, --partitions or --replicas, so the cluster was not \
-         founded; make them equal on all first nodes"
-    )]
-    OtherFlags {
-        /// The node with other flags than this one.
-        says: NodeId,
-    },
+    Removed(NodeId),
     /// The write-ahead log failed.
     #[error(
         "the write-ahead log cannot be written; see the log for why, repair the disk and restart"

@@ -1,16 +1,14 @@
 //! The state that all parts of a replicated ledger share, and its updates.
 
+use super::bootstrap::MemberRecord;
 use super::clocks::{self, Clocks};
-use super::cluster::{
-    CLUSTER_GROUP, CLUSTER_KEY, Cluster, DiskId, NodeEntry, NodeStatus, Plan, SPLITS_KEY,
-};
+use super::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Cluster, Plan, SPLITS_KEY};
 use super::faults::Fault;
 use super::figures::{OldLeader, Takeovers};
 use super::handover::HandOvers;
 use super::journal::Journal;
 use super::settings::{LedgerFailure, Settings};
 use crate::contract::{Leadership, Term};
-use crate::replicated::cluster::Founders;
 use crate::replicated::cluster::documents::{DocumentVersions, VERSIONS_KEY};
 use crate::replicated::cluster::splits::Splits;
 use crate::replicated::raft::log::{GroupLog, StoredLog};
@@ -19,12 +17,13 @@ use crate::replicated::raft::reads::Reader;
 use crate::replicated::raft::receive::IncomingSnapshots;
 use crate::replicated::raft::replica::Replica;
 use crate::replicated::raft::state_machine_store::StoreDeps;
+use crate::store::DiskId;
 use crate::task_monitor::TaskMonitor;
 use proto::machine::Level;
 use proto::units::{Clock, MonoMs};
 use proto::{GroupId, NodeId, WallMs, codec};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -75,7 +74,7 @@ impl LocalReplica {
 
 pub(super) struct Shared {
     pub(super) settings: Settings,
-    pub(super) disk: DiskId,
+    pub(super) member: MemberRecord,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) clocks: Mutex<Clocks>,
     /// True once this node has compared its clock with the others', or has given up.
@@ -95,7 +94,8 @@ pub(super) struct Shared {
     pub(super) heard: Mutex<BTreeMap<GroupId, NodeId>>,
     /// The cluster, as this node last received it.
     pub(super) cluster: watch::Sender<Arc<ClusterInfo>>,
-    pub(super) founders: Mutex<Option<Founders>>,
+    /// True once the node is about to stop, and wants to lead nothing.
+    pub(super) resigned: AtomicBool,
     pub(super) broken: watch::Sender<Option<LedgerFailure>>,
     pub(super) proposals: Semaphore,
     pub(super) commands: AtomicU64,
@@ -111,8 +111,8 @@ pub(super) struct Shared {
 /// The cluster, and the plan that follows from it.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterInfo {
-    /// The nodes as stored in group 0. Until this node has received them, the nodes that founded
-    /// the cluster.
+    /// The nodes as stored in group 0. Until this node has received them, the nodes at the time
+    /// when it became a member.
     pub cluster: Cluster,
     /// Where replicas should be.
     pub plan: Plan,
@@ -129,11 +129,7 @@ pub struct ClusterInfo {
 
 impl Shared {
     pub(super) fn me(&self) -> NodeId {
-        self.settings.node
-    }
-
-    pub(super) fn founders(&self) -> MutexGuard<'_, Option<Founders>> {
-        self.founders.lock().unwrap_or_else(PoisonError::into_inner)
+        self.member.node
     }
 
     pub(super) fn clocks(&self) -> MutexGuard<'_, Clocks> {
@@ -154,25 +150,6 @@ impl Shared {
 
     pub(super) fn known(&self) -> Arc<ClusterInfo> {
         Arc::clone(&self.cluster.borrow())
-    }
-
-    /// Returns the cluster as its founders create it.
-    pub(super) fn as_founded(&self, founders: &Founders) -> Cluster {
-        let listed = |(node, disk): (&NodeId, &DiskId)| {
-            // The zones stay empty here, because all founders must create the same value. Each node
-            // reports its own zone afterwards.
-            let zone = String::new();
-            // Every build supports the first level. Each node reports its own level afterwards.
-            let disk = *disk;
-            let standing = NodeStatus::Active;
-            let level = Level::FIRST;
-            (*node, NodeEntry { disk, zone, standing, level })
-        };
-        let nodes: BTreeMap<NodeId, NodeEntry> = founders.iter().map(listed).collect();
-        let replicas = self.settings.replicas.min(u8::try_from(nodes.len()).unwrap_or(u8::MAX));
-        let partitions = self.settings.partitions;
-        let level = Level::FIRST;
-        Cluster { version: 1, partitions, replicas, nodes, lossy: 0, level }
     }
 
     /// Stores a newer description of the cluster. Ignores an older one.
@@ -259,15 +236,11 @@ impl Shared {
         });
     }
 
-    /// Checks the disk id of a peer. Returns `None` if the node id is not known.
-    pub(super) fn knows(&self, node: NodeId, disk: DiskId) -> Option<bool> {
-        if self.settings.faults.make(Fault::WipedIsKnown) {
-            return Some(true);
-        }
-        let known = self.known();
-        let listed = known.cluster.nodes.get(&node).map(|listed| listed.disk);
-        let noted = self.founders().as_ref().and_then(|noted| noted.get(&node).copied());
-        listed.or(noted).map(|known| known == disk)
+    /// Returns true if the cluster lists this node with another disk.
+    pub(super) fn knows_other_disk(&self, node: NodeId, disk: DiskId) -> bool {
+        let listed = self.cluster.borrow().cluster.nodes.get(&node).map(|listed| listed.disk);
+        listed.is_some_and(|listed| listed != disk)
+            && !self.settings.faults.make(Fault::WipedIsKnown)
     }
 
     /// Returns the time to stamp into a command: that of a majority, if this node's clock is wrong.

@@ -2,7 +2,7 @@
 
 pub(super) mod clocks;
 pub(super) mod feature_level;
-pub(super) mod join;
+pub(super) mod first_start;
 pub(super) mod leadership;
 pub(super) mod maintenance;
 pub(super) mod replica_removal;

@@ -2,7 +2,7 @@
 //! checks that everything synced is still there.
 
 use super::StoreError;
-use super::identity::{self, Identity};
+use super::identity::{self, DiskId};
 use crate::store::last_synced::LastSynced;
 use std::fs::{self, File, TryLockError};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,8 +14,10 @@ const LOCK: &str = "in-use";
 /// that lost something it had acknowledged must not return under its old id.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
-    /// It belongs to another node or cluster.
-    #[error("the directory holds the {found}, not the {wanted}; give each node its own")]
+    /// It is part of another data directory.
+    #[error(
+        "it belongs to {found}, and the log beside it to {wanted}; never mix the files of nodes"
+    )]
     Foreign {
         /// The owner.
         found: String,
@@ -100,7 +102,7 @@ pub(super) fn or_damaged<T>(
 
 impl Directory {
     /// Creates the directory if necessary, locks it, and refuses that of another owner.
-    pub(super) fn enter(path: &Path, wanted: &Identity) -> Result<Self, DirectoryError> {
+    pub(super) fn enter(path: &Path, wanted: DiskId) -> Result<Self, DirectoryError> {
         fs::create_dir_all(path).map_err(io("create the data directory"))?;
         let lock = File::create(path.join(LOCK)).map_err(io("create the lock file"))?;
         match lock.try_lock() {
@@ -162,7 +164,7 @@ impl Directory {
 
     /// Writes the identity file, once the pages are complete and synced. From then on their loss is
     /// noticed.
-    pub(super) fn name(&mut self, identity: &Identity) -> Result<(), StoreError> {
+    pub(super) fn name(&mut self, identity: DiskId) -> Result<(), StoreError> {
         sync_names(&self.path)?;
         identity::write(&self.path, identity)?;
         self.named = true;

@@ -19,7 +19,7 @@
 //!   damaged sequence number is higher than those of later batches.
 
 use super::directory::{Directory, DirectoryError, Found, io, or_damaged, sync_names};
-use super::identity::Identity;
+use super::identity::DiskId;
 use super::{Batch, Pair, Store, StoreError, scan_from};
 use crate::store::last_synced::LastSynced;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode};
@@ -66,7 +66,7 @@ const MARK: &[u8] = &[OURS, b'm'];
 /// How many writes keep their own row, by the last bits of their number.
 const MARKS: u64 = 1 << 16;
 
-/// A directory with log pages that belongs to one node of one cluster.
+/// A directory with log pages that belongs to one node.
 ///
 /// Synced writes survive a killed process and a power cut, if the disk syncs reliably. Pages that
 /// have lost some of them are refused.
@@ -89,13 +89,13 @@ impl fmt::Debug for LogStore {
 
 impl LogStore {
     /// Opens a node's directory. Creates it if there is none.
-    pub fn open(directory: &Path, identity: &Identity) -> Result<Self, DirectoryError> {
+    pub fn open(directory: &Path, identity: DiskId) -> Result<Self, DirectoryError> {
         Self::open_sized(directory, identity, MEMTABLE_BYTES)
     }
 
     pub(crate) fn open_sized(
         directory: &Path,
-        identity: &Identity,
+        identity: DiskId,
         memtable_bytes: u64,
     ) -> Result<Self, DirectoryError> {
         let mut directory = Directory::enter(directory, identity)?;
@@ -113,6 +113,15 @@ impl LogStore {
             let writes = last_write(&rows)?;
             Ok((pages, rows, mark, writes))
         })?;
+        // A crash came before the identity file was written, and the next start has drawn another
+        // id. Nothing relies on these pages.
+        if !directory.is_named() && writes == 1 && mark != Some(directory.mark()) {
+            drop((rows, pages));
+            let at = directory.path().to_owned();
+            fs::rename(&path, at.join(DRAFT)).map_err(io("set unused pages aside"))?;
+            drop(directory);
+            return Self::open_sized(&at, identity, memtable_bytes);
+        }
         let witness = directory.admit(Found { mark, writes })?;
         if !directory.is_named() {
             directory.name(identity)?;

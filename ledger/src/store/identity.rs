@@ -1,8 +1,8 @@
-//! The owner of a data directory. With the directory of another node or cluster, a node would serve
-//! partitions that do not belong to it.
+//! The id of a data directory. Each of its stores carries the id, so that stores of two nodes are
+//! never mixed.
 
 use super::StoreError;
-use proto::NodeId;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -10,32 +10,26 @@ use std::path::Path;
 
 const FILE: &str = "identity";
 
-/// The node and cluster that a directory belongs to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
-    /// The cluster's name.
-    pub cluster: String,
-    /// The node.
-    pub node: NodeId,
-}
+/// The random id of a node's data directory. An emptied directory gets a new one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct DiskId(pub u128);
 
-impl Identity {
-    /// Returns the owner of a directory from its identity file, if there is one.
+impl DiskId {
+    /// Returns the id in the identity file of a store's directory, if there is one.
     pub fn of(directory: &Path) -> Result<Option<Self>, StoreError> {
         let Some(line) = read(directory)? else { return Ok(None) };
-        let words = line.strip_prefix("ledger of node n").and_then(|rest| rest.split_once(' '));
-        let parsed = words.and_then(|(node, rest)| {
-            let cluster = rest.strip_prefix("in cluster ")?.to_owned();
-            Some(Self { cluster, node: NodeId(node.parse().ok()?) })
-        });
+        if line.starts_with("ledger of node") {
+            return Err(StoreError::Obsolete);
+        }
+        let id = line.strip_prefix("disk ").and_then(|hex| u128::from_str_radix(hex, 16).ok());
         let corrupt = || StoreError::Corrupt { what: "the identity file", key: line.into() };
-        parsed.map(Some).ok_or_else(corrupt)
+        id.map(|id| Some(Self(id))).ok_or_else(corrupt)
     }
 }
 
-impl fmt::Display for Identity {
+impl fmt::Display for DiskId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ledger of node {} in cluster {}", self.node, self.cluster)
+        write!(f, "disk {:032x}", self.0)
     }
 }
 
@@ -49,7 +43,7 @@ pub(super) fn read(directory: &Path) -> Result<Option<String>, StoreError> {
 }
 
 /// Writes the identity file, completely or not at all.
-pub(super) fn write(directory: &Path, identity: &Identity) -> Result<(), StoreError> {
+pub(super) fn write(directory: &Path, identity: DiskId) -> Result<(), StoreError> {
     let attempt = || {
         let draft = directory.join("identity.draft");
         let mut file = File::create(&draft)?;

@@ -66,6 +66,17 @@ impl MemoryDisk {
         platter.seen = platter.synced.clone();
     }
 
+    /// Returns the value of a key that would survive a crash now.
+    pub(crate) fn synced(&self, key: &[u8]) -> Option<Vec<u8>> {
+        self.platter().synced.get(key).cloned()
+    }
+
+    /// Returns a separate disk with what would survive a crash now.
+    pub fn after_crash(&self) -> Self {
+        let synced = self.platter().synced.clone();
+        Self(Arc::new(Mutex::new(Platter { seen: synced.clone(), synced, ..Platter::default() })))
+    }
+
     /// Returns the number of syncs.
     pub fn syncs(&self) -> u64 {
         self.platter().syncs

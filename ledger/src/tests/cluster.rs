@@ -3,10 +3,14 @@
 
 use super::toy::Toy;
 use crate::peers::{FRAME_MAX, Lane, Peers, Receive, Unreachable};
-use crate::replicated::{
-    CLUSTER_GROUP, DiskId, Faults, OpenReplicatedError, Parts, Retention, Settings, offline,
+use crate::replicated::bootstrap::{
+    self, ClusterId, EmptyNode, InitialSet, Layout, MemberRecord, SeedStatus, Step,
 };
-use crate::store::{Pair, Store};
+use crate::replicated::{
+    CLUSTER_GROUP, ChangeRejected, Faults, Join, OpenReplicatedError, Origin, Parts, Retention,
+    Settings, TooOld, offline,
+};
+use crate::store::{DiskId, Pair, Store};
 use crate::{BoxFuture, Committed, Ledger, MemoryDisk, MemoryPages, Refused, Replicated};
 use proto::machine::{Level, StateMachine};
 use proto::units::{Clock, MonoMs};
@@ -17,6 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 pub(super) const GROUPS: u16 = 4;
+const LAYOUT: Layout = Layout { partitions: GROUPS, replicas: 3 };
 
 /// The time of the paused runtime, and how many milliseconds the wall clock is ahead of it.
 #[derive(Debug)]
@@ -137,7 +142,7 @@ pub(super) struct Cluster {
     clock: Arc<Virtual>,
     /// The clocks of the nodes. They survive a crash.
     clocks: BTreeMap<NodeId, Arc<Virtual>>,
-    starts: u128,
+    starts: u64,
     faults: Faults,
     retention: Retention,
     machine: fn(GroupId) -> Box<dyn StateMachine>,
@@ -147,8 +152,6 @@ pub(super) struct Cluster {
     pub(super) pages: BTreeMap<NodeId, Arc<MemoryPages>>,
     /// The zones of nodes that have one.
     pub(super) zones: BTreeMap<NodeId, String>,
-    /// The flag `--replicas` of nodes with another one than the others.
-    pub(super) replicas: BTreeMap<NodeId, u8>,
 }
 
 type Build = (Level, fn(GroupId) -> Box<dyn StateMachine>);
@@ -178,12 +181,9 @@ impl Cluster {
             builds: BTreeMap::new(),
             pages: BTreeMap::new(),
             zones: BTreeMap::new(),
-            replicas: BTreeMap::new(),
-            initial: initial.clone(),
+            initial,
         };
-        for node in initial {
-            cluster.start(node).await.expect("starts");
-        }
+        cluster.bootstrap().await;
         cluster
     }
 
@@ -194,27 +194,76 @@ impl Cluster {
             self.crash(node, 0).await;
             self.wipe(node);
         }
-        for node in self.initial.clone() {
+        self.bootstrap().await;
+    }
+
+    /// Starts the initial nodes on blank disks. The id of each disk is that of its node.
+    async fn bootstrap(&mut self) {
+        let disks = self.initial.iter().map(|node| DiskId(node.0.into())).collect();
+        let set = InitialSet { disks, layout: LAYOUT };
+        for disk in &set.disks {
+            let record = set.record_of(*disk).unwrap();
+            let node = record.node;
+            self.enroll(*disk, record).await;
             self.start(node).await.expect("starts");
         }
     }
 
-    /// Starts a node on its disks, or on blank ones.
+    async fn enroll(&mut self, disk: DiskId, record: MemberRecord) {
+        let mut log = self.disks.entry(record.node).or_default().log.open();
+        let origin = Origin { disk, stored: None, member: Some(("test".to_owned(), record)) };
+        origin.save(&mut log).await.unwrap();
+    }
+
+    /// Lets a blank disk on the machine of `node` find its place, as `node::discovery` does. The
+    /// seeds are the machines of the initial nodes, and all running nodes call it.
+    pub(super) async fn admit(&mut self, node: NodeId, disk: DiskId) -> Result<NodeId, TooOld> {
+        let address = |node: &NodeId| format!("{node}:7101").parse().unwrap();
+        let seeds = self.initial.iter().map(address).collect();
+        let me = EmptyNode { disk, seeds, layout: LAYOUT, stored: None, objection: None };
+        let status = |at: &NodeId| match self.up.get(at).map(|ledger| ledger.member().clone()) {
+            Some(MemberRecord { cluster_id, initial, .. }) => {
+                (address(at), Ok(SeedStatus::Member { cluster_id, initial }))
+            }
+            None if *at == node => (address(at), Ok(SeedStatus::Empty(me.clone()))),
+            None => (address(at), Err("is down".to_owned())),
+        };
+        let seeds: Vec<_> = self.initial.iter().map(status).collect();
+        let callers: Vec<_> = self.up.keys().map(status).collect();
+        let record = match bootstrap::next_step(&me, &seeds, &callers, self.faults) {
+            Step::Start(record) => record,
+            Step::Join(..) => {
+                let knows = self.builds.get(&node).map_or(Level::KNOWN, |(level, _)| *level);
+                let join = Join { disk, zone: String::new(), level: knows };
+                let admit = async |at: &Replicated| match at.admit(join.clone()).await? {
+                    Ok(record) => Ok(Ok(record)),
+                    Err(ChangeRejected::TooOld { agreed }) => Ok(Err(TooOld { agreed, knows })),
+                    Err(_) => Err(Refused::Unknown),
+                };
+                self.ask("a join", admit).await?
+            }
+            step @ (Step::Wait(_) | Step::Store(_)) => panic!("{step:?}"),
+        };
+        let id = record.node;
+        self.enroll(disk, record).await;
+        Ok(id)
+    }
+
+    /// Starts a node on its disks. A node without disks joins, and must get this id.
     pub(super) async fn start(&mut self, node: NodeId) -> Result<(), OpenReplicatedError> {
         self.starts += 1;
-        let disks = self.disks.entry(node).or_default().clone();
-        let founder = self.initial.contains(&node);
-        let initial = if founder { self.initial.clone() } else { BTreeSet::new() };
-        let mut settings = Settings::founder(node, initial, GROUPS);
-        settings.grace_ms = 3_000;
+        if !self.disks.contains_key(&node) {
+            assert_eq!(self.admit(node, DiskId(node.0.into())).await?, node);
+        }
+        let disks = self.disks[&node].clone();
+        let mut settings = Settings { grace_ms: 3_000, ..Settings::default() };
         settings.zone = self.zones.get(&node).cloned().unwrap_or_default();
-        settings.replicas = self.replicas.get(&node).copied().unwrap_or(settings.replicas);
         settings.faults = self.faults;
         settings.retention = self.retention;
         let build = self.builds.get(&node).copied();
         let (level, machine) = build.unwrap_or((Level::KNOWN, self.machine));
         settings.level = level;
-        settings.seed = u64::try_from(self.starts).unwrap();
+        settings.seed = self.starts;
         let board = self.board.clone();
         let began = self.clock.0;
         let right = || Arc::new(Virtual(began, AtomicU64::new(0)));
@@ -225,7 +274,6 @@ impl Cluster {
             pages: self.pages.get(&node).cloned().unwrap_or_default(),
             simulated: Some(Duration::from_millis(1)),
             clock,
-            disk: DiskId(self.starts),
             peers: Arc::new(Line { me: node, board: board.clone() }),
             living: Arc::new(move || board.living(node)),
             new_machine: Arc::new(machine),
@@ -329,7 +377,11 @@ impl Cluster {
             let Some(leader) = self.leader(group) else { return false };
             let plan = self.up[&leader].known().borrow().plan[&group].clone();
             let voters = &replicas[&leader].voters;
-            self.up[&leader].known().borrow().cluster.version == known.unwrap()
+            let of_leader = self.up[&leader].known().borrow().clone();
+            of_leader.agreed
+                && of_leader.cluster.version == known.unwrap()
+                // In the middle of a change of voters, the old ones are needed too.
+                && replicas[&leader].quorums.len() == 1
                 && *voters == plan.iter().copied().collect::<BTreeSet<_>>()
                 && plan.iter().all(|node| {
                     replicas
@@ -446,7 +498,7 @@ async fn a_minority_refuses_in_time_and_acknowledges_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_without_its_disk_is_refused_and_replaced_by_a_new_one() {
+async fn a_node_without_its_disk_is_replaced_under_a_new_id() {
     let mut cluster = Cluster::of(3).await;
     cluster.until_whole().await;
     for group in groups() {
@@ -457,12 +509,7 @@ async fn a_node_without_its_disk_is_refused_and_replaced_by_a_new_one() {
     let wiped = NodeId(2);
     cluster.crash(wiped, 0).await;
     cluster.wipe(wiped);
-    cluster.start(wiped).await.unwrap();
-    let broken = tokio::time::timeout(Duration::from_secs(5), cluster.up[&wiped].broken()).await;
-    assert!(broken.expect("in time").to_string().contains("another disk"));
-    cluster.crash(wiped, 0).await;
-    cluster.wipe(wiped);
-
+    assert_eq!(cluster.admit(wiped, DiskId(99)).await, Ok(NodeId(4)));
     cluster.start(NodeId(4)).await.unwrap();
     cluster.until_whole().await;
     let known = cluster.up[&NodeId(1)].known();
@@ -495,7 +542,7 @@ async fn a_survivor_of_a_lost_majority_goes_on_alone_and_says_so() {
     cluster.wipe(NodeId(2));
     let survivor = NodeId(3);
     let mut disk = cluster.disks[&survivor].log.open();
-    let (batch, count) = offline::alone(&disk, survivor).unwrap();
+    let (batch, count) = offline::alone(&disk, ClusterId(7)).unwrap();
     assert_eq!(count, usize::from(GROUPS) + 1);
     disk.write(batch).unwrap();
     disk.sync().unwrap();
@@ -513,6 +560,9 @@ async fn a_survivor_of_a_lost_majority_goes_on_alone_and_says_so() {
     cluster.check_equal();
     let lossy = |cluster: &Cluster| cluster.up[&NodeId(5)].known().borrow().cluster.lossy == 1;
     cluster.until("the node that joined last has the record too", lossy).await;
+    assert_eq!(cluster.up[&NodeId(5)].member().cluster_id, ClusterId(7));
+    cluster.ask("to acknowledge", Replicated::acknowledge_loss).await.unwrap();
+    cluster.until("the warning has ended", |cluster| !lossy(cluster)).await;
 }
 
 /// Of four nodes, each has some of the partitions. If one continued alone, the others would be
@@ -525,22 +575,50 @@ async fn a_node_without_some_partition_does_not_go_on_alone() {
     let lacks = |node: NodeId| groups().filter(|group| !plan[group].contains(&node)).count();
     let node = (1..=4).map(NodeId).find(|node| lacks(*node) > 0).unwrap();
     cluster.crash(node, 0).await;
-    let refused = offline::alone(&cluster.disks[&node].log.open(), node).unwrap_err();
+    let refused = offline::alone(&cluster.disks[&node].log.open(), ClusterId(7)).unwrap_err();
     let missing = lacks(node);
     let expected = offline::OfflineError::Incomplete { missing, partitions: GROUPS };
     assert_eq!(refused.to_string(), expected.to_string());
 }
 
-/// A node that joins gets the number of partitions by gossip, which these tests do not have.
-#[tokio::test(start_paused = true)]
-async fn a_node_that_does_not_know_the_partitions_does_not_go_on_alone() {
-    let mut cluster = Cluster::of(3).await;
-    let node = NodeId(4);
-    cluster.start(node).await.unwrap();
-    cluster.until_whole().await;
-    cluster.crash(node, 0).await;
-    let refused = offline::alone(&cluster.disks[&node].log.open(), node).unwrap_err();
+#[test]
+fn a_disk_that_is_no_member_does_not_go_on_alone() {
+    let refused = offline::alone(&MemoryDisk::default().open(), ClusterId(7)).unwrap_err();
     assert!(matches!(refused, offline::OfflineError::NotJoined), "{refused}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_of_one_grows_into_its_replicas_and_survives_its_first_disk() {
+    let mut cluster = Cluster::of(1).await;
+    for group in groups() {
+        cluster.set(group, "a=1").await;
+    }
+    for (node, voters) in [(2, 2), (3, 3)] {
+        cluster.start(NodeId(node)).await.unwrap();
+        cluster.until_whole().await;
+        let mut led = cluster.up.values().flat_map(Replicated::replicas).filter(|own| own.leads);
+        assert!(led.all(|own| own.voters.len() == voters));
+    }
+    cluster.crash(NodeId(1), 0).await;
+    for group in groups() {
+        assert_eq!(cluster.get(group, "a").await.as_deref(), Some("1"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_resigns_before_it_stops_causes_no_election() {
+    let mut cluster = Cluster::of(3).await;
+    cluster.until_whole().await;
+    let node = cluster.leader(GroupId(1)).unwrap();
+    let resigned = tokio::time::timeout(Duration::from_secs(1), cluster.up[&node].resign()).await;
+    resigned.expect("in time");
+    cluster.crash(node, 0).await;
+    assert!(cluster.until_led().await < 100);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert!(cluster.up.values().all(|ledger| ledger.takeovers(9).is_empty()));
+    // Of the two that are left, neither could lead without the other. So there is no need to wait.
+    let next = cluster.up.values().next().unwrap().resign();
+    tokio::time::timeout(Duration::from_millis(100), next).await.expect("at once");
 }
 
 #[tokio::test(start_paused = true)]

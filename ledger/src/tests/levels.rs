@@ -216,14 +216,12 @@ async fn an_older_build_is_refused_by_its_disk_and_by_the_others() {
         matches!(refused, Err(OpenReplicatedError::TooOld(why)) if why == TOO_OLD),
         "{refused:?}"
     );
-    cluster.start_as(4, ONE).await.expect("a blank disk has no level");
-    let broken = tokio::time::timeout(Duration::from_secs(5), cluster.up[&NodeId(4)].broken());
-    assert_eq!(broken.await, Ok(LedgerFailure::TooOld(TOO_OLD)));
+    let refused = cluster.start_as(4, ONE).await;
+    assert!(matches!(refused, Err(OpenReplicatedError::TooOld(TOO_OLD))), "{refused:?}");
     assert_eq!(
         TOO_OLD.to_string(),
         "this cluster runs at feature level 2, this build knows 1: start a newer build"
     );
-    cluster.crash(NodeId(4), 0).await;
     cluster.start_as(4, TWO).await.unwrap();
     cluster.start_as(1, TWO).await.unwrap();
     cluster.until_whole().await;

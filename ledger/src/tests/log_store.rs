@@ -2,9 +2,8 @@
 //! and with a killed process.
 
 use crate::store::{Batch, DirectoryError, LogStore, MemoryStore, Pair, Store, StoreError};
-use crate::{Identity, MemoryDisk};
+use crate::{DiskId, MemoryDisk};
 use proptest::prelude::*;
-use proto::NodeId;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -15,8 +14,8 @@ use std::process::{Command, Stdio};
 /// So small that tests have several tables on disk.
 const MEMTABLE_BYTES: u64 = 16 << 10;
 
-const ME: NodeId = NodeId(1);
-const OTHER: NodeId = NodeId(2);
+const ME: DiskId = DiskId(1);
+const OTHER: DiskId = DiskId(2);
 
 fn copy(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).unwrap() {
@@ -31,12 +30,8 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-fn identity(cluster: &str, node: NodeId) -> Identity {
-    Identity { cluster: cluster.into(), node }
-}
-
 fn open(directory: &Path) -> Result<LogStore, DirectoryError> {
-    LogStore::open_sized(directory, &identity("city", ME), MEMTABLE_BYTES)
+    LogStore::open_sized(directory, ME, MEMTABLE_BYTES)
 }
 
 fn put(store: &mut impl Store, key: &[u8], value: &[u8]) {
@@ -168,21 +163,29 @@ proptest! {
 }
 
 #[test]
-fn a_log_directory_is_one_nodes_in_one_cluster_and_open_once() {
+fn a_log_directory_is_one_nodes_and_open_once() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let held = open(path).unwrap();
     assert!(matches!(open(path), Err(DirectoryError::InUse)));
     drop(held);
-    for stranger in [identity("city", OTHER), identity("village", ME)] {
-        let refused = LogStore::open(path, &stranger);
-        assert!(matches!(refused, Err(DirectoryError::Foreign { .. })), "{refused:?}");
-    }
+    let refused = LogStore::open(path, OTHER);
+    assert!(matches!(refused, Err(DirectoryError::Foreign { .. })), "{refused:?}");
+    assert_eq!(DiskId::of(path).unwrap(), Some(ME));
     // The identity file of another directory does not help, because the pages contain the identity
     // too.
-    fs::write(path.join("identity"), format!("{}\n", identity("city", OTHER))).unwrap();
-    let refused = LogStore::open(path, &identity("city", OTHER));
+    fs::write(path.join("identity"), format!("{OTHER}\n")).unwrap();
+    let refused = LogStore::open(path, OTHER);
     assert!(matches!(refused, Err(DirectoryError::Foreign { .. })), "{refused:?}");
+}
+
+#[test]
+fn a_directory_that_never_got_its_identity_file_takes_another_id() {
+    let directory = tempfile::tempdir().unwrap();
+    drop(open(directory.path()).unwrap());
+    fs::remove_file(directory.path().join("identity")).unwrap();
+    drop(LogStore::open(directory.path(), OTHER).unwrap());
+    assert_eq!(DiskId::of(directory.path()).unwrap(), Some(OTHER));
 }
 
 #[test]
@@ -297,7 +300,7 @@ const VICTIM: &str = "LEDGER_TEST_VICTIM";
 #[test]
 fn this_binary_run_by_itself_writes_until_it_is_killed() {
     let Ok(directory) = std::env::var(VICTIM) else { return };
-    let mut store = LogStore::open(Path::new(&directory), &identity("city", ME)).unwrap();
+    let mut store = LogStore::open(Path::new(&directory), ME).unwrap();
     let found =
         store.get(b"v").unwrap().map_or(0, |last| u64::from_be_bytes(last.try_into().unwrap()));
     let mut out = std::io::stdout();
@@ -346,7 +349,7 @@ fn a_killed_process_lost_nothing_that_it_synced() {
         victim.wait().unwrap();
         hear(&mut lines); // output from before the kill
 
-        let store = LogStore::open(directory.path(), &identity("city", ME)).unwrap();
+        let store = LogStore::open(directory.path(), ME).unwrap();
         let last = store.get(b"v").unwrap().expect("the process has written something");
         let last = u64::from_be_bytes(last.try_into().unwrap());
         assert!(last >= acked && acked > 0, "{acked} was synced, {last} is there");

@@ -3,9 +3,9 @@
 use super::cluster::{Cluster, groups};
 use crate::peers::Receive;
 use crate::replicated::messages::{Body, Frame, Reply};
-use crate::replicated::{DiskId, NodeStatus, ReplicaStatus};
+use crate::replicated::{NodeStatus, ReplicaStatus};
 use crate::store::{Batch, Pages};
-use crate::{MemoryPages, Replicated};
+use crate::{DiskId, MemoryPages, Replicated};
 use proto::{GroupId, NodeId, codec};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,7 +31,6 @@ fn left(cluster: &Cluster) -> Option<(NodeId, GroupId)> {
 
 /// Asks a node whether `on` is a member of a group. `None` if the asked node does not lead it.
 async fn counts(cluster: &Cluster, on: NodeId, group: GroupId, asked: NodeId) -> Option<bool> {
-    // Each node was started once, in this order.
     let disk = DiskId(on.0.into());
     let body = Body::IsMember(group);
     let frame = codec::encode(&Frame { from: on, disk, body });

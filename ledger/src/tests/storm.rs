@@ -224,7 +224,11 @@ fn an_id_used_again_after_a_wipe_is_caught() {
             cluster.crash(wiped, 0).await;
             cluster.wipe(wiped);
             cluster.board.heal();
-            cluster.start(wiped).await.unwrap();
+            // Without a leader, nobody can give it a new id.
+            let admitted = cluster.admit(wiped, crate::DiskId(99));
+            if let Ok(id) = tokio::time::timeout(Duration::from_secs(5), admitted).await {
+                cluster.start(id.unwrap()).await.unwrap();
+            }
             tokio::time::sleep(Duration::from_secs(5)).await;
             let led = cluster.leader(group).is_some();
             let lost = led && counted(&cluster, group).await < 7;

@@ -1,9 +1,7 @@
 //! The life of a member: join, crash, restart and stop.
 
-use crate::net::{Net, RuntimeClock, address, cluster, config, ids, initial, start, until};
-use membership::{
-    Bootstrap, ClusterKey, Foundation, Membership, NotReady, Purpose, SplitTable, View,
-};
+use crate::net::{Net, RuntimeClock, address, cluster, config, ids, seeds, start, until};
+use membership::{ClusterKey, Membership, NotReady, Purpose, SplitTable, View};
 use proto::NodeId;
 use proto::units::Clock;
 use rand::SeedableRng;
@@ -20,7 +18,6 @@ async fn five_members_find_each_other_and_agree_on_the_ring() {
         let view = member.view();
         assert_eq!(view.ring_version(), first.ring_version());
         assert_eq!(view.ready(), Ok(()));
-        assert_eq!(view.foundation(), first.foundation());
         assert!((0..1_000).all(|key| view.cell_owner(key) == first.cell_owner(key)));
     }
 }
@@ -90,7 +87,7 @@ async fn a_restart_is_seen_as_the_next_generation_of_the_same_member() {
     let mut members = cluster(&net, 3).await;
     net.silence(3);
     members.remove(&3);
-    let again = start(config(3, 2, initial(1..=3)), net.plug(3)).await;
+    let again = start(config(3, 2, seeds(1..=3)), net.plug(3)).await;
     until(&again, |view| ids(view) == [1, 2, 3]).await;
     for member in members.values() {
         let view =
@@ -104,18 +101,15 @@ async fn a_restart_is_seen_as_the_next_generation_of_the_same_member() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_joiner_learns_the_foundation_and_is_counted_by_all() {
+async fn a_joiner_is_counted_by_all() {
     let net = Net::default();
     let members = cluster(&net, 3).await;
-    let mut late = config(4, 1, Bootstrap::Seeds(vec![address(2), address(99)]));
+    let mut late = config(4, 1, vec![address(2), address(99)]);
     late.me.zone = "b".to_owned();
     late.me.weight = 2;
     let joiner = start(late, net.plug(4)).await;
-    let alone = joiner.view();
-    assert_eq!((ids(&alone), alone.ready()), (vec![4], Err(NotReady::Unfounded)));
-    let view = until(&joiner, |view| view.ready().is_ok() && view.members().len() == 4).await;
-    let foundation: Foundation = "64:1,2,3".parse().unwrap();
-    assert_eq!(view.foundation(), Some(&foundation));
+    assert_eq!(ids(&joiner.view()), [4]);
+    let view = until(&joiner, |view| view.members().len() == 4).await;
     for member in members.values() {
         let theirs = until(member, |view| view.members().len() == 4).await;
         assert_eq!(theirs.ring_version(), view.ring_version());
@@ -124,12 +118,12 @@ async fn a_joiner_learns_the_foundation_and_is_counted_by_all() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn members_find_each_other_after_an_hour_although_all_seeds_are_gone() {
+async fn members_find_each_other_after_an_hour_by_the_seeds_that_were_set() {
     let net = Net::default();
     let members = cluster(&net, 1).await;
-    let seed = start(config(3, 1, Bootstrap::Seeds(vec![address(1)])), net.plug(3)).await;
-    until(&seed, |view| view.ready().is_ok()).await;
-    let cut_off = start(config(2, 1, Bootstrap::Seeds(vec![address(3)])), net.plug(2)).await;
+    let seed = start(config(3, 1, vec![address(1)]), net.plug(3)).await;
+    until(&seed, |view| ids(view) == [1, 3]).await;
+    let cut_off = start(config(2, 1, vec![address(3)]), net.plug(2)).await;
     until(&cut_off, |view| ids(view) == [1, 2, 3]).await;
     until(&members[&1], |view| ids(view) == [1, 2, 3]).await;
     drop(seed);
@@ -137,49 +131,24 @@ async fn members_find_each_other_after_an_hour_although_all_seeds_are_gone() {
     tokio::time::sleep(Duration::from_secs(3_700)).await; // gossip forgets the dead after 3,600 s
     assert_eq!((ids(&members[&1].view()), ids(&cut_off.view())), (vec![1], vec![2]));
     net.reconnect(2);
-    tokio::time::sleep(Duration::from_secs(60)).await;
+    members[&1].set_seeds([address(2)].into());
     until(&members[&1], |view| ids(view) == [1, 2]).await;
     until(&cut_off, |view| ids(view) == [1, 2]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_minority_of_the_initial_nodes_is_not_ready() {
-    let net = Net::default();
-    let one = start(config(1, 1, initial(1..=3)), net.plug(1)).await;
-    tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(one.view().ready(), Err(NotReady::TooFew { seen: 1, expected: 2 }));
-    let two = start(config(2, 1, initial(1..=3)), net.plug(2)).await;
-    until(&one, |view| view.ready().is_ok()).await;
-    until(&two, |view| view.ready().is_ok()).await;
-    net.silence(2);
-    until(&one, |view| view.ready() == Err(NotReady::TooFew { seen: 1, expected: 2 })).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_seed_that_never_answers_makes_no_cluster_of_one() {
-    let lonely =
-        start(config(4, 1, Bootstrap::Seeds(vec![address(1)])), Net::default().plug(4)).await;
-    tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(lonely.view().ready(), Err(NotReady::Unfounded));
-    let single = Bootstrap::Single { partitions: 4 };
-    let single = start(config(4, 1, single), Net::default().plug(4)).await;
-    assert_eq!(single.view().ready(), Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn another_key_and_another_cluster_are_not_heard() {
     let net = Net::default();
     let members = cluster(&net, 2).await;
-    let mut thief = config(3, 1, Bootstrap::Seeds(vec![address(1), address(2)]));
+    let mut thief = config(3, 1, vec![address(1), address(2)]);
     thief.key =
         ClusterKey::derive("test", "not the secret of the cluster", Purpose::Gossip).unwrap();
-    let mut neighbour = config(4, 1, Bootstrap::Seeds(vec![address(1), address(2)]));
+    let mut neighbour = config(4, 1, vec![address(1), address(2)]);
     neighbour.cluster = "next door".to_owned(); // under the same key
     let outsiders = [start(thief, net.plug(3)).await, start(neighbour, net.plug(4)).await];
     tokio::time::sleep(Duration::from_secs(5)).await;
     for outsider in &outsiders {
         assert_eq!(outsider.view().members().len(), 1);
-        assert_eq!(outsider.view().ready(), Err(NotReady::Unfounded));
     }
     let unsealed: u64 = members.values().map(|member| member.gossip_counts().unsealed).sum();
     assert!(unsealed > 50, "{unsealed}");
@@ -187,24 +156,37 @@ async fn another_key_and_another_cluster_are_not_heard() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_with_another_list_of_initial_nodes_is_no_member() {
+async fn members_that_have_all_moved_stay_together_at_their_new_addresses() {
     let net = Net::default();
-    let members = cluster(&net, 3).await;
-    // Its list has four initial nodes instead of three.
-    let confused = start(config(4, 1, initial(1..=4)), net.plug(4)).await;
+    let mut members = Vec::new();
+    // Each advertises an address that nobody has, because its name still pointed there.
+    for id in 1..=3 {
+        let mut config = config(id, 1, Vec::new());
+        config.me.peer = address(10 + id);
+        let member = start(config, net.plug(id)).await;
+        member.set_peer(address(id));
+        member.set_seeds(seeds(1..=3).into_iter().collect());
+        members.push(member);
+    }
+    let are_found = |view: &View| view.members().iter().map(|it| it.peer).eq(seeds(1..=3));
+    for member in &members {
+        until(member, are_found).await;
+    }
     tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(confused.view().ready(), Err(NotReady::TooFew { seen: 1, expected: 3 }));
-    assert!(members.values().all(|member| ids(&member.view()) == [1, 2, 3]));
+    let mut views = members[0].watch();
+    views.mark_unchanged();
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert!(are_found(&views.borrow()) && !views.has_changed().unwrap(), "{:?}", views.borrow());
 }
 
 #[tokio::test(start_paused = true)]
 async fn two_processes_under_one_id_do_not_both_serve() {
     let net = Net::default();
     let members = cluster(&net, 3).await;
-    let mut copy = config(3, 2, Bootstrap::Seeds(vec![address(1)]));
+    let mut copy = config(3, 2, vec![address(1)]);
     copy.me.peer = address(9);
     let copy = start(copy, net.plug(9)).await;
-    until(&copy, |view| view.ready().is_ok()).await;
+    until(&copy, |view| ids(view) == [1, 2, 3]).await;
     until(&members[&3], |view| view.ready() == Err(NotReady::Superseded { generation: 2 })).await;
 }
 
@@ -213,7 +195,7 @@ async fn a_different_split_table_shows_in_the_members_facts() {
     let net = Net::default();
     let members = cluster(&net, 2).await;
     let cell = h3o::LatLng::new(40.75, -73.98).unwrap().to_cell(h3o::Resolution::Six);
-    let mut other = config(3, 1, Bootstrap::Seeds(vec![address(1)]));
+    let mut other = config(3, 1, vec![address(1)]);
     other.splits = SplitTable::new([cell]).unwrap();
     let splits = other.splits.version();
     let other = start(other, net.plug(3)).await;
@@ -266,9 +248,10 @@ async fn a_dropped_handle_ends_gossip_without_a_goodbye() {
 
 #[tokio::test]
 async fn a_configuration_that_contradicts_itself_does_not_start() {
-    let wrong = config(4, 1, initial(1..=3));
+    let mut wrong = config(4, 1, seeds(1..=3));
+    wrong.me.weight = 1_000;
     let clock = RuntimeClock::start();
     let rng = ChaCha20Rng::seed_from_u64(1);
     let error = Membership::start(wrong, Net::default().plug(4), clock, rng).await.unwrap_err();
-    assert_eq!(error.to_string(), "the initial nodes do not name this node, n4");
+    assert_eq!(error.to_string(), "weight must be at most 16");
 }

@@ -1,8 +1,7 @@
 //! A simulated network in memory, and the members on it.
 
 use membership::{
-    Bootstrap, BoxFuture, ClusterKey, Config, Datagrams, Member, Membership, Purpose, SplitTable,
-    View,
+    BoxFuture, ClusterKey, Config, Datagrams, Member, Membership, Purpose, SplitTable, View,
 };
 use proto::units::Clock;
 use proto::{MonoMs, NodeId, WallMs};
@@ -121,26 +120,16 @@ pub(crate) fn address(id: u64) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, 7_100 + u16::try_from(id).unwrap()).into()
 }
 
-pub(crate) fn initial(ids: std::ops::RangeInclusive<u64>) -> Bootstrap {
-    Bootstrap::Initial { nodes: ids.map(|id| (NodeId(id), address(id))).collect(), partitions: 64 }
+pub(crate) fn seeds(ids: std::ops::RangeInclusive<u64>) -> Vec<SocketAddr> {
+    ids.map(address).collect()
 }
 
-pub(crate) fn config(id: u64, generation: u64, bootstrap: Bootstrap) -> Config {
+pub(crate) fn config(id: u64, generation: u64, seeds: Vec<SocketAddr>) -> Config {
     Config {
         cluster: "test".to_owned(),
         key: ClusterKey::derive("test", SECRET, Purpose::Gossip).unwrap(),
-        me: Member {
-            id: NodeId(id),
-            generation,
-            peer: address(id),
-            http: address(id),
-            zone: String::new(),
-            weight: 1,
-            version: "0.1.0".to_owned(),
-            split_version: 0,
-        },
-        bootstrap,
-        remembered: None,
+        me: Member { generation, ..Member::at(NodeId(id), address(id)) },
+        seeds,
         splits: SplitTable::default(),
         kept_in: None,
     }
@@ -151,11 +140,11 @@ pub(crate) async fn start(config: Config, datagrams: impl Datagrams) -> Membersh
     Membership::start(config, datagrams, RuntimeClock::start(), rng).await.unwrap()
 }
 
-/// Starts initial members 1 to `size`, and waits until each sees all others.
+/// Starts members 1 to `size`, and waits until each sees all others.
 pub(crate) async fn cluster(net: &Net, size: u64) -> BTreeMap<u64, Membership> {
     let mut members = BTreeMap::new();
     for id in 1..=size {
-        members.insert(id, start(config(id, 1, initial(1..=size)), net.plug(id)).await);
+        members.insert(id, start(config(id, 1, seeds(1..=size)), net.plug(id)).await);
     }
     for member in members.values() {
         until(member, |view| view.members().len() as u64 == size).await;

@@ -1,6 +1,6 @@
 //! No datagram makes a member panic, or changes its view without a valid message.
 
-use crate::net::{Net, address, cluster, config, ids, initial, until};
+use crate::net::{Net, address, cluster, config, ids, seeds, until};
 use membership::seal::Seal;
 use proptest::prelude::*;
 use rand::SeedableRng;
@@ -33,7 +33,7 @@ proptest! {
         runtime.block_on(async {
             let net = Net::default();
             let members = cluster(&net, 2).await;
-            let seal = Seal::new("test", &config(1, 1, initial(1..=2)).key);
+            let seal = Seal::new("test", &config(1, 1, seeds(1..=2)).key);
             let mut rng = ChaCha20Rng::seed_from_u64(7);
             for bytes in &noise {
                 net.throw(address(50), 1, bytes);

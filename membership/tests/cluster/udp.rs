@@ -2,7 +2,7 @@
 //! like a process with SIGSTOP.
 
 use crate::net::{RuntimeClock, config, ids, until};
-use membership::{Bootstrap, Membership, Udp};
+use membership::{Membership, Udp};
 use proto::NodeId;
 use rand::SeedableRng;
 use rand::rngs::ChaCha20Rng;
@@ -39,7 +39,7 @@ fn spawn(id: u64) -> Process {
             let at = socket.local_addr().unwrap();
             bound.send(at).unwrap();
             let Some(Order::Start(nodes)) = told.recv().await else { return };
-            let mut config = config(id, 1, Bootstrap::Initial { nodes, partitions: 64 });
+            let mut config = config(id, 1, nodes.into_values().collect());
             config.me.peer = at;
             let rng = ChaCha20Rng::seed_from_u64(id);
             let member =

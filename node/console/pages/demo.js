@@ -102,7 +102,9 @@ function page(run) {
  */
 function laneName(run, node) {
     const region = regionOf(run, node);
-    return h('span', h('span', { class: 'id' }, node), region ? ` in region ${region}` : null);
+    // With several regions, the demo writes `2/n1`.
+    const id = node.replace(/^\d+\//, '');
+    return h('span', h('span', { class: 'id' }, id), region ? ` in region ${region}` : null);
 }
 
 /**

@@ -1,5 +1,6 @@
 //! The figures of this node that its actors do not have.
 
+use crate::discovery::Discovery;
 use crate::metrics::Metrics;
 use ledger::Replicated;
 use ledger::replicated::{ReplicaProgress, Takeover};
@@ -11,13 +12,19 @@ use std::sync::atomic::Ordering;
 pub const TAKEOVERS_MAX: usize = 32;
 
 /// Returns the figures of this node. The actors add theirs.
-pub fn figures(ledger: &Replicated, metrics: &Metrics, data_dir: &Path) -> NodeFigures {
+pub(crate) fn figures(
+    ledger: &Replicated,
+    discovery: &Discovery,
+    metrics: &Metrics,
+    data_dir: &Path,
+) -> NodeFigures {
     let short = |long: u64| u32::try_from(long).unwrap_or(u32::MAX);
     let replica = |it: ReplicaProgress| ReplicaFigures {
         group: it.group,
         applied: it.applied,
         led_in: it.led_in.map(|term| term.0),
         unled_ms: short(it.unled_ms),
+        voters: it.voters,
     };
     let takeover = |it: Takeover| {
         let Takeover { group, at, gap_ms } = it;
@@ -28,6 +35,7 @@ pub fn figures(ledger: &Replicated, metrics: &Metrics, data_dir: &Path) -> NodeF
         disk_free_pct: disk_free_pct(data_dir),
         replicas: ledger.progress().into_iter().map(replica).collect(),
         takeovers: ledger.takeovers(TAKEOVERS_MAX).into_iter().map(takeover).collect(),
+        foreign: discovery.foreign().iter().map(ToString::to_string).collect(),
         ..NodeFigures::default()
     }
 }

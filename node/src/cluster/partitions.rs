@@ -1,6 +1,7 @@
-//! The actual and planned replicas of partitions, and the draining of nodes.
+//! The actual and planned replicas of partitions, and the draining and removal of nodes.
 
 use super::Facts;
+use super::state::ClusterState;
 use ledger::replicated::{ChangeRejected, Cluster, NodeStatus};
 use ledger::{Ledger, Refused};
 use proto::NodeId;
@@ -57,25 +58,48 @@ impl Facts {
     /// Drains a node, or lets it take replicas again.
     pub async fn stand(&self, node: NodeId, drain: bool) -> Result<Cluster, Refusal> {
         let standing = if drain { NodeStatus::Draining } else { NodeStatus::Active };
-        match self.ledger.stand(node, standing).await {
-            Ok(Ok(cluster)) => Ok(cluster),
-            Ok(Err(ChangeRejected::Unknown)) => Err(Code::NodeNotFound.into()),
-            Ok(Err(ChangeRejected::TooFew)) => Err(Code::TooFewNodes.into()),
-            Ok(Err(
-                objection @ (ChangeRejected::NotFounded
-                | ChangeRejected::OtherDisk
-                | ChangeRejected::TooOld { .. }
-                | ChangeRejected::NotEverybody
-                | ChangeRejected::Stale { .. }
-                | ChangeRejected::TooManySplits
-                | ChangeRejected::DocumentTooLarge
-                | ChangeRejected::DocumentsTooLarge
-                | ChangeRejected::TooManyDocuments { .. }),
-            )) => Err(Refusal::new(Code::NotReady, objection.to_string())),
-            Err(refused @ (Refused::NotLeader { .. } | Refused::Unknown | Refused::TooLarge)) => {
-                Err(Refusal::new(Code::Retry, refused.to_string()))
-            }
-            Err(Refused::Overloaded) => Err(Code::Overloaded.into()),
+        outcome(self.ledger.stand(node, standing).await)
+    }
+
+    /// Deletes a node from the cluster. `state` must show that nothing needs the node.
+    pub async fn remove(&self, node: NodeId, state: &ClusterState) -> Result<Cluster, Refusal> {
+        let listed = state.nodes.get(&node).ok_or(Code::NodeNotFound)?;
+        if listed.alive {
+            let detail = format!("{node} is running; drain it, and then stop it");
+            return Err(Refusal::new(Code::NodeInUse, detail));
         }
+        let voters = state.voters();
+        let votes = voters.values().filter(|voters| voters.contains(&node)).count();
+        if votes > 0 {
+            let detail = format!(
+                "{node} still votes in {votes} partitions; they replace it after \
+                 --replace-after-ms, if the cluster has enough other nodes"
+            );
+            return Err(Refusal::new(Code::NodeInUse, detail));
+        }
+        if let Some(group) = state.plan.keys().find(|group| !voters.contains_key(group)) {
+            let detail = format!("no leader of {group} has said whether it needs {node}");
+            return Err(Refusal::new(Code::Retry, detail));
+        }
+        outcome(self.ledger.remove(node).await)
+    }
+
+    /// Ends the warning that data may be lost.
+    pub async fn acknowledge_loss(&self) -> Result<Cluster, Refusal> {
+        outcome(self.ledger.acknowledge_loss().await)
+    }
+}
+
+/// Converts the outcome of a change in group 0.
+fn outcome(changed: Result<Result<Cluster, ChangeRejected>, Refused>) -> Result<Cluster, Refusal> {
+    match changed {
+        Ok(Ok(cluster)) => Ok(cluster),
+        Ok(Err(ChangeRejected::Unknown)) => Err(Code::NodeNotFound.into()),
+        Ok(Err(ChangeRejected::TooFew)) => Err(Code::TooFewNodes.into()),
+        Ok(Err(objection)) => Err(Refusal::new(Code::NotReady, objection.to_string())),
+        Err(refused @ (Refused::NotLeader { .. } | Refused::Unknown | Refused::TooLarge)) => {
+            Err(Refusal::new(Code::Retry, refused.to_string()))
+        }
+        Err(Refused::Overloaded) => Err(Code::Overloaded.into()),
     }
 }

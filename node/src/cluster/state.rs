@@ -2,8 +2,8 @@
 
 use super::Facts;
 use ledger::replicated::{NodeStatus, Plan};
-use proto::NodeId;
 use proto::record::map::NodeFigures;
+use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of the cluster at one moment.
@@ -15,6 +15,20 @@ pub struct ClusterState {
     pub plan: Plan,
     /// How often the cluster continued although confirmed data may have been lost.
     pub lossy: u32,
+    /// A partition with fewer voters is under-replicated.
+    pub voters_expected: usize,
+}
+
+impl ClusterState {
+    /// Returns the voters of each partition whose leader has responded.
+    pub fn voters(&self) -> BTreeMap<GroupId, &[NodeId]> {
+        let figures = self.nodes.values().filter_map(|node| node.figures.as_ref());
+        let mut led: Vec<_> = figures.flat_map(|figures| &figures.replicas).collect();
+        led.retain(|replica| replica.led_in.is_some());
+        // For a moment the old leader may report too. The higher term comes last, and counts.
+        led.sort_by_key(|replica| replica.led_in);
+        led.into_iter().map(|replica| (replica.group, replica.voters.as_slice())).collect()
+    }
 }
 
 /// The state of a node.
@@ -61,6 +75,7 @@ impl Facts {
             nodes: all.into_iter().map(&mut node).collect(),
             plan: known.plan.clone(),
             lossy: known.cluster.lossy,
+            voters_expected: known.cluster.voters_expected(),
         }
     }
 }

@@ -23,9 +23,11 @@ const NAMED_MAX: usize = 8;
 pub fn warnings(state: &ClusterState) -> Vec<Warning> {
     let mut warnings = Vec::new();
     warnings.extend(unled(state));
+    warnings.extend(under_replicated(state));
     for (node, it) in &state.nodes {
         warnings.extend(missing(*node, it));
         if let Some(figures) = &it.figures {
+            warnings.extend(foreign(*node, figures));
             warnings.extend(disk(*node, figures));
             warnings.extend(late(*node, figures, state));
             warnings.extend(overloaded(*node, figures));
@@ -74,11 +76,42 @@ fn unled(state: &ClusterState) -> Option<Warning> {
     Some(Warning { kind: WarningKind::NoLeader, node: None, partition, text })
 }
 
+fn under_replicated(state: &ClusterState) -> Option<Warning> {
+    let goal = state.voters_expected;
+    let mut short = state.voters();
+    short.retain(|_, voters| voters.len() < goal);
+    let least = short.values().map(|voters| voters.len()).min()?;
+    let short: Vec<GroupId> = short.into_keys().collect();
+    let active = state.nodes.values().filter(|node| node.standing == Some(NodeStatus::Active));
+    let advice = match goal.saturating_sub(active.count()) {
+        0 => "The cluster is adding voters; if this takes over a minute, look at the logs.".into(),
+        1 => "Add one more node.".into(),
+        missing => format!("Add {missing} more nodes."),
+    };
+    let text = format!(
+        "Only {least} of {goal} voters store {}, so the cluster survives fewer failures than \
+         --replicas promises. {advice}",
+        names(&short)
+    );
+    let partition = if let [alone] = short.as_slice() { Some(alone.0) } else { None };
+    Some(Warning { kind: WarningKind::UnderReplicated, node: None, partition, text })
+}
+
+fn foreign(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
+    let text = format!(
+        "{id} meets another cluster at {}. The two exchange nothing, but clients may reach both. \
+         Correct --seeds, or stop the nodes that should not run and empty their data directories.",
+        figures.foreign.join(", ")
+    );
+    (!figures.foreign.is_empty()).then(|| about(WarningKind::ForeignCluster, id, text))
+}
+
 fn missing(id: NodeId, node: &NodeState) -> Option<Warning> {
     let missing = node.standing == Some(NodeStatus::Active) && !node.alive;
     missing.then(|| {
         let text = format!(
-            "The other nodes do not see {id}. Start it, or replace it if its disk is lost."
+            "The other nodes do not see {id}. Start it. If its disk is lost, start it with an empty \
+             one, and it joins as a new node."
         );
         about(WarningKind::NodeMissing, id, text)
     })
@@ -86,7 +119,7 @@ fn missing(id: NodeId, node: &NodeState) -> Option<Warning> {
 
 fn lossy(state: &ClusterState) -> Option<Warning> {
     let text = "The cluster continued after unsafe-recover, and the last confirmed changes may be \
-                lost. Check the rides of that time.";
+                lost. Check the rides of that time, and then run `hansom node acknowledge-loss`.";
     let kind = WarningKind::Lossy;
     let text = text.to_owned();
     (state.lossy > 0).then_some(Warning { kind, node: None, partition: None, text })
@@ -161,7 +194,8 @@ mod tests {
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
     fn figures(applied: u64, led_in: Option<u64>) -> NodeFigures {
-        let replica = ReplicaFigures { group: GROUP, applied, led_in, unled_ms: 50 };
+        let voters = NODES.to_vec();
+        let replica = ReplicaFigures { group: GROUP, applied, led_in, unled_ms: 50, voters };
         NodeFigures { disk_free_pct: Some(50), replicas: vec![replica], ..NodeFigures::default() }
     }
 
@@ -178,7 +212,7 @@ mod tests {
             (id, state)
         };
         let plan = BTreeMap::from([(GROUP, NODES.to_vec())]);
-        ClusterState { nodes: NODES.map(node).into(), plan, lossy: 0 }
+        ClusterState { nodes: NODES.map(node).into(), plan, lossy: 0, voters_expected: 3 }
     }
 
     type Change = fn(&mut ClusterState);
@@ -194,9 +228,10 @@ mod tests {
     #[test]
     fn each_condition_has_its_warning_and_a_healthy_cluster_has_none() {
         use WarningKind::{
-            BuildsDiffer, Disk, Lossy, NoLeader, NodeMissing, Overloaded, ReplicaLate,
+            BuildsDiffer, Disk, ForeignCluster, Lossy, NoLeader, NodeMissing, Overloaded,
+            ReplicaLate, UnderReplicated,
         };
-        let cases: [(&str, Change, &[WarningKind]); 13] = [
+        let cases: [(&str, Change, &[WarningKind]); 15] = [
             ("healthy", |_| {}, &[]),
             ("a node is gone", |it| *node(it, 2) = gone(), &[NodeMissing]),
             ("a leader did not answer", |it| node(it, 0).figures = None, &[]),
@@ -206,6 +241,16 @@ mod tests {
                 "all are gone",
                 |it| NODES.iter().for_each(|id| leave(it, *id)),
                 &[NoLeader, NodeMissing, NodeMissing, NodeMissing],
+            ),
+            (
+                "a voter is missing",
+                |it| told(it, 0).replicas[0].voters.truncate(2),
+                &[UnderReplicated],
+            ),
+            (
+                "a seed is foreign",
+                |it| told(it, 1).foreign.push("a:7101".into()),
+                &[ForeignCluster],
             ),
             ("data may be lost", |it| it.lossy = 1, &[Lossy]),
             ("a disk is full", |it| told(it, 1).disk_free_pct = Some(19), &[Disk]),

@@ -9,10 +9,10 @@ use crate::auth::{KeySources, TokenRules};
 use crate::log::LogFormat;
 use actors::fault::Faults;
 use ledger::replicated::Faults as LedgerFaults;
-use membership::{Bootstrap, ClusterKey, seal};
-use proto::{NodeId, RegionId};
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use membership::{Address, ClusterKey, seal};
+use proto::RegionId;
+use std::fmt::Display;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 /// Used if every address is on this machine's loopback and no key is given, so that a first try
@@ -24,7 +24,9 @@ const LOOPBACK_SECRET: &str = "hansom on loopback, known to all";
 const LOG: &str = "info,tarpc=warn,chitchat=warn,fjall=warn,lsm_tree=warn,rskafka=error,\
                    openraft=error,openraft::raft=off,openraft::core::heartbeat=off";
 /// The peer port of a cluster of one node, and the first in the documentation's examples.
-const PEER_DEFAULT: &str = "127.0.0.1:7101";
+const PEER_PORT: u16 = 7101;
+/// The most seeds. Three or five are usual, and a probe must hold the whole list.
+const SEEDS_MAX: usize = 64;
 /// The difference between the default port for emergencies and the port for clients.
 const SOS_PORT_STEP: u16 = 1_000;
 
@@ -32,24 +34,27 @@ const SOS_PORT_STEP: u16 = 1_000;
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = EXAMPLES)]
 pub struct Args {
-    /// Unique number of this node in the cluster, 1 or more. Keep it as long as the data directory
-    /// is in use.
-    #[arg(long, env = "HANSOM_NODE_ID", value_name = "N")]
-    pub node_id: Option<u64>,
-
-    /// First nodes of the cluster with their peer addresses. The list must be identical on all of
-    /// them. They found the cluster together, once, and hold its partitions.
-    #[arg(long, env = "HANSOM_INITIAL_NODES", value_name = "ID=ADDR,...", conflicts_with_all = ["seeds", "single"])]
-    pub initial_nodes: Option<String>,
-
-    /// Peer addresses of running nodes. Required for every node that is not among the first. If a
-    /// seed is on another machine, set --peer as well.
-    #[arg(long, env = "HANSOM_SEEDS", value_name = "ADDR,...", conflicts_with = "single")]
+    /// Peer addresses of some nodes of the cluster, by host name or IP address. A node with an empty
+    /// data directory joins their cluster. If all of them are empty and have the same list, they
+    /// bootstrap a new cluster together. Give every node the same list, usually of three nodes.
+    #[arg(long, env = "HANSOM_SEEDS", value_name = "HOST:PORT,...", conflicts_with = "single")]
     pub seeds: Option<String>,
 
-    /// Start a cluster of one node.
+    /// Start a cluster of one node. Other nodes can join it later with --seeds.
     #[arg(long, env = "HANSOM_SINGLE")]
     pub single: bool,
+
+    /// Never bootstrap a new cluster: with an empty data directory, only join one that exists. Set
+    /// it on all nodes after the first start. Otherwise seeds that have all lost their disks would
+    /// start an empty cluster.
+    #[arg(long, env = "HANSOM_NO_BOOTSTRAP")]
+    pub no_bootstrap: bool,
+
+    /// Time for which an empty seed waits for a call from a cluster that exists, before it
+    /// bootstraps a new one, in milliseconds. Members call at least every two seconds. With 0 it does
+    /// not wait, which is only safe in tests.
+    #[arg(long, env = "HANSOM_BOOTSTRAP_WAIT_MS", default_value_t = 3_000, value_name = "MS")]
+    pub bootstrap_wait_ms: u64,
 
     /// Name of the cluster. Nodes with different names do not communicate.
     #[arg(long, env = "HANSOM_CLUSTER", default_value = "hansom", value_name = "NAME")]
@@ -96,7 +101,8 @@ pub struct Args {
     #[arg(long, env = "HANSOM_WEB_ORIGINS", value_name = "ORIGIN,...", value_delimiter = ',')]
     pub web_origins: Vec<WebOrigin>,
 
-    /// Directory for durable state [default: hansom-data/nN, where N is the node id]
+    /// Directory for durable state and the node's id [default: hansom-data/PORT, where PORT is that of
+    /// --peer]
     #[arg(long, env = "HANSOM_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 
@@ -105,8 +111,8 @@ pub struct Args {
     pub http: SocketAddr,
 
     /// Address under which clients reach this node, if it differs from --http.
-    #[arg(long, env = "HANSOM_HTTP_ADVERTISED", value_name = "ADDR")]
-    pub http_advertised: Option<SocketAddr>,
+    #[arg(long, env = "HANSOM_HTTP_ADVERTISED", value_name = "HOST:PORT")]
+    pub http_advertised: Option<Address>,
 
     /// Address to listen on for phones and support in an emergency, with threads of its own. --http
     /// serves the same [default: --http with the port plus 1000, or any free port]
@@ -129,28 +135,31 @@ pub struct Args {
     #[arg(long, env = "HANSOM_EDGE", value_name = "ADDR")]
     pub edge: Option<SocketAddr>,
 
-    /// Address to listen on for other nodes: TCP for calls, UDP on the same port for gossip
-    /// [default: this node's address in --initial-nodes, else 127.0.0.1:7101]
-    #[arg(long, env = "HANSOM_PEER", value_name = "ADDR")]
-    pub peer: Option<SocketAddr>,
+    /// Address to listen on for other nodes: TCP for calls, UDP on the same port for gossip. With a
+    /// host name other than localhost, the node listens on 0.0.0.0 and advertises the name
+    /// [default: 127.0.0.1:7101; with seeds on other machines, 0.0.0.0 and the port of the first seed]
+    #[arg(long, env = "HANSOM_PEER", value_name = "HOST:PORT")]
+    pub peer: Option<Address>,
 
-    /// Address under which other nodes reach this one, if it differs from --peer.
-    #[arg(long, env = "HANSOM_PEER_ADVERTISED", value_name = "ADDR")]
-    pub peer_advertised: Option<SocketAddr>,
+    /// Address under which other nodes reach this one. A host name is resolved again while the node
+    /// runs [default: --peer; for 0.0.0.0, the address from which this machine reaches the seeds]
+    #[arg(long, env = "HANSOM_PEER_ADVERTISED", value_name = "HOST:PORT")]
+    pub peer_advertised: Option<Address>,
 
     /// Failure domain of this node, such as its rack. Replicas are spread over zones.
     #[arg(long, env = "HANSOM_ZONE", default_value = "", value_name = "NAME")]
     pub zone: String,
 
-    /// Number of partitions of the durable state. It can never change, and must be equal on all
-    /// first nodes.
-    #[arg(long, env = "HANSOM_PARTITIONS", default_value_t = 64, value_name = "N")]
-    pub partitions: u16,
+    /// Number of partitions of the durable state. It is fixed when the cluster is bootstrapped
+    /// [default: that of the cluster; 64 for a new one]
+    #[arg(long, env = "HANSOM_PARTITIONS", value_name = "N")]
+    pub partitions: Option<u16>,
 
-    /// Number of nodes that store each partition: 1, 3, 5 or 7. A cluster with fewer first nodes
-    /// stores it on all of them. Equal on all first nodes.
-    #[arg(long, env = "HANSOM_REPLICAS", default_value_t = 3, value_name = "N")]
-    pub replicas: u8,
+    /// Number of nodes that should store each partition: 1, 3, 5 or 7. A smaller cluster stores it on
+    /// all its nodes, and adds replicas as nodes join. It is fixed when the cluster is bootstrapped
+    /// [default: that of the cluster; 3 for a new one]
+    #[arg(long, env = "HANSOM_REPLICAS", value_name = "N")]
+    pub replicas: Option<u8>,
 
     /// Number of members that hold the positions in each cell, including its owner. With 2, another
     /// member answers a search if the owner is slow. Positions are kept in memory only, whatever
@@ -235,11 +244,17 @@ Examples:
   A cluster of one node:
     hansom node --single
 
-  Three nodes on this machine, each in its own terminal (then 2 and 3 with --http 127.0.0.1:8002, 8003):
-    hansom node --node-id 1 --initial-nodes 1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103
+  Three nodes on this machine, each in its own terminal, in any order:
+    export HANSOM_SEEDS=localhost:7101,localhost:7102,localhost:7103
+    hansom node --peer localhost:7101 --http 127.0.0.1:8001
+    hansom node --peer localhost:7102 --http 127.0.0.1:8002
+    hansom node --peer localhost:7103 --http 127.0.0.1:8003
 
   A fourth node that joins them:
-    hansom node --node-id 4 --peer 127.0.0.1:7104 --http 127.0.0.1:8004 --seeds 127.0.0.1:7101,127.0.0.1:7102
+    hansom node --peer localhost:7104 --http 127.0.0.1:8004
+
+  The same command on each of the machines a, b and c:
+    hansom node --seeds a:7101,b:7101,c:7101 --cluster-key-file /etc/hansom/cluster.key
 
   Print the effective configuration:
     hansom node --single --print-config
@@ -256,13 +271,15 @@ impl Args {
         let key_file = self.cluster_key_file.take();
         let cluster_key_file = key_file.as_ref().map(|file| file.path.clone());
         self.cluster_key = self.cluster_key.take().or(key_file.map(|file| file.secret));
-        let node = self.node()?;
-        let bootstrap = self.bootstrap()?;
-        let peer = self.peer_address(node, &bootstrap)?;
-        advertisable("--http", self.http, self.http_advertised)?;
-        advertisable("--peer", peer, self.peer_advertised)?;
+        let seeds = self.seeds()?;
+        let (peer, peer_advertised) = self.peer_addresses(&seeds);
+        advertisable("--http", self.http, self.http_advertised.as_ref())?;
+        // With seeds, the node finds its own address.
+        if seeds.is_empty() || peer_advertised.is_some() {
+            advertisable("--peer", peer, peer_advertised.as_ref())?;
+        }
         let key_is_public = self.cluster_key.is_none();
-        let secret = self.secret(&bootstrap, peer)?;
+        let secret = self.secret(seeds.iter().chain(&peer_advertised).chain([&peer.into()]))?;
         let derive = |purpose| {
             ClusterKey::derive(&self.cluster, &secret, purpose).map_err(|error| {
                 ConfigError::new(format!("--cluster-key: {error}; try `openssl rand -hex 32`"))
@@ -275,6 +292,9 @@ impl Args {
         if self.cluster.is_empty() || name.len() > membership::config::NAME_LEN_MAX {
             let sentence = "--cluster must have 1 to 64 bytes, and at most 51 with a --region";
             return Err(ConfigError::new(sentence));
+        }
+        if self.partitions == Some(0) {
+            return Err(ConfigError::new("--partitions must be 1 or more"));
         }
         if self.zone.len() > membership::config::NAME_LEN_MAX {
             return Err(ConfigError::new("--zone must have at most 64 bytes"));
@@ -303,7 +323,9 @@ impl Args {
             policy: self.policy.into_policy()?,
             limits: self.limits.checked()?,
             collector: self.traces.into_collector()?,
-            data_dir: self.data_dir.unwrap_or_else(|| format!("hansom-data/{node}").into()),
+            data_dir: self
+                .data_dir
+                .unwrap_or_else(|| format!("hansom-data/{}", peer.port()).into()),
             auth_keys: self.auth_keys,
             tokens: self.tokens,
             insecure_dev_auth: self.insecure_dev_auth,
@@ -321,15 +343,17 @@ impl Args {
             sinks: self.sinks,
             seal_keys: self.seal_keys,
             cluster: self.cluster,
-            node,
             zone: self.zone,
             http: self.http,
             http_advertised: self.http_advertised,
             metrics: self.metrics,
             edge: self.edge,
             peer,
-            peer_advertised: self.peer_advertised,
-            bootstrap,
+            peer_advertised,
+            seeds,
+            no_bootstrap: self.no_bootstrap,
+            bootstrap_wait_ms: self.bootstrap_wait_ms,
+            partitions: self.partitions,
             hello_key,
             gossip_key,
             quote_key,
@@ -340,10 +364,10 @@ impl Args {
         })
     }
 
-    fn replicas(&self) -> Result<u8, ConfigError> {
+    fn replicas(&self) -> Result<Option<u8>, ConfigError> {
         match self.replicas {
-            replicas @ (1 | 3 | 5 | 7) => Ok(replicas),
-            other => Err(ConfigError::new(format!(
+            replicas @ (None | Some(1 | 3 | 5 | 7)) => Ok(replicas),
+            Some(other) => Err(ConfigError::new(format!(
                 "--replicas must be 1, 3, 5 or 7, because a majority decides; it is {other}"
             ))),
         }
@@ -374,89 +398,47 @@ impl Args {
         Ok(Default::default())
     }
 
-    fn node(&self) -> Result<NodeId, ConfigError> {
-        match self.node_id {
-            Some(0) => Err(ConfigError::new("--node-id must be 1 or more")),
-            Some(id) => Ok(NodeId(id)),
-            None if self.single => Ok(NodeId(1)),
-            None if self.initial_nodes.is_none() && self.seeds.is_none() => Err(ConfigError::new(
-                "use --single to start a cluster of one node; the nodes of a larger one need \
-                 --node-id, and --initial-nodes or --seeds",
-            )),
+    /// Returns the seeds. There are none with `--single`.
+    fn seeds(&self) -> Result<Vec<Address>, ConfigError> {
+        match &self.seeds {
+            Some(list) => parse_seeds(list),
+            None if self.single => Ok(Vec::new()),
             None => Err(ConfigError::new(
-                "--node-id is missing: give this node a number, unique in the cluster",
+                "use --single to start a cluster of one node, or --seeds a:7101,b:7101,c:7101 on \
+                 each node of a larger one",
             )),
         }
     }
 
-    fn bootstrap(&self) -> Result<Bootstrap, ConfigError> {
-        if self.partitions == 0 {
-            return Err(ConfigError::new("--partitions must be 1 or more"));
-        }
-        let partitions = self.partitions;
-        match (&self.initial_nodes, &self.seeds, self.single) {
-            (Some(list), _, _) => {
-                Ok(Bootstrap::Initial { nodes: parse_initial(list)?, partitions })
+    /// Returns the address to listen on for peers, and the one to advertise.
+    fn peer_addresses(&self, seeds: &[Address]) -> (SocketAddr, Option<Address>) {
+        let local = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        let open = |port| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
+        let (bound, name) = match (&self.peer, seeds.iter().find(|seed| !seed.is_loopback())) {
+            (Some(Address::Ip(at)), _) => (*at, None),
+            (Some(name), _) if name.is_loopback() => (local(name.port()), None),
+            (Some(name), _) => (open(name.port()), Some(name.clone())),
+            (None, Some(Address::Ip(SocketAddr::V6(seed)))) => {
+                ((Ipv6Addr::UNSPECIFIED, seed.port()).into(), None)
             }
-            (None, Some(list), _) => Ok(Bootstrap::Seeds(parse_seeds(list)?)),
-            (None, None, true) => Ok(Bootstrap::Single { partitions }),
-            (None, None, false) => Err(ConfigError::new(
-                "no way to find the cluster is set: use --initial-nodes for its first nodes, \
-                 --seeds for later ones, or --single for a cluster of one",
-            )),
-        }
+            (None, Some(seed)) => (open(seed.port()), None),
+            (None, None) => match &self.peer_advertised {
+                Some(told) if !told.is_loopback() => (open(told.port()), None),
+                Some(_) | None => (local(PEER_PORT), None),
+            },
+        };
+        (bound, self.peer_advertised.clone().or(name))
     }
 
-    fn peer_address(&self, node: NodeId, bootstrap: &Bootstrap) -> Result<SocketAddr, ConfigError> {
-        let default = || -> Result<SocketAddr, ConfigError> {
-            let elsewhere = |seed: &&SocketAddr| !seed.ip().is_loopback();
-            if let Bootstrap::Seeds(seeds) = bootstrap
-                && let Some(seed) = seeds.iter().find(elsewhere)
-            {
-                return Err(ConfigError::new(format!(
-                    "the seed {seed} is on another machine, which must reach this node: set --peer \
-                     <its address>:7101"
-                )));
-            }
-            PEER_DEFAULT.parse().map_err(|_| ConfigError::new("no default for --peer"))
-        };
-        let Bootstrap::Initial { nodes, .. } = bootstrap else {
-            return self.peer.map_or_else(default, Ok);
-        };
-        let listed = *nodes.get(&node).ok_or_else(|| {
-            let sentence = format!(
-                "--initial-nodes does not list this node; add {}=<its peer address> on all nodes, \
-                 or start this node with --seeds",
-                node.0
-            );
-            ConfigError::new(sentence)
-        })?;
-        let bound = self.peer.unwrap_or(listed);
-        let reached = self.peer_advertised.unwrap_or(bound);
-        if reached != listed {
-            let sentence = format!(
-                "--initial-nodes lists this node at {listed}, but --peer is {reached}; make them \
-                 equal, or set --peer-advertised {listed}"
-            );
-            return Err(ConfigError::new(sentence));
-        }
-        Ok(bound)
-    }
-
-    fn secret(&self, bootstrap: &Bootstrap, peer: SocketAddr) -> Result<String, ConfigError> {
-        if let Some(Secret(secret)) = &self.cluster_key {
-            return Ok(secret.clone());
-        }
-        let mut addresses: Vec<SocketAddr> = vec![peer];
-        addresses.extend(self.peer_advertised);
-        match bootstrap {
-            Bootstrap::Initial { nodes, .. } => addresses.extend(nodes.values()),
-            Bootstrap::Seeds(seeds) => addresses.extend(seeds),
-            Bootstrap::Single { .. } => {}
-        }
-        match addresses.iter().find(|address| !address.ip().is_loopback()) {
-            None => Ok(LOOPBACK_SECRET.to_owned()),
-            Some(open) => Err(ConfigError::new(format!(
+    /// Returns the cluster key. It may be missing only if all these addresses are on loopback.
+    fn secret<'a>(
+        &self,
+        mut addresses: impl Iterator<Item = &'a Address>,
+    ) -> Result<String, ConfigError> {
+        match (&self.cluster_key, addresses.find(|address| !address.is_loopback())) {
+            (Some(Secret(secret)), _) => Ok(secret.clone()),
+            (None, None) => Ok(LOOPBACK_SECRET.to_owned()),
+            (None, Some(open)) => Err(ConfigError::new(format!(
                 "other machines can reach {open}, so a cluster key is required: set \
                  HANSOM_CLUSTER_KEY on all nodes to the same output of `openssl rand -hex 32`"
             ))),
@@ -468,13 +450,14 @@ impl Args {
 fn advertisable(
     flag: &str,
     bound: SocketAddr,
-    advertised: Option<SocketAddr>,
+    advertised: Option<&Address>,
 ) -> Result<(), ConfigError> {
-    let told = advertised.unwrap_or(bound);
-    if told.ip().is_unspecified() || (advertised.is_some() && told.port() == 0) {
+    let told = advertised.cloned().unwrap_or(bound.into());
+    let is_unspecified = told.ip().is_some_and(|at| at.ip().is_unspecified());
+    if is_unspecified || (advertised.is_some() && told.port() == 0) {
         let sentence = format!(
-            "other machines cannot connect to {flag} {told}; set {flag}-advertised \
-             <address>:<port> as well"
+            "other machines cannot connect to {flag} {told}; set {flag}-advertised <host>:<port> \
+             as well"
         );
         return Err(ConfigError::new(sentence));
     }
@@ -492,47 +475,21 @@ pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
-fn parse_initial(list: &str) -> Result<BTreeMap<NodeId, SocketAddr>, ConfigError> {
-    let mut nodes = BTreeMap::new();
+fn parse_seeds(list: &str) -> Result<Vec<Address>, ConfigError> {
+    let mut seeds: Vec<Address> = Vec::new();
     for item in items(list) {
-        let wrong = || {
-            ConfigError::new(format!(
-                "--initial-nodes: `{item}` is not <id>=<ip>:<port>, as in 1=127.0.0.1:7101"
-            ))
-        };
-        let (id, address) = item.split_once('=').ok_or_else(wrong)?;
-        let id: u64 = id.trim().parse().map_err(|_| wrong())?;
-        let address: SocketAddr = address.trim().parse().map_err(|_| wrong())?;
-        if id == 0 || address.port() == 0 {
-            return Err(wrong());
+        let wrong = |problem: &dyn Display| ConfigError::new(format!("--seeds: {problem}"));
+        let seed: Address = item.parse().map_err(|error| wrong(&error))?;
+        if seed.port() == 0 || seed.ip().is_some_and(|at| at.ip().is_unspecified()) {
+            return Err(wrong(&format_args!("no node can connect to {seed}")));
         }
-        if nodes.values().any(|known| *known == address) {
-            return Err(ConfigError::new(format!("--initial-nodes names {address} twice")));
+        if seeds.contains(&seed) {
+            return Err(wrong(&format_args!("{seed} is listed twice")));
         }
-        if nodes.insert(NodeId(id), address).is_some() {
-            return Err(ConfigError::new(format!("--initial-nodes names node {id} twice")));
-        }
+        seeds.push(seed);
     }
-    let max = membership::foundation::INITIAL_NODES_MAX;
-    if nodes.is_empty() || nodes.len() > max {
-        return Err(ConfigError::new(format!("--initial-nodes must name 1 to {max} nodes")));
-    }
-    Ok(nodes)
-}
-
-fn parse_seeds(list: &str) -> Result<Vec<SocketAddr>, ConfigError> {
-    let seeds = items(list)
-        .map(|item| {
-            item.parse().map_err(|_| {
-                ConfigError::new(format!(
-                    "--seeds: `{item}` is not <ip>:<port>, as in 127.0.0.1:7101"
-                ))
-            })
-        })
-        .collect::<Result<Vec<SocketAddr>, _>>()?;
-    let max = membership::config::SEEDS_MAX;
-    if seeds.is_empty() || seeds.len() > max {
-        return Err(ConfigError::new(format!("--seeds must name 1 to {max} addresses")));
+    if seeds.is_empty() || seeds.len() > SEEDS_MAX {
+        return Err(ConfigError::new(format!("--seeds must name 1 to {SEEDS_MAX} addresses")));
     }
     Ok(seeds)
 }

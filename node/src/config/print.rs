@@ -2,7 +2,6 @@
 
 use super::{Adaptive, Collector, Config, WebOrigin};
 use crate::auth::TokenRules;
-use membership::Bootstrap;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -11,30 +10,11 @@ fn file(path: &Option<PathBuf>, none: &str) -> String {
     path.as_ref().map_or_else(|| none.to_owned(), |path| path.display().to_string())
 }
 
-impl fmt::Display for Config {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut line = |name: &str, value: &dyn fmt::Display| writeln!(f, "{name} = {value}");
-        line("node-id", &self.node.0)?;
-        match &self.bootstrap {
-            Bootstrap::Initial { nodes, partitions } => {
-                let list: Vec<String> =
-                    nodes.iter().map(|(id, address)| format!("{}={address}", id.0)).collect();
-                line("initial-nodes", &list.join(","))?;
-                line("partitions", partitions)?;
-            }
-            Bootstrap::Seeds(seeds) => {
-                let list: Vec<String> = seeds.iter().map(ToString::to_string).collect();
-                line("seeds", &list.join(","))?;
-            }
-            Bootstrap::Single { partitions } => {
-                line("single", &true)?;
-                line("partitions", partitions)?;
-            }
-        }
-        line("cluster", &self.cluster)?;
-        line("region", &self.region)?;
-        let key = if self.key_is_public { "(none: loopback only)" } else { "(hidden)" };
-        line("cluster-key", &key)?;
+/// Writes one flag with its value.
+type Line<'a> = dyn FnMut(&str, &dyn fmt::Display) -> fmt::Result + 'a;
+
+impl Config {
+    fn print_access(&self, line: &mut Line<'_>) -> fmt::Result {
         match &self.auth_keys {
             Some(sources) => {
                 line("auth-keys", sources)?;
@@ -65,9 +45,46 @@ impl fmt::Display for Config {
             [] => line("web-origins", &"(none)")?,
             origins => line("web-origins", &origins.join(","))?,
         }
+        Ok(())
+    }
+
+    fn print_policy(&self, line: &mut Line<'_>) -> fmt::Result {
+        let policy = serde_json::to_value(&self.policy.base).map_err(|_| fmt::Error)?;
+        for (field, value) in policy.as_object().into_iter().flatten() {
+            if value.is_object() {
+                continue; // the tariffs, below
+            }
+            let text = value.to_string();
+            line(&field.replace('_', "-"), &text.trim_matches(['[', ']', '"']))?;
+        }
+        line("tariff", &super::tariff::show(&self.policy.base.tariff))?;
+        for rule in &self.policy.rules {
+            line("rule", &serde_json::to_string(rule).map_err(|_| fmt::Error)?)?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Config {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut line = |name: &str, value: &dyn fmt::Display| writeln!(f, "{name} = {value}");
+        if self.seeds.is_empty() {
+            line("single", &true)?;
+        } else {
+            let list: Vec<String> = self.seeds.iter().map(ToString::to_string).collect();
+            line("seeds", &list.join(","))?;
+        }
+        line("no-bootstrap", &self.no_bootstrap)?;
+        line("bootstrap-wait-ms", &self.bootstrap_wait_ms)?;
+        line("partitions", &self.layout().partitions)?;
+        line("cluster", &self.cluster)?;
+        line("region", &self.region)?;
+        let key = if self.key_is_public { "(none: loopback only)" } else { "(hidden)" };
+        line("cluster-key", &key)?;
+        self.print_access(&mut line)?;
         line("data-dir", &self.data_dir.display())?;
         line("http", &self.http)?;
-        line("http-advertised", &self.http_advertised.unwrap_or(self.http))?;
+        line("http-advertised", self.http_advertised.as_ref().unwrap_or(&self.http.into()))?;
         match self.edge {
             Some(at) => line("edge", &at)?,
             None => line("edge", &"(none)")?,
@@ -79,9 +96,15 @@ impl fmt::Display for Config {
         line("sos", &self.sos)?;
         line("sos-settings", &file(&self.sos_settings, "(none: only support sees emergencies)"))?;
         line("peer", &self.peer)?;
-        line("peer-advertised", &self.peer_advertised.unwrap_or(self.peer))?;
+        match &self.peer_advertised {
+            Some(address) => line("peer-advertised", address)?,
+            None if self.peer.ip().is_unspecified() => {
+                line("peer-advertised", &"(the address that reaches the seeds)")?;
+            }
+            None => line("peer-advertised", &self.peer)?,
+        }
         line("zone", &self.zone)?;
-        line("replicas", &self.replicas)?;
+        line("replicas", &self.layout().replicas)?;
         line("cell-replicas", &self.cell_replicas)?;
         line("replace-after-ms", &self.replace_after_ms)?;
         let splits: Vec<String> = self.splits.cells().map(|cell| cell.to_string()).collect();
@@ -103,18 +126,7 @@ impl fmt::Display for Config {
         line("channels", &file(&self.channels, "(none)"))?;
         line("sinks", &file(&self.sinks, "(none)"))?;
         line("seal-keys", &file(&self.seal_keys, "(none: phones store no copies of trips)"))?;
-        let policy = serde_json::to_value(&self.policy.base).map_err(|_| fmt::Error)?;
-        for (field, value) in policy.as_object().into_iter().flatten() {
-            if value.is_object() {
-                continue; // the tariffs, below
-            }
-            let text = value.to_string();
-            line(&field.replace('_', "-"), &text.trim_matches(['[', ']', '"']))?;
-        }
-        line("tariff", &super::tariff::show(&self.policy.base.tariff))?;
-        for rule in &self.policy.rules {
-            line("rule", &serde_json::to_string(rule).map_err(|_| fmt::Error)?)?;
-        }
+        self.print_policy(&mut line)?;
         line("http-body-max-bytes", &self.limits.http_body_max_bytes)?;
         line("connections-max", &self.limits.connections_max)?;
         line("in-flight-max", &self.limits.in_flight_max)?;

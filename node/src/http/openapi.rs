@@ -250,6 +250,7 @@ endpoints! {
     Operations: ;
     Drain: NodeNotFound TooFewNodes;
     Activate: NodeNotFound;
+    RemoveNode: NodeNotFound NodeInUse;
     SetPolicy: PolicyChanged;
     PolicyAt: BadCoordinate NotServed;
     ReadDocument: DocumentNotFound;

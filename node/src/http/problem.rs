@@ -88,6 +88,7 @@ pub const fn status(code: Code) -> StatusCode {
         Code::OfferTaken | Code::RefundTooLate => StatusCode::GONE,
         Code::NameTaken
         | Code::TooFewNodes
+        | Code::NodeInUse
         | Code::PolicyChanged
         | Code::DriverBusy
         | Code::DriverOffline

@@ -24,7 +24,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
 use proto::code::{Code, Refusal};
 use proto::units::Clock;
-use proto::{IncidentId, NodeId, WallMs};
+use proto::{IncidentId, WallMs};
 use serde::de::DeserializeOwned;
 use std::fmt;
 use std::ops::Deref;
@@ -49,7 +49,6 @@ pub(crate) struct SosApp(Arc<SosParts>);
 
 /// The contents of a [`SosApp`].
 pub(crate) struct SosParts {
-    pub(crate) node: NodeId,
     pub(crate) sos: Arc<Sos>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) mint: Arc<SeededRandom>,
@@ -75,7 +74,7 @@ impl Deref for SosApp {
 
 impl fmt::Debug for SosApp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SosApp").field("node", &self.node).finish_non_exhaustive()
+        f.debug_struct("SosApp").field("node", &self.sos.node()).finish_non_exhaustive()
     }
 }
 
@@ -123,7 +122,7 @@ async fn around(State(app): State<SosApp>, request: Request, next: Next) -> Resp
     if let Some(problem) = response.extensions_mut().remove::<Problem>() {
         response = problem.write(&response, trace, None);
     }
-    guard::mark_answered(&mut response, app.node, trace);
+    guard::mark_answered(&mut response, app.sos.node(), trace);
     response
 }
 

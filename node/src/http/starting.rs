@@ -1,9 +1,10 @@
-//! What a node answers until its ledger is open. Its port is bound before that, so clients can
-//! connect. On a busy machine the ledger opens after many seconds. Without these answers, each
-//! request would wait until its client gives up.
+//! What a node answers until it has found its cluster and opened its ledger. Its port is bound
+//! before that, so clients can connect. Without these answers, each request would wait until its
+//! client gives up.
 
 use super::problem::Problem;
 use super::sos::{self, SosApp};
+use crate::discovery::Discovery;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn};
@@ -12,13 +13,16 @@ use axum::routing::get;
 use axum::{Json, Router};
 use proto::api::Readiness;
 use proto::code::{Code, Refusal};
+use std::sync::Arc;
 
 /// Returns the router for all clients of a node that is starting. It serves emergencies, and
 /// refuses all other requests with `NOT_READY`.
-pub(crate) fn endpoints(emergencies: SosApp) -> Router {
+pub(crate) fn endpoints(emergencies: SosApp, discovery: Arc<Discovery>) -> Router {
     let (router, _) = sos::routes().split_for_parts();
-    let router = router.route("/healthz", get(healthz)).route("/readyz", get(readyz));
-    let router = router.fallback(refuse);
+    let waiting = Arc::clone(&discovery);
+    let router = router.route("/healthz", get(healthz));
+    let router = router.route("/readyz", get(move || async move { readyz(&waiting) }));
+    let router = router.fallback(move |request| refuse(request, discovery));
     sos::guarded(router, emergencies).layer(from_fn(close))
 }
 
@@ -27,16 +31,25 @@ async fn healthz() -> &'static str {
     "starting\n"
 }
 
-async fn readyz() -> (StatusCode, Json<Readiness>) {
-    let reasons = vec!["is starting".to_owned()];
+fn readyz(discovery: &Discovery) -> (StatusCode, Json<Readiness>) {
+    let mut reasons = discovery.problems();
+    if reasons.is_empty() {
+        reasons.push("is starting".to_owned());
+    }
     (StatusCode::SERVICE_UNAVAILABLE, Json(Readiness { ready: false, reasons }))
 }
 
 /// Refuses a request after its body was read. A client whose connection is closed while it writes
 /// never sees the answer.
-async fn refuse(request: Request) -> Problem {
+async fn refuse(request: Request, discovery: Arc<Discovery>) -> Problem {
     let _ignored = sos::body(request).await;
-    Refusal::new(Code::NotReady, "this node is starting; the request was not executed").into()
+    let detail = match discovery.problems().is_empty() {
+        true => "this node is starting; the request was not executed",
+        false => {
+            "this node waits for its cluster, and /readyz says why; the request was not executed"
+        }
+    };
+    Refusal::new(Code::NotReady, detail).into()
 }
 
 /// Closes the connection after the answer. The next request then reaches the endpoints of the

@@ -35,18 +35,18 @@ fn live_node(node: NodeId, state: &NodeState) -> LiveNode {
 }
 
 fn partitions(state: &ClusterState) -> Vec<LivePartition> {
-    let mut replicas: BTreeMap<GroupId, Vec<(NodeId, ReplicaFigures)>> =
+    let mut replicas: BTreeMap<GroupId, Vec<(NodeId, &ReplicaFigures)>> =
         state.plan.keys().map(|group| (*group, Vec::new())).collect();
     for (id, node) in &state.nodes {
         for replica in node.figures.iter().flat_map(|figures| &figures.replicas) {
-            replicas.entry(replica.group).or_default().push((*id, *replica));
+            replicas.entry(replica.group).or_default().push((*id, replica));
         }
     }
-    let partition = |(group, replicas): (GroupId, Vec<(NodeId, ReplicaFigures)>)| {
+    let partition = |(group, replicas): (GroupId, Vec<(NodeId, &ReplicaFigures)>)| {
         let most = replicas.iter().map(|(_, it)| it.applied).max().unwrap_or(0);
         // For a moment the old leader may report too. The higher term is newer.
         let leads = replicas.iter().filter_map(|(id, it)| Some((it.led_in?, *id)));
-        let late = |(node, it): &(NodeId, ReplicaFigures)| LiveReplica {
+        let late = |(node, it): &(NodeId, &ReplicaFigures)| LiveReplica {
             node: *node,
             late: most - it.applied,
         };
@@ -85,7 +85,8 @@ mod tests {
     const GROUP: GroupId = GroupId(5);
 
     fn node(applied: u64, led_in: Option<u64>, takeovers: &[u64]) -> NodeState {
-        let replica = ReplicaFigures { group: GROUP, applied, led_in, unled_ms: 0 };
+        let replica =
+            ReplicaFigures { group: GROUP, applied, led_in, unled_ms: 0, voters: Vec::new() };
         let takeover = |at: &u64| NewLeader { group: GROUP, at: WallMs(*at), gap_ms: 800 };
         let takeovers = takeovers.iter().map(takeover).collect();
         let figures = NodeFigures { replicas: vec![replica], takeovers, ..NodeFigures::default() };
@@ -103,7 +104,7 @@ mod tests {
             (NodeId(3), silent),
         ];
         let plan = BTreeMap::from([(GROUP, vec![NodeId(1)]), (GroupId(6), vec![NodeId(3)])]);
-        let state = ClusterState { nodes: nodes_by_id.into(), plan, lossy: 0 };
+        let state = ClusterState { nodes: nodes_by_id.into(), plan, ..ClusterState::default() };
         let live = nodes(&state, WallMs(77));
         let [led, lost] = &live.partitions[..] else { panic!("{:?}", live.partitions) };
         assert_eq!((led.partition, led.leader), (5, Some(NodeId(2))));

@@ -1,7 +1,7 @@
 //! The last known addresses of other nodes, and the task that dials nodes which start again.
 //!
 //! Gossip may consider a node dead that can still be reached, and a replica must be called in any
-//! case. The order is: the live address, the last known address, the configured address.
+//! case. The order is: the live address, the last known address, the address from before the last restart.
 
 use super::pool::Pool;
 use membership::View;
@@ -24,12 +24,12 @@ pub struct Addresses {
 }
 
 impl Addresses {
-    /// Starts with the configured addresses. [`Self::follow`] adds those of members.
+    /// Starts with the addresses from before the restart. [`Self::follow`] adds those of members.
     pub fn new(
         views: watch::Receiver<Arc<View>>,
-        configured: BTreeMap<NodeId, SocketAddr>,
+        stored: BTreeMap<NodeId, SocketAddr>,
     ) -> Arc<Self> {
-        Arc::new(Self { views, known: Mutex::new(configured) })
+        Arc::new(Self { views, known: Mutex::new(stored) })
     }
 
     /// Returns the address of a node: the current one, or else the last known one.

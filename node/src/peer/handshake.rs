@@ -31,16 +31,17 @@ use x25519_dalek::{PublicKey, StaticSecret};
 
 /// The largest handshake message, in bytes: a cluster name and a few numbers. An unauthenticated
 /// peer can't make this node allocate more.
-const MESSAGE_MAX: usize = 512;
+const MESSAGE_MAX: u16 = 512;
 /// Separates this proof from other uses, because the same key also encrypts gossip.
 const PURPOSE: &[u8] = b"hansom peer hello 3";
 
 /// The identity of this node, and what it requires of peers.
 #[derive(Debug)]
 pub struct Identity {
-    /// The cluster's name. Nodes of another cluster are refused.
+    /// Nodes with another text are refused. For calls it is the cluster's name and id, and for
+    /// [probes](super::probe) the name alone.
     pub cluster: String,
-    /// The id of this node.
+    /// The id of this node. [`NodeId::NONE`] for probes.
     pub node: NodeId,
     /// The secret that all nodes of the cluster share.
     pub key: ClusterKey,
@@ -67,6 +68,8 @@ pub enum HandshakeRefusal {
     Key,
     /// The peer is not the node that is expected at this address.
     Node,
+    /// The listener takes no calls yet, because it has not found its cluster.
+    Starting,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -117,21 +120,25 @@ where
     }
 }
 
-/// Performs the handshake as the listener. Returns the node that dialled, and the keys for the rest
-/// of the connection.
-pub async fn answer<S>(
+/// Performs the handshake as the listener, with the identity that `identity_for` returns for the
+/// dialler. Returns the node that dialled, and the keys for the rest of the connection.
+pub async fn answer<'a, S>(
     stream: &mut S,
-    me: &Identity,
+    identity_for: impl FnOnce(NodeId) -> Option<&'a Identity>,
     mint: &SeededRandom,
 ) -> Result<(NodeId, Keys), HelloError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let theirs = expect_hello(stream).await?;
-    if let Err(why) = me.check(&theirs) {
-        send(stream, &Message::Refused(why)).await?;
-        return Err(HelloError::TurnedAway(why));
-    }
+    let me = identity_for(theirs.node).ok_or(HandshakeRefusal::Starting);
+    let me = match me.and_then(|me| me.check(&theirs).map(|()| me)) {
+        Ok(me) => me,
+        Err(why) => {
+            send(stream, &Message::Refused(why)).await?;
+            return Err(HelloError::TurnedAway(why));
+        }
+    };
     let (mine, secret) = me.hello(mint);
     send(stream, &Message::Hello(mine.clone())).await?;
     let transcript = Transcript { dialler: &theirs, listener: &mine };
@@ -226,7 +233,7 @@ impl Identity {
 }
 
 async fn expect_hello<S: AsyncRead + Unpin>(stream: &mut S) -> Result<Hello, HelloError> {
-    match receive(stream).await? {
+    match receive(stream, MESSAGE_MAX).await? {
         Message::Hello(hello) => Ok(hello),
         Message::Refused(why) => Err(HelloError::WereTurnedAway(why)),
         Message::Proof(_) => Err(out_of_turn()),
@@ -234,7 +241,7 @@ async fn expect_hello<S: AsyncRead + Unpin>(stream: &mut S) -> Result<Hello, Hel
 }
 
 async fn expect_proof<S: AsyncRead + Unpin>(stream: &mut S) -> Result<Vec<u8>, HelloError> {
-    match receive(stream).await? {
+    match receive(stream, MESSAGE_MAX).await? {
         Message::Proof(tag) => Ok(tag),
         Message::Refused(why) => Err(HelloError::WereTurnedAway(why)),
         Message::Hello(_) => Err(out_of_turn()),
@@ -245,20 +252,27 @@ fn out_of_turn() -> HelloError {
     HelloError::Io(io::Error::new(io::ErrorKind::InvalidData, "unexpected handshake message"))
 }
 
-async fn send<S: AsyncWrite + Unpin>(stream: &mut S, message: &Message) -> io::Result<()> {
+/// Sends a message of at most 65,535 bytes behind its length.
+pub(super) async fn send<S: AsyncWrite + Unpin>(
+    stream: &mut S,
+    message: &impl Serialize,
+) -> io::Result<()> {
     let body = codec::encode(message);
     let length = u16::try_from(body.len()).map_err(io::Error::other)?;
     stream.write_all(&[&length.to_be_bytes()[..], &body].concat()).await?;
     stream.flush().await
 }
 
-async fn receive<M: DeserializeOwned, S: AsyncRead + Unpin>(stream: &mut S) -> io::Result<M> {
+pub(super) async fn receive<M: DeserializeOwned, S: AsyncRead + Unpin>(
+    stream: &mut S,
+    max: u16,
+) -> io::Result<M> {
     let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
-    let length = usize::from(stream.read_u16().await?);
-    if length > MESSAGE_MAX {
-        return Err(invalid(format!("{length} bytes, the limit is {MESSAGE_MAX}")));
+    let length = stream.read_u16().await?;
+    if length > max {
+        return Err(invalid(format!("{length} bytes, the limit is {max}")));
     }
-    let mut body = vec![0; length];
+    let mut body = vec![0; usize::from(length)];
     stream.read_exact(&mut body).await?;
     codec::decode(&body).map_err(|error| invalid(error.to_string()))
 }
@@ -288,7 +302,7 @@ mod tests {
             result
         };
         let answered = async {
-            let result = answer(&mut far, &listener, &b).await;
+            let result = answer(&mut far, |_| Some(&listener), &b).await;
             drop(far);
             result
         };
@@ -356,7 +370,7 @@ mod tests {
             near.write_all(bytes).await.expect("written");
             drop(near);
             let me = identity("c", 2, 7);
-            let answered = answer(&mut far, &me, &SeededRandom::from_seed(2)).await;
+            let answered = answer(&mut far, |_| Some(&me), &SeededRandom::from_seed(2)).await;
             assert!(matches!(answered, Err(HelloError::Io(_))), "{bytes:?}: {answered:?}");
         }
     }
@@ -371,7 +385,7 @@ mod tests {
                 let (mut near, mut far) = tokio::io::duplex(4096);
                 near.write_all(&bytes).await.expect("written");
                 drop(near);
-                answer(&mut far, &me, &SeededRandom::from_seed(2)).await.is_ok()
+                answer(&mut far, |_| Some(&me), &SeededRandom::from_seed(2)).await.is_ok()
             });
             proptest::prop_assert_eq!(answered, Some(false), "no peer is accepted without a proof");
         });

@@ -2,19 +2,21 @@
 //! what a request does.
 
 use super::pool::IN_FLIGHT_MAX;
+use super::probe::{self, ServeProbes};
 use super::{codec, handshake};
 use crate::handshake_slots::{HandshakeSlot, HandshakeSlots};
 use crate::net::{BoxStream, Listener};
 use crate::peer::calls::Peer;
 use crate::peer::encryption::Private;
-use crate::peer::handshake::Identity;
+use crate::peer::handshake::{HandshakeRefusal, HelloError, Identity};
 use crate::random::SeededRandom;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
+use proto::NodeId;
 use proto::envelope::{Envelope, Reply};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
@@ -30,6 +32,8 @@ const CONNECTIONS_MAX: usize = 320;
 const SERVING_MAX: usize = 2 * IN_FLIGHT_MAX;
 /// How long a handshake may take. An unauthenticated peer can't hold a connection longer.
 const HELLO_WITHIN: Duration = Duration::from_secs(2);
+/// How long a probe may take after its handshake. A join waits for a commit in group 0.
+const PROBE_WITHIN: Duration = Duration::from_secs(3);
 /// The pause after the operating system refused to accept a connection, mostly because no file
 /// handle was free.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -39,6 +43,47 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub trait Serve: Send + Sync + 'static {
     /// Serves, forwards or refuses a request.
     fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply>;
+}
+
+/// What the port for peers serves: probes from the start, and calls once the node is a member.
+pub struct Services {
+    probes: Option<Arc<dyn ServeProbes>>,
+    calls: OnceLock<(Arc<Identity>, Arc<dyn Serve>)>,
+}
+
+impl Services {
+    /// Serves only probes, until [`Self::attach`] is called.
+    pub fn of_probes(probes: Arc<dyn ServeProbes>) -> Arc<Self> {
+        Arc::new(Self { probes: Some(probes), calls: OnceLock::new() })
+    }
+
+    /// Serves only calls, for tests and benchmarks.
+    pub fn of_calls(me: Arc<Identity>, serve: Arc<dyn Serve>) -> Arc<Self> {
+        Arc::new(Self { probes: None, calls: OnceLock::from((me, serve)) })
+    }
+
+    /// Begins to serve calls as the member `me`.
+    pub fn attach(&self, me: Arc<Identity>, serve: Arc<dyn Serve>) {
+        let _attached_before = self.calls.set((me, serve));
+    }
+
+    fn identity_for(&self, dialler: NodeId) -> Option<&Identity> {
+        match dialler {
+            NodeId::NONE => self.probes.as_deref().map(ServeProbes::identity),
+            _ => self.calls.get().map(|(me, _)| &**me),
+        }
+    }
+
+    async fn serve(&self, dialler: NodeId, stream: BoxStream, from: SocketAddr) {
+        if dialler == NodeId::NONE {
+            if let Some(probes) = self.probes.as_deref() {
+                let served = tokio::time::timeout(PROBE_WITHIN, probe::respond(stream, probes));
+                let _sender_repeats_it = served.await;
+            }
+        } else if let Some((_, serve)) = self.calls.get() {
+            converse(stream, from, Handler(Arc::clone(serve))).await;
+        }
+    }
 }
 
 #[derive(Clone)]
@@ -57,9 +102,8 @@ const REFUSALS_TOLD_EVERY: Duration = Duration::from_mins(1);
 /// Accepts peers until dropped. Dropping it cuts every connection.
 pub async fn listen(
     mut listener: Box<dyn Listener>,
-    me: Arc<Identity>,
+    services: Arc<Services>,
     mint: Arc<SeededRandom>,
-    serve: Arc<dyn Serve>,
 ) {
     let seats = HandshakeSlots::default();
     let refused = Arc::new(AtomicU64::new(0));
@@ -71,14 +115,16 @@ pub async fn listen(
         match listener.accept().await {
             Ok((stream, from)) => {
                 let Some(seat) = seats.take().await else { return };
-                let me = Arc::clone(&me);
+                let services = Arc::clone(&services);
                 let mint = Arc::clone(&mint);
                 let permits = Arc::clone(&permits);
-                let handler = Handler(Arc::clone(&serve));
                 let refused = Arc::clone(&refused);
                 connections.spawn(async move {
-                    match admit(stream, &me, &mint, seat, &permits).await {
-                        Ok((stream, _permit)) => converse(stream, from, handler).await,
+                    match admit(stream, &services, &mint, seat, &permits).await {
+                        Ok(Some((dialler, stream, _permit))) => {
+                            services.serve(dialler, stream, from).await
+                        }
+                        Ok(None) => {}
                         Err(error) => {
                             if refused.fetch_add(1, Ordering::Relaxed) == 0 {
                                 tracing::warn!(
@@ -111,24 +157,30 @@ async fn tell_refusals(refused: Arc<AtomicU64>) {
 }
 
 /// Performs the handshake. Until it succeeds, the connection uses one of the slots for handshakes,
-/// and does not count as a peer's connection.
+/// and does not count as a peer's connection. `None` for a call that came before this node was a
+/// member, which is normal during a start.
 async fn admit(
     mut stream: BoxStream,
-    me: &Identity,
+    services: &Services,
     mint: &SeededRandom,
     seat: HandshakeSlot,
     permits: &Arc<Semaphore>,
-) -> Result<(BoxStream, OwnedSemaphorePermit), String> {
-    let hello = tokio::time::timeout(HELLO_WITHIN, handshake::answer(&mut stream, me, mint));
+) -> Result<Option<(NodeId, BoxStream, OwnedSemaphorePermit)>, String> {
+    let hello = handshake::answer(&mut stream, |dialler| services.identity_for(dialler), mint);
+    let hello = tokio::time::timeout(HELLO_WITHIN, hello);
     let member = tokio::select! {
         answered = hello => answered.map_err(|_| "handshake took too long")?,
         () = seat.wanted() => return Err("handshake too slow, a newer connection waits".to_owned()),
     };
-    let (member, keys) = member.map_err(|error| error.to_string())?;
+    let (member, keys) = match member {
+        Ok(admitted) => admitted,
+        Err(HelloError::TurnedAway(HandshakeRefusal::Starting)) => return Ok(None),
+        Err(error) => return Err(error.to_string()),
+    };
     let permit = Arc::clone(permits).try_acquire_owned();
     let permit = permit.map_err(|_| format!("{CONNECTIONS_MAX} peer connections are open"))?;
     tracing::debug!(%member, "peer connected");
-    Ok((Box::new(Private::new(stream, &keys)), permit))
+    Ok(Some((member, Box::new(Private::new(stream, &keys)), permit)))
 }
 
 async fn converse(stream: BoxStream, from: SocketAddr, handler: Handler) {

@@ -16,7 +16,7 @@ use crate::router::NodeRouter;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use ledger::{FRAME_MAX, Peers, Receive};
-use membership::{ClusterKey, Expect, Member, Membership, Parts, Purpose, View};
+use membership::{ClusterKey, Member, Membership, Purpose, View};
 use proto::envelope::{Envelope, Reply, Route, Subject};
 use proto::record::ask::{Ask, Consensus};
 use proto::units::Clock;
@@ -54,25 +54,8 @@ fn mint(node: NodeId) -> Arc<SeededRandom> {
 }
 
 fn view(me: NodeId, others: &[(NodeId, u64)]) -> View {
-    let member = |&(id, generation)| Member {
-        id,
-        generation,
-        peer: at(id),
-        http: at(id),
-        zone: String::new(),
-        weight: 1,
-        version: String::new(),
-        split_version: 0,
-    };
-    let mine = [(me, 1)];
-    View::new(Parts {
-        me,
-        members: mine.iter().chain(others).map(member).collect(),
-        expect: Expect::Itself,
-        foundation: None,
-        splits: Arc::default(),
-        fault: None,
-    })
+    let member = |&(id, generation)| Member { generation, ..Member::at(id, at(id)) };
+    View::of(me, [(me, 1)].iter().chain(others).map(member).collect())
 }
 
 /// Node 1, which dials the others.
@@ -92,7 +75,11 @@ impl Dialling {
     }
     async fn listen(&self, node: NodeId, serve: Arc<dyn Serve>) -> JoinHandle<()> {
         let listener = self.wires.bind(at(node)).await.unwrap();
-        tokio::spawn(service::listen(listener, identity(node), mint(node), serve))
+        tokio::spawn(service::listen(
+            listener,
+            service::Services::of_calls(identity(node), serve),
+            mint(node),
+        ))
     }
     async fn call(&self, lane: Lane, payload: &'static str) -> Result<Bytes, Code> {
         let payload = Bytes::from(payload);
@@ -304,7 +291,8 @@ async fn a_silent_connection_is_dropped_although_its_callers_wait_for_less() {
     let mut listener = one.wires.bind(at(TWO)).await.unwrap();
     let swallowing = tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
-        crate::peer::handshake::answer(&mut stream, &identity(TWO), &mint(TWO)).await.unwrap();
+        let me = identity(TWO);
+        crate::peer::handshake::answer(&mut stream, |_| Some(&*me), &mint(TWO)).await.unwrap();
         let mut sink = vec![0; 1024];
         while stream.read(&mut sink).await.is_ok_and(|n| n > 0) {}
     });

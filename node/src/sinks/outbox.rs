@@ -57,7 +57,7 @@ impl Outbox {
 
     /// Starts and ends deliveries as this node gains and loses partitions, and as the sinks change.
     pub(crate) async fn run(self: Arc<Self>) {
-        let Some(partitions) = self.ledger.partitions().await else { return };
+        let partitions = self.ledger.partitions();
         let groups: Vec<GroupId> = partitions.groups().collect();
         let clock = Arc::clone(&self.clock);
         let metrics = Arc::clone(&self.metrics);

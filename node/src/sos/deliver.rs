@@ -71,7 +71,7 @@ fn look(sos: &Arc<Sos>) {
             let accepted = known.seen.accepted;
             let is_left = sos.faults.make(Fault::SosNoTakeover) && !accepted;
             let can = due.action != Action::InformContact || sos.has(Service::Sms);
-            if can && !is_left && is_mine(&known.incident, &due, sos.node, accepted, &order) {
+            if can && !is_left && is_mine(&known.incident, &due, sos.node(), accepted, &order) {
                 all.push((id, due));
             }
         }
@@ -158,7 +158,7 @@ async fn act(sos: Arc<Sos>, id: IncidentId, due: Due) {
         tracing::warn!(incident = %id, action, error, "cannot deliver a message, trying again");
     }
     if result.is_ok() || is_first_failure {
-        let node = sos.node;
+        let node = sos.node();
         let delivery = Delivery { node, action, recipient, turn, outcome, detail };
         let noted = sos.write(id, |_| Ok(vec![EntryKind::Delivery(delivery)])).await;
         if let Err(refusal) = noted {

@@ -9,8 +9,9 @@ use crate::http::sos::{CONNECTIONS_MAX, SosApp, SosParts, listener};
 use crate::net::{Listener, Net};
 use crate::sos::{self, Sos, SosDeps};
 use crate::startup::listeners::{address, bind};
+use crate::startup::stores::ThisStart;
 use ledger::replicated::{Faults, Journal};
-use ledger::{DirectoryError, Identity, LogStore, MemoryDisk};
+use ledger::{DirectoryError, DiskId, LogStore, MemoryDisk};
 use proto::IncidentId;
 use proto::record::incident::Incident;
 use std::error::Error;
@@ -49,17 +50,16 @@ impl Emergency {
     pub(in crate::startup) async fn start(
         config: &Config,
         storage: &mut Storage,
-        generation: u64,
+        start: ThisStart,
         net: Arc<dyn Net>,
         verifier: Option<Arc<Verifier>>,
         threads: &PriorityThreads,
         deps: SosDeps,
     ) -> Result<Self, StartError> {
         let threads = threads.apart("sos", THREADS).map_err(StartError::PriorityThreads)?;
-        let Stored { journal, incidents } = open(config, storage, generation).await?;
+        let Stored { journal, incidents } = open(config, storage, start).await?;
         let monitor = deps.monitor.clone();
         let app = SosParts {
-            node: deps.node,
             clock: Arc::clone(&deps.clock),
             mint: Arc::clone(&deps.mint),
             sos: Sos::start(deps, &threads.handle(), journal, incidents)?,
@@ -106,7 +106,7 @@ async fn open_door(
 async fn open(
     config: &Config,
     storage: &mut Storage,
-    generation: u64,
+    ThisStart { disk, generation }: ThisStart,
 ) -> Result<Stored, StartError> {
     let data = config.data_dir.clone();
     match storage {
@@ -118,11 +118,8 @@ async fn open(
             Ok(Stored { journal, incidents })
         }
         Storage::Directory => {
-            let identity = Identity { cluster: config.name_among_nodes(), node: config.node };
-            let opening = tokio::task::spawn_blocking(move || {
-                check_owner(&data.join("log"), &identity)?;
-                open_directory(&data.join("incidents"), &identity, generation)
-            });
+            let open = move || open_directory(&data.join("incidents"), disk, generation);
+            let opening = tokio::task::spawn_blocking(open);
             opening.await.unwrap_or_else(|died| std::panic::resume_unwind(died.into_panic()))
         }
     }
@@ -132,22 +129,11 @@ fn refused(dir: &Path) -> impl Fn(DirectoryError) -> StartError {
     move |source| StartError::Directory { dir: dir.to_owned(), source }
 }
 
-/// Refuses the data directory of another node before anything is created in it.
-fn check_owner(log: &Path, wanted: &Identity) -> Result<(), StartError> {
-    match Identity::of(log).map_err(|error| refused(log)(error.into()))? {
-        Some(found) if found != *wanted => {
-            let found = found.to_string();
-            Err(refused(log)(DirectoryError::Foreign { found, wanted: wanted.to_string() }))
-        }
-        Some(_) | None => Ok(()),
-    }
-}
-
 /// Opens the stored incidents. Damaged ones are set aside, because a node must accept emergencies
 /// first of all. It then fetches the incidents from other nodes.
-fn open_directory(dir: &Path, identity: &Identity, generation: u64) -> Result<Stored, StartError> {
+fn open_directory(dir: &Path, disk: DiskId, generation: u64) -> Result<Stored, StartError> {
     let read = || -> Result<_, DirectoryError> {
-        let store = LogStore::open(dir, identity)?;
+        let store = LogStore::open(dir, disk)?;
         let incidents = sos::load(&store)?;
         Ok((store, incidents))
     };
@@ -186,27 +172,24 @@ fn is_damage(error: &DirectoryError) -> bool {
 mod tests {
     use super::*;
     use ledger::{Batch, Store as _, StoreError};
-    use proto::NodeId;
 
     #[test]
     fn damaged_incidents_are_set_aside_and_foreign_ones_are_not() {
         let data = tempfile::tempdir().unwrap();
         let dir = data.path().join("incidents");
-        let me = Identity { cluster: "city".into(), node: NodeId(1) };
-        let other = Identity { cluster: "city".into(), node: NodeId(2) };
-        let mut store = LogStore::open(&dir, &me).unwrap();
+        let me = DiskId(1);
+        let other = DiskId(2);
+        let mut store = LogStore::open(&dir, me).unwrap();
         let mut batch = Batch::default();
         batch.put(b"s-no-summary".to_vec(), vec![1]);
         store.write(batch).unwrap();
         store.sync().unwrap();
         drop(store);
 
-        let refused = open_directory(&dir, &other, 2).map(|_| ()).unwrap_err();
+        let refused = open_directory(&dir, other, 2).map(|_| ()).unwrap_err();
         assert!(matches!(refused, StartError::Directory { .. }), "{refused}");
-        assert!(check_owner(&dir, &other).is_err() && check_owner(&dir, &me).is_ok());
-        assert!(check_owner(data.path(), &other).is_ok(), "an empty directory has no owner");
 
-        assert_eq!(open_directory(&dir, &me, 3).unwrap().incidents.len(), 0);
+        assert_eq!(open_directory(&dir, me, 3).unwrap().incidents.len(), 0);
         assert!(data.path().join("incidents.damaged-3").exists());
     }
 

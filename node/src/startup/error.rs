@@ -2,11 +2,13 @@
 
 use crate::auth::BadKeys;
 use crate::channel::BadChannels;
+use crate::config::OtherLayout;
+use crate::discovery::EntryError;
 use crate::payments::BadSettings;
 use crate::sinks::BadSinks;
 use crate::sos::BadSosSettings;
-use ledger::DirectoryError;
 use ledger::replicated::{LedgerFailure, OpenReplicatedError};
+use ledger::{DirectoryError, StoreError};
 use membership::MembershipError;
 use membership::generation::GenerationError;
 use std::io;
@@ -61,20 +63,22 @@ pub enum StartError {
         #[source]
         source: DirectoryError,
     },
-    /// The flags do not fit the cluster that the data directory belongs to.
+    /// The data directory has lost the store with the node's id and votes.
     #[error(
-        "the cluster of this data directory was founded by the nodes {founders} with {partitions} \
-         partitions, which cannot change; nothing was changed; start this node with --partitions \
-         {partitions} and --initial-nodes, --single or --seeds as before; for a new cluster, give \
-         it an empty --data-dir; if its other nodes are lost for good, see `hansom ledger \
-         unsafe-recover --help`"
+        "the data directory {dir} has lost its folder `log`; put it back, or empty the whole \
+         directory to let this machine join as a new node"
     )]
-    Founded {
-        /// The numbers of the first nodes.
-        founders: String,
-        /// The number of partitions.
-        partitions: u16,
-    },
+    LogMissing { dir: PathBuf },
+    /// The data directory belongs to a cluster with another name or region.
+    #[error(
+        "the data directory belongs to the cluster \"{stored}\", not to \"{given}\"; nothing was \
+         changed; correct --cluster and --region, or use another --data-dir"
+    )]
+    OtherCluster { stored: String, given: String },
+    #[error(transparent)]
+    OtherLayout(#[from] OtherLayout),
+    #[error("cannot join the cluster")]
+    Entry(#[from] EntryError),
     /// The file of the road network is not usable.
     #[error(transparent)]
     Roads(#[from] crate::eta::EtaError),
@@ -106,21 +110,25 @@ pub enum StartError {
     #[error("--otlp: cannot create an HTTP client")]
     Collector(#[source] reqwest::Error),
     /// Gossip did not start.
-    #[error("cannot join the cluster")]
+    #[error("cannot start gossip")]
     Membership(#[from] MembershipError),
 }
 
 impl StartError {
     /// Returns the exit status of the process. It is 2 if another start cannot succeed before the
-    /// flags change. systemd then leaves the node stopped. A node with the number of another one
-    /// would disturb that node with each start, because its generation rises.
+    /// flags or the data directory change. systemd then leaves the node stopped.
     pub(crate) fn status(&self) -> u8 {
-        use LedgerFailure::{OtherCluster, OtherDisk};
         let is_final = matches!(
             self,
-            Self::Directory { source: DirectoryError::Foreign { .. }, .. }
-                | Self::Founded { .. }
-                | Self::LedgerFailure(OtherCluster { .. } | OtherDisk { .. })
+            Self::Directory {
+                source: DirectoryError::Foreign { .. }
+                    | DirectoryError::Store(StoreError::Obsolete),
+                ..
+            } | Self::LogMissing { .. }
+                | Self::OtherCluster { .. }
+                | Self::OtherLayout(_)
+                | Self::Entry(EntryError::OtherLayout(_))
+                | Self::LedgerFailure(LedgerFailure::Removed(_))
         );
         if is_final { 2 } else { 1 }
     }
@@ -140,12 +148,8 @@ mod tests {
 
     #[test]
     fn a_node_that_the_cluster_refuses_for_ever_is_not_started_again() {
-        let node = NodeId(2);
-        let says = NodeId(1);
         let status = |failure: LedgerFailure| StartError::from(failure).status();
-        assert_eq!(status(LedgerFailure::OtherDisk { node, says }), 2);
-        assert_eq!(status(LedgerFailure::OtherCluster { says }), 2);
-        assert_eq!(status(LedgerFailure::OtherFlags { says }), 1, "the other node may be wrong");
+        assert_eq!(status(LedgerFailure::Removed(NodeId(2))), 2);
         assert_eq!(status(LedgerFailure::Journal), 1, "there may be room on the disk again");
     }
 }

@@ -5,20 +5,23 @@
 
 use super::{Build, StartError};
 use crate::config::Config;
+use crate::discovery::{Contacts, Discovery};
 use crate::metrics::Metrics;
 use crate::net::{AnyDatagrams, Net};
 use crate::peer::addresses::Addresses;
 use crate::peer::handshake::Identity;
 use crate::peer::pool::Pool;
+use crate::peer::probe::ServeProbes;
 use crate::peer::replicas::LedgerPeers;
-use crate::peer::service;
+use crate::peer::service::{self, Services};
 use crate::random::SeededRandom;
 use crate::router::{Incidents, NodeRouter};
 use crate::sos::Sos;
 use crate::startup::listeners::{address, bind};
-use crate::startup::stores::{Stores, open_ledger};
-use ledger::{Replicated, TaskMonitor};
-use membership::{Bootstrap, Foundation, Member, Membership};
+use crate::startup::stores::{Stores, ThisStart, open_ledger};
+use ledger::replicated::{LastAddresses, Origin, last_addresses};
+use ledger::{DiskId, Replicated, Store, StoreError, TaskMonitor};
+use membership::{Address, Member, Membership};
 use proto::NodeId;
 use proto::units::Clock;
 use std::collections::BTreeMap;
@@ -95,8 +98,8 @@ pub(in crate::startup) struct JoinDeps {
     pub(in crate::startup) clock: Arc<dyn Clock>,
     pub(in crate::startup) mint: Arc<SeededRandom>,
     pub(in crate::startup) stores: Stores,
-    pub(in crate::startup) foundation: Option<Foundation>,
-    pub(in crate::startup) generation: u64,
+    pub(in crate::startup) start: ThisStart,
+    pub(in crate::startup) discovery: Arc<Discovery>,
     /// The address for clients that this node advertises.
     pub(in crate::startup) http: SocketAddr,
     pub(in crate::startup) metrics: Arc<Metrics>,
@@ -114,7 +117,7 @@ pub(in crate::startup) struct Joined {
     pub(in crate::startup) tasks: JoinSet<()>,
 }
 
-/// Joins the cluster and opens the ledger.
+/// Finds the cluster, joins its gossip and opens the ledger. An empty node waits here for its seeds.
 pub(in crate::startup) async fn join(
     threads: &PriorityThreads,
     config: &Arc<Config>,
@@ -124,45 +127,93 @@ pub(in crate::startup) async fn join(
     threads.run(Box::pin(join_here(Arc::clone(config), means, build))).await
 }
 
+/// Reads what the disk knows about itself, and checks the flags against it. A blank disk first
+/// stores its id, which must be durable before another node sees it.
+async fn read_origin(
+    config: &Config,
+    log: &mut dyn Store,
+    disk: DiskId,
+) -> Result<(Origin, LastAddresses), StartError> {
+    let failed = |source: StoreError| StartError::Directory {
+        dir: config.data_dir.join("log"),
+        source: source.into(),
+    };
+    let Some(origin) = Origin::load(log).map_err(failed)? else {
+        let origin = Origin { disk, stored: None, member: None };
+        origin.save(log).await.map_err(failed)?;
+        return Ok((origin, LastAddresses::new()));
+    };
+    if let Some((stored, member)) = &origin.member {
+        let given = config.name_among_nodes();
+        if *stored != given {
+            return Err(StartError::OtherCluster { stored: stored.clone(), given });
+        }
+        config.check_layout(member.initial.layout)?;
+    }
+    Ok((origin, last_addresses(log).map_err(failed)?))
+}
+
 async fn join_here(
     config: Arc<Config>,
     means: JoinDeps,
     build: Build,
 ) -> Result<Joined, StartError> {
-    let JoinDeps { net, clock, mint, stores, foundation, generation, http, metrics, sos, monitor } =
+    let JoinDeps { net, clock, mint, mut stores, start, discovery, http, metrics, sos, monitor } =
         means;
+    let (origin, last) = read_origin(&config, stores.log(), start.disk).await?;
     let peers = bind(&*net, config.peer, "peers").await?;
-    let peer = address(&*peers, config.peer);
-    let datagrams = net.datagrams(peer).await;
+    let bound = address(&*peers, config.peer);
+    let datagrams = net.datagrams(bound).await;
     let datagrams =
-        datagrams.map_err(|source| StartError::Bind { at: peer, whom: "gossip", source })?;
+        datagrams.map_err(|source| StartError::Bind { at: bound, whom: "gossip", source })?;
+    let stored = origin.member.clone().map(|(_, member)| member);
+    discovery.listen_as(origin);
+    let services = Services::of_probes(Arc::clone(&discovery) as Arc<dyn ServeProbes>);
+    let mut tasks = JoinSet::new();
+    let listening = service::listen(peers, Arc::clone(&services), Arc::clone(&mint));
+    tasks.spawn(monitor.must_run("listener for peers", listening));
+
+    // A member must be able to restart while the name server is down.
+    let last_own = stored.as_ref().and_then(|member| last.get(&member.node));
+    let peer = match last_own {
+        Some((_, at)) => discovery.own_address(bound).await.unwrap_or(*at),
+        None => discovery.wait_for_own_address(bound).await,
+    };
+    if bound.ip().is_unspecified() && peer.ip().is_loopback() {
+        tracing::warn!(%peer, "only nodes on this machine can reach this one; set --peer-advertised");
+    }
+    let (member, mut seeds) = match stored {
+        Some(member) => (member, Vec::new()),
+        None => discovery.enter(stores.log(), build.level).await?,
+    };
+    sos.set_node(member.node);
+    let last_seen: BTreeMap<NodeId, SocketAddr> =
+        last.iter().map(|(node, (_, at))| (*node, *at)).collect();
+    seeds.extend(config.seeds.iter().filter_map(Address::ip).chain(last_seen.values().copied()));
     let me = Member {
-        id: config.node,
-        generation,
-        peer: config.peer_advertised.unwrap_or(peer),
-        http: config.http_advertised.unwrap_or(http),
+        id: member.node,
+        generation: start.generation,
+        peer,
+        advertised: config.peer_advertised.clone().unwrap_or(peer.into()),
+        http: config.http_advertised.clone().unwrap_or(http.into()),
         zone: config.zone.clone(),
         weight: 0, // until the actors have started
         version: env!("CARGO_PKG_VERSION").to_owned(),
         split_version: config.splits.version(),
     };
+    let cluster = config.name_among_members(member.cluster_id);
     let gossip = membership::Config {
-        cluster: config.name_among_nodes(),
+        cluster: cluster.clone(),
         key: config.gossip_key.clone(),
         me,
-        bootstrap: config.bootstrap.clone(),
-        remembered: foundation,
+        seeds,
         splits: config.splits.clone(),
         kept_in: matches!(stores, Stores::Disk { .. }).then(|| config.data_dir.clone()),
     };
     let membership =
         Membership::start(gossip, AnyDatagrams(datagrams), Arc::clone(&clock), mint.fork()).await?;
 
-    let identity = Arc::new(Identity {
-        cluster: config.name_among_nodes(),
-        node: config.node,
-        key: config.hello_key.clone(),
-    });
+    let identity = Arc::new(Identity { cluster, node: member.node, key: config.hello_key.clone() });
     let pool = Pool::new(net, Arc::clone(&identity), Arc::clone(&mint), Arc::clone(&clock));
     let router = NodeRouter::new(
         membership.clone(),
@@ -173,24 +224,24 @@ async fn join_here(
     // Incidents are copied before the ledger is open.
     router.attach_incidents(Arc::clone(&sos) as Arc<dyn Incidents>);
     sos.attach_peers(&membership, Arc::clone(&pool));
-    let addresses = Addresses::new(membership.watch(), listed(&config));
-    let mut tasks = JoinSet::new();
+    let addresses = Addresses::new(membership.watch(), last_seen);
     let following = Arc::clone(&addresses).follow(Arc::clone(&pool));
     tasks.spawn(monitor.must_run("addresses", following));
-    let serve = Arc::clone(&router) as Arc<dyn service::Serve>;
-    let listening = service::listen(peers, identity, Arc::clone(&mint), serve);
-    tasks.spawn(monitor.must_run("listener for peers", listening));
+    services.attach(identity, Arc::clone(&router) as Arc<dyn service::Serve>);
+
+    // Emptied seeds wait only a few seconds for a call, and the ledger may take longer to open.
+    let contacts = Contacts {
+        discovery: Arc::clone(&discovery),
+        membership: membership.clone(),
+        cluster_id: member.cluster_id,
+    };
+    tasks.spawn(monitor.must_run("calls to seeds", contacts.clone().call_seeds()));
 
     let lines = LedgerPeers::new(addresses, Arc::clone(&pool), metrics);
     let ledger = open_ledger(&config, stores, &membership, lines, &clock, &mint, build).await?;
     router.attach_ledger(Arc::new(ledger.clone()));
-    Ok(Joined { peer, membership, pool, router, ledger, tasks })
-}
-
-/// Returns the addresses of the nodes in the configuration.
-pub(in crate::startup) fn listed(config: &Config) -> BTreeMap<NodeId, SocketAddr> {
-    match &config.bootstrap {
-        Bootstrap::Initial { nodes, .. } => nodes.clone(),
-        Bootstrap::Single { .. } | Bootstrap::Seeds(_) => BTreeMap::new(),
-    }
+    discovery.attach_ledger(ledger.clone());
+    let following = contacts.follow_addresses(ledger.clone(), bound, last);
+    tasks.spawn(monitor.must_run("lookups of names", following));
+    Ok(Joined { peer: bound, membership, pool, router, ledger, tasks })
 }

@@ -19,6 +19,7 @@ pub(in crate::startup) fn refresh(frame: &NodeParts) {
     metrics.peers_connected.set(gauge(frame.pool.peers_connected()));
     let view = frame.membership.view();
     metrics.members_live.set(gauge(view.members().len()));
+    metrics.foreign_nodes.set(gauge(frame.discovery.foreign().len()));
     metrics.split_cells.set(gauge(view.splits().len()));
     metrics.ready.set(i64::from(frame.facts().ready().is_ok()));
     metrics.provider_breaker.set(i64::from(frame.providers.is_stopped()));
@@ -67,8 +68,11 @@ fn ledger(metrics: &Metrics, ledger: &Replicated) {
     let ahead_ms = ledger.clock_ahead_ms();
     let offset_s = Duration::from_millis(ahead_ms.unsigned_abs()).as_secs_f64();
     metrics.clock_offset_seconds.set(if ahead_ms < 0 { -offset_s } else { offset_s });
-    let partitions = ledger.known().borrow().cluster.partitions;
-    metrics.partitions.set(if partitions == 0 { 0 } else { i64::from(partitions) + 1 });
+    let known = ledger.known().borrow().clone();
+    metrics.partitions.set(i64::from(known.cluster.partitions) + 1);
+    let led = ledger.progress().into_iter().filter(|replica| replica.led_in.is_some());
+    let short = led.filter(|replica| replica.voters.len() < known.cluster.voters_expected());
+    metrics.partitions_under_replicated.set(gauge(short.count()));
     for gap_ms in ledger.take_gaps() {
         metrics.leadership_return_seconds.observe(Duration::from_millis(gap_ms).as_secs_f64());
     }

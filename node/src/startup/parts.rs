@@ -4,6 +4,7 @@ use crate::backup::SealKeys;
 use crate::cluster::Facts;
 use crate::cluster::figures::figures;
 use crate::config::{Adaptive, Config};
+use crate::discovery::Discovery;
 use crate::documents::Documents;
 use crate::explanations::ExplanationStore;
 use crate::http::server::ClientListener;
@@ -58,6 +59,7 @@ pub(in crate::startup) struct NodeParts {
     pub(in crate::startup) metrics: Arc<Metrics>,
     pub(in crate::startup) traces: Option<Arc<Traces>>,
     pub(in crate::startup) ledger: Replicated,
+    pub(in crate::startup) discovery: Arc<Discovery>,
     pub(in crate::startup) documents: Documents,
     pub(in crate::startup) eta: Arc<dyn actors::runtime::eta::Eta>,
     /// The services in the file of `--payments`.
@@ -77,25 +79,26 @@ pub(in crate::startup) struct NodeParts {
     pub(in crate::startup) regions: Arc<RegionService>,
     pub(in crate::startup) threads: PriorityThreads,
     pub(in crate::startup) monitor: TaskMonitor,
-    /// Set once the node has learned the cluster's partitions and started its actors.
+    /// Set once the node has started its actors.
     pub(in crate::startup) runtime: Arc<OnceLock<Runtime>>,
 }
 
 impl NodeParts {
-    /// Waits until the partitions of the cluster are known, and starts the actors.
+    /// Starts the actors, once the partitions have leaders.
     pub(crate) async fn start_actors(self: Arc<Self>) {
-        let Some(partitions) = self.ledger.partitions().await else { return };
+        let partitions = self.ledger.partitions();
         self.router.place(partitions.clone());
         // The first decisions must already follow the current documents.
         tokio::join!(self.wait_for_leaders(&partitions), self.documents.wait_until_current());
         let ledger = self.ledger.clone();
         let metrics = Arc::clone(&self.metrics);
         let config = Arc::clone(&self.config);
+        let discovery = Arc::clone(&self.discovery);
         let feed = Feed::new(partitions.clone());
         let documents = self.documents.clone();
         let clock = Arc::clone(&self.clock);
         let runtime = Runtime::start(RuntimeDeps {
-            node: self.config.node,
+            node: self.ledger.member().node,
             region: self.config.region,
             partitions,
             membership: self.membership.clone(),
@@ -118,7 +121,7 @@ impl NodeParts {
             may_have_left: Arc::new(move |city| {
                 documents.current().may_have_left(city, clock.wall())
             }),
-            figures: Arc::new(move || figures(&ledger, &metrics, &config.data_dir)),
+            figures: Arc::new(move || figures(&ledger, &discovery, &metrics, &config.data_dir)),
             faults: self.config.faults,
         });
         // The node takes its share of the ring last. Positions that arrive before would be refused,
@@ -173,6 +176,7 @@ impl NodeParts {
             membership: self.membership.clone(),
             router: Arc::clone(&self.router),
             ledger: self.ledger.clone(),
+            discovery: Arc::clone(&self.discovery),
         }
     }
 }

@@ -9,35 +9,65 @@ use crate::peer::replicas::LedgerPeers;
 use crate::random::SeededRandom;
 use crate::startup::error::StartError;
 use actors::runtime::deps::RandomSource;
-use ledger::replicated::{DiskId, Parts, Retention, Settings, remembered};
-use ledger::{LogStore, MemoryPages, MemoryStore, Pages, Replicated, SledPages, StoreError};
+use ledger::replicated::{Parts, Retention, Settings};
+use ledger::{
+    DiskId, LogStore, MemoryPages, MemoryStore, Pages, Replicated, SledPages, Store, StoreError,
+};
+use membership::Membership;
 use membership::generation::next_generation;
-use membership::{Bootstrap, Foundation, Membership};
 use proto::units::Clock;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Increments the number of starts in the data directory, and returns it.
-pub(in crate::startup) fn count_start(
+/// Which disk starts, and for which time.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::startup) struct ThisStart {
+    /// For a simulated disk, only the id that it gets if it is blank.
+    pub(in crate::startup) disk: DiskId,
+    pub(in crate::startup) generation: u64,
+}
+
+/// Reads the id of the data directory, and increments its number of starts. An empty directory gets
+/// a random id, with a new store for the write-ahead log, which is returned too.
+pub(in crate::startup) async fn count_start(
     config: &Config,
     storage: &Storage,
-) -> Result<u64, StartError> {
-    match storage {
-        Storage::Directory => {
-            let dir = &config.data_dir;
-            std::fs::create_dir_all(dir)
-                .map_err(|source| StartError::DataDir { dir: dir.clone(), source })?;
-            let token_keys = config.auth_keys.iter().filter_map(|sources| sources.file.as_ref());
-            let secrets = token_keys.chain(&config.cluster_key_file).chain(&config.payments);
-            let secrets = secrets.chain(&config.channels).chain(&config.sos_settings);
-            let secrets = secrets.chain(&config.seal_keys);
-            std::iter::once(dir).chain(secrets).for_each(|path| warn_if_open(path));
-            Ok(next_generation(dir)?)
-        }
-        Storage::Memory { generation, .. } => Ok(*generation),
+    rng: &SeededRandom,
+) -> Result<(ThisStart, Option<LogStore>), StartError> {
+    let fresh = DiskId(rng.random_u128());
+    if let Storage::Memory { generation, .. } = *storage {
+        return Ok((ThisStart { disk: fresh, generation }, None));
     }
+    let dir = &config.data_dir;
+    std::fs::create_dir_all(dir)
+        .map_err(|source| StartError::DataDir { dir: dir.clone(), source })?;
+    let token_keys = config.auth_keys.iter().filter_map(|sources| sources.file.as_ref());
+    let secrets = token_keys.chain(&config.cluster_key_file).chain(&config.payments);
+    let secrets = secrets.chain(&config.channels).chain(&config.sos_settings);
+    let secrets = secrets.chain(&config.seal_keys);
+    std::iter::once(dir).chain(secrets).for_each(|path| warn_if_open(path));
+    let id_of = |store| {
+        let dir = dir.join(store);
+        DiskId::of(&dir).map_err(|source| StartError::Directory { dir, source: source.into() })
+    };
+    // The id comes from the log alone. With the id of another store, a node that has lost its log
+    // would be taken for the member that it was, although it has forgotten its votes.
+    let (disk, log) = match id_of("log")? {
+        Some(disk) => (disk, None),
+        None if id_of("snapshots")?.or(id_of("incidents")?).is_some() => {
+            return Err(StartError::LogMissing { dir: dir.clone() });
+        }
+        None => (fresh, Some(open_store(dir.join("log"), fresh).await?)),
+    };
+    Ok((ThisStart { disk, generation: next_generation(dir)? }, log))
+}
+
+async fn open_store(dir: PathBuf, disk: DiskId) -> Result<LogStore, StartError> {
+    let open =
+        move || LogStore::open(&dir, disk).map_err(|source| StartError::Directory { dir, source });
+    blocking(open).await
 }
 
 /// Logs a warning if other users of this machine can read a file with secrets.
@@ -57,10 +87,11 @@ pub(in crate::startup) enum Stores {
 }
 
 impl Stores {
-    pub(in crate::startup) fn foundation(&self) -> Result<Option<Foundation>, StoreError> {
+    /// Returns the store of the write-ahead log.
+    pub(in crate::startup) fn log(&mut self) -> &mut dyn Store {
         match self {
-            Self::Disk { log, .. } => remembered(log),
-            Self::Memory { log, .. } => remembered(log),
+            Self::Disk { log, .. } => log,
+            Self::Memory { log, .. } => log,
         }
     }
 }
@@ -69,29 +100,23 @@ impl Stores {
 pub(in crate::startup) async fn open_stores(
     config: &Config,
     storage: Storage,
+    disk: DiskId,
+    new_log: Option<LogStore>,
 ) -> Result<Stores, StartError> {
     match storage {
         Storage::Memory { log, snapshots, sync_takes, retention, .. } => {
             Ok(Stores::Memory { log, snapshots, sync_takes, retention })
         }
         Storage::Directory => {
-            let identity =
-                ledger::Identity { cluster: config.name_among_nodes(), node: config.node };
-            let open = |name| {
-                let dir = config.data_dir.join(name);
-                let identity = identity.clone();
-                blocking(move || {
-                    LogStore::open(&dir, &identity)
-                        .map_err(|source| StartError::Directory { dir, source })
-                })
-            };
+            let open = |name| open_store(config.data_dir.join(name), disk);
+            let log = async { if let Some(log) = new_log { Ok(log) } else { open("log").await } };
             let dir = config.data_dir.join("pages");
             let pages = blocking(move || {
                 SledPages::open(&dir)
                     .map_err(|source| StartError::Directory { dir, source: source.into() })
             });
             // Each reads what it has written last, which takes most of a start.
-            let (log, snapshots, pages) = tokio::join!(open("log"), open("snapshots"), pages);
+            let (log, snapshots, pages) = tokio::join!(log, open("snapshots"), pages);
             Ok(Stores::Disk { log: log?, snapshots: snapshots?, pages: pages? })
         }
     }
@@ -120,8 +145,7 @@ pub(in crate::startup) fn open_stories(
         .map_err(|source| StartError::Directory { dir, source: source.into() })
 }
 
-/// Starts the replicas that are stored on this node. Replicas that are not stored yet are founded
-/// or joined.
+/// Starts the replicas that are stored on this node. It must be a member of a cluster.
 pub(in crate::startup) async fn open_ledger(
     config: &Config,
     stores: Stores,
@@ -131,19 +155,8 @@ pub(in crate::startup) async fn open_ledger(
     mint: &Arc<SeededRandom>,
     build: Build,
 ) -> Result<Replicated, StartError> {
-    let (initial, partitions) = match &config.bootstrap {
-        Bootstrap::Initial { nodes, partitions } => (nodes.keys().copied().collect(), *partitions),
-        Bootstrap::Single { partitions } => ([config.node].into(), *partitions),
-        // Known from the start if this node has joined the cluster before.
-        Bootstrap::Seeds(_) => {
-            let partitions = membership.view().foundation().map_or(0, |known| known.partitions);
-            (BTreeSet::new(), partitions)
-        }
-    };
-    let mut settings = Settings::founder(config.node, initial, partitions);
-    settings.zone.clone_from(&config.zone);
-    settings.replicas = config.replicas;
-    settings.grace_ms = config.replace_after_ms;
+    let zone = config.zone.clone();
+    let mut settings = Settings { zone, grace_ms: config.replace_after_ms, ..Settings::default() };
     settings.seed = mint.random();
     settings.level = build.level;
     settings.faults = config.ledger_faults;
@@ -152,7 +165,6 @@ pub(in crate::startup) async fn open_ledger(
     let living =
         move || view.borrow().members().iter().map(|member| member.id).collect::<BTreeSet<_>>();
     let machine = move |_| (build.machine)(faults);
-    let disk = DiskId(mint.random_u128());
     let clock = Arc::clone(clock);
     let living = Arc::new(living);
     let new_machine = Arc::new(machine);
@@ -161,7 +173,7 @@ pub(in crate::startup) async fn open_ledger(
             let simulated = None;
             let pages = Arc::new(pages);
             let parts =
-                Parts { log, snapshots, pages, simulated, clock, disk, peers, living, new_machine };
+                Parts { log, snapshots, pages, simulated, clock, peers, living, new_machine };
             Replicated::open(settings, parts).await?
         }
         Stores::Memory { log, snapshots, sync_takes, retention } => {
@@ -169,7 +181,7 @@ pub(in crate::startup) async fn open_ledger(
             let simulated = Some(sync_takes);
             let pages = Arc::new(MemoryPages::default());
             let parts =
-                Parts { log, snapshots, pages, simulated, clock, disk, peers, living, new_machine };
+                Parts { log, snapshots, pages, simulated, clock, peers, living, new_machine };
             Replicated::open(settings, parts).await?
         }
     })

@@ -9,6 +9,7 @@ const D: &str = "x-driver-id";
 const R: &str = "x-user-id";
 
 #[tokio::test]
+#[expect(clippy::too_many_lines, reason = "a table of requests")]
 async fn every_bad_request_is_refused_with_its_code_and_field() {
     let node = solo().await;
     let at = node.http();
@@ -300,27 +301,5 @@ async fn a_trace_that_a_client_gives_comes_back() {
     let parent = format!("00-{trace}-00f067aa0ba902b7-01");
     let response = ask(node.http(), "GET", "/v1/x", &[("traceparent", &parent)], "").await;
     assert_eq!(response.headers()["x-trace-id"], trace);
-    node.stop().await;
-}
-
-#[tokio::test]
-async fn a_node_that_sees_too_few_others_says_so_and_serves_nobody() {
-    use crate::support::{config, own_address, start};
-    let mine = own_address();
-    let other = own_address();
-    let flags = format!("--node-id 1 --http 127.0.0.1:0 --initial-nodes 1={mine},2={other}");
-    let node = start(config(&flags).unwrap(), &crate::support::Disks::default(), 1).await;
-    let at = node.http();
-    assert_eq!(ask(at, "GET", "/healthz", &[], "").await.status(), 200);
-    let ready = ask(at, "GET", "/readyz", &[], "").await;
-    assert_eq!(ready.status(), 503);
-    let reasons: Value = ready.json().await.unwrap();
-    assert!(text(&reasons["reasons"][0]).contains("1 of the 2"), "{reasons}");
-    let refused = ask(at, "POST", "/v1/riders", &[], "{\"name\":\"ada\"}").await;
-    assert_eq!(refused.status(), 503);
-    assert!(refused.headers().contains_key("retry-after"));
-    let problem: Problem = refused.json().await.unwrap();
-    assert_eq!((problem.code.as_str(), problem.retryable), ("NOT_READY", true));
-    assert_eq!(ask(at, "GET", "/v1/cluster", &[], "").await.status(), 200);
     node.stop().await;
 }

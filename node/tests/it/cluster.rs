@@ -5,6 +5,7 @@ use crate::support::{
     Disks, ask, config, driver, insist, own_address, peer_pool, ping, rider, start, text, until,
     wish,
 };
+use futures_util::future::join_all;
 use node::{Config, Node};
 use proto::code::Refusal;
 use proto::envelope::{Envelope, Reply, Route, Subject};
@@ -22,19 +23,15 @@ struct Cluster {
 impl Cluster {
     async fn of_three(flags: &str) -> Self {
         let peers: Vec<SocketAddr> = (0..3).map(|_| own_address()).collect();
-        let list: Vec<String> = (1..).zip(&peers).map(|(id, at)| format!("{id}={at}")).collect();
-        let mut cluster = Self { configs: vec![], disks: vec![], nodes: vec![] };
-        for id in 1..=3 {
-            let line = format!(
-                "--node-id {id} --initial-nodes {} --http {} {flags}",
-                list.join(","),
-                own_address()
-            );
-            cluster.configs.push(config(&line).unwrap());
-            cluster.disks.push(Disks::default());
-            cluster.nodes.push(None);
-            cluster.start(id - 1, 1).await;
-        }
+        let seeds: Vec<String> = peers.iter().map(ToString::to_string).collect();
+        let seeds = seeds.join(",");
+        let line = |peer| format!("--seeds {seeds} --peer {peer} --http {} {flags}", own_address());
+        let configs: Vec<Config> = peers.iter().map(|peer| config(&line(peer)).unwrap()).collect();
+        let disks: Vec<Disks> = peers.iter().map(|_| Disks::default()).collect();
+        let starts =
+            configs.iter().zip(&disks).map(|(config, disks)| start(config.clone(), disks, 1));
+        let nodes = join_all(starts).await.into_iter().map(Some).collect();
+        let cluster = Self { configs, disks, nodes };
         for at in cluster.http() {
             until("all see all", || async move { members(at).await == 3 }).await;
         }
@@ -191,11 +188,7 @@ async fn a_node_that_joins_learns_where_everything_lives() {
     let http = cluster.http();
     let rider = rider(http[0], "ada").await;
     let seeds: Vec<String> = cluster.configs.iter().map(|c| c.peer.to_string()).collect();
-    let flags = format!(
-        "--node-id 4 --seeds {} --peer {} --http 127.0.0.1:0",
-        seeds.join(","),
-        own_address()
-    );
+    let flags = format!("--seeds {} --peer {} --http 127.0.0.1:0", seeds.join(","), own_address());
     let joined = start(config(&flags).unwrap(), &Disks::default(), 1).await;
     let at = joined.http();
     let (status, body) = insist(at, "GET", &format!("/v1/riders/{rider}"), &[], Value::Null).await;
@@ -235,7 +228,7 @@ async fn a_relay_forwards_unread_and_nobody_forwards_a_third_time() {
     let to = NodeId(relay as u64 + 1);
     let at = cluster.configs[relay].peer;
 
-    let pool = peer_pool(&cluster.configs[0]);
+    let pool = peer_pool(&cluster.configs[0], cluster.nodes[0].as_ref().unwrap());
     let ask = GetRider { rider };
     let route = ask.route();
     let payload = codec::encode(&ask.wrap());

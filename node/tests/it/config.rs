@@ -7,27 +7,20 @@ fn every_mistake_has_a_sentence_that_says_what_to_do() {
     // Flags, and a part of the expected error.
     let mistakes = [
         ("", "use --single to start a cluster of one node"),
-        ("--seeds 127.0.0.1:7101", "--node-id is missing"),
-        ("--node-id 0 --single", "1 or more"),
-        ("--node-id 1", "--single for a cluster of one"),
         ("--single --partitions 0", "--partitions"),
-        ("--node-id 1 --initial-nodes 1:127.0.0.1:7101", "1=127.0.0.1:7101"),
-        ("--node-id 1 --initial-nodes 1=localhost:7101", "<ip>:<port>"),
-        ("--node-id 3 --initial-nodes 1=127.0.0.1:1,2=127.0.0.1:2", "add 3=<its peer address>"),
-        ("--node-id 1 --initial-nodes 1=127.0.0.1:1,1=127.0.0.1:2", "node 1 twice"),
-        ("--node-id 1 --initial-nodes 1=127.0.0.1:1,2=127.0.0.1:1", "127.0.0.1:1 twice"),
-        (
-            "--node-id 1 --initial-nodes 1=127.0.0.1:7101 --peer 127.0.0.1:7102",
-            "--peer-advertised 127.0.0.1:7101",
-        ),
-        ("--node-id 4 --seeds nowhere", "--seeds: `nowhere`"),
-        ("--node-id 4 --seeds ,", "--seeds must name"),
+        ("--single --replicas 2", "--replicas"),
+        ("--seeds nowhere", "--seeds: `nowhere`"),
+        ("--seeds 1=127.0.0.1:7101", "<host>:<port>"),
+        ("--seeds localhost:1,LOCALHOST:1", "localhost:1 is listed twice"),
+        ("--seeds localhost:0", "no node can connect to localhost:0"),
+        ("--seeds ,", "--seeds must name"),
+        ("--single --peer 0.0.0.0:7101", "--peer-advertised"),
         ("--single --http 0.0.0.0:8001", "--http-advertised"),
         ("--single --edge 0.0.0.0:7201", "--auth-keys"),
         ("--single --sos 0.0.0.0:9001", "--auth-keys"),
         ("--single --peer 192.0.2.7:7101", "openssl rand -hex 32"),
-        ("--node-id 4 --seeds 192.0.2.7:7101", "--peer <its address>:7101"),
-        ("--node-id 4 --seeds 192.0.2.7:7101 --peer 192.0.2.8:7101", "HANSOM_CLUSTER_KEY"),
+        ("--seeds 192.0.2.7:7101", "HANSOM_CLUSTER_KEY"),
+        ("--seeds localhost:7101,b:7101", "other machines can reach b:7101"),
         ("--single --cluster-key short", "at least 16 bytes"),
         ("--single --split-cells 882a100d63fffff", "resolution 6"),
         ("--single --split-cells x", "--split-cells: `x`"),
@@ -54,10 +47,21 @@ fn every_mistake_has_a_sentence_that_says_what_to_do() {
 }
 
 #[test]
-fn a_node_among_the_first_takes_its_peer_address_from_the_list() {
-    let config = config("--node-id 2 --initial-nodes 1=127.0.0.1:7101,2=127.0.0.1:7102").unwrap();
-    assert_eq!(config.peer.port(), 7102);
-    assert_eq!(config.data_dir.to_str(), Some("hansom-data/n2"));
+fn the_peer_address_has_a_default_that_fits_the_seeds_and_names_the_directory() {
+    for (flags, bound, advertised) in [
+        ("--seeds localhost:7102", "127.0.0.1:7101", None),
+        ("--seeds localhost:7101 --peer localhost:7102", "127.0.0.1:7102", None),
+        ("--seeds a:7200,b:7200", "0.0.0.0:7200", None),
+        ("--seeds [fd00::1]:7101", "[::]:7101", None),
+        ("--seeds a:7101 --peer d:7104", "0.0.0.0:7104", Some("d:7104")),
+        ("--seeds a:7101 --peer 192.0.2.7:1 --peer-advertised d:2", "192.0.2.7:1", Some("d:2")),
+    ] {
+        let config = config(&format!("{flags} --cluster-key 0123456789abcdef")).unwrap();
+        assert_eq!(config.peer.to_string(), bound, "{flags}");
+        assert_eq!(config.peer_advertised.map(|at| at.to_string()).as_deref(), advertised);
+        let directory = format!("hansom-data/{}", config.peer.port());
+        assert_eq!(config.data_dir.to_str(), Some(&*directory));
+    }
 }
 
 #[test]

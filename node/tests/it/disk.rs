@@ -90,35 +90,32 @@ async fn a_node_that_cannot_read_the_policy_at_its_start_uses_the_version_before
 }
 
 #[tokio::test]
-async fn a_directory_of_another_node_or_cluster_is_not_touched() {
-    let directory = tempfile::tempdir().unwrap();
-    let node = Node::start(in_directory(directory.path(), ""), NodeDeps::real().unwrap()).await;
-    node.unwrap().stop().await;
-    for flags in ["--node-id 2", "--cluster other", "--region 2"] {
-        let config = in_directory(directory.path(), flags);
-        let refused = Node::start(config, NodeDeps::real().unwrap()).await.map(|_| ());
-        let error = refused.expect_err("refused a foreign directory");
-        assert!(error.to_string().contains("cannot open the data directory"), "{flags}: {error}");
+async fn flags_that_do_not_fit_the_cluster_of_a_directory_are_refused() {
+    for (flags, words) in [
+        ("--cluster other", "belongs to the cluster \"hansom\", not to \"other\""),
+        ("--region 2", "not to \"hansom, region 2\""),
+        // The node would look for most riders in the wrong partitions.
+        ("--partitions 32", "bootstrapped with --partitions 4 --replicas 3"),
+        ("--replicas 5", "bootstrapped with --partitions 4 --replicas 3"),
+    ] {
+        // A refused start closes its files in the background, so each has a directory of its own.
+        let directory = tempfile::tempdir().unwrap();
+        let start =
+            |flags| Node::start(in_directory(directory.path(), flags), NodeDeps::real().unwrap());
+        start("--partitions 4").await.unwrap().stop().await;
+        let error = start(flags).await.expect_err("refused other flags").to_string();
+        assert!(error.contains(words), "{flags}: {error}");
     }
 }
 
-/// With 32 partitions, the node would look for most riders in the wrong ones.
+/// With the id of its other stores, the node would be taken for the member that it was.
 #[tokio::test]
-async fn the_partitions_and_first_nodes_of_a_cluster_cannot_change() {
-    let peer = own_address();
-    let more_partitions = format!("--single --peer {peer} --partitions 32");
-    let more_nodes = format!("--initial-nodes 1={peer},2={},3={}", own_address(), own_address());
-    for flags in [more_partitions, more_nodes] {
-        // A refused start closes its files in the background, so each has a directory of its own.
-        let directory = tempfile::tempdir().unwrap();
-        let node = Node::start(in_directory(directory.path(), ""), NodeDeps::real().unwrap()).await;
-        let node = node.unwrap();
-        rider(node.http(), "ada").await;
-        node.stop().await;
-        let data = directory.path().display();
-        let config = config(&format!("--node-id 1 --http 127.0.0.1:0 --data-dir {data} {flags}"));
-        let refused = Node::start(config.unwrap(), NodeDeps::real().unwrap()).await.map(|_| ());
-        let error = refused.expect_err("refused other flags").to_string();
-        assert!(error.contains("--partitions 64"), "{error}");
-    }
+async fn a_directory_that_has_lost_only_its_log_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let start = || Node::start(in_directory(directory.path(), ""), NodeDeps::real().unwrap());
+    start().await.unwrap().stop().await;
+    std::fs::remove_dir_all(directory.path().join("log")).unwrap();
+    let error = start().await.expect_err("refused the directory").to_string();
+    assert!(error.contains("has lost its folder `log`"), "{error}");
+    assert!(!directory.path().join("log").exists());
 }

@@ -139,8 +139,8 @@ async fn a_recorded_offer_reaches_a_driver_who_is_reserved_for_another_booking()
     let peer = own_address();
     let flags = format!("--single --http 127.0.0.1:0 --peer {peer} --claim-reserve-ms 60000");
     let config = config(&flags).unwrap();
-    let pool = peer_pool(&config);
-    let node = start(config, &Disks::default(), 1).await;
+    let node = start(config.clone(), &Disks::default(), 1).await;
+    let pool = peer_pool(&config, &node);
     let driver = driver(node.http(), "dee", 40.75, -73.98).await.parse().unwrap();
     let [first, next] = [1, 2].map(|n| BookingId::mint(Slot(1), WallMs(1), n));
     let claim =

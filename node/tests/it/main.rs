@@ -15,6 +15,7 @@ mod fuzz;
 mod late_commits;
 mod live;
 mod market;
+mod names;
 mod payments;
 mod peers;
 mod repeats;

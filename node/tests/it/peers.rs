@@ -43,7 +43,11 @@ impl Serve for Echo {
 async fn listen(at: SocketAddr) -> JoinHandle<()> {
     let listener = Tcp.bind(at).await.unwrap();
     let mint = Arc::new(SeededRandom::from_seed(2));
-    tokio::spawn(service::listen(listener, identity(2, SECRET), mint, Arc::new(Echo)))
+    tokio::spawn(service::listen(
+        listener,
+        service::Services::of_calls(identity(2, SECRET), Arc::new(Echo)),
+        mint,
+    ))
 }
 
 fn pool(secret: &str) -> Arc<Pool> {
@@ -123,7 +127,8 @@ async fn a_peer_that_swallows_everything_is_dialled_again() {
     let swallowing = tokio::spawn(async move {
         let mint = SeededRandom::from_seed(2);
         let (mut stream, _) = listener.accept().await.unwrap();
-        node::peer::handshake::answer(&mut stream, &identity(2, SECRET), &mint).await.unwrap();
+        let me = identity(2, SECRET);
+        node::peer::handshake::answer(&mut stream, |_| Some(&*me), &mint).await.unwrap();
         let mut sink = vec![0; 1024];
         while stream.read(&mut sink).await.is_ok_and(|n| n > 0) {}
         drop(listener); // the pool has closed the connection

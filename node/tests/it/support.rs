@@ -1,7 +1,7 @@
 //! Nodes for tests: in this process, on loopback, on simulated disks.
 
 use clap::Parser;
-use ledger::replicated::Retention;
+use ledger::replicated::{Retention, last_addresses};
 use ledger::{MemoryDisk, TaskMonitor};
 use node::clock::SystemClock;
 use node::config::ConfigError;
@@ -25,6 +25,7 @@ use std::time::Duration;
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Parser)]
+#[command(args_override_self = true)]
 struct Line {
     #[command(flatten)]
     args: Args,
@@ -36,7 +37,12 @@ pub(crate) fn config(flags: &str) -> Result<Config, ConfigError> {
 }
 
 pub(crate) fn args(flags: &str) -> Args {
-    Line::try_parse_from(["node"].into_iter().chain(flags.split_whitespace())).unwrap().args
+    // No earlier cluster knows the addresses of a test, so its seeds need not wait for a call.
+    Line::try_parse_from(
+        ["node", "--bootstrap-wait-ms=0"].into_iter().chain(flags.split_whitespace()),
+    )
+    .unwrap()
+    .args
 }
 
 /// Returns a loopback address that no other process and no other test uses. The host part is
@@ -60,6 +66,11 @@ impl Disks {
     /// Makes all writes of the ledger hang, until this is called with `false`.
     pub(crate) fn stand_still(&self, stands_still: bool) {
         self.log.stand_still(stands_still);
+    }
+    /// Returns the addresses of the members that the node would use after a crash, in order of id.
+    pub(crate) fn last_addresses(&self) -> Vec<SocketAddr> {
+        let stored = last_addresses(&self.log.after_crash().open()).unwrap();
+        stored.into_values().map(|(_, at)| at).collect()
     }
     /// Makes all writes of the emergency service hang.
     pub(crate) fn hang_emergencies(&self) {
@@ -168,9 +179,10 @@ async fn solo_of(
 }
 
 /// Returns what sends requests to the nodes of a cluster, as its node 9 would.
-pub(crate) fn peer_pool(config: &Config) -> Arc<Pool> {
+pub(crate) fn peer_pool(config: &Config, member: &Node) -> Arc<Pool> {
     let key = config.hello_key.clone();
-    let me = Arc::new(Identity { cluster: "hansom".into(), node: NodeId(9), key });
+    let cluster = config.name_among_members(member.ledger().member().cluster_id);
+    let me = Arc::new(Identity { cluster, node: NodeId(9), key });
     let mint = Arc::new(SeededRandom::from_seed(1));
     Pool::new(Arc::new(Tcp), me, mint, Arc::new(SystemClock::new()))
 }

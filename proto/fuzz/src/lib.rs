@@ -4,7 +4,6 @@
 //!
 //! A crate of its own, so that the crates that ship are built the same way for tests and without
 //! them.
-#![warn(missing_docs)]
 
 use proptest::collection::vec;
 use proptest::prelude::*;

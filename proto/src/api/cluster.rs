@@ -20,6 +20,10 @@ pub struct Readiness {
 pub struct Cluster {
     /// The name of the cluster.
     pub cluster: String,
+    /// The random id of the cluster, in hex. Two clusters with one name differ in it.
+    #[serde(default)]
+    #[schema(pattern = "^[0-9a-f]{16}$")]
+    pub cluster_id: String,
     /// The node that answers.
     #[serde(with = "text")]
     pub node: NodeId,

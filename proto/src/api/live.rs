@@ -175,6 +175,10 @@ api_enum! {
         NoLeader,
         /// The cluster lists a node as active, and gossip does not see it.
         NodeMissing,
+        /// A node of another cluster calls a member, or is among its seeds.
+        ForeignCluster,
+        /// A partition has fewer voters than `--replicas`, in a cluster of several nodes.
+        UnderReplicated,
         /// The cluster continued after `unsafe-recover`, and confirmed data may be lost.
         Lossy,
         /// Less than 20 % of a disk is free.

@@ -11,7 +11,7 @@
 //! | 23..31 | where the car is going, like the position; zeros if nowhere |
 
 use super::pings::AT_MAX;
-use crate::ids::{BookingId, DriverId};
+use crate::ids::{BookingId, DriverId, NodeId};
 use crate::slot::GroupId;
 use crate::units::{Point, WallMs};
 use bytes::{Buf, BufMut, Bytes};
@@ -281,10 +281,12 @@ pub struct NodeFigures {
     pub replicas: Vec<ReplicaFigures>,
     /// The last partitions that the node took over after a failure, newest first.
     pub takeovers: Vec<NewLeader>,
+    /// The addresses of nodes of other clusters that call this node, or are among its seeds.
+    pub foreign: Vec<String>,
 }
 
 /// The state of a replica.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaFigures {
     /// The partition.
     pub group: GroupId,
@@ -294,6 +296,8 @@ pub struct ReplicaFigures {
     pub led_in: Option<u64>,
     /// How long the replica has known no leader, in milliseconds.
     pub unled_ms: u32,
+    /// The voters of the partition if the node leads it, else empty.
+    pub voters: Vec<NodeId>,
 }
 
 /// A partition that got a new leader after a failure.

@@ -325,7 +325,8 @@ impl City {
             let order = self.orders.borrow_mut().pop_front();
             if let Some(Order { fault, node, drain }) = order {
                 let what = if drain { "drain" } else { "activate" };
-                let path = format!("/v1/cluster/nodes/{}/{what}", name(node));
+                let id = self.cluster.node_id(node).unwrap_or(proto::NodeId::NONE);
+                let path = format!("/v1/cluster/nodes/{id}/{what}");
                 let answer = phone.post(&path, json!({})).await;
                 tracing::info!(node = name(node), what, ok = answer.is_ok(), "command answered");
                 let answer = answer.map(drop).map_err(|refused| refused.code);
@@ -375,7 +376,8 @@ impl City {
         let cluster = &self.cluster;
         let on = self.cluster.on();
         // A node with a blank disk is missing for longer than a quiet run lasts.
-        if !self.plan.faults.iter().any(|due| matches!(due.fault, Fault::Blank(_))) {
+        let is_blank = self.plan.faults.iter().any(|due| matches!(due.fault, Fault::Blank(_)));
+        if !(is_blank && self.manners == Manners::Quiet) {
             unrest.lacking = cluster.replicas().are_whole(&cluster.wanted(), &on).err();
         }
         unrest.views = self.views().await.err();

@@ -297,8 +297,12 @@ impl FaultInjector {
         let cluster = world.cluster;
         tracing::info!(target: "sim_cluster::storm", fault, ?what, "fault ends");
         match what {
-            Fault::Crash(..) | Fault::PowerLoss(_) | Fault::MajorityLoss(_) | Fault::Blank(_) => {
+            Fault::Crash(..) | Fault::PowerLoss(_) | Fault::MajorityLoss(_) => {
                 self.restart(world, &victims);
+            }
+            Fault::Blank(_) => {
+                self.restart(world, &victims);
+                world.city.lines.doors.borrow_mut().push(victims[0]);
             }
             Fault::Pause(_) => cluster.with_disks(victims[0], |disk| disk.stand_still(false)),
             Fault::SlowLink(..) => self.latency(world, victims[0], None),
@@ -397,10 +401,7 @@ impl FaultInjector {
             self.end(world, active);
         }
         let kept = world.cluster.kept();
-        let blank = self.plan.faults.iter().any(|due| matches!(due.fault, Fault::Blank(_)));
-        if !blank {
-            self.restart(world, &kept);
-        }
+        self.restart(world, &kept);
         world.city.close();
     }
 

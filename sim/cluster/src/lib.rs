@@ -4,6 +4,7 @@
 //!
 //! * [`run`]: one simulation, from a seed to its outcome. [`search`]: many seeds, in child
 //!   processes, with their report.
+//! * [`run::bootstrap`]: runs without riders, whose faults hit the bootstrap of a cluster.
 //! * [`plan`]: the faults of one run, as values. [`injector`] executes them.
 //! * [`world`]: real nodes whose network, disks, time and randomness are simulated.
 //! * [`clients`]: riders, drivers and probes, which send requests to any node.

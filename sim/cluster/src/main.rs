@@ -48,6 +48,9 @@ Examples:
   Storms in two regions, of which the first loses all machines and disks:
     cargo sim --regions 2 --seeds 1..200
 
+  Clusters that start from a seed list, while seeds crash, are cut off and lose their disks:
+    cargo sim --bootstrap --seeds 1..500
+
   Only lost disks and power cuts, besides crashes, as JSON:
     cargo sim --seeds 1..200 --only wipe,power-loss --json
 
@@ -94,6 +97,11 @@ struct Args {
     /// Let every storm have two cities and their operators. Otherwise one of eight has.
     #[arg(long, conflicts_with_all = ["rush", "paid"])]
     cities: bool,
+
+    /// Simulate the bootstrap of clusters instead of storms: one seed list must never give two
+    /// clusters.
+    #[arg(long, conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities", "regions", "only"])]
+    bootstrap: bool,
 
     /// Number of regions. With 2, the first one loses all machines and disks, and drivers' phones
     /// bring its trips to the second one.
@@ -196,7 +204,9 @@ impl Args {
         let calls = self.emergencies || planted.is_some_and(|it| it.calls);
         let map = self.map || planted.is_some_and(|it| it.map);
         let regions = self.regions > 1 || planted.is_some_and(|it| it.regions);
-        let job = if rush {
+        let job = if self.bootstrap || planted.is_some_and(|it| it.bootstrap) {
+            Job::bootstrap(seed, detail)
+        } else if rush {
             Job::rush(seed, Schedule::rush(seed, &self.diet()), detail)
         } else {
             let storm = Schedule::storm(seed, &self.diet());
@@ -222,7 +232,8 @@ impl Args {
         let regions = (self.regions > 1).then(|| vec!["--regions=2".to_owned()]);
         let manners =
             rush.into_iter().chain(paid).chain(calls).chain(map).chain(cities).chain(regions);
-        manners.chain(only).chain(plant).flatten().collect()
+        let bootstrap = self.bootstrap.then(|| vec!["--bootstrap".to_owned()]);
+        manners.chain(bootstrap).chain(only).chain(plant).flatten().collect()
     }
 }
 

@@ -1,5 +1,7 @@
 //! Runs one simulation: from a seed to its outcome.
 
+pub mod bootstrap;
+
 use crate::clients::retries::Rules;
 use crate::clients::{City, Evidence, Manners};
 use crate::injector::{Aftermath, FaultInjector};
@@ -94,20 +96,33 @@ pub struct Job {
     pub detail: Detail,
     /// The planted mistake of all nodes, or of all phones.
     pub plant: Option<String>,
+    /// True for a run of [`bootstrap`], which has its own faults and no clients.
+    pub bootstrap: bool,
 }
 
 impl Job {
     /// A storm.
     pub fn storm(seed: u64, plan: Schedule, detail: Detail) -> Self {
-        Self { seed, plan, manners: Manners::Stormy, detail, plant: None }
+        Self { seed, plan, manners: Manners::Stormy, detail, plant: None, bootstrap: false }
     }
     /// A rush hour.
     pub fn rush(seed: u64, plan: Schedule, detail: Detail) -> Self {
-        Self { seed, plan, manners: Manners::Rush, detail, plant: None }
+        Self { seed, plan, manners: Manners::Rush, detail, plant: None, bootstrap: false }
+    }
+    /// Clusters that start from a seed list, under faults.
+    pub fn bootstrap(seed: u64, detail: Detail) -> Self {
+        Self { detail, bootstrap: true, ..Self::quiet(seed, Schedule::quiet(seed, None)) }
     }
     /// A quiet city with at most one fault.
     pub fn quiet(seed: u64, plan: Schedule) -> Self {
-        Self { seed, plan, manners: Manners::Quiet, detail: Detail::Story, plant: None }
+        Self {
+            seed,
+            plan,
+            manners: Manners::Quiet,
+            detail: Detail::Story,
+            plant: None,
+            bootstrap: false,
+        }
     }
 }
 
@@ -256,6 +271,12 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     begin(job.seed);
     let _logs =
         tracing::subscriber::set_default(tracing_subscriber::registry().with(trace.clone()));
+    if job.bootstrap {
+        let outcome = bootstrap::simulate(job, network(job.seed, Duration::MAX));
+        let outcome = Outcome { trace: trace.sum(), ..outcome };
+        let (told_to, said) = Default::default();
+        return Run { trace, plan: job.plan.clone(), told_to, said, outcome };
+    }
     let plan = Rc::new(job.plan.clone());
     let mut sim = network(job.seed, plan.end + GIVE_UP_AFTER);
     let flags = match job.manners {
@@ -284,6 +305,7 @@ fn simulate(job: &Job, trace: Trace) -> Run {
         seed: job.seed,
         founders,
         regions,
+        seeds_wait: false,
         sync_takes,
         request_takes,
         flags,
@@ -436,6 +458,7 @@ pub fn visit_with_crashes(
             seed,
             founders,
             regions,
+            seeds_wait: false,
             sync_takes,
             request_takes,
             flags,

@@ -170,6 +170,7 @@ impl World {
     }
 
     /// Everything that some shell could do now, if it has only the records.
+    #[expect(clippy::too_many_lines, reason = "a table of all steps")]
     fn possible(&mut self) -> Vec<(To, Command)> {
         let mut all = Vec::new();
         for booking in self.bookings() {

@@ -46,7 +46,6 @@ use crate::events::Bus;
 use crate::history::History;
 use crate::nodes::flags;
 use crate::nodes::flags::Policy;
-use crate::nodes::metrics::Counters;
 use crate::nodes::process::{Cluster, Plan};
 use crate::nodes::takeover::{By, Probes};
 use crate::provider::{Faults, ProviderServer};
@@ -142,6 +141,7 @@ pub(crate) struct Settings {
     /// The policies to compare. Empty for a normal run.
     pub(crate) policies: Vec<Policy>,
     pub(crate) keep: bool,
+    pub(crate) details: bool,
     pub(crate) json: Option<PathBuf>,
     /// Where the page is served. `None` for no page.
     pub(crate) page: Option<PageAddress>,
@@ -203,6 +203,7 @@ impl Settings {
             return Ok((compare::run(self, clock).await?, None));
         }
         let json = self.json.clone();
+        let details = self.details;
         let finished = match self.two_regions {
             true => Box::pin(regions::run(self, clock, page)).await?,
             false => self.run_once(None, clock, page).await?,
@@ -211,7 +212,7 @@ impl Settings {
         if let Some(page) = page {
             page.timeline().end(report);
         }
-        print(report, json.as_deref())?;
+        print(report, details, json.as_deref())?;
         if let Some(page) = page {
             page.timeline().delivered().await;
         }
@@ -318,6 +319,7 @@ impl Settings {
         Ok(Finished { report, town, nemesis, _home: home })
     }
 
+    #[expect(clippy::too_many_lines, reason = "the script of a run, in the order of its steps")]
     async fn play(
         self,
         nemesis: &Nemesis,
@@ -431,13 +433,7 @@ impl Settings {
             } => all,
             died = nemesis.watch() => return Err(died.into()),
         };
-        let mut counters = nemesis.before_the_kills();
-        for node in 0..nodes {
-            // If a node returns no metrics, the report lacks its figures.
-            if let Ok(text) = client.text_of(node, "/metrics").await {
-                counters.add(&Counters::parse(&text));
-            }
-        }
+        let counters = nemesis.counters(&client, nodes).await;
         let cities = match two_towns {
             true => cities::rides(&client, &people.drivers, &fleet, seed).await,
             false => Vec::new(),

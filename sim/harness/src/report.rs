@@ -1,5 +1,5 @@
-//! The results of a run: as values ([`Report`], the JSON) and as a table ([`Report::table`]). Every
-//! figure says what it counts, and the verdict is last.
+//! The results of a run: as values ([`Report`], the JSON) and as a table ([`Report::table`]), and
+//! as a summary for newcomers ([`Report::summary`]). Every figure says what it counts, and the verdict is last.
 
 mod decisions;
 mod events;
@@ -9,6 +9,7 @@ mod payments;
 mod phones;
 pub(super) mod progress;
 mod regions;
+mod summary;
 mod table;
 
 pub use decisions::Decisions;

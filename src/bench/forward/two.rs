@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use ledger::{
     Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Pair, Partitions, Refused,
 };
-use membership::{ClusterKey, Expect, Member, Membership, Parts, Purpose, View};
+use membership::{ClusterKey, Member, Membership, Purpose, View};
 use node::clock::SystemClock;
 use node::metrics::Metrics;
 use node::net::{Net, Tcp};
@@ -78,7 +78,8 @@ pub(super) async fn start(clock: Arc<SystemClock>) -> Result<Two, ForwardError> 
     };
     let (second, identity, mint) = node(NodeId(2))?;
     let (router, ..) = node(NodeId(1))?;
-    let second = tokio::spawn(service::listen(listener, identity, mint, second)).abort_handle();
+    let services = service::Services::of_calls(identity, second);
+    let second = tokio::spawn(service::listen(listener, services, mint)).abort_handle();
     let rider_of = |group| {
         let slots = SlotMap::even(2);
         (0..).map(RiderId::from_raw).find(|rider| slots.group(rider.slot()) == GroupId(group))
@@ -113,24 +114,7 @@ fn context() -> Context {
 }
 
 fn view(me: NodeId, members: &[(NodeId, SocketAddr)]) -> View {
-    let member = |&(id, peer)| Member {
-        id,
-        generation: 1,
-        peer,
-        http: peer,
-        zone: String::new(),
-        weight: 1,
-        version: String::new(),
-        split_version: 0,
-    };
-    View::new(Parts {
-        me,
-        members: members.iter().map(member).collect(),
-        expect: Expect::Itself,
-        foundation: None,
-        splits: Arc::default(),
-        fault: None,
-    })
+    View::of(me, members.iter().map(|&(id, peer)| Member::at(id, peer)).collect())
 }
 
 /// Answers every request with the same bytes.

@@ -2,10 +2,10 @@
 //! state machine that only stores values.
 
 use super::{BenchError, LedgerArgs};
-use ledger::replicated::{DiskId, Parts, Settings};
+use ledger::replicated::bootstrap::{InitialSet, Layout};
+use ledger::replicated::{Origin, Parts, Settings};
 use ledger::{
-    BoxFuture, Identity, Lane, Ledger, LogStore, MemoryPages, Peers, Receive, Replicated,
-    Unreachable,
+    BoxFuture, DiskId, Lane, Ledger, LogStore, MemoryPages, Peers, Receive, Replicated, Unreachable,
 };
 use node::clock::SystemClock;
 use proto::codec::CodecError;
@@ -72,26 +72,30 @@ impl StateMachine for Registers {
 /// Opens the ledgers, and waits until the preferred leader leads each partition.
 pub(super) async fn start(args: &LedgerArgs, dir: &Path) -> Result<Vec<Replicated>, BenchError> {
     let initial: BTreeSet<NodeId> = [1, 2, 3].map(NodeId).into();
+    let layout = Layout { partitions: args.partitions, replicas: 3 };
+    let set = InitialSet { disks: [1, 2, 3].map(DiskId).into(), layout };
     let all = Arc::new(OnceLock::new());
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     let mut ledgers = BTreeMap::new();
     for node in initial.clone() {
-        let identity = Identity { cluster: "bench".to_owned(), node };
+        let disk = DiskId(node.0.into());
         let open = |name: &str| {
-            LogStore::open(&dir.join(format!("{node}-{name}")), &identity)
+            LogStore::open(&dir.join(format!("{node}-{name}")), disk)
                 .map_err(|error| BenchError::Ledger(error.to_string()))
         };
-        let mut settings = Settings::founder(node, initial.clone(), args.partitions);
-        settings.sync_delay = Duration::from_millis(args.sync_delay_ms);
-        settings.seed = node.0;
+        let mut log = open("log")?;
+        let member = set.record_of(disk).map(|record| ("bench".to_owned(), record));
+        let saved = Origin { disk, stored: None, member }.save(&mut log).await;
+        saved.map_err(|error| BenchError::Ledger(error.to_string()))?;
+        let sync_delay = Duration::from_millis(args.sync_delay_ms);
+        let settings = Settings { sync_delay, seed: node.0, ..Settings::default() };
         let living = initial.clone();
         let parts = Parts {
-            log: open("log")?,
+            log,
             snapshots: open("snapshots")?,
             pages: Arc::new(MemoryPages::default()),
             simulated: None,
             clock: Arc::clone(&clock),
-            disk: DiskId(node.0.into()),
             peers: Arc::new(Wires { me: node, all: Arc::clone(&all) }),
             living: Arc::new(move || living.clone()),
             new_machine: Arc::new(|_| Box::new(Registers::default())),

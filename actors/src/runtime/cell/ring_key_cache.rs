@@ -158,30 +158,14 @@ impl Runtime {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use membership::{Expect, Member, Parts, SplitTable};
+    use membership::{Member, Parts, SplitTable};
     use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
     use std::sync::Arc;
 
     fn view(splits: SplitTable) -> View {
         let address = "127.0.0.1:1".parse().unwrap();
-        let me = Member {
-            id: proto::NodeId(1),
-            generation: 1,
-            peer: address,
-            http: address,
-            zone: String::new(),
-            weight: 1,
-            version: String::new(),
-            split_version: 0,
-        };
-        View::new(Parts {
-            me: me.id,
-            members: vec![me],
-            expect: Expect::Itself,
-            foundation: None,
-            splits: Arc::new(splits),
-            fault: None,
-        })
+        let me = Member::at(proto::NodeId(1), address);
+        View::new(Parts { me: me.id, members: vec![me], splits: Arc::new(splits), fault: None })
     }
 
     /// Samples the places where borders stick out: around the corners of r8 cells, at several

@@ -12,9 +12,9 @@ pub enum ChangeRejected {
     /// The cluster is not founded yet.
     #[error("the cluster is not founded yet")]
     NotFounded,
-    /// The node id belongs to another disk.
-    #[error("this node id is known with another disk")]
-    OtherDisk,
+    /// The cluster lists as many nodes as it may.
+    #[error("the cluster lists too many nodes; delete dead ones with `hansom node remove`")]
+    TooManyNodes,
     /// The node is not in the cluster.
     #[error("no such node in the cluster")]
     Unknown,

@@ -16,6 +16,7 @@ fn cluster(nodes: u64) -> Cluster {
         nodes: (1..=nodes).map(listed).collect(),
         lossy: 0,
         level: Level::FIRST,
+        last_id: nodes,
     }
 }
 
@@ -84,11 +85,10 @@ fn tell(machine: &mut ClusterMachine, change: Change) -> Result<Cluster, ChangeR
     codec::decode(&applied.outcome).unwrap()
 }
 
-fn join(node: u64, disk: u128, level: u16) -> Change {
-    let node = NodeId(node);
+fn join(disk: u128, level: u16) -> Change {
     let disk = DiskId(disk);
     let level = Level(level);
-    Change::Join(Join { node, disk, zone: String::new(), level })
+    Change::Join(Join { disk, zone: String::new(), level })
 }
 
 #[test]
@@ -112,24 +112,35 @@ fn the_level_rises_once_everybody_who_is_not_dead_knows_it_and_nobody_older_come
 
     let too_old = Err(ChangeRejected::TooOld { agreed: Level(2) });
     assert_eq!(tell(know(3, 1)), too_old);
-    assert_eq!(tell(join(5, 5, 1)), too_old);
-    assert_eq!(tell(join(4, 4, 1)), too_old);
+    assert_eq!(tell(join(5, 1)), too_old);
+    assert_eq!(tell(join(4, 1)), too_old);
     assert_eq!(tell(stand(4, NodeStatus::Active)), too_old);
     tell(know(4, 2)).unwrap();
     tell(stand(4, NodeStatus::Active)).unwrap();
-    assert_eq!(tell(join(5, 5, 2)).unwrap().nodes.len(), 5);
+    assert_eq!(tell(join(5, 2)).unwrap().nodes.len(), 5);
     assert_eq!(tell(know(9, 2)), Err(ChangeRejected::Unknown));
 }
 
 #[test]
-fn who_drains_and_starts_again_still_drains() {
+fn a_node_that_reports_its_zone_keeps_its_status() {
     let mut machine = machine_of(5);
     let mut tell = |change| tell(&mut machine, change).unwrap().nodes[&NodeId(4)].standing;
     for standing in [NodeStatus::Draining, NodeStatus::Active, NodeStatus::Dead] {
         tell(Change::Stand(NodeId(4), standing));
-        let back = if standing == NodeStatus::Dead { NodeStatus::Active } else { standing };
-        assert_eq!(tell(join(4, 4, 1)), back, "{standing:?}");
+        assert_eq!(tell(Change::SetZone(NodeId(4), "b".into())), standing);
     }
+}
+
+#[test]
+fn the_id_of_a_removed_node_is_never_given_again() {
+    let mut machine = machine_of(2);
+    let mut tell = |change| tell(&mut machine, change);
+    assert_eq!(tell(Change::Remove(NodeId(2))).unwrap().nodes.len(), 1);
+    assert_eq!(tell(Change::Remove(NodeId(2))), Err(ChangeRejected::Unknown));
+    assert_eq!(tell(Change::Remove(NodeId(1))), Err(ChangeRejected::TooFew));
+    assert_eq!(tell(join(77, 1)).unwrap().node_of(DiskId(77)), Some(NodeId(3)));
+    let refused = (100..).find_map(|disk| tell(join(disk, 1)).err());
+    assert_eq!((refused, machine.cluster.nodes.len()), (Some(ChangeRejected::TooManyNodes), 256));
 }
 
 #[test]
@@ -146,14 +157,20 @@ fn a_change_that_this_build_does_not_know_changes_nothing() {
 }
 
 #[test]
+fn a_cluster_with_fewer_nodes_than_replicas_can_shrink_to_one() {
+    let mut machine = machine_of(2);
+    let mut drain = |node| tell(&mut machine, Change::Stand(NodeId(node), NodeStatus::Draining));
+    assert!(drain(1).unwrap().plan().values().all(|nodes| *nodes == [NodeId(2)]));
+    assert_eq!(drain(2), Err(ChangeRejected::TooFew));
+}
+
+#[test]
 fn a_disk_is_who_a_node_is_and_nobody_leaves_who_is_needed() {
     let mut machine = machine_of(3);
     let mut tell = |change| tell(&mut machine, change);
-    let join = |node, disk| join(node, disk, 1);
-    assert_eq!(tell(join(2, 99)), Err(ChangeRejected::OtherDisk));
     assert_eq!(tell(Change::Stand(NodeId(2), NodeStatus::Dead)), Err(ChangeRejected::TooFew));
-    assert_eq!(tell(join(4, 4)).unwrap().version, 2);
-    assert_eq!(tell(join(4, 4)).unwrap().version, 2, "a repeated join changes nothing");
+    assert_eq!(tell(join(4, 1)).unwrap().version, 2);
+    assert_eq!(tell(join(4, 1)).unwrap().version, 2, "a repeated join changes nothing");
     let after = tell(Change::Stand(NodeId(2), NodeStatus::Dead)).unwrap();
     assert!(after.plan().values().all(|nodes| !nodes.contains(&NodeId(2))));
     assert_eq!(tell(Change::Stand(NodeId(9), NodeStatus::Dead)), Err(ChangeRejected::Unknown));
@@ -221,12 +238,11 @@ fn what_is_stored_gives_the_machine_back_with_and_without_what_was_set() {
     }
 }
 
-/// The format from before cells were split by their load, which is unchanged.
 #[test]
-fn a_snapshot_from_before_the_split_cells_loads() {
+fn the_stored_format_of_the_cluster_is_frozen() {
     let bytes = codec::encode(&cluster(1));
     let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(hex, "010140030101010000010001");
+    assert_eq!(hex, "01014003010101000001000101");
     let mut machine = ClusterMachine::default();
     machine.restore(CLUSTER_KEY, &bytes).unwrap();
     assert!(machine.restore(b"policy", &bytes).is_err(), "a value of an older build");

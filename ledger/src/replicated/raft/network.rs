@@ -2,13 +2,13 @@
 //! sent in parts on a separate connection.
 
 use crate::peers::{FRAME_MAX, Lane, Peers};
-use crate::replicated::cluster::DiskId;
 use crate::replicated::faults::{Fault, Faults};
 use crate::replicated::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
 use crate::replicated::raft::types::{Entry, Snapshot, Types, Vote};
 use crate::replicated::state::segment_files::Segments;
 use crate::replicated::state::snapshot::StateSnapshot;
 use crate::replicated::state::values::{SegmentId, SegmentList};
+use crate::store::DiskId;
 use crate::task_monitor::TaskMonitor;
 use bytes::Bytes;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};

@@ -21,8 +21,6 @@ const FIRST_WITHIN: Duration = Duration::from_secs(1);
 impl Replicated {
     /// Compares the clocks until the ledger stops.
     pub(in crate::replicated) async fn compare_clocks(self) {
-        // The members are not known before the cluster is founded or joined.
-        drop(self.known().wait_for(|known| known.cluster.version > 0).await);
         let mut differed = false;
         loop {
             self.compare_once().await;

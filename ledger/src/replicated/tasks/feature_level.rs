@@ -15,32 +15,37 @@ use crate::contract::{Ledger, Refused};
 use crate::peers::Lane;
 use crate::replicated::Replicated;
 use crate::replicated::cluster::rejected::ChangeRejected;
-use crate::replicated::cluster::{CLUSTER_GROUP, Change, Cluster, Join, NodeStatus};
+use crate::replicated::cluster::{CLUSTER_GROUP, Change, Cluster};
 use crate::replicated::messages::{Body, Reply};
-use crate::replicated::settings::{
-    ASK_AGAIN, LedgerFailure, PROPOSE_WITHIN, Settings, TooOld, known,
-};
-use proto::NodeId;
+use crate::replicated::settings::{ASK_AGAIN, LedgerFailure, PROPOSE_WITHIN, TooOld, known};
 use proto::machine::Level;
+use proto::{MonoMs, NodeId};
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// A node that was removed while it was cut off gets no more entries of group 0. So a node that has
+/// had none for this long asks whether it is still listed.
+const UNLED: Duration = Duration::from_secs(5);
 
 impl Replicated {
     /// Reports this build's level until group 0 has stored it. Raises the cluster's level when that
     /// is possible and this node leads group 0. Stops serving if the cluster's level is too high
-    /// for this build.
+    /// for this build, or if the cluster no longer lists this node.
     pub(in crate::replicated) async fn keep_level(self) {
         let me = self.0.me();
         let knows = self.0.settings.level;
         let mut news = self.known();
+        let mut may_be_removed = false;
         loop {
             let now = news.borrow_and_update().clone();
             let told = now.agreed && now.cluster.nodes.get(&me).is_some_and(|n| n.level == knows);
             let kept = match known(now.cluster.level, knows) {
-                Ok(()) if !told => self.say_level(knows).await,
-                kept => kept,
+                Ok(()) if !told || may_be_removed => self.say_level(knows).await,
+                kept => kept.map_err(LedgerFailure::from),
             };
-            if let Err(too_old) = kept {
-                self.break_down(LedgerFailure::TooOld(too_old));
+            if let Err(failure) = kept {
+                self.break_down(failure);
                 return;
             }
             let raise = now.cluster.raisable().filter(|_| told);
@@ -54,32 +59,35 @@ impl Replicated {
             if told && !placed {
                 self.say_zone().await;
             }
-            match told && placed && raise.is_none() {
-                true => drop(news.changed().await),
-                false => drop(tokio::time::timeout(ASK_AGAIN, news.changed()).await),
-            }
+            let pause = if told && placed && raise.is_none() { UNLED } else { ASK_AGAIN };
+            let is_quiet = tokio::time::timeout(pause, news.changed()).await.is_err();
+            may_be_removed = is_quiet && pause == UNLED && self.is_unled();
         }
     }
 
-    /// Returns true if group 0 has the zone in which this node runs. Founders are stored before
-    /// they can report a zone, and a node may restart in another one. Only active nodes are
-    /// compared: the report is a new join, and must not bring back a node that is to leave.
+    /// Returns true if no leader of group 0 has been in contact with this node for a while.
+    fn is_unled(&self) -> bool {
+        self.here(CLUSTER_GROUP).is_none_or(|here| {
+            let led = MonoMs(here.led_at.load(Ordering::Relaxed));
+            Duration::from_millis(self.0.clock.mono().since(led)) >= UNLED
+        })
+    }
+
+    /// Returns true if group 0 has the zone in which this node runs. Initial nodes are stored before
+    /// they can report a zone, and a node may restart in another one.
     fn is_placed(&self, cluster: &Cluster) -> bool {
-        let listed = cluster.nodes.get(&self.0.me());
-        let listed = listed.filter(|listed| listed.standing == NodeStatus::Active);
-        listed.is_none_or(|listed| listed.zone == self.0.settings.zone)
+        cluster.nodes.get(&self.0.me()).is_none_or(|listed| listed.zone == self.0.settings.zone)
     }
 
     /// Reports this node's zone once.
     async fn say_zone(&self) {
-        let Settings { node, zone, level, .. } = &self.0.settings;
-        let join = Join { node: *node, disk: self.0.disk, zone: zone.clone(), level: *level };
+        let change = Change::SetZone(self.0.me(), self.0.settings.zone.clone());
         // The result shows in the next state of group 0. Until then the report is repeated.
-        let _seen = self.have_changed(Change::Join(join.clone()), Body::Join(join)).await;
+        let _seen = self.have_changed(change).await;
     }
 
     /// Reports this build's level once, to the leader of group 0.
-    async fn say_level(&self, knows: Level) -> Result<(), TooOld> {
+    async fn say_level(&self, knows: Level) -> Result<(), LedgerFailure> {
         let me = self.0.me();
         let leader = match self.change(Change::Know(me, knows)).await {
             Ok(answer) => return self.heard_of_level(answer, knows).map(drop),
@@ -90,9 +98,9 @@ impl Replicated {
             (self.0.living)().into_iter().filter(|node| *node != me).collect();
         let asked = leader.or_else(|| self.leader(CLUSTER_GROUP)).into_iter().chain(others);
         for node in asked {
-            let body = Body::Know(knows);
+            let body = Body::Change(Change::Know(me, knows));
             let reply = self.0.lines.call(node, Lane::Consensus, PROPOSE_WITHIN, body).await;
-            if let Ok(Reply::Stood(answer)) = reply
+            if let Ok(Reply::Changed(answer)) = reply
                 && self.heard_of_level(answer, knows)?
             {
                 return Ok(());
@@ -106,26 +114,17 @@ impl Replicated {
         &self,
         answer: Result<Cluster, ChangeRejected>,
         knows: Level,
-    ) -> Result<bool, TooOld> {
+    ) -> Result<bool, LedgerFailure> {
         match answer {
             Ok(cluster) => {
                 self.0.learn(cluster, true);
                 Ok(true)
             }
-            Err(ChangeRejected::TooOld { agreed }) => Err(TooOld { agreed, knows }),
-            // The cluster is not founded, or this node has not joined yet.
-            Err(
-                ChangeRejected::NotFounded
-                | ChangeRejected::OtherDisk
-                | ChangeRejected::Unknown
-                | ChangeRejected::TooFew
-                | ChangeRejected::NotEverybody
-                | ChangeRejected::Stale { .. }
-                | ChangeRejected::TooManySplits
-                | ChangeRejected::DocumentTooLarge
-                | ChangeRejected::DocumentsTooLarge
-                | ChangeRejected::TooManyDocuments { .. },
-            ) => Ok(false),
+            Err(ChangeRejected::TooOld { agreed }) => Err(TooOld { agreed, knows }.into()),
+            // Group 0 had listed this node before the node got its id.
+            Err(ChangeRejected::Unknown) => Err(LedgerFailure::Removed(self.0.me())),
+            // Group 0 has not stored the initial nodes yet.
+            Err(_) => Ok(false),
         }
     }
 }

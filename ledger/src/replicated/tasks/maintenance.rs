@@ -131,6 +131,33 @@ impl Replicated {
         }
     }
 
+    /// Hands all groups that this node leads over to other voters, so that its stop causes no
+    /// elections. Returns once each has another leader, or has no voter that could take it. The
+    /// caller sets the time limit. From now on this node starts no election.
+    pub async fn resign(&self) {
+        self.0.resigned.store(true, Ordering::Relaxed);
+        // Groups that arrive meanwhile come from nodes that stop too. Waiting for them would only
+        // pass them back and forth.
+        let mut led = self.local_replicas();
+        led.retain(|here| here.replica.role().leads);
+        while !led.is_empty() {
+            tokio::time::sleep(Duration::from_millis(self.0.settings.timers.heartbeat_ms)).await;
+            let living = (self.0.living)();
+            led.retain(|here| {
+                let leader = here.replica.role().leader;
+                let voters = here.replica.members().voters;
+                let others = voters.iter().filter(|it| **it != self.0.me() && living.contains(it));
+                // The others need a majority without this node.
+                leader.is_none_or(|it| it == self.0.me()) && 2 * others.count() > voters.len()
+            });
+        }
+    }
+
+    /// Returns true once [`Self::resign`] has been called.
+    pub fn has_resigned(&self) -> bool {
+        self.0.resigned.load(Ordering::Relaxed)
+    }
+
     /// Starts an election if there was no contact with a leader for too long. The timeout depends
     /// on the node's place in the plan, so that two nodes rarely start at once. It also has a
     /// random part, so that it does not depend on the plan alone.
@@ -147,7 +174,7 @@ impl Replicated {
         let patience = least + (most - least) * (place * 1_000 + chance) / (places * 1_000);
         let now = self.0.clock.mono();
         let heard = MonoMs(here.heard_at.load(Ordering::Relaxed));
-        if now.since(heard) >= patience && here.may_stand(self.0.me()) {
+        if now.since(heard) >= patience && here.may_stand(self.0.me()) && !self.has_resigned() {
             *asked += 1;
             here.heard_at.store(now.0, Ordering::Relaxed);
             here.replica.stand_for_election().await;
@@ -198,7 +225,7 @@ impl Replicated {
     }
 
     /// Returns the cluster as agreed in group 0, or `None` before this node has received it. The
-    /// plan of the founders is no reason to move replicas, because it may be long out of date.
+    /// plan from the time of its join is no reason to move replicas, because it may be long out of date.
     pub(in crate::replicated) fn agreed(&self) -> Option<Arc<ClusterInfo>> {
         Some(self.0.known()).filter(|known| known.agreed)
     }
@@ -226,18 +253,20 @@ impl Replicated {
         let mut lags = here.replica.lags();
         // A learner that had caught up and is unreachable now must not replace a voter that works.
         lags.retain(|node, _| living.contains(node) || !wanted.contains(node));
-        // Dead nodes need not catch up. They receive the change when they return.
-        let nodes = known.cluster.nodes.iter();
-        let dead = nodes.filter(|(_, node)| node.standing == NodeStatus::Dead);
-        lags.extend(dead.map(|(id, _)| (*id, Some(0))));
+        // Dead and removed nodes need not catch up. Dead ones get the change when they return.
+        let is_gone = |node: &&NodeId| match known.cluster.nodes.get(node) {
+            Some(listed) => listed.standing == NodeStatus::Dead,
+            None => node.0 <= known.cluster.last_id,
+        };
+        lags.extend(members.learners.iter().filter(is_gone).map(|node| (*node, Some(0))));
         let needed = needed(&members.voters, &known.cluster, living);
         next_step(&members, &lags, &wanted, &listen, &needed)
     }
 
     /// Hands at most one group over to its preferred leader, if that node has been fit for a while.
     /// Groups in which this node has no vote are all handed over at once, because they accept no
-    /// writes until then. All groups are handed over if this node's clock has been wrong for a
-    /// while. The others wait while the plan is about to change, because the next plan may prefer
+    /// writes until then. All groups are handed over if this node is about to stop, or if its clock
+    /// has been wrong for a while. The others wait while the plan is about to change, because the next plan may prefer
     /// other leaders. Groups without quorum are left out: a leader that hands over sends no
     /// heartbeats, so it would not notice that it was replaced.
     async fn give_back(
@@ -253,15 +282,16 @@ impl Replicated {
         let waits = memory.silent.values().any(dead_soon)
             && known.as_ref().is_some_and(|known| changes_soon(&known.cluster, living));
         let has_wrong_clock = self.clock_error_ms().is_some();
+        let has_resigned = self.has_resigned();
         let mut handed = false;
         for here in leading {
             let group = here.replica.group;
             let looks = memory.fit.entry(group).or_default();
             let members = here.replica.members();
             let voted_out = !members.voters.contains(&self.0.me());
-            let must_go = voted_out || has_wrong_clock && !members.joint;
+            let must_go = voted_out || (has_wrong_clock || has_resigned) && !members.joint;
             // If all clocks were set at once, the next comparison shows that none is wrong.
-            let enough = if voted_out { 1 } else { STABLE_LOOKS };
+            let enough = if voted_out || has_resigned { 1 } else { STABLE_LOOKS };
             match self.successor(known.as_deref(), here, living, must_go) {
                 None => *looks = 0,
                 Some(node) => {
@@ -297,9 +327,11 @@ impl Replicated {
                 && (voted_out || self.0.clocks().is_fit(*node))
                 && matches!(lags.get(node), Some(Some(lag)) if *lag <= LAG_MAX)
         };
-        let wanted = known.and_then(|known| known.plan.get(&here.replica.group)?.first().copied());
-        let wanted = wanted.filter(|node| !members.joint && fit(node));
-        let any_voter = || members.voters.iter().copied().find(fit);
+        let planned = known.and_then(|known| known.plan.get(&here.replica.group));
+        let planned = planned.map_or(&[][..], Vec::as_slice);
+        let wanted = planned.first().copied().filter(|node| !members.joint && fit(node));
+        // The order of the plan spreads the groups of a node over the others.
+        let any_voter = || planned.iter().chain(&members.voters).copied().find(fit);
         wanted.or_else(|| if must_go { any_voter() } else { None })
     }
 
@@ -321,16 +353,14 @@ impl Replicated {
         }
         let tends_since = *memory.tends_since.get_or_insert(now);
         let founded = self.read_stale(CLUSTER_GROUP, CLUSTER_KEY).ok().flatten().is_some();
-        let founders = self.0.founders().clone();
-        if let (false, Some(founders)) = (founded, founders) {
-            self.request_change(Change::Found(self.0.as_founded(&founders))).await;
+        if !founded {
+            self.request_change(Change::Found(self.0.member.initial.cluster())).await;
             return;
         }
         for (node, listed) in &known.cluster.nodes {
             let Some(since) = memory.silent.get(node) else {
                 if listed.standing == NodeStatus::Dead && *node != self.0.me() {
-                    // The node has returned with its disk. One with another disk is refused
-                    // earlier.
+                    // The node has returned with its disk.
                     self.request_change(Change::Stand(*node, NodeStatus::Active)).await;
                 }
                 continue;
@@ -360,21 +390,15 @@ impl Replicated {
     }
 }
 
-/// Returns the active nodes.
-fn active(cluster: &Cluster) -> impl Iterator<Item = NodeId> {
-    let active = cluster.nodes.iter().filter(|(_, node)| node.standing == NodeStatus::Active);
-    active.map(|(id, _)| *id)
-}
-
 /// Returns true if enough active nodes are alive to hold every replica.
 fn replaceable(cluster: &Cluster, living: &BTreeSet<NodeId>) -> bool {
-    active(cluster).filter(|node| living.contains(node)).count() >= usize::from(cluster.replicas)
+    cluster.active().filter(|node| living.contains(node)).count() >= usize::from(cluster.replicas)
 }
 
 /// Returns true if the plan is about to change. An active node is unreachable, and the others
 /// replace it unless it returns within the grace period.
 fn changes_soon(cluster: &Cluster, living: &BTreeSet<NodeId>) -> bool {
-    active(cluster).any(|node| !living.contains(&node)) && replaceable(cluster, living)
+    cluster.active().any(|node| !living.contains(&node)) && replaceable(cluster, living)
 }
 
 /// Returns the nodes whose vote a group needs: all that are active and alive, while one of its
@@ -388,7 +412,7 @@ fn needed(
     if voters.is_subset(living) {
         return BTreeSet::new();
     }
-    active(cluster).filter(|node| living.contains(node)).collect()
+    cluster.active().filter(|node| living.contains(node)).collect()
 }
 
 /// Carries out one change of members, then frees its permit.
@@ -474,7 +498,8 @@ fn next_step(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replicated::cluster::{DiskId, NodeEntry};
+    use crate::replicated::cluster::NodeEntry;
+    use crate::store::DiskId;
     use proto::machine::Level;
 
     fn nodes<const N: usize>(ids: [u64; N]) -> BTreeSet<NodeId> {
@@ -546,7 +571,15 @@ mod tests {
             (NodeId(id), NodeEntry { disk, zone, standing, level: Level::FIRST })
         };
         let nodes = listed.map(entry).into();
-        Cluster { version: 1, partitions: 4, replicas: 3, nodes, lossy: 0, level: Level::FIRST }
+        Cluster {
+            version: 1,
+            partitions: 4,
+            replicas: 3,
+            nodes,
+            lossy: 0,
+            level: Level::FIRST,
+            last_id: N as u64,
+        }
     }
 
     #[test]

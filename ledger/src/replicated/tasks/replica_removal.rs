@@ -42,7 +42,7 @@ impl Replicated {
             for here in unwanted {
                 let given = here.given.load(Ordering::Relaxed);
                 if ledger.is_dismissed(here.replica.group).await && ledger.is_left(&here) {
-                    ledger.remove(here, given).await;
+                    ledger.remove_replica(here, given).await;
                 }
             }
             drop(turn);
@@ -97,7 +97,7 @@ impl Replicated {
     }
 
     /// Removes a replica, unless it has received data since `given` was read.
-    async fn remove(&self, here: Arc<LocalReplica>, given: u64) {
+    async fn remove_replica(&self, here: Arc<LocalReplica>, given: u64) {
         let group = here.replica.group;
         let core = &self.0;
         let _turn = core.changing.lock().await;

@@ -1,7 +1,6 @@
 use super::*;
-use crate::ready::Expect;
+use crate::Member;
 use crate::view::{Parts, View};
-use crate::{Foundation, Member};
 use h3o::LatLng;
 use proptest::prelude::*;
 use proto::NodeId;
@@ -130,21 +129,10 @@ proptest! {
 
 fn view(members: u64, first: u64, table: &SplitTable) -> View {
     let address = "127.0.0.1:1".parse().unwrap();
-    let member = |id: u64| Member {
-        id: NodeId(id),
-        generation: 1,
-        peer: address,
-        http: address,
-        zone: String::new(),
-        weight: 1,
-        version: String::new(),
-        split_version: 0,
-    };
+    let member = |id: u64| Member::at(NodeId(id), address);
     View::new(Parts {
         me: NodeId(first),
         members: (first..first + members).map(member).collect(),
-        expect: Expect::Itself,
-        foundation: Some(Foundation { initial: BTreeSet::from([NodeId(first)]), partitions: 64 }),
         splits: Arc::new(table.clone()),
         fault: None,
     })

@@ -19,8 +19,8 @@ use utoipa::{IntoParams, ToSchema};
 
 /// Returns 200 while the process answers.
 ///
-/// The reply has a second line, `lossy`, if the cluster ever continued without a majority of its
-/// disks. Changes that only the lost disks had are then missing.
+/// The reply has a second line, `lossy`, if the cluster has continued without a majority of its
+/// disks, until an operator acknowledges that. Changes that only the lost disks had are missing.
 #[utoipa::path(
     get,
     path = "/healthz",
@@ -191,6 +191,47 @@ pub(in crate::http) async fn activate(
     call.identity().operates()?;
     call.log_change();
     app.facts.stand(node.0, false).await?;
+    Ok(Json(app.facts.partitions()).into_response())
+}
+
+/// Deletes a node that was drained or replaced from the list of nodes.
+///
+/// For operators. The node must be stopped, and no partition may count on its vote. Its data
+/// directory can never be used again.
+#[utoipa::path(
+    delete,
+    path = "/v1/cluster/nodes/{id}",
+    tag = "cluster",
+    params(("id" = String, Path)),
+    responses((status = 200, description = "The partitions", body = Partitions), openapi::RemoveNode),
+)]
+pub(in crate::http) async fn remove_node(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(node): Id<NodeNumber>,
+) -> Reply {
+    call.identity().operates()?;
+    call.log_change();
+    app.facts.remove(node.0, &app.live.cluster_state().await).await?;
+    Ok(Json(app.facts.partitions()).into_response())
+}
+
+/// Ends the warning that data may be lost, which `hansom ledger unsafe-recover` has raised.
+///
+/// For operators.
+#[utoipa::path(
+    post,
+    path = "/v1/cluster/acknowledge-loss",
+    tag = "cluster",
+    responses((status = 200, description = "The partitions", body = Partitions), openapi::Operations),
+)]
+pub(in crate::http) async fn acknowledge_loss(
+    State(app): State<App>,
+    call: RequestContext,
+) -> Reply {
+    call.identity().operates()?;
+    call.log_change();
+    app.facts.acknowledge_loss().await?;
     Ok(Json(app.facts.partitions()).into_response())
 }
 

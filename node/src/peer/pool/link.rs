@@ -7,6 +7,7 @@ use crate::peer::calls::PeerClient;
 use crate::peer::codec::{call_context, transport};
 use crate::peer::encryption::Private;
 use crate::peer::handshake;
+use crate::peer::handshake::HandshakeRefusal::Starting;
 use crate::peer::handshake::{HelloError, Identity};
 use crate::random::SeededRandom;
 use actors::runtime::deps::RandomSource;
@@ -217,7 +218,7 @@ pub(super) async fn keep(
             }
             // A peer that is not running refuses every dial. Another node at its address is worth
             // one warning.
-            Ok(Err(error @ HelloError::Io(_))) => {
+            Ok(Err(error @ (HelloError::Io(_) | HelloError::WereTurnedAway(Starting)))) => {
                 tracing::debug!(%member, %at, %error, "cannot reach the peer");
             }
             Ok(Err(error)) if failures == 0 => {

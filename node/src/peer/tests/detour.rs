@@ -11,14 +11,7 @@ async fn what_cannot_go_straight_goes_through_a_third_node_once() {
     let members = view(ONE, &[(TWO, 1), (THREE, 1)]);
     let mut parts: Vec<Member> = members.members().to_vec();
     parts.iter_mut().filter(|member| member.id == THREE).for_each(|member| member.peer = astray);
-    let seen = View::new(Parts {
-        me: ONE,
-        members: parts,
-        expect: Expect::Itself,
-        foundation: None,
-        splits: Arc::default(),
-        fault: None,
-    });
+    let seen = View::of(ONE, parts);
     let key = (0..).find(|key| seen.cell_owner(*key) == Some(THREE)).unwrap();
     let clock = Arc::clone(&one.clock) as Arc<dyn Clock>;
     let metrics = Arc::new(Metrics::default());

@@ -87,7 +87,7 @@ pub enum Fault {
     /// every partition has all its replicas, because a partition cannot survive the permanent loss
     /// of a majority of its disks.
     Wipe(Whom),
-    /// A machine loses its disks, and returns under its old id. The cluster must refuse it.
+    /// A machine loses its disks, and starts again with the same flags. It must join under a new id.
     Blank(Whom),
     /// The region in use loses all machines and disks. At the end, all clients use the next one.
     RegionLoss,
@@ -96,7 +96,6 @@ pub enum Fault {
 /// The kind of a fault, for counts and flags.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[expect(missing_docs, reason = "the variants are named after the faults")]
 pub enum Kind {
     Crash,
     CrashInSync,

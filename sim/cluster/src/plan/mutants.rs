@@ -26,10 +26,12 @@ pub struct Mutant {
     pub regions: bool,
     /// Whether it shows only where an operator opens the live map.
     pub map: bool,
+    /// Whether it shows only in runs that bootstrap clusters.
+    pub bootstrap: bool,
 }
 
 /// All mistakes.
-pub const ALL: [Mutant; 24] = [
+pub const ALL: [Mutant; 25] = [
     mutant("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
     mutant("ack-before-sync", "a write counts as durable before the sync", POWER),
     mutant("vote-not-written", "a vote is sent but not written to disk", POWER),
@@ -67,6 +69,10 @@ pub const ALL: [Mutant; 24] = [
         map: true,
         ..mutant("view-shows-moved", "the live map shows a car in two cells", LATE)
     },
+    Mutant {
+        bootstrap: true,
+        ..mutant("bootstrap-with-majority", "a majority of the seeds bootstraps a cluster", &[])
+    },
 ];
 
 /// Elections while disks are slow, and power cuts before writes are synced.
@@ -78,7 +84,17 @@ const CUTS: &[Kind] = &[Kind::Isolate, Kind::Halves, Kind::Mute, Kind::Pause];
 const LATE: &[Kind] = &[Kind::SlowLink, Kind::LossyLink, Kind::Isolate, Kind::Halves];
 
 const fn mutant(name: &'static str, what: &'static str, kinds: &'static [Kind]) -> Mutant {
-    Mutant { name, what, kinds, rush: false, pays: false, calls: false, regions: false, map: false }
+    Mutant {
+        name,
+        what,
+        kinds,
+        rush: false,
+        pays: false,
+        calls: false,
+        regions: false,
+        map: false,
+        bootstrap: false,
+    }
 }
 
 const fn paid(name: &'static str, what: &'static str) -> Mutant {
@@ -104,6 +120,7 @@ impl Mutant {
             (self.calls, "--emergencies"),
             (self.regions, "--regions=2"),
             (self.map, "--map"),
+            (self.bootstrap, "--bootstrap"),
         ];
         let manners = manners.into_iter().filter(|(is, _)| *is).map(|(_, flag)| flag.into());
         manners.chain(only).collect()

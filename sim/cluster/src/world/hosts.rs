@@ -1,6 +1,5 @@
 //! The names and addresses of the simulated machines.
 
-use proto::NodeId;
 use std::net::SocketAddr;
 
 /// The most machines of a run, with those that join.
@@ -21,7 +20,7 @@ pub fn sos(index: usize) -> SocketAddr {
     format!("{}:9001", ip(index)).parse().expect("an address")
 }
 
-/// The name of a node's host, which is also the node's name in answers.
+/// The name of a host. The node on it often has the same id, but gets that from its cluster.
 pub fn name(index: usize) -> String {
     format!("n{}", index + 1)
 }
@@ -30,9 +29,4 @@ pub fn name(index: usize) -> String {
 pub fn names(machines: impl IntoIterator<Item = usize>) -> String {
     let names: Vec<String> = machines.into_iter().map(name).collect();
     names.join(" ")
-}
-
-/// The machine index of a node: its number minus one.
-pub fn seat(node: NodeId) -> usize {
-    usize::try_from(node.0).unwrap_or(usize::MAX).wrapping_sub(1)
 }

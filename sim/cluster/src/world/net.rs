@@ -4,7 +4,7 @@
 use super::{hosts, libc_overrides};
 use crate::random::SeededRng;
 use futures_util::future::BoxFuture;
-use membership::Datagrams;
+use membership::{Address, Datagrams};
 use node::net::{BoxStream, Listener, Net};
 use std::collections::BTreeMap;
 use std::io;
@@ -74,6 +74,14 @@ impl Net for Simulated {
                 return Ok(Box::new(door) as Box<dyn Listener>);
             }
             Ok(Box::new(SimListener(listener)) as Box<dyn Listener>)
+        })
+    }
+    fn resolve<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async move {
+            Ok(vec![match address {
+                Address::Ip(at) => *at,
+                Address::Name { host, port } => (turmoil::lookup(host.as_str()), *port).into(),
+            }])
         })
     }
     fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {

@@ -10,14 +10,13 @@ use crate::world::hosts::MACHINES_MAX;
 pub use crate::world::hosts::http;
 use crate::world::hosts::ip;
 pub use crate::world::hosts::name;
-use crate::world::hosts::seat;
 use crate::world::libc_overrides::{self, EPOCH};
 use crate::world::net::{PacketLoss, Simulated};
 use crate::world::provider::SimulatedProvider;
-use crate::world::replicas::Replicas;
+use crate::world::replicas::{Machines, Replicas};
 use crate::world::sink::SimulatedSink;
 use clap::Parser;
-use ledger::replicated::Retention;
+use ledger::replicated::{Origin, Retention};
 use ledger::{MemoryDisk, Replicated, TaskMonitor};
 use node::channel::Channel;
 use node::metrics::{AskLabels, Metrics};
@@ -25,7 +24,7 @@ use node::payments::provider::Provider;
 use node::random::SeededRandom;
 use node::startup::{PriorityThreads, Storage};
 use node::{Config, Node, NodeDeps};
-use proto::{GroupId, WallMs};
+use proto::{GroupId, NodeId, WallMs};
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -59,6 +58,9 @@ pub struct Plan {
     pub founders: usize,
     /// Number of regions.
     pub regions: usize,
+    /// Whether empty seeds wait for a call from a cluster that exists, as they do by default. Runs
+    /// with riders save that time.
+    pub seeds_wait: bool,
     /// Duration of a disk sync.
     pub sync_takes: Duration,
     /// How long one client request keeps a node busy.
@@ -74,20 +76,16 @@ pub struct Plan {
 }
 
 fn config(index: usize, region: usize, plan: &Plan, seeds: &[usize]) -> Config {
-    let id = (index + 1).to_string();
     let http = http(index).to_string();
-    let peer = |node: usize| format!("{}:7101", ip(node));
-    let founders = region * plan.founders..(region + 1) * plan.founders;
-    let found: Vec<String> = founders.clone().map(|n| format!("{}={}", n + 1, peer(n))).collect();
-    let partitions = PARTITIONS.to_string();
-    let mut words: Vec<String> = ["node", "--node-id", &id, "--http", &http].map(Into::into).into();
-    if founders.contains(&index) {
-        words.extend(["--initial-nodes".into(), found.join(",")]);
-        words.extend(["--partitions".into(), partitions]);
-    } else {
-        let seeds: Vec<String> = seeds.iter().map(|seed| peer(*seed)).collect();
-        words.extend(["--seeds".into(), seeds.join(",")]);
-        words.extend(["--peer".into(), peer(index)]);
+    let peer = format!("{}:7101", ip(index));
+    let seeds: Vec<String> = seeds.iter().map(|seed| format!("{}:7101", name(*seed))).collect();
+    let mut words: Vec<String> =
+        ["node", "--seeds", &seeds.join(","), "--peer", &peer, "--http", &http]
+            .map(Into::into)
+            .into();
+    words.push(format!("--partitions={PARTITIONS}"));
+    if !plan.seeds_wait {
+        words.push("--bootstrap-wait-ms=0".into());
     }
     // Regions do not trust each other's nodes.
     let key = format!("known to all who read this{}", "!".repeat(region));
@@ -120,7 +118,7 @@ pub struct Machine {
     region: usize,
     plan: Rc<Plan>,
     air: PacketLoss,
-    /// The nodes that it contacts to join, unless it is a founder.
+    /// The machines in its `--seeds`.
     seeds: Vec<usize>,
     disks: RefCell<Disks>,
     off: Off,
@@ -227,7 +225,7 @@ impl Cluster {
         };
         for region in 0..cluster.plan.regions {
             for _ in 0..cluster.plan.founders {
-                cluster.add_to(region, sim);
+                cluster.add_to(region, cluster.first_of(region), sim);
             }
         }
         Rc::new(cluster)
@@ -235,10 +233,20 @@ impl Cluster {
 
     /// Adds one more machine to the simulation, and starts it. Returns its index.
     pub fn add(&self, sim: &mut turmoil::Sim<'_>) -> usize {
-        self.add_to(self.region.get(), sim)
+        self.add_to(self.region.get(), self.kept(), sim)
     }
 
-    fn add_to(&self, region: usize, sim: &mut turmoil::Sim<'_>) -> usize {
+    /// Does the same with a machine that has the seed list of the first ones.
+    pub fn add_with_first_seeds(&self, sim: &mut turmoil::Sim<'_>) -> usize {
+        self.add_to(self.region.get(), self.first_of(self.region.get()), sim)
+    }
+
+    /// The machines that bootstrap the cluster of a region.
+    fn first_of(&self, region: usize) -> Vec<usize> {
+        (region * self.plan.founders..(region + 1) * self.plan.founders).collect()
+    }
+
+    fn add_to(&self, region: usize, seeds: Vec<usize>, sim: &mut turmoil::Sim<'_>) -> usize {
         let index = self.size();
         assert!(index < MACHINES_MAX, "more than MACHINES_MAX machines");
         let machine = Rc::new(Machine {
@@ -246,7 +254,7 @@ impl Cluster {
             region,
             plan: Rc::clone(&self.plan),
             air: self.air.clone(),
-            seeds: self.kept(),
+            seeds,
             disks: RefCell::default(),
             off: Off::default(),
             starts: Cell::new(0),
@@ -329,10 +337,24 @@ impl Cluster {
         self.those(|machine| machine.on.get() && machine.ledger.borrow().is_some())
     }
 
-    /// Whether the node of a machine is a founder, or has joined the cluster.
+    /// Whether the node of a machine runs as a member of a cluster.
     pub fn belongs(&self, index: usize) -> bool {
-        let ledger = self.machine(index).ledger.borrow().clone();
-        ledger.is_some_and(|ledger| ledger.known().borrow().cluster.version > 0)
+        self.machine(index).ledger.borrow().is_some()
+    }
+
+    /// What is durable on a machine's disk about its cluster.
+    pub fn origin(&self, index: usize) -> Option<Origin> {
+        Origin::durable_on(&self.machine(index).disks.borrow().log)
+    }
+
+    /// The id of the node on a machine's disk.
+    pub fn node_id(&self, index: usize) -> Option<NodeId> {
+        Some(self.origin(index)?.member?.1.node)
+    }
+
+    fn machines_of_nodes(&self) -> Machines {
+        let of = |index| Some((self.node_id(index)?, index));
+        Machines(self.kept().into_iter().filter_map(of).collect())
     }
 
     /// Whether a machine was started at or before this time, and has run since.
@@ -438,7 +460,7 @@ impl Cluster {
             let status = ledger.as_ref().filter(|_| self.shows(machine))?.replicas();
             Some((machine.index, status.into_iter().map(|status| (status.group, status)).collect()))
         };
-        Replicas(machines.iter().filter_map(of).collect())
+        Replicas(machines.iter().filter_map(of).collect(), self.machines_of_nodes())
     }
 
     /// How often each running node has served its part of the live map since its start.
@@ -463,8 +485,11 @@ impl Cluster {
         });
         let newest = known.filter(|known| known.agreed).max_by_key(|known| known.cluster.version);
         let plan = newest.map(|known| known.plan.clone()).unwrap_or_default();
+        let machines = self.machines_of_nodes();
         plan.into_iter()
-            .map(|(group, nodes)| (group, nodes.into_iter().map(seat).collect()))
+            .map(|(group, nodes)| {
+                (group, nodes.into_iter().map(|node| machines.of(node)).collect())
+            })
             .collect()
     }
 }

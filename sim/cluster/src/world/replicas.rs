@@ -1,14 +1,26 @@
 //! What each machine says of its replicas.
 
 use crate::plan::schedule::PARTITIONS;
-use crate::world::hosts::{name, seat};
+use crate::world::hosts::{MACHINES_MAX, name};
 use ledger::replicated::ReplicaStatus;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Replica states by machine and group.
 #[derive(Debug, Clone, Default)]
-pub struct Replicas(pub BTreeMap<usize, BTreeMap<GroupId, ReplicaStatus>>);
+pub struct Replicas(pub BTreeMap<usize, BTreeMap<GroupId, ReplicaStatus>>, pub Machines);
+
+/// The machine that has the disk of each node.
+#[derive(Debug, Clone, Default)]
+pub struct Machines(pub BTreeMap<NodeId, usize>);
+
+impl Machines {
+    /// The machine of a node. For a node whose disk is gone, an index that no machine has.
+    pub fn of(&self, node: NodeId) -> usize {
+        let nowhere = || MACHINES_MAX + usize::try_from(node.0).expect("ids are small");
+        self.0.get(&node).copied().unwrap_or_else(nowhere)
+    }
+}
 
 impl Replicas {
     /// The leader of a group and its replica state. If several claim to lead, the one with the
@@ -30,14 +42,15 @@ impl Replicas {
     pub fn voters(&self, group: GroupId) -> BTreeSet<usize> {
         let all = self.0.values().filter_map(|all| all.get(&group));
         let newest = all.max_by_key(|status| (status.leads, status.term, status.applied));
-        newest.map(|s| s.voters.iter().map(|node| seat(*node)).collect()).unwrap_or_default()
+        newest.map(|s| s.voters.iter().map(|node| self.1.of(*node)).collect()).unwrap_or_default()
     }
 
     /// What decides elections in a group, by machine.
     pub fn standing(&self, group: GroupId) -> BTreeMap<usize, Standing> {
         let of = |(index, all): (&usize, &BTreeMap<GroupId, ReplicaStatus>)| {
             let ReplicaStatus { quorums, may_stand, last, .. } = all.get(&group)?;
-            let seats = |voters: &BTreeSet<NodeId>| voters.iter().copied().map(seat).collect();
+            let seats =
+                |voters: &BTreeSet<NodeId>| voters.iter().map(|node| self.1.of(*node)).collect();
             let quorums = quorums.iter().map(seats).collect();
             let last = (last.0.0, last.1);
             Some((*index, Standing { may_stand: *may_stand, quorums, last }))

@@ -3,6 +3,7 @@
 //!
 //! * `SIM_SEED=7 cargo t-sim --test it` runs that one seed.
 //! * `SIM_SEEDS=100 ...` runs that many.
+//! * `SIM_FULL=1 ...` runs all seeds that once found a mistake, as `.ci/run --full` does.
 //! * `RACES=1000 cargo t-sim --test it races` runs each race that often.
 //! * `SIM_TRACES=<dir> ...` writes traces that differ to that folder, for `diff`.
 
@@ -28,8 +29,11 @@ use std::time::Duration;
 
 /// Number of runs with a crash in CI. Each takes a second.
 const SEEDS: u64 = 8;
-/// Storms that once found a mistake, and which. `.ci/run` runs more of them, which are not listed
-/// here: 87, 129, 142, 145, 221.
+/// Number of runs of a bootstrap in CI. `cargo sim --bootstrap` runs more.
+const BOOTSTRAPS: u64 = 12;
+/// How many of [`FOUND`] are run without `SIM_FULL=1`.
+const FOUND_IN_THE_GATE: usize = 12;
+/// Storms that once found a mistake, and which. Seeds 87, 129, 142, 145 and 221 also found one.
 const FOUND: &[(u64, &str)] = &[
     (6, "a replica that had moved away lost its log, and voted for a leader with half of it"),
     (11, "nodes with a majority of each partition were not ready while a dead one was a member"),
@@ -132,13 +136,23 @@ fn judge_takeover(seed: u64, run: &Run, down: Duration) {
 }
 
 #[test]
-fn a_machine_whose_disk_comes_back_empty_is_refused_and_costs_nothing_that_was_acked() {
+fn a_machine_whose_disk_comes_back_empty_joins_as_a_new_node_and_costs_nothing_that_was_acked() {
     let seed = number("SIM_SEED").unwrap_or(1);
     let down = Duration::from_secs(5);
     let run = quiet(seed, Some((Fault::Blank(Whom::Leader(1)), down)));
     judge(seed, &run, Manners::Quiet);
-    let refused = matches!(&run.said[..], [said] if said.contains("another disk"));
-    assert!(refused, "seed {seed}: the node was not refused: {:?}\n{}", run.said, replay(seed));
+    assert_eq!(run.said, [""; 0], "seed {seed}: a node ended by itself");
+    let joins = run.trace.grep(&["joined a cluster"]);
+    assert!(matches!(&joins[..], [join] if join.contains("n4")), "seed {seed}: {joins:?}");
+}
+
+#[test]
+fn one_seed_list_gives_one_cluster_whatever_happens_during_the_bootstrap() {
+    for seed in seeds(BOOTSTRAPS) {
+        let run = run(&Job::bootstrap(seed, Detail::Story));
+        let broken = &run.outcome.broken;
+        assert!(broken.is_empty(), "{broken:#?}\n{}\n{} --bootstrap", run.story(), replay(seed));
+    }
 }
 
 #[test]
@@ -154,7 +168,8 @@ fn a_node_whose_disk_fails_stops_itself() {
 #[test]
 fn storms_that_found_something_find_it_no_more() {
     let asked = number("SIM_SEED").is_some() || number("SIM_SEEDS").is_some();
-    let found = FOUND.iter().map(|(seed, _)| *seed).collect();
+    let count = if number("SIM_FULL").is_some() { FOUND.len() } else { FOUND_IN_THE_GATE };
+    let found = FOUND.iter().take(count).map(|(seed, _)| *seed).collect();
     let chosen = if asked { seeds(SEEDS) } else { found };
     for seed in chosen {
         let run = storm(seed, Detail::Story);

@@ -34,7 +34,6 @@ use crate::events::{Bus, NatsServer};
 use crate::history::History;
 use crate::incidents::Emergencies;
 use crate::nodes::flags;
-use crate::nodes::metrics::Counters;
 use crate::nodes::process::Plan;
 use crate::nodes::takeover::{By, Probes};
 use crate::provider::Faults;
@@ -126,6 +125,7 @@ impl Settings {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "the script of a run, in the order of its steps")]
     pub(super) async fn play(
         self,
         nemesis: &Nemesis,
@@ -297,13 +297,7 @@ impl Settings {
             called = Some(IncidentFigures::of(&seen, &read.alarms, disturbed));
         }
         let (operated, mut found) = Box::pin(operators.audit()).await;
-        let mut counters = nemesis.before_the_kills();
-        for node in 0..self.nodes {
-            // If a node returns no metrics, the report lacks its figures.
-            if let Ok(text) = client.text_of(node, "/metrics").await {
-                counters.add(&Counters::parse(&text));
-            }
-        }
+        let counters = nemesis.counters(&client, self.nodes).await;
         let run = Run { requests: usize::try_from(ended.rides).unwrap_or(usize::MAX), ..run };
         let city = Report::of(CitySources {
             run,

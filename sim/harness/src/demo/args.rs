@@ -172,6 +172,11 @@ pub struct Args {
     #[arg(long, value_name = "URL", conflicts_with = "policies")]
     pub sink: Option<String>,
 
+    /// Print all figures of the run instead of its summary: latencies, forwards between nodes, and the
+    /// counters of dispatch.
+    #[arg(long)]
+    pub details: bool,
+
     /// Write the report as JSON to this file. With `-`, write it to stdout, and the table to
     /// stderr.
     #[arg(long, value_name = "FILE")]
@@ -213,6 +218,7 @@ city time.
 Examples:
   hansom demo
   hansom demo --stay
+  hansom demo --details
   hansom demo --sink nats://127.0.0.1:4222
   hansom demo --seed 7 --json -
   hansom demo --data ./nyc_hour_20131118 --fleet-size 4500 --speed 30
@@ -322,6 +328,7 @@ impl Args {
             steady,
             policies: self.policies.clone(),
             keep: self.keep,
+            details: self.details,
             page: self.page(),
             stays: self.stay,
             json: self.json,

@@ -57,9 +57,16 @@ impl Nemesis {
         self.cluster().tails()
     }
 
-    /// Returns what killed nodes had counted before they were killed.
-    pub(crate) fn before_the_kills(&self) -> Counters {
-        self.before.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// Returns the sum of what killed nodes had counted, and of what the first `nodes` nodes behind
+    /// `client` count now. A node that returns no metrics is left out.
+    pub(crate) async fn counters(&self, client: &Client, nodes: usize) -> Counters {
+        let mut counters = self.before.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        for node in 0..nodes {
+            if let Ok(text) = client.text_of(node, "/metrics").await {
+                counters.add(&Counters::parse(&text));
+            }
+        }
+        counters
     }
 
     /// Reads a node's counters before it is killed, because they start again from zero.

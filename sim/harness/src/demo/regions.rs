@@ -33,7 +33,6 @@ use crate::clients::region::RegionInUse;
 use crate::clients::workload::Workload;
 use crate::history::{History, Seen, What};
 use crate::nodes::flags;
-use crate::nodes::metrics::Counters;
 use crate::nodes::process::{Cluster, ClusterError, Plan};
 use crate::report::progress::{Progress, say};
 use crate::report::{Harm, PhoneFigures, RegionFigures, Report, Run, Sources};
@@ -84,7 +83,7 @@ impl Regions {
         let first = Nemesis::new(first, Arc::clone(clock));
         // The first region uses its ports when it is ready, so the second one gets others.
         ready(&first, home, clock).await?;
-        let second = Cluster::start_beside(plan(2, &keys.second), settings.nodes);
+        let second = Cluster::start(plan(2, &keys.second));
         let second = Nemesis::new(second.map_err(failed)?, Arc::clone(clock));
         ready(&second, home, clock).await?;
         let doors = first.doors();
@@ -104,9 +103,11 @@ impl Regions {
         self.first.tails() + &self.second.tails()
     }
 
-    /// The names of the nodes of a region.
-    fn names(region: &Nemesis) -> Vec<String> {
-        (0..region.seats()).map(|seat| region.cluster().name(seat)).collect()
+    /// The names of the nodes of region 1 or 2, such as `2/n1`. Each region has its own `n1`.
+    fn names(number: usize, region: &Nemesis) -> Vec<String> {
+        (0..region.seats())
+            .map(|seat| format!("{number}/{}", region.cluster().name(seat)))
+            .collect()
     }
 }
 
@@ -165,6 +166,7 @@ pub(super) async fn run(
     Ok(Finished { report, town, nemesis: regions.second, _home: home })
 }
 
+#[expect(clippy::too_many_lines, reason = "the script of a run, in the order of its steps")]
 async fn play(
     settings: Settings,
     regions: &Regions,
@@ -209,13 +211,10 @@ async fn play(
     )?
     .off_duty();
     let client = workload.client().clone();
-    let names = [Regions::names(&regions.first), Regions::names(&regions.second)];
+    let names = [Regions::names(1, &regions.first), Regions::names(2, &regions.second)];
     let text = format!(
-        "{}, {} cars; region 1 ({}) serves, region 2 ({}) is ready to take over",
-        run.city,
-        run.fleet,
-        names[0].join(", "),
-        names[1].join(", ")
+        "{}, {} cars; region 1 serves, region 2 is ready to take over",
+        run.city, run.fleet,
     );
     timeline.start(run.speed, &names, &text);
     say("the nodes of both regions are ready; registering drivers and riders in both");
@@ -272,13 +271,7 @@ async fn play(
         } => both,
         died = regions.watch() => return Err(died.into()),
     };
-    let mut counters = regions.first.before_the_kills();
-    for seat in 0..nodes {
-        // If a node returns no metrics, the report lacks its figures.
-        if let Ok(text) = operator.text_of(seat, "/metrics").await {
-            counters.add(&Counters::parse(&text));
-        }
-    }
+    let counters = regions.first.counters(&operator, nodes).await;
     let lost = LostRegion::of(&seen, &at_end);
     let mut violations = checker::judge(&lost.kept, &at_end);
     violations.extend(lost.judge());

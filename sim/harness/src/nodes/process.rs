@@ -77,14 +77,20 @@ pub enum ClusterError {
 pub struct Cluster {
     plan: Plan,
     ground: Box<dyn Ground>,
-    /// The value of `--initial-nodes` for all founders. It names dead ones as well.
-    founders: String,
     nodes: Vec<Node>,
     /// A node that has joined and does not have a seat yet.
     guest: Option<Node>,
     doors: NodeAddresses,
     sos_doors: NodeAddresses,
+    /// A cluster numbers its first nodes in the order of the seed list, and later ones in the order
+    /// of their joins. So the ids are known here, as long as nodes join one at a time.
     last_id: usize,
+}
+
+/// The value of `--seeds` that names these nodes.
+fn seed_list(nodes: &[Node]) -> String {
+    let peers: Vec<String> = nodes.iter().map(|node| node.place.reached().to_string()).collect();
+    peers.join(",")
 }
 
 impl Cluster {
@@ -94,34 +100,18 @@ impl Cluster {
     }
 
     /// Starts all nodes on another ground.
-    pub(crate) fn start_on(plan: Plan, ground: Box<dyn Ground>) -> Result<Self, ClusterError> {
-        Self::found(plan, ground, 0)
-    }
-
-    /// Starts all nodes on loopback, beside another cluster whose last node has this number. So no
-    /// two nodes have the same name.
-    pub(crate) fn start_beside(plan: Plan, last_id: usize) -> Result<Self, ClusterError> {
-        Self::found(plan, Box::new(Loopback::default()), last_id)
-    }
-
-    fn found(
-        plan: Plan,
-        mut ground: Box<dyn Ground>,
-        taken_ids: usize,
-    ) -> Result<Self, ClusterError> {
+    pub(crate) fn start_on(plan: Plan, mut ground: Box<dyn Ground>) -> Result<Self, ClusterError> {
         let mut nodes = Vec::new();
         for seat in 0..plan.nodes {
-            let id = taken_ids + seat + 1;
-            nodes.push(Node::new((id, seat), true, &plan.directory, &mut *ground)?);
+            nodes.push(Node::new((seat + 1, seat), &plan.directory, &mut *ground)?);
         }
-        let founders: Vec<String> =
-            nodes.iter().map(|node| format!("{}={}", node.id, node.place.reached())).collect();
-        let founders = founders.join(",");
-        let last_id = taken_ids + nodes.len();
+        let seeds = seed_list(&nodes);
+        nodes.iter_mut().for_each(|node| node.seeds.clone_from(&seeds));
+        let last_id = nodes.len();
         let doors = NodeAddresses::new(nodes.iter().map(|node| node.place.http).collect());
         let sos_doors = NodeAddresses::new(nodes.iter().map(|node| node.place.sos).collect());
         let guest = None;
-        let mut cluster = Self { plan, ground, founders, nodes, guest, doors, sos_doors, last_id };
+        let mut cluster = Self { plan, ground, nodes, guest, doors, sos_doors, last_id };
         for seat in 0..cluster.nodes.len() {
             cluster.spawn(seat)?;
         }
@@ -180,8 +170,8 @@ impl Cluster {
         living.map(|node| (node.place.http, node.name())).collect()
     }
 
-    /// Kills a node, deletes its disk, and starts a new node in its seat. The new node has an
-    /// unused number and its own addresses, and is not a founder.
+    /// Kills a node, deletes its disk, and starts a new node in its seat. The new node has its
+    /// own addresses, and gets a new id.
     pub fn replace(&mut self, seat: usize) -> Result<(), ClusterError> {
         self.kill(seat);
         self.discard(seat)?;
@@ -193,9 +183,7 @@ impl Cluster {
     /// Starts an additional node, which will get this seat later. Returns its name.
     pub(crate) fn welcome(&mut self, seat: usize) -> Result<String, ClusterError> {
         let mut guest = self.newcomer(seat)?;
-        let peers = self.nodes.iter().map(|node| node.place.reached().to_string());
-        let seeds = ["--seeds".to_owned(), peers.collect::<Vec<_>>().join(",")];
-        guest.launch(&self.plan, &*self.ground, seeds)?;
+        guest.launch(&self.plan, &*self.ground)?;
         let name = guest.name();
         self.guest = Some(guest);
         Ok(name)
@@ -227,7 +215,8 @@ impl Cluster {
 
     fn newcomer(&mut self, seat: usize) -> Result<Node, ClusterError> {
         self.last_id += 1;
-        Node::new((self.last_id, seat), false, &self.plan.directory, &mut *self.ground)
+        let node = Node::new((self.last_id, seat), &self.plan.directory, &mut *self.ground)?;
+        Ok(Node { seeds: seed_list(&self.nodes), ..node })
     }
 
     /// Deletes the disk of the node in a seat.
@@ -241,25 +230,13 @@ impl Cluster {
         Ok(())
     }
 
-    /// The flags with which a node finds the others.
-    fn bootstrap(&self, seat: usize) -> [String; 2] {
-        if self.nodes[seat].founder {
-            return ["--initial-nodes".into(), self.founders.clone()];
-        }
-        let others = self.nodes.iter().enumerate().filter(|(other, _)| *other != seat);
-        let others: Vec<String> =
-            others.map(|(_, node)| node.place.reached().to_string()).collect();
-        ["--seeds".into(), others.join(",")]
-    }
-
     /// Starts a node, on its old disk if it has one. Does nothing if it runs.
     pub fn spawn(&mut self, seat: usize) -> Result<(), ClusterError> {
-        let bootstrap = self.bootstrap(seat);
         let node = &mut self.nodes[seat];
         if node.child.is_some() {
             return Ok(());
         }
-        node.launch(&self.plan, &*self.ground, bootstrap)
+        node.launch(&self.plan, &*self.ground)
     }
 
     /// Sends a signal to a node. Returns false if it does not run, or did not get the signal.

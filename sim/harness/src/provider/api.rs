@@ -50,6 +50,7 @@ const PAGE: u64 = 10;
 const PAGE_MAX: u64 = 100;
 
 /// Executes a request.
+#[expect(clippy::too_many_lines, reason = "a table of all routes")]
 pub(super) fn execute(
     account: &mut Account,
     request: &Request,

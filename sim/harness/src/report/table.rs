@@ -27,8 +27,12 @@ impl Report {
         for [name, value] in self.rows() {
             table.add_row([name, value]);
         }
-        let mut text = table.to_string();
-        text.push('\n');
+        format!("{table}\n{}", self.violation_lines())
+    }
+
+    /// Returns the first violations of each law, a line each.
+    pub(super) fn violation_lines(&self) -> String {
+        let mut text = String::new();
         let mut shown = 0;
         for (law, violations) in self.by_law() {
             for violation in violations.iter().take(SHOWN_PER_LAW) {

@@ -180,6 +180,9 @@ impl Proxies {
                     return;
                 }
             }
+            // What was sent before the close still arrives.
+            drop(pieces);
+            std::future::pending().await
         };
         let write = async {
             while let Some((due, piece)) = waiting.recv().await {

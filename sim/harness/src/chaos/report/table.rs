@@ -15,6 +15,7 @@ const WIDTH: u16 = 130;
 const SHOWN: usize = 12;
 
 /// The figures of the run, for the terminal and the page.
+#[expect(clippy::too_many_lines, reason = "a table of all rows")]
 pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
     let ChaosReport { setup, figures, city, .. } = report;
     let row = |name: &str, value: String| [name.to_owned(), value];

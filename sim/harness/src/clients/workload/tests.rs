@@ -101,7 +101,10 @@ async fn a_cluster_that_frees_drivers_under_way_is_found_guilty() {
     let report = played(faults, fast()).await;
     let two = |v: &Violation| matches!(v, Violation::TwoTrips { .. });
     assert!(!report.green && report.violations.iter().any(two), "{}", report.table());
-    assert!(report.table().contains("VIOLATION two trips at once: driver drv_"));
+    for text in [report.table(), report.summary()] {
+        assert!(text.contains("VIOLATION two trips at once: driver drv_"), "{text}");
+        assert!(text.contains("RED: ") && !text.contains("GREEN"), "{text}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

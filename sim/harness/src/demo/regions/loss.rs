@@ -71,7 +71,7 @@ impl Stage<'_> {
         first.cluster().lose_all()?;
         let text = "region 1 has lost all nodes and disks";
         self.voice.say(text);
-        for node in Regions::names(first) {
+        for node in Regions::names(1, first) {
             self.timeline.fault(FaultKind::DiskLost, &node, text);
         }
         let next = second.doors();
@@ -80,7 +80,7 @@ impl Stage<'_> {
             let taken = second.clock.mono();
             let text = "region 2 serves the city from now on";
             self.voice.say(text);
-            self.timeline.fault(FaultKind::CaughtUp, &second.cluster().name(0), text);
+            self.timeline.fault(FaultKind::CaughtUp, &Regions::names(2, second)[0], text);
             Ok::<_, Failure>(taken)
         };
         let leave = async {

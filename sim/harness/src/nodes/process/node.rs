@@ -10,8 +10,8 @@ use std::process::{Child, Stdio};
 #[derive(Debug)]
 pub(in crate::nodes::process) struct Node {
     pub(in crate::nodes::process) id: usize,
-    /// Whether it is one of the founders.
-    pub(in crate::nodes::process) founder: bool,
+    /// Its `--seeds`: the nodes that ran when it was added, or the first ones.
+    pub(in crate::nodes::process) seeds: String,
     pub(in crate::nodes::process) place: Place,
     pub(in crate::nodes::process) data: PathBuf,
     pub(in crate::nodes::process) log: PathBuf,
@@ -22,7 +22,6 @@ impl Node {
     /// Creates a node with an empty disk. It does not run yet.
     pub(in crate::nodes::process) fn new(
         (id, seat): (usize, usize),
-        founder: bool,
         directory: &Path,
         ground: &mut dyn Ground,
     ) -> Result<Self, ClusterError> {
@@ -36,7 +35,7 @@ impl Node {
             ClusterError::Prepare { what, source }
         })?;
         let log = directory.join(format!("n{id}.log"));
-        Ok(Self { id, founder, place, data, log, child: None })
+        Ok(Self { id, seeds: String::new(), place, data, log, child: None })
     }
 
     pub(in crate::nodes::process) fn name(&self) -> String {
@@ -48,7 +47,6 @@ impl Node {
         &mut self,
         plan: &Plan,
         ground: &dyn Ground,
-        bootstrap: [String; 2],
     ) -> Result<(), ClusterError> {
         let open = || -> std::io::Result<(File, File)> {
             let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
@@ -69,8 +67,9 @@ impl Node {
         }
         command
             .arg("node")
-            .args(["--node-id", &self.id.to_string()])
-            .args(bootstrap)
+            .args(["--seeds", &self.seeds])
+            // No cluster has used these addresses before.
+            .arg("--bootstrap-wait-ms=0")
             .args(["--http", &http.to_string()])
             .args(["--peer", &peer.to_string()])
             .args(advertised.map(|told| format!("--peer-advertised={told}")))

@@ -33,12 +33,13 @@ fn read_until(path: &Path, times: usize) -> String {
 }
 
 #[test]
-fn a_node_is_told_who_it_is_and_comes_back_as_the_same() {
+fn all_nodes_get_one_seed_list_and_come_back_with_the_same_flags() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(plan(&fixture("parrot.sh"), dir.path())).unwrap();
     let log = dir.path().join("n2.log");
     let first = read_until(&log, 1);
-    assert!(first.starts_with("node --node-id 2 --initial-nodes 1=127.0.0.1:"), "{first}");
+    let seeds = format!("node --seeds {} ", seed_list(&cluster.nodes));
+    assert!(first.starts_with(&seeds), "{first}");
     assert!(first.contains("--offer-ttl-ms 500"), "{first}");
     assert!(!first.contains("secret"), "{first}");
     cluster.kill(1);
@@ -47,7 +48,7 @@ fn a_node_is_told_who_it_is_and_comes_back_as_the_same() {
     let both = read_until(&log, 2);
     let lines: Vec<&str> = both.lines().collect();
     assert_eq!(lines[0], lines[1]);
-    assert!(cluster.tails().contains("--node-id 1"));
+    assert!(read_until(&dir.path().join("n1.log"), 1).starts_with(&seeds));
 }
 
 #[test]
@@ -60,18 +61,16 @@ fn a_lost_disk_brings_a_node_that_never_was_there() {
     cluster.replace(1).unwrap();
     let first = read_until(&dir.path().join("n3.log"), 1);
     let founder = cluster.nodes[0].place.peer;
-    assert!(first.starts_with(&format!("node --node-id 3 --seeds {founder} ")), "{first}");
+    assert!(first.starts_with(&format!("node --seeds {founder},")), "{first}");
     assert!(!dir.path().join("n2").exists() && dir.path().join("n3").is_dir());
     assert_eq!(cluster.living(), ["n1", "n3"]);
     assert!(doors.at(0) == before[0] && doors.at(1) != before[1], "{doors:?}");
-    // After a restart it has the same flags, and so have the founders.
+    // After a restart it has the same flags.
     cluster.kill(1);
     assert_eq!(cluster.living(), ["n1"]);
     cluster.spawn(1).unwrap();
     let both = read_until(&dir.path().join("n3.log"), 2);
     assert_eq!(both.lines().next(), both.lines().nth(1));
-    assert!(cluster.bootstrap(0)[1].starts_with("1=127.0.0.1:"), "{cluster:?}");
-    assert!(cluster.bootstrap(0)[1].contains(",2=127.0.0.1:"), "{cluster:?}");
 }
 
 #[test]

@@ -1,0 +1,84 @@
+//! What a node knows about itself: its disk, its cluster and its id there. It is in the same store
+//! as the node's votes, so a node that has lost its votes has also lost its id.
+
+use super::Replicated;
+use super::bootstrap::{InitialSet, MemberRecord};
+use super::journal::{Journal, JournalFailed};
+use crate::store::{Batch, DiskId, MemoryDisk, Store, StoreError};
+use membership::Address;
+use proto::{NodeId, codec};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+const ORIGIN_KEY: &[u8] = b"iorigin";
+const ADDRESSES_KEY: &[u8] = b"iaddresses";
+/// Present once an initial node has started its groups. They may have moved to other nodes since,
+/// so a blank replica here must never be initialised again.
+const BEGUN_KEY: &[u8] = b"ibegun";
+
+/// The id of a disk, and how far it is on its way into a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    pub disk: DiskId,
+    /// The set with which the disk has agreed to bootstrap. It never changes.
+    pub stored: Option<InitialSet>,
+    /// The name of the disk's cluster, and its place there.
+    pub member: Option<(String, MemberRecord)>,
+}
+
+/// Where each member was last seen: under which address it advertised itself, and what that address
+/// resolved to.
+pub type LastAddresses = BTreeMap<NodeId, (Address, SocketAddr)>;
+
+fn read<T: DeserializeOwned>(store: &dyn Store, key: &[u8]) -> Result<Option<T>, StoreError> {
+    let value = store.get(key)?.map(|bytes| codec::decode(&bytes)).transpose();
+    value.map_err(|error| StoreError::undecoded("the origin of the disk", key, error))
+}
+
+impl Origin {
+    /// Reads the origin from the store of the write-ahead log. `None` if the store is blank.
+    pub fn load(log: &dyn Store) -> Result<Option<Self>, StoreError> {
+        read(log, ORIGIN_KEY)
+    }
+
+    /// Returns the origin that is durable on a simulated disk, without disturbing its node.
+    pub fn durable_on(log: &MemoryDisk) -> Option<Self> {
+        codec::decode(&log.synced(ORIGIN_KEY)?).ok()
+    }
+
+    /// Stores the origin, and returns once it is durable. For use before the ledger is opened.
+    pub async fn save(&self, log: &mut dyn Store) -> Result<(), StoreError> {
+        log.write(self.batch())?;
+        super::journal::sync(log, Duration::ZERO).await
+    }
+
+    pub(crate) fn batch(&self) -> Batch {
+        let mut batch = Batch::default();
+        batch.put(ORIGIN_KEY.to_vec(), codec::encode(self));
+        batch
+    }
+}
+
+/// Reads what [`Replicated::store_addresses`] has stored.
+pub fn last_addresses(log: &dyn Store) -> Result<LastAddresses, StoreError> {
+    Ok(read(log, ADDRESSES_KEY)?.unwrap_or_default())
+}
+
+pub(crate) fn has_begun(log: &dyn Store) -> Result<bool, StoreError> {
+    Ok(log.get(BEGUN_KEY)?.is_some())
+}
+
+pub(crate) async fn note_begun(journal: &Journal) -> Result<(), JournalFailed> {
+    journal.put(BEGUN_KEY.to_vec(), codec::encode(&())).await
+}
+
+impl Replicated {
+    /// Stores the members' addresses for the next start. If the disk fails, the ledger reports that
+    /// by [`Replicated::broken`].
+    pub async fn store_addresses(&self, addresses: &LastAddresses) {
+        let _reported = self.0.journal.put(ADDRESSES_KEY.to_vec(), codec::encode(addresses)).await;
+    }
+}

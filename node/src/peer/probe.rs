@@ -1,0 +1,60 @@
+//! Probes: one request and one response on a connection of their own. They need only the cluster's
+//! name and key, so a node can send and serve them before it has an id, and across two clusters.
+
+use super::encryption::Private;
+use super::handshake::{self, HelloError, Identity};
+use crate::net::{BoxStream, Net};
+use crate::random::SeededRandom;
+use futures_util::future::BoxFuture;
+use ledger::replicated::bootstrap::{ClusterId, MemberRecord, SeedStatus};
+use ledger::replicated::{ChangeRejected, Join};
+use proto::NodeId;
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::net::SocketAddr;
+
+/// A request to a seed.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Probe {
+    /// Asks what the seed is. A member adds its cluster and its own address.
+    Status(Option<(ClusterId, SocketAddr)>),
+    /// Asks a member of this cluster for a node id.
+    Join(ClusterId, Join),
+}
+
+/// The response to a [`Probe`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum ProbeResponse {
+    Status(SeedStatus),
+    Joined(Result<MemberRecord, ChangeRejected>),
+    /// The join may or may not have happened; the text says why. Asking again is safe.
+    Retry(String),
+}
+
+/// Serves probes.
+pub trait ServeProbes: Send + Sync + 'static {
+    /// Returns the identity for the handshake, whose node is [`NodeId::NONE`].
+    fn identity(&self) -> &Identity;
+    fn serve(&self, probe: Probe) -> BoxFuture<'_, ProbeResponse>;
+}
+
+/// Sends a probe. The caller sets the time limit.
+pub(crate) async fn send(
+    net: &dyn Net,
+    me: &Identity,
+    rng: &SeededRandom,
+    to: SocketAddr,
+    probe: &Probe,
+) -> Result<ProbeResponse, HelloError> {
+    let mut stream = net.connect(to).await?;
+    let keys = handshake::dial(&mut stream, me, NodeId::NONE, rng).await?;
+    let mut stream = Private::new(stream, &keys);
+    handshake::send(&mut stream, probe).await?;
+    Ok(handshake::receive(&mut stream, u16::MAX).await?)
+}
+
+/// Serves the probe of a connection whose handshake has succeeded.
+pub(super) async fn respond(mut stream: BoxStream, probes: &dyn ServeProbes) -> io::Result<()> {
+    let probe = handshake::receive(&mut stream, u16::MAX).await?;
+    handshake::send(&mut stream, &probes.serve(probe).await).await
+}
