@@ -22,7 +22,9 @@
 
 pub mod auth;
 mod backup;
+mod card_numbers;
 pub mod channel;
+mod characters;
 pub mod clock;
 pub mod cluster;
 pub mod config;

@@ -21,6 +21,7 @@ mod centre;
 mod copies;
 mod deliver;
 mod intake;
+mod lenient;
 mod retention;
 mod settings;
 mod store;

@@ -25,6 +25,7 @@ mod launch;
 mod list;
 mod live;
 mod market;
+mod millis;
 mod offer;
 mod party;
 mod payment;

@@ -2,6 +2,8 @@
 //! a text for support. The same text always becomes the same entry, so retries at several nodes
 //! count once.
 
+use super::lenient;
+use crate::card_numbers;
 use actors::incident::State;
 use proto::api::{SosCaller, SosEntry, SosPosition, SosRaised};
 use proto::record::contact::{EMERGENCY_MAX, EmergencyContact, Private};
@@ -11,7 +13,6 @@ use proto::record::incident::{
 use proto::record::party::Phone;
 use proto::slot::frozen_hash;
 use proto::{IncidentId, Point, WallMs};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// The most entries that a node takes of a request. The answer lists the others as missing.
@@ -71,47 +72,26 @@ fn odd(incident: IncidentId, text: &str, at: WallMs, is_tap: bool) -> Entry {
     Entry { key: EntryKey { incident, source, n: 0 }, at, kind }
 }
 
-/// Reads an entry. `None` if it has no valid number.
+/// Reads an entry. `None` if it has no valid number. What has a number keeps it, so that the phone
+/// does not send it again and again.
 fn entry(incident: IncidentId, item: &Value, now: WallMs) -> Option<Entry> {
-    let n = item.get("n")?.as_u64().and_then(|n| u32::try_from(n).ok())?;
-    if n > NUMBER_MAX {
-        return None;
-    }
-    let at = item.get("at_ms").and_then(Value::as_u64).filter(|at_ms| *at_ms > 0);
-    let known = without_nulls(item);
-    let kind = SosEntry::deserialize(&known).ok().and_then(kind).unwrap_or_else(|| {
-        // What has a number keeps it, so that the phone does not send it again and again.
-        let text = private(&item.to_string(), TEXT_MAX);
-        match has(item, "raised") {
-            true => {
-                let raised = tap(readable(&known["raised"]));
-                EntryKind::Raised(Box::new(Raised { text, ..raised }))
-            }
-            false => EntryKind::Note { agent: None, text },
+    let (numbered, _) = lenient::read::<SosEntry>(&json!({ "n": item.get("n")? }))?;
+    let n = Some(numbered.n).filter(|n| *n <= NUMBER_MAX)?;
+    let (read, is_complete) = lenient::read::<SosEntry>(item).unwrap_or_default();
+    let at = if read.at_ms > 0 { WallMs(read.at_ms) } else { now };
+    // Support reads what the node cannot.
+    let text = || private(&item.to_string(), TEXT_MAX);
+    let kind = match kind(read) {
+        Some(EntryKind::Raised(raised)) if !is_complete => {
+            EntryKind::Raised(Box::new(Raised { text: text(), ..*raised }))
         }
-    });
-    let key = EntryKey { incident, source: PHONE, n };
-    Some(Entry { key, at: at.map_or(now, WallMs), kind })
-}
-
-/// Returns a value without members that are `null`. Apps send it for what they do not know.
-fn without_nulls(value: &Value) -> Value {
-    match value {
-        Value::Object(members) => {
-            let known = members.iter().filter(|(_, value)| !value.is_null());
-            known.map(|(name, value)| (name.clone(), without_nulls(value))).collect()
+        Some(raised @ EntryKind::Raised(_)) => raised,
+        _ if has(item, "raised") => {
+            EntryKind::Raised(Box::new(Raised { text: text(), ..Raised::default() }))
         }
-        Value::Array(items) => items.iter().map(without_nulls).collect(),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
-    }
-}
-
-/// Returns the parts of a tap that can be read. A battery of 56.9 % must not hide where the caller
-/// is, or that nobody may call them.
-fn readable(raised: &Value) -> SosRaised {
-    let mut parts = raised.as_object().cloned().unwrap_or_default();
-    parts.retain(|name, part| SosRaised::deserialize(json!({ name: part })).is_ok());
-    SosRaised::deserialize(Value::Object(parts)).unwrap_or_default()
+        kind => kind.unwrap_or_else(|| EntryKind::Note { agent: None, text: text() }),
+    };
+    Some(Entry { key: EntryKey { incident, source: PHONE, n }, at, kind })
 }
 
 fn kind(entry: SosEntry) -> Option<EntryKind> {
@@ -166,7 +146,7 @@ fn details(caller: SosCaller) -> Caller {
         language,
         contacts,
     } = caller;
-    let detail = |text: &str| cut(text, DETAIL_MAX).to_owned();
+    let detail = |text: &str| private(text, DETAIL_MAX).0;
     let contacts = contacts.iter().take(EMERGENCY_MAX).map(|contact| EmergencyContact {
         name: private(&contact.name, DETAIL_MAX),
         phone: Phone(detail(&contact.phone)),
@@ -184,8 +164,9 @@ fn details(caller: SosCaller) -> Caller {
     }
 }
 
+/// An emergency is never refused, so numbers of payment cards are masked in it.
 fn private(text: &str, max: usize) -> Private {
-    Private(cut(text, max).to_owned())
+    Private(cut(&card_numbers::masked(text), max).to_owned())
 }
 
 #[cfg(test)]
@@ -263,7 +244,7 @@ mod tests {
 
     #[test]
     fn a_part_of_a_tap_that_cannot_be_read_hides_no_other() {
-        for battery in ["null", "-1", "56.9"] {
+        for battery in ["null", "56.9", "\"57\"", "-1", "\"low\"", "[]"] {
             let body = format!(
                 r#"{{"entries": [{{"n": 0, "note": null, "safe": null, "raised": {{
                     "silent": true, "lat": 41.1496, "lng": -8.611, "battery_pct": {battery},
@@ -274,11 +255,48 @@ mod tests {
             let caller = raised.caller.as_ref().unwrap();
             assert!(raised.silent && raised.fix.is_some(), "{battery}");
             assert_eq!((caller.name.0.as_str(), caller.contacts.len()), ("ada", 1), "{battery}");
-            assert_eq!(raised.text.0.is_empty(), battery == "null", "support reads the rest");
+            assert_eq!(raised.battery_pct, battery.contains('5').then_some(57), "{battery}");
+            let is_read = battery == "null" || raised.battery_pct.is_some();
+            assert_eq!(raised.text.0.is_empty(), is_read, "support reads the rest");
         }
         let position = r#"{"entries": [{"n": 1, "position": {"lat": 1, "lng": 2}, "safe": null}]}"#;
         let all = read(position, Some(State::Open));
         assert!(matches!(all[0].kind, EntryKind::Position(_)), "{all:?}");
+    }
+
+    #[test]
+    fn an_emergency_follows_a_phone_whose_values_have_other_types() {
+        for entry in [
+            r#""n": 1, "at_ms": 7.906, "position": {"lat": 41.1696, "lng": -8.611}"#,
+            r#""n": 1.0, "at_ms": "7", "position": {"lat": "41.1696", "lng": "-8.611"}"#,
+            r#""n": "1", "at_ms": 7, "position": {"lat": 41.1696, "lng": -8.611, "accuracy_m": "?"}"#,
+            r#""n": 1, "at_ms": 7, "position": {"lat": 41.1696, "lng": -8.611}, "safe": {}"#,
+        ] {
+            let all = read(&format!(r#"{{"entries": [{{{entry}}}]}}"#), Some(State::Open));
+            let EntryKind::Position(fix) = all[0].kind else { panic!("{entry}: {all:?}") };
+            let expected = (1, WallMs(7), Point::from_degrees(41.1696, -8.611).unwrap());
+            assert_eq!((all[0].key.n, all[0].at, fix.point), expected, "{entry}");
+        }
+    }
+
+    #[test]
+    fn an_odd_contact_costs_neither_the_caller_nor_the_other_contacts() {
+        let body = r#"{"entries": [{"n": 0, "raised": {"caller": {"name": "Ada", "plate": "AB 123",
+            "vehicle": {"make": "x"},
+            "contacts": [{"phone": 12025550100}, true, null, {"phone": "+12025550101"}]}}}]}"#;
+        let all = read(body, None);
+        let EntryKind::Raised(raised) = &all[0].kind else { panic!("{all:?}") };
+        let caller = raised.caller.as_ref().unwrap();
+        let phones: Vec<&str> = caller.contacts.iter().map(|it| it.phone.0.as_str()).collect();
+        assert_eq!((caller.name.0.as_str(), caller.plate.as_str()), ("Ada", "AB 123"));
+        assert_eq!(phones, ["12025550100", "+12025550101"]);
+    }
+
+    #[test]
+    fn a_card_number_is_masked() {
+        let all = read(r#"{"entries": [{"n": 0, "note": "my card is 5555555555554444"}]}"#, None);
+        let text = Private("my card is ************4444".to_owned());
+        assert_eq!(all[0].kind, EntryKind::Note { agent: None, text });
     }
 
     #[test]

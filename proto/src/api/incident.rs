@@ -51,7 +51,7 @@ pub struct SosEntry {
     #[schema(maximum = 99_999)]
     pub n: u32,
     /// When it happened by the phone's clock, in milliseconds since 1970.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::millis::deserialize")]
     pub at_ms: u64,
     /// The caller pressed the emergency button.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -31,6 +31,7 @@ pub struct Fix {
     pub accuracy_m: Option<f64>,
     /// When the position was measured by the phone's clock, in milliseconds since 1970.
     #[schema(minimum = 100_000_000_000_u64)]
+    #[serde(deserialize_with = "super::millis::deserialize")]
     pub ts: u64,
 }
 

@@ -15,6 +15,7 @@ pub struct TrailUpload {
     pub locations: Vec<RecordedPosition>,
     /// The phone's time at the upload, in milliseconds since 1970. If it is wrong, the node
     /// corrects the times of the positions by the difference.
+    #[serde(default, deserialize_with = "super::millis::maybe")]
     pub sent_at_ms: Option<u64>,
 }
 
@@ -39,6 +40,7 @@ pub struct RecordedPosition {
     pub bearing: Option<f64>,
     /// When the position was measured by the phone's clock, in milliseconds since 1970.
     #[schema(minimum = 100_000_000_000_u64)]
+    #[serde(deserialize_with = "super::millis::deserialize")]
     pub recorded_at_ms: u64,
 }
 

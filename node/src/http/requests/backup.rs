@@ -52,11 +52,9 @@ fn value(trip: TripId, text: &str, value: &str) -> Result<(BackupKey, Vec<u8>), 
         return Err(Problem::bad("values", format!("{key} belongs to another trip than {trip}")));
     }
     let bytes = BASE64.decode(value).ok().filter(|bytes| bytes.len() <= VALUE_LEN_MAX);
-    let bytes = bytes.ok_or_else(|| {
-        let what = format!("the value of {key} must be at most {VALUE_LEN_MAX} bytes in base64url");
-        Problem::bad("values", what)
-    })?;
-    Ok((key, bytes))
+    // A damaged copy of one trip must not cost the other trips of the request. So it is passed on as
+    // a value that does not open.
+    Ok((key, bytes.unwrap_or_default()))
 }
 
 #[cfg(test)]
@@ -82,11 +80,24 @@ mod tests {
     }
 
     #[test]
+    fn a_damaged_value_costs_only_itself() {
+        let other = "trp_0G000000000000000000000001";
+        for damaged in ["AQIDB", "A+/=", "\0\0\0\0", &"A".repeat(VALUE_LEN_MAX * 4 / 3 + 4)] {
+            let values = json!({
+                TRIP: { format!("{TRIP}@1.1"): damaged },
+                other: { format!("{other}@1.3"): "AQI" },
+            });
+            let read = checked(json!({ "app": "a/1", "keys": [], "values": values })).unwrap();
+            let values: Vec<&[u8]> = read.values.values().map(|all| &all[0].1[..]).collect();
+            assert_eq!(values, [&[][..], &[1, 2]]);
+        }
+    }
+
+    #[test]
     fn what_is_wrong_is_named() {
         let key = format!("{TRIP}@1.2");
         let other = "trp_0G000000000000000000000001@1.2";
         let many: Vec<String> = (1..=9).map(|step| format!("{TRIP}@1.{step}")).collect();
-        let long = "A".repeat(VALUE_LEN_MAX * 4 / 3 + 4);
         let with = |values: Value| json!({ "app": "a/1", "keys": [], "values": values });
         for (body, says) in [
             (json!({ "app": "", "keys": [] }), "app: must have 1 to 64 characters"),
@@ -96,8 +107,6 @@ mod tests {
             (json!({ "app": "a/1", "keys": [format!("{key}+over")] }), "has ended"),
             (with(json!({ "x": {} })), "values: must begin with `trp_`"),
             (with(json!({ TRIP: { other: "AQI" } })), "belongs to another trip"),
-            (with(json!({ TRIP: { &key: "A+/=" } })), "in base64url"),
-            (with(json!({ TRIP: { &key: long } })), "at most 16384 bytes"),
         ] {
             let problem = checked(body).unwrap_err();
             assert!(problem.contains(says) && problem.len() < 200, "{says}: {problem}");

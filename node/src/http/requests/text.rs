@@ -1,6 +1,8 @@
 //! Checks of texts from people and from maps. Foreign digits, line breaks and long texts are
 //! normalised. A text is refused only if the node may not store it.
 
+use crate::card_numbers;
+use crate::characters::{is_dash, is_invisible, turns_text};
 use crate::http::problem::Problem;
 use proto::digits::to_ascii;
 use proto::record::Phone;
@@ -12,12 +14,6 @@ const NAME_MAX: usize = 128;
 const TEXT_MAX: usize = 256;
 /// The longest phone number, in bytes.
 const PHONE_MAX: usize = 32;
-/// The least and the most digits of a payment card (ISO/IEC 7812).
-const CARD_DIGITS_MIN: usize = 13;
-const CARD_DIGITS_MAX: usize = 19;
-/// A phone number with more digits than this may be a card number, unless it begins with `+` or 0.
-/// International phone numbers have at most 15 digits (ITU-T E.164), and nearly all have fewer.
-const PHONE_DIGITS_MAX: usize = 14;
 
 /// Checks a name.
 pub(super) fn name(text: String) -> Result<String, Problem> {
@@ -27,6 +23,9 @@ pub(super) fn name(text: String) -> Result<String, Problem> {
     }
     if text.chars().any(char::is_control) {
         return Err(Problem::bad("name", "must not contain control characters"));
+    }
+    if card_numbers::is_in(&text) {
+        return Err(card_number("name"));
     }
     Ok(text)
 }
@@ -69,7 +68,7 @@ pub(crate) fn line(field: &str, given: Option<String>) -> Result<String, Problem
     let words: Vec<&str> = spaced.split_whitespace().collect();
     let line: String = words.join(" ").chars().take(TEXT_MAX).collect();
     // The check covers the whole text, because the cut may hide the last digits.
-    if has_card_number(&spaced) {
+    if card_numbers::is_in(&spaced) {
         return Err(card_number(field));
     }
     Ok(line)
@@ -77,68 +76,6 @@ pub(crate) fn line(field: &str, given: Option<String>) -> Result<String, Problem
 
 fn card_number(field: &str) -> Problem {
     Problem::bad(field, "contains the number of a payment card, which may not be stored here")
-}
-
-/// Returns true if a text contains a card number: digits that pass the Luhn check (ISO/IEC 7812-1,
-/// annex B), with or without spaces and dashes between them. Other numbers may stand beside it,
-/// such as the expiry date of the card.
-fn has_card_number(text: &str) -> bool {
-    let mut digits = Vec::new();
-    // Where each group of digits begins. Spaces and dashes separate groups.
-    let mut groups = Vec::new();
-    let mut in_group = false;
-    for c in text.chars().filter(|c| !is_invisible(*c)).map(to_ascii).chain(['.']) {
-        if let Some(value) = c.to_digit(10) {
-            if !in_group {
-                groups.push(digits.len());
-            }
-            in_group = true;
-            digits.push(value);
-            continue;
-        }
-        // The number may begin with any group, and ends with this one.
-        let numbers = groups.iter().rev().map(|start| &digits[*start..]);
-        let mut short = numbers.take_while(|number| number.len() <= CARD_DIGITS_MAX);
-        if in_group && short.any(is_card_number) {
-            return true;
-        }
-        in_group = false;
-        if !(c.is_whitespace() || is_dash(c)) {
-            digits.clear();
-            groups.clear();
-        }
-    }
-    false
-}
-
-fn is_card_number(digits: &[u32]) -> bool {
-    if !(CARD_DIGITS_MIN..=CARD_DIGITS_MAX).contains(&digits.len()) {
-        return false;
-    }
-    let doubled = |digit: u32| if digit > 4 { 2 * digit - 9 } else { 2 * digit };
-    let sum: u32 = digits
-        .iter()
-        .rev()
-        .enumerate()
-        .map(|(place, digit)| if place % 2 == 1 { doubled(*digit) } else { *digit })
-        .sum();
-    sum.is_multiple_of(10)
-}
-
-fn is_dash(c: char) -> bool {
-    matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}' | '\u{fe63}' | '\u{ff0d}')
-}
-
-/// Returns true for marks that turn the direction of the text after them. With one in the name of
-/// their driver, riders would read the number plate in a notice backwards.
-fn turns_text(c: char) -> bool {
-    matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
-
-/// Returns true for invisible marks that address books and web pages put around numbers.
-fn is_invisible(c: char) -> bool {
-    turns_text(c)
-        || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}'..='\u{2065}' | '\u{feff}')
 }
 
 /// Normalises a phone number. It may contain digits, spaces and the characters `+-().`. Numbers of
@@ -158,9 +95,7 @@ pub(super) fn phone(given: Option<String>) -> Result<Option<Phone>, Problem> {
         let what = format!("must be 1 to {PHONE_MAX} digits, spaces and +-().");
         return Err(Problem::bad("phone", what));
     }
-    let digits: Vec<u32> = number.chars().filter_map(|c| c.to_digit(10)).collect();
-    let is_long = digits.len() > PHONE_DIGITS_MAX && !number.starts_with(['+', '0']);
-    if is_long && is_card_number(&digits) {
+    if card_numbers::is_in(number) {
         return Err(card_number("phone"));
     }
     Ok(Some(Phone(number.to_owned())))
@@ -228,26 +163,9 @@ mod tests {
     #[test]
     fn numbers_of_payment_cards_are_refused() {
         let refused = |text: &str| line("reason", Some(text.to_owned())).is_err();
-        for card in [
-            "4111111111111111",
-            "paid with 4111 1111 1111 1111, thanks",
-            "4111-1111-1111-1111",
-            "４１１１ 1111\u{a0}1111–1111",
-            "378282246310005",
-            "flat 7: 4111111111111111",
-            "flat 7 4111111111111111",
-            "flat 7 4111 1111 1111 1111",
-            "4111 1111 1111 1111 12/29",
-            "4111 1111 1111 1111 - 12 29 123",
-            "4111\u{200b}1111\u{200b}1111\u{200b}1111",
-        ] {
-            assert!(refused(card), "{card}");
-        }
+        assert!(refused("paid with 4111.1111.1111.1111") && !refused("Tel. +49 151 07500030"));
         let far = format!("{} 4111111111111111", "x".repeat(250));
         assert!(refused(&far), "a card number after the cut");
-        for other in ["4111111111111112", "411111111111", "5 Sample Way, 10115", "+49 30 555 0142"]
-        {
-            assert!(!refused(other), "{other}");
-        }
+        assert!(name("VISA 4012888888881881".to_owned()).is_err());
     }
 }
