@@ -18,6 +18,8 @@ const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const ASSERTION_S: u64 = 3_600;
 /// The error if the project has no valid key for the push service of a device.
 const FOREIGN_KEY: &str = "THIRD_PARTY_AUTH_ERROR";
+/// Firebase's message for a device token that it has never issued.
+const INVALID_TOKEN: &str = "The registration token is not a valid FCM registration token";
 /// An access token is replaced this long before its end, in milliseconds.
 const RENEW_MS: u64 = 60_000;
 
@@ -119,6 +121,8 @@ impl Fcm {
                 Err(Failed::NotSent("the access token has ended".to_owned()))
             }
             _ if says("UNREGISTERED") => Err(Failed::UnknownDevice),
+            // The code `INVALID_ARGUMENT` also stands for a mistake in the message.
+            400 if error["message"] == INVALID_TOKEN => Err(Failed::UnknownDevice),
             _ => Err(answer.failure(error["status"].as_str().unwrap_or_default())),
         }
     }

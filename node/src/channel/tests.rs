@@ -208,6 +208,11 @@ async fn google_gets_an_access_token_that_lasts_until_it_is_refused() {
     let unknown = json!({ "error": { "status": "NOT_FOUND", "details": details } });
     let (dead, asked) = services.send(&to, &[access, (404, unknown)]).await;
     assert_eq!((dead, asked.len()), (Err(Failed::UnknownDevice), 2));
+    let invalid = |why| (400, json!({ "error": { "status": "INVALID_ARGUMENT", "message": why } }));
+    let token = invalid("The registration token is not a valid FCM registration token");
+    assert_eq!(services.send(&to, &[token]).await.0, Err(Failed::UnknownDevice));
+    let (refused, _) = services.send(&to, &[invalid("Message is too big")]).await;
+    assert_eq!(refused, Err(Failed::Refused("status 400 INVALID_ARGUMENT".into())));
 }
 
 #[tokio::test]

@@ -8,7 +8,8 @@
 //! | 429 | the service has too many requests, and has not executed this one |
 //! | 409 | a request with the same idempotency key is under way |
 //! | 400 with the type `idempotency_error` | the same key had other parameters |
-//! | other 4xx | the request is refused for good |
+//! | other 4xx with an error of the service | the request is refused for good |
+//! | 408, and other 4xx | a proxy has answered; the service may have executed the request |
 //! | 5xx | the service has failed; it repeats this answer for the same idempotency key |
 
 use super::seconds;
@@ -31,6 +32,11 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 const ANSWER_MAX: usize = 4 << 20;
 /// The longest reason from the service that is logged, in characters.
 const REASON_MAX: usize = 200;
+/// The version of the API that the bodies below describe. Without it, the account's default decides.
+const API_VERSION: &str = "2024-06-20";
+/// Each error of the service has one of these types (<https://docs.stripe.com/api/errors>).
+const ERROR_TYPES: [&str; 4] =
+    ["api_error", "card_error", "idempotency_error", "invalid_request_error"];
 /// Number of objects in a page, the most that Stripe allows.
 const PAGE: &str = "100";
 /// Stripe counts these currencies in hundredths, although they have none any more.
@@ -46,7 +52,7 @@ pub(super) struct Stripe {
 /// Why a request failed.
 struct Denied {
     error: ProviderError,
-    /// The status of the answer. `None` if there was no answer.
+    /// The status of the answer. `None` if the service itself has not answered.
     status: Option<StatusCode>,
     /// The payment intent in the answer.
     intent: Option<Box<IntentBody>>,
@@ -245,6 +251,7 @@ impl Stripe {
             return Err(Denied { status: Some(StatusCode::NOT_FOUND), ..error.into() });
         }
         let lost = |error: reqwest::Error| ProviderError::Lost(http_client::cause(&error));
+        let request = request.header("Stripe-Version", API_VERSION);
         let answer = match request.bearer_auth(&self.settings.api_key.0).send().await {
             Ok(answer) => answer,
             Err(error) if error.is_connect() => {
@@ -260,6 +267,8 @@ impl Stripe {
         }
         let DeniedBody { error } = serde_json::from_slice(&body).unwrap_or_default();
         let key_reused = error.kind.as_deref() == Some("idempotency_error");
+        let is_own = status != StatusCode::REQUEST_TIMEOUT
+            && error.kind.as_deref().is_some_and(|kind| ERROR_TYPES.contains(&kind));
         let reason = error.message.or(error.code).unwrap_or_default();
         let reason: String = reason.chars().take(REASON_MAX).collect();
         let why = format!("status {}: {reason}", status.as_u16());
@@ -267,11 +276,12 @@ impl Stripe {
             401 | 403 => ProviderError::Unavailable,
             429 => ProviderError::Limited,
             409 => ProviderError::Lost,
-            400..500 => ProviderError::Refused,
+            400..500 if is_own => ProviderError::Refused,
+            400..500 => ProviderError::Lost,
             _ => ProviderError::Failed,
         };
         let intent = error.payment_intent;
-        Err(Denied { error: error_of(why), status: Some(status), intent, key_reused })
+        Err(Denied { error: error_of(why), status: is_own.then_some(status), intent, key_reused })
     }
 
     /// Sends a change of an intent, and returns its state. After a refusal, the answer may have the

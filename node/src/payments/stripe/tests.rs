@@ -42,6 +42,7 @@ impl Service {
             let body = axum::body::to_bytes(body, 1 << 16).await.unwrap();
             let header = |name: &str| parts.headers.get(name).map(|it| it.to_str().unwrap());
             assert_eq!(header("authorization"), Some("Bearer sk_test_1"));
+            assert_eq!(header("stripe-version"), Some(API_VERSION));
             let form = [parts.uri.query().unwrap_or_default(), str::from_utf8(&body).unwrap()];
             let key = header("idempotency-key").map(|key| format!(" key={key}"));
             let method = &parts.method;
@@ -81,6 +82,10 @@ fn declined(code: &str) -> Value {
     let mut intent = intent_in("requires_payment_method");
     intent["last_payment_error"] = json!({ "type": "card_error", "code": code });
     json!({ "error": { "type": "card_error", "code": code, "payment_intent": intent } })
+}
+
+fn not_found() -> (u16, Value) {
+    (404, json!({ "error": { "type": "invalid_request_error", "code": "resource_missing" } }))
 }
 
 fn payment() -> PaymentId {
@@ -147,7 +152,7 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
     let service = Service::start().await;
     let stripe = &service.stripe;
     let refused = |status| {
-        let error = json!({ "code": "payment_intent_unexpected_state", "message": "no" });
+        let error = json!({ "type": "invalid_request_error", "message": "no" });
         let mut body = json!({ "error": error });
         body["error"]["payment_intent"] = intent_in(status);
         (400, body)
@@ -155,7 +160,7 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
     service.answers([
         (402, declined("card_declined")),
         (402, declined("authentication_required")),
-        (402, json!({ "error": { "code": "card_declined" } })),
+        (402, json!({ "error": { "type": "card_error", "code": "card_declined" } })),
         (200, intent_in("requires_payment_method")),
         refused("succeeded"),
         refused("requires_confirmation"),
@@ -179,7 +184,7 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
     );
     assert_eq!(service.asked()[6], "POST /v1/payment_intents/pi_1/confirm");
 
-    service.answers([refused("succeeded"), (404, json!({})), refused("requires_action")]);
+    service.answers([refused("succeeded"), not_found(), refused("requires_action")]);
     assert_eq!(stripe.cancel("pi_1").await.unwrap().state, IntentState::Succeeded);
     assert_eq!(stripe.cancel("pi_1").await.unwrap().state, IntentState::Cancelled);
     assert!(matches!(stripe.set_card("pi_1", &card()).await, Err(ProviderError::Refused(_))));
@@ -188,11 +193,12 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
 #[tokio::test]
 async fn an_error_says_whether_the_request_can_take_effect() {
     let service = Service::start().await;
-    let error = json!({ "error": { "message": "why" } });
+    let error = json!({ "error": { "type": "invalid_request_error", "message": "why" } });
     let why = |status: u16| format!("status {status}: why");
     for (status, expected) in [
         (400, ProviderError::Refused(why(400))),
         (401, ProviderError::Unavailable(why(401))),
+        (408, ProviderError::Lost(why(408))),
         (409, ProviderError::Lost(why(409))),
         (429, ProviderError::Limited(why(429))),
         (500, ProviderError::Failed(why(500))),
@@ -206,6 +212,31 @@ async fn an_error_says_whether_the_request_can_take_effect() {
     let url = format!("http://{closed}").parse().unwrap();
     let nobody = Stripe::new(Settings { url, ..service.stripe.settings.clone() }).unwrap();
     assert!(matches!(nobody.look_up("pi_1").await, Err(ProviderError::Unavailable(_))));
+}
+
+#[tokio::test]
+async fn a_refusal_of_a_proxy_decides_nothing() {
+    let service = Service::start().await;
+    let stripe = &service.stripe;
+    let pages = [json!("<html>"), json!({}), json!({ "error": { "message": "no route" } })];
+    for answer in
+        [400, 402, 404, 408, 413].into_iter().flat_map(|it| pages.clone().map(|page| (it, page)))
+    {
+        service.answers(std::iter::repeat_n(answer.clone(), 5));
+        let intent = IntentRef { provider: "stripe".to_owned(), intent: "pi_1".to_owned() };
+        let currency = "EUR".parse().unwrap();
+        let key = "key".to_owned();
+        let refund = NewRefund { intent, payment: payment(), number: 1, key, minor: 200, currency };
+        for outcome in [
+            stripe.refund(&refund).await.map(drop),
+            stripe.create(&new_intent("EUR")).await.map(drop),
+            stripe.confirm("pi_1", Payer::Absent).await.map(drop),
+            stripe.cancel("pi_1").await.map(drop),
+            stripe.finish_setup(RiderId::of_name("ada"), "seti_1").await.map(drop),
+        ] {
+            assert!(matches!(outcome, Err(ProviderError::Lost(_))), "{answer:?}: {outcome:?}");
+        }
+    }
 }
 
 #[tokio::test]
@@ -287,7 +318,7 @@ async fn a_rider_uses_only_a_card_that_they_have_saved() {
         (200, setup("requires_payment_method")),
         (200, setup("succeeded")),
         (200, setup("succeeded")),
-        (404, json!({})),
+        not_found(),
     ]);
     let stripe = &service.stripe;
     assert_eq!(stripe.finish_setup(ada, "seti_1").await, Ok(None));
