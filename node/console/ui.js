@@ -29,7 +29,8 @@ export const nodeLink = (node) =>
         : h('span', { class: 'faint' }, 'none');
 
 /** Returns true if riders wait, or data may be lost. @param {string} kind of a warning */
-export const isUrgent = (kind) => ['NO_LEADER', 'NODE_MISSING', 'FOREIGN_CLUSTER', 'UNDER_REPLICATED', 'LOSSY'].includes(kind);
+export const isUrgent = (kind) =>
+    ['NO_LEADER', 'NODE_MISSING', 'FOREIGN_CLUSTER', 'UNDER_REPLICATED', 'LOSSY'].includes(kind);
 
 /**
  * What each status means, with the shape that the map has for it.
