@@ -258,7 +258,7 @@ fn disagreement(me: &EmptyNode, empty: &[(&Address, &EmptyNode)], place: usize) 
         ))
     } else if list(seed) != list(me) {
         let (theirs, mine) = (text(seed), text(me));
-        Some(format!("seed {at} has another seed list, {theirs}, than this node, {mine}"))
+        Some(format!("seed {at} has another seed list, `{theirs}`, than this node, `{mine}`"))
     } else if seed.layout != me.layout {
         Some(format!("seed {at} has {}, and this node has {}", seed.layout, me.layout))
     } else {

@@ -111,7 +111,8 @@ fn missing(id: NodeId, node: &NodeState) -> Option<Warning> {
     missing.then(|| {
         let text = format!(
             "The other nodes do not see {id}. Start it. If its disk is lost, start it with an empty \
-             one, and it joins as a new node."
+             one, and it joins as a new node. If you have done that, wait until this warning ends, \
+             and run `hansom node remove {id}`."
         );
         about(WarningKind::NodeMissing, id, text)
     })

@@ -439,7 +439,8 @@ impl Args {
             (Some(Secret(secret)), _) => Ok(secret.clone()),
             (None, None) => Ok(LOOPBACK_SECRET.to_owned()),
             (None, Some(open)) => Err(ConfigError::new(format!(
-                "other machines can reach {open}, so a cluster key is required: set \
+                "{open} is neither localhost nor a loopback address. If that is a typo, correct it. \
+                 Else other machines can reach it, so a cluster key is required: set \
                  HANSOM_CLUSTER_KEY on all nodes to the same output of `openssl rand -hex 32`"
             ))),
         }

@@ -20,7 +20,7 @@ fn every_mistake_has_a_sentence_that_says_what_to_do() {
         ("--single --sos 0.0.0.0:9001", "--auth-keys"),
         ("--single --peer 192.0.2.7:7101", "openssl rand -hex 32"),
         ("--seeds 192.0.2.7:7101", "HANSOM_CLUSTER_KEY"),
-        ("--seeds localhost:7101,b:7101", "other machines can reach b:7101"),
+        ("--seeds localhost:7101,b:7101", "b:7101 is neither localhost"),
         ("--single --cluster-key short", "at least 16 bytes"),
         ("--single --split-cells 882a100d63fffff", "resolution 6"),
         ("--single --split-cells x", "--split-cells: `x`"),

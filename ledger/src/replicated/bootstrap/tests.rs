@@ -67,7 +67,7 @@ fn each_reason_to_wait_names_its_seed() {
     let larger = EmptyNode { layout: Layout { partitions: 9, ..LAYOUT }, ..c.clone() };
     let joining = EmptyNode { objection: Some(Objection::NoBootstrap), ..c.clone() };
     for (third, words) in [
-        (&short, "seed c:7101 has another seed list, a:7101,c:7101"),
+        (&short, "seed c:7101 has another seed list, `a:7101,c:7101`"),
         (&larger, "seed c:7101 has --partitions 9"),
         (&joining, "seed c:7101 was started with --no-bootstrap"),
         (&b, "the seeds b:7101 and c:7101 have the same disk"),
