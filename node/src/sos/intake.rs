@@ -147,13 +147,15 @@ fn details(caller: SosCaller) -> Caller {
         contacts,
     } = caller;
     let detail = |text: &str| private(text, DETAIL_MAX).0;
+    // A long number with a dialling prefix can look like a card's. Masked, nobody could call it.
+    let number = |text: &str| Phone(cut(text, DETAIL_MAX).to_owned());
     let contacts = contacts.iter().take(EMERGENCY_MAX).map(|contact| EmergencyContact {
         name: private(&contact.name, DETAIL_MAX),
-        phone: Phone(detail(&contact.phone)),
+        phone: number(&contact.phone),
     });
     Caller {
         name: private(&name, DETAIL_MAX),
-        phone: Phone(detail(&phone)),
+        phone: number(&phone),
         other_name: private(&other_name, DETAIL_MAX),
         trip: detail(&trip_id),
         vehicle: detail(&vehicle),
