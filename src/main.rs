@@ -117,7 +117,11 @@ fn main() -> ExitCode {
         talk(format_args!("hansom: cannot turn off core dumps of this process: {error}"));
     }
     match node::startup::threads("work") {
-        Ok(runtime) => runtime.block_on(run(command)),
+        Ok(runtime) => {
+            let code = runtime.block_on(run(command));
+            node::log::flush();
+            code
+        }
         Err(error) => {
             talk(format_args!("hansom: cannot start threads: {error}"));
             ExitCode::FAILURE

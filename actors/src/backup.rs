@@ -169,7 +169,8 @@ pub fn is_outdated(trip: TripId, mut others: impl Iterator<Item = TripId>, now: 
 /// Returns what a phone stores of a trip's rider, booking and trip. Payments and ratings belong to
 /// the region, and the phone has the trail itself.
 pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
-    let rider = Rider { active: None, owed: None, unpaid: Vec::new(), ..rider };
+    let rider =
+        Rider { active: None, owed: None, unpaid: Vec::new(), collected: Vec::new(), ..rider };
     booking.offers.retain(|(_, state)| *state == OfferState::Accepted);
     let trip = Trip { meter: Meter::default(), live: Meter::default(), ..trip };
     RideCopy { rider, booking, trip }
@@ -183,6 +184,8 @@ pub fn driver_copy(driver: Driver) -> Driver {
         outcomes: VecDeque::new(),
         rated: VecDeque::new(),
         balances: BTreeMap::new(),
+        holds: Vec::new(),
+        adjustments: 0,
         ..driver
     }
 }

@@ -4,14 +4,19 @@
 //! | when | debit | credit |
 //! |---|---|---|
 //! | a trip with a bill ends | receivable | transfers (driver's part), revenue, tax |
-//! | its driver is released | transfers | drivers |
+//! | its driver is released | transfers | held |
+//! | the rider has paid a ride without a doubt, or staff release it | held | drivers |
+//! | staff withhold the earnings | held | corrections |
 //! | the driver has got cash | transfers | revenue, tax |
 //! | that driver is released | drivers | transfers |
 //! | the card is charged | provider | receivable |
 //! | the payment is written off | losses | receivable |
 //! | a refund is confirmed | corrections | provider |
+//! | a refund fails later | provider | corrections |
+//! | the rider's bank takes money back, or returns it | losses, or provider | provider, or losses |
 //! | a driver's balance is adjusted | corrections, or drivers | drivers, or corrections |
 //! | a driver has received money | drivers | payouts |
+//! | a driver has paid the platform | payouts | drivers |
 //!
 //! Each hash slot has accounts of its own. So a partition needs no record that all its riders and
 //! drivers share, and its slots can move to another partition.
@@ -84,15 +89,14 @@ pub fn of_bill(bill: &Bill, payer: Account) -> [Posting; 3] {
     ]
 }
 
-/// Returns the posting of a driver's release, and the change of the driver's balance. A driver with
-/// cash owes what belongs to others. `None` if others collect the fare.
+/// Returns the posting of a driver's release, and the change of the driver's balance. Earnings by
+/// card are held. A driver with cash owes what belongs to others. `None` if others collect the fare.
 pub fn of_release(earned: &Earned) -> Option<(Posting, i64)> {
     let Earned { total_minor, driver_minor, method, .. } = *earned;
     match method {
         Method::External | Method::Cash => None,
         Method::Card | Method::CashNotPaid => {
-            let posting = Posting::new(Account::Transfers, Account::Drivers, driver_minor);
-            Some((posting, signed(driver_minor)))
+            Some((Posting::new(Account::Transfers, Account::Held, driver_minor), 0))
         }
         Method::CashPaid => {
             let owed_minor = total_minor.saturating_sub(driver_minor);
@@ -116,6 +120,20 @@ pub fn of_adjustment(adjustment: &Adjustment) -> (Posting, i64) {
         AdjustmentKind::Payout => {
             (Posting::new(Account::Drivers, Account::Payouts, minor), -change)
         }
+        AdjustmentKind::Deposit => {
+            (Posting::new(Account::Payouts, Account::Drivers, minor), change)
+        }
+        AdjustmentKind::Release => (Posting::new(Account::Held, Account::Drivers, minor), change),
+        AdjustmentKind::Withhold => (Posting::new(Account::Held, Account::Corrections, minor), 0),
+    }
+}
+
+/// Returns the posting that changes what has gone back to a payer. `account` bears that cost.
+pub fn of_correction(account: Account, before_minor: u64, after_minor: u64) -> Posting {
+    let minor = before_minor.abs_diff(after_minor);
+    match after_minor > before_minor {
+        true => Posting::new(account, Account::Provider, minor),
+        false => Posting::new(Account::Provider, account, minor),
     }
 }
 
@@ -124,7 +142,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const ACCOUNTS: [Account; 9] = [
+    const ACCOUNTS: [Account; 10] = [
         Account::Receivable,
         Account::Transfers,
         Account::Revenue,
@@ -134,23 +152,25 @@ mod tests {
         Account::Losses,
         Account::Corrections,
         Account::Payouts,
+        Account::Held,
     ];
 
     #[test]
     fn a_driver_with_cash_owes_what_is_not_theirs() {
         let change = |method| {
             let currency = "EUR".parse().unwrap();
-            let earned = Earned { currency, total_minor: 642, driver_minor: 480, method };
+            let earned =
+                Earned { currency, total_minor: 642, driver_minor: 480, method, doubt: None };
             of_release(&earned).map(|(_, change)| change)
         };
-        assert_eq!((change(Method::Card), change(Method::CashPaid)), (Some(480), Some(-162)));
-        assert_eq!((change(Method::CashNotPaid), change(Method::External)), (Some(480), None));
+        assert_eq!((change(Method::Card), change(Method::CashPaid)), (Some(0), Some(-162)));
+        assert_eq!((change(Method::CashNotPaid), change(Method::External)), (Some(0), None));
     }
 
     proptest! {
         #[test]
         fn the_sums_of_a_currency_are_0_together(
-            postings in prop::collection::vec((0..9_usize, 0..9_usize, any::<u64>(), any::<bool>()), 0..50)
+            postings in prop::collection::vec((0..10_usize, 0..10_usize, any::<u64>(), any::<bool>()), 0..50)
         ) {
             let mut books = Books::default();
             for (debit, credit, minor, euros) in postings {

@@ -16,9 +16,9 @@ pub const CITIES_MAX: usize = 512;
 /// Maximum length of a name, in bytes.
 const NAME_MAX: usize = 64;
 /// Maximum number of rings of a city.
-const RINGS_MAX: usize = 8;
+pub const RINGS_MAX: usize = 8;
 /// Maximum number of corners of all rings together.
-const CORNERS_MAX: usize = 512;
+pub const CORNERS_MAX: usize = 512;
 /// Maximum number of languages.
 const LANGUAGES_MAX: usize = 8;
 /// Maximum number of other cities where a ride may end.
@@ -35,7 +35,8 @@ const HALF_CIRCLE_E7: i32 = 1_800_000_000;
 pub struct City {
     /// The name that riders see.
     pub name: String,
-    /// The borders: polygons of `[lat, lng]` in degrees. A ring inside another is a hole. A side
+    /// The borders: polygons of `[lat, lng]` in degrees. A ring inside another is a hole,
+    /// and rings that overlap are both served. A side
     /// goes the shorter way around the globe, so it may cross 180 degrees.
     pub rings: Vec<Vec<(f64, f64)>>,
     /// The currency of all prices (ISO 4217).
@@ -60,7 +61,8 @@ const fn ride_max_km() -> u16 {
 #[derive(Debug, Clone)]
 struct Served {
     name: String,
-    rings: Vec<Vec<Point>>,
+    /// The rings, each with the number of rings that are nested around it. An odd number is a hole.
+    rings: Vec<(usize, Vec<Point>)>,
     /// True if a side crosses 180 degrees. Then the corners in `rings` are [`turned`].
     is_turned: bool,
     south_west: (i32, i32),
@@ -86,7 +88,7 @@ impl Served {
         if !(1..=RINGS_MAX).contains(&rings.len()) || !shapes || corners > CORNERS_MAX {
             return Err(format!(
                 "rings must be 1 to {RINGS_MAX} polygons of at least 3 corners, and at most \
-                 {CORNERS_MAX} corners together"
+                 {CORNERS_MAX} corners together; `hansom documents set --border` simplifies a border"
             ));
         }
         let point = |&(lat, lng): &(f64, f64)| {
@@ -117,11 +119,11 @@ impl Served {
         }
         Ok(Self {
             name,
-            rings,
+            rings: nested(rings),
             is_turned,
             south_west,
             north_east,
-            currency: currency.parse().map_err(|error| format!("currency: {error}"))?,
+            currency: self::currency(&currency).map_err(|why| format!("currency: {why}"))?,
             languages,
             time_zone: TimeZone::get(&time_zone)
                 .map_err(|_| format!("time_zone `{time_zone}` is not an IANA name"))?,
@@ -134,10 +136,51 @@ impl Served {
         let point = if self.is_turned { turned(point) } else { point };
         let (lat, lng) = point.to_e7();
         let Self { south_west: (south, west), north_east: (north, east), .. } = *self;
+        let around = self.rings.iter().filter(|(_, ring)| surrounds([ring.as_slice()], point));
         (south..=north).contains(&lat)
             && (west..=east).contains(&lng)
-            && surrounds(self.rings.iter().map(Vec::as_slice), point)
+            && around.map(|(depth, _)| depth).max().is_some_and(|depth| depth.is_multiple_of(2))
     }
+}
+
+/// Reads the code of a currency that exists (ISO 4217). The error says what is wrong.
+pub fn currency(code: &str) -> Result<Currency, String> {
+    let currency = code.parse().map_err(|error| format!("{error}"))?;
+    let known = iso_currency::Currency::from_code(code).map(|_| currency);
+    known.ok_or_else(|| format!("ISO 4217 has no currency {code}; the yuan, for example, is CNY"))
+}
+
+/// Returns each ring with the number of rings that are nested around it.
+fn nested(rings: Vec<Vec<Point>>) -> Vec<(usize, Vec<Point>)> {
+    let is_within = |inner: usize, outer: usize| {
+        is_inside(&rings[inner], &rings[outer]) && !is_inside(&rings[outer], &rings[inner])
+    };
+    let all = || 0..rings.len();
+    let around: Vec<Vec<usize>> =
+        all().map(|inner| all().filter(|outer| is_within(inner, *outer)).collect()).collect();
+    let mut depths = vec![0; rings.len()];
+    for _ in all() {
+        depths = around
+            .iter()
+            .map(|outer| outer.iter().map(|n| depths[*n] + 1).max().unwrap_or(0))
+            .collect();
+    }
+    depths.into_iter().zip(rings).collect()
+}
+
+/// Returns true if all corners of a ring lie in another. Each is moved by a thousandth towards the
+/// ring's middle before, so that a hole may touch the border around it.
+fn is_inside(inner: &[Point], outer: &[Point]) -> bool {
+    let count = i64::try_from(inner.len()).unwrap_or(i64::MAX).max(1);
+    let wide = |corner: &Point| (i64::from(corner.to_e7().0), i64::from(corner.to_e7().1));
+    let sum = inner.iter().map(wide).fold((0, 0), |sum, at| (sum.0 + at.0, sum.1 + at.1));
+    let moved = |e7: i64, sum: i64| i32::try_from(e7 + (sum / count - e7) / 1_000).ok();
+    inner.iter().map(wide).all(|(lat, lng)| {
+        let corner = moved(lat, sum.0).zip(moved(lng, sum.1));
+        corner
+            .and_then(|(lat, lng)| Point::from_e7(lat, lng).ok())
+            .is_some_and(|at| surrounds([outer], at))
+    })
 }
 
 /// Returns true if a side of a ring crosses 180 degrees.
@@ -406,7 +449,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_city_of_a_point_is_the_first_with_an_odd_number_of_rings_around_it(
+        fn the_city_of_a_point_is_the_first_with_a_ring_around_it(
             middle_lng in prop_oneof![Just(0), Just(1_800), -1_800..1_800],
             maps in vec(vec(uniform3((-20..20, -20..20)), 1..4), 1..5),
             places in vec((-22..22, -22..22), 50),
@@ -421,8 +464,10 @@ mod tests {
                 cities.set(CityId(id), City { rings, ..square(0.0, 0.0, vec![]) }).unwrap();
             }
             for place in places {
+                // In two rings, a place may be in a hole. The examples above cover that.
                 let has = |triangles: &Vec<[Tenths; 3]>| {
-                    triangles.iter().try_fold(false, |odd, ring| Some(odd != is_in(*ring, place)?))
+                    let around = triangles.iter().map(|ring| is_in(*ring, place).map(u8::from));
+                    around.sum::<Option<u8>>().filter(|count| *count < 2).map(|count| count == 1)
                 };
                 let Some(has) = maps.iter().map(has).collect::<Option<Vec<_>>>() else { continue };
                 let first = (1..).zip(has).find_map(|(id, has)| has.then_some(CityId(id)));
@@ -430,5 +475,29 @@ mod tests {
                 prop_assert_eq!(cities.at(at(lat, lng)), first, "{}, {}", lat, lng);
             }
         }
+    }
+
+    #[test]
+    fn rings_that_overlap_are_both_served_and_a_currency_exists() {
+        let square = |south, west, north, east| {
+            vec![(south, west), (south, east), (north, east), (north, west)]
+        };
+        let town = square(41.10, -8.70, 41.19, -8.55);
+        let airport = square(41.17, -8.72, 41.27, -8.64);
+        let hole_at_the_border = square(41.10, -8.60, 41.12, -8.55);
+        let porto = |currency: &str| City {
+            name: "Porto".into(),
+            rings: vec![town.clone(), airport.clone(), hole_at_the_border.clone()],
+            currency: currency.into(),
+            languages: vec!["pt".into()],
+            time_zone: "Europe/Lisbon".into(),
+            ride_max_km: 80,
+            to: Vec::new(),
+        };
+        let served = Served::of(porto("EUR")).unwrap();
+        let is_served = |lat, lng| served.contains(Point::from_degrees(lat, lng).unwrap());
+        assert!(is_served(41.18, -8.67) && is_served(41.25, -8.70) && is_served(41.15, -8.60));
+        assert!(!is_served(41.11, -8.57) && !is_served(41.25, -8.60));
+        assert!(Served::of(porto("RMB")).unwrap_err().contains("no currency RMB"));
     }
 }

@@ -79,6 +79,8 @@ pub fn newcomer(details: Newcomer) -> Driver {
         rated: VecDeque::new(),
         strikes: 0,
         balances: BTreeMap::new(),
+        holds: Vec::new(),
+        adjustments: 0,
     }
 }
 

@@ -46,6 +46,14 @@ pub enum Fault {
     NoticesTwice,
     /// The live map shows a driver in each cell that has not forgotten them yet.
     ViewShowsMoved,
+    /// A ride is billed without regard to the time that it took.
+    NoTopSpeed,
+    /// A driver can be paid out the earnings of a ride as soon as it has ended.
+    EarningsNotHeld,
+    /// An emergency has only what the phone says, and nothing of the caller's records.
+    SosWithoutRecords,
+    /// The emergencies of strangers take the places of callers with a token.
+    SosOneLimit,
 }
 
 /// The planted faults.
@@ -74,6 +82,10 @@ impl Faults {
         ("restore-revives", Fault::RestoreRevives),
         ("notices-twice", Fault::NoticesTwice),
         ("view-shows-moved", Fault::ViewShowsMoved),
+        ("no-top-speed", Fault::NoTopSpeed),
+        ("earnings-not-held", Fault::EarningsNotHeld),
+        ("sos-without-records", Fault::SosWithoutRecords),
+        ("sos-one-limit", Fault::SosOneLimit),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `plant` is off.

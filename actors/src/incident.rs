@@ -8,11 +8,12 @@ pub mod contacts;
 pub mod escalation;
 pub mod retention;
 
+use proto::record::contact::{EMERGENCY_MAX, EmergencyContact};
 use proto::record::incident::{
-    Action, Decision, Delivery, DeliveryOutcome, Entry, EntryKind, Incident, Numbered, PHONE,
-    Progress,
+    Action, Caller, Decision, Delivery, DeliveryOutcome, Entry, EntryKind, Incident, Numbered,
+    PHONE, Progress, UNVERIFIED,
 };
-use proto::{NodeId, WallMs};
+use proto::{NodeId, WallMs, codec};
 use std::collections::BTreeSet;
 use std::collections::btree_map;
 
@@ -36,6 +37,11 @@ pub fn add(incident: &mut Incident, entry: &Entry) -> bool {
     }
     incident.hash ^= key.hash();
     let from_phone = key.source == PHONE;
+    let is_unverified = key.source == UNVERIFIED;
+    if !is_unverified && matches!(kind, EntryKind::Raised(_) | EntryKind::Note { agent: None, .. })
+    {
+        incident.bytes = incident.bytes.saturating_add(codec::encode(kind).len() as u64);
+    }
     match kind {
         EntryKind::Raised(raised) => {
             incident.taps = incident.taps.saturating_add(1);
@@ -47,6 +53,14 @@ pub fn add(incident: &mut Incident, entry: &Entry) -> bool {
                 latest(&mut incident.caller, key.n, *at, raised.caller.clone());
                 latest(&mut incident.fix, key.n, *at, raised.fix);
             }
+        }
+        EntryKind::Position(fix) if is_unverified => {
+            latest(&mut incident.unverified_fix, key.n, *at, Some(*fix));
+        }
+        EntryKind::Records { taps, caller } => {
+            let new = Numbered { n: *taps, at: *at, value: Caller::clone(caller) };
+            let rank = |it: &Numbered<Caller>| (it.n, it.at, codec::encode(&it.value));
+            incident.records = incident.records.take().into_iter().chain([new]).max_by_key(rank);
         }
         EntryKind::Position(fix) => {
             incident.positions = incident.positions.saturating_add(1);
@@ -109,6 +123,59 @@ fn delivered(incident: &mut Incident, delivery: &Delivery) {
 /// Returns the number of taps. It is at least 1, also if the entry of the tap is not known yet.
 pub fn taps(incident: &Incident) -> u32 {
     incident.taps.max(1)
+}
+
+/// Returns the details of the caller. The cluster's records count where they have a value, because
+/// a phone can write anything. The stored contacts come before those of the phone.
+pub fn caller(incident: &Incident) -> Option<Caller> {
+    let claimed = incident.caller.as_ref().map(|it| it.value.clone());
+    let stored = incident.records.as_ref().map(|it| it.value.clone());
+    let Some(mut all) = stored.filter(|stored| *stored != Caller::default()) else {
+        return claimed;
+    };
+    let Some(claimed) = claimed else { return Some(all) };
+    for (stored, claimed) in [
+        (&mut all.name.0, claimed.name.0),
+        (&mut all.phone.0, claimed.phone.0),
+        (&mut all.other_name.0, claimed.other_name.0),
+        (&mut all.trip, claimed.trip),
+        (&mut all.vehicle, claimed.vehicle),
+        (&mut all.plate, claimed.plate),
+        (&mut all.destination.0, claimed.destination.0),
+        (&mut all.language, claimed.language),
+    ] {
+        if stored.is_empty() {
+            *stored = claimed;
+        }
+    }
+    for contact in claimed.contacts {
+        let is_new = |known: &[EmergencyContact]| !known.iter().any(|it| is_same(it, &contact));
+        if all.contacts.len() < EMERGENCY_MAX && is_new(&all.contacts) {
+            all.contacts.push(contact);
+        }
+    }
+    Some(all)
+}
+
+/// Returns true if two contacts have one phone. Their last nine digits decide, because people write
+/// the prefixes before them in several ways.
+fn is_same(one: &EmergencyContact, other: &EmergencyContact) -> bool {
+    let last = |contact: &EmergencyContact| -> String {
+        contact.phone.0.chars().rev().filter(char::is_ascii_digit).take(9).collect()
+    };
+    last(one) == last(other)
+}
+
+/// Returns true if the records of the caller have not been read since the last tap.
+pub fn lacks_records(incident: &Incident) -> bool {
+    let is_old = incident.records.as_ref().is_none_or(|records| records.n < taps(incident));
+    incident.party.is_some() && is_old
+}
+
+/// Returns true if nothing is known about who has raised an incident: no request had a valid token,
+/// and it is no alarm of the cluster itself.
+pub const fn is_anonymous(incident: &Incident) -> bool {
+    !incident.verified && incident.records.is_none()
 }
 
 /// Returns the state of an incident.

@@ -36,6 +36,7 @@ pub mod claim;
 pub mod contact;
 pub mod dispatch;
 pub mod driver;
+pub mod earnings;
 pub mod fare;
 pub mod fault;
 pub mod geo;

@@ -4,13 +4,13 @@
 
 use proto::codec::{self, CodecError};
 use proto::record::list::{
-    BookingPhase, BookingRow, DriverRow, ListPage, ListQuery, ListRow, Listed, TripRow,
+    BookingPhase, BookingRow, DriverRow, HoldsRow, ListPage, ListQuery, ListRow, Listed, TripRow,
 };
 use proto::record::{
-    Booking, BookingState, CityId, Commitment, Driver, DriverStatus, Key, OfferState, Rider, Trip,
-    TripState,
+    Booking, BookingState, CityId, Commitment, Driver, DriverStatus, Key, OfferState, Payment,
+    Rider, Trip, TripState,
 };
-use proto::{BookingId, DriverId, TripId, WallMs};
+use proto::{BookingId, DriverId, PaymentId, TripId, WallMs};
 use serde::de::DeserializeOwned;
 
 /// Maximum number of records that one page reads. At a few microseconds each, a page occupies its
@@ -22,7 +22,8 @@ pub fn first_key(query: &ListQuery) -> Key {
     match query.of {
         Listed::Bookings(_) => Key::Booking(BookingId::from_raw(query.from)),
         Listed::Trips(_) => Key::Trip(TripId::from_raw(query.from)),
-        Listed::Drivers(_) => {
+        Listed::Payments => Key::Payment(PaymentId::from_raw(query.from)),
+        Listed::Drivers(_) | Listed::Holds => {
             Key::Driver(DriverId::from_raw(u64::try_from(query.from).unwrap_or(u64::MAX)))
         }
     }
@@ -48,6 +49,14 @@ pub fn page<'a>(
             }
             (Listed::Drivers(statuses), Key::Driver(id)) => {
                 (reader.driver(value, statuses)?, id.to_raw().checked_add(1).map(u128::from))
+            }
+            (Listed::Holds, Key::Driver(id)) => {
+                (reader.holds(value)?, id.to_raw().checked_add(1).map(u128::from))
+            }
+            (Listed::Payments, Key::Payment(id)) => {
+                let payment: Payment = codec::decode(value)?;
+                let is_old = reader.is_old(Some(payment.opened_at));
+                (is_old.then_some(ListRow::Payment(payment)), id.to_raw().checked_add(1))
             }
             // Keys are ordered by kind, so there are no more records of this one.
             _ => break,
@@ -140,6 +149,13 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
             pickup: trip.pickup,
             destination: trip.destination,
         })))
+    }
+
+    fn holds(&self, value: &[u8]) -> Result<Option<ListRow>, CodecError> {
+        let Driver { id, name, city, mut holds, .. } = codec::decode(value)?;
+        holds.retain(|hold| self.is_old(Some(hold.since)));
+        let is_listed = !holds.is_empty() && self.is_in(city);
+        Ok(is_listed.then_some(ListRow::Holds(HoldsRow { driver: id, name, holds })))
     }
 
     fn driver(

@@ -131,6 +131,7 @@ impl Machine {
             | Key::DriverAnswer(..)
             | Key::RiderBooking(..)
             | Key::DriverTrip(..)
+            | Key::Adjustment(..)
             | Key::OldRiderAnswer(..)
             | Key::OldDriverAnswer(..)
             | Key::TripTrail(..)
@@ -241,8 +242,11 @@ impl Machine {
                 })
             }),
             Key::Queue(id) => self.queues.contains_key(&id),
-            // The leader sends the rating to the driver's partition.
-            Key::Rider(id) => self.riders.get(&id).is_some_and(|rider| rider.owed.is_some()),
+            // The leader sends ratings and paid trips to the drivers' partitions.
+            Key::Rider(id) => {
+                let rider = self.riders.get(&id);
+                rider.is_some_and(|rider| rider.owed.is_some() || !rider.collected.is_empty())
+            }
             // The leader charges the card.
             Key::Payment(id) => {
                 let payment = self.payments.get(&id);
@@ -256,6 +260,7 @@ impl Machine {
             | Key::DriverAnswer(..)
             | Key::RiderBooking(..)
             | Key::DriverTrip(..)
+            | Key::Adjustment(..)
             | Key::OldRiderAnswer(..)
             | Key::OldDriverAnswer(..)
             | Key::TripTrail(..)
@@ -286,6 +291,7 @@ impl Machine {
             | Key::DriverAnswer(..)
             | Key::RiderBooking(..)
             | Key::DriverTrip(..)
+            | Key::Adjustment(..)
             | Key::OldRiderAnswer(..)
             | Key::OldDriverAnswer(..)
             | Key::TripTrail(..)

@@ -15,8 +15,11 @@ use proto::{Point, WallMs};
 
 /// A point with a worse accuracy than this is not used, in metres.
 pub(crate) const ACCURACY_MAX_M: u16 = 100;
-/// Highest possible speed in metres a second: 252 km/h. A point that needs a higher one is wrong.
-const SPEED_MAX_MPS: u64 = 70;
+/// For a moment, a car may be this much faster than the top speed of a whole ride, in percent: 252
+/// km/h for the default of 150. A point that needs more is wrong.
+const PEAK_PCT: u64 = 168;
+/// The top speed for the trails of trips that have none, in km/h.
+pub const TOP_SPEED_KMH: u32 = 150;
 /// Number of successive points that replace the trail so far, if they agree with each other but not
 /// with it.
 const ASTRAY_MAX: usize = 3;
@@ -34,7 +37,7 @@ const E7_UM_FRACTION: i128 = 505_197_523;
 const COS_ONE: i128 = 1 << 30;
 
 /// Adds a point that was recorded during the trip. Returns true if it is new and plausible.
-pub fn add(meter: &mut Meter, point: TrailPoint) -> bool {
+pub fn add(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) -> bool {
     if point.accuracy_m > ACCURACY_MAX_M {
         meter.doubted = meter.doubted.saturating_add(1);
         return false;
@@ -55,49 +58,64 @@ pub fn add(meter: &mut Meter, point: TrailPoint) -> bool {
     }
     if meter.waiting.len() > WAITING_MAX {
         let oldest = meter.waiting.remove(0);
-        settle(meter, oldest);
+        settle(meter, oldest, top_speed_kmh);
     }
     true
 }
 
 /// Adds a live position. Returns true if it is newer than the last one. Live positions arrive in
 /// order, so each is settled at once.
-pub fn add_live(meter: &mut Meter, point: TrailPoint) -> bool {
+pub fn add_live(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) -> bool {
     let newer = point.recorded_at > meter.settled_at;
     if !newer || point.accuracy_m > ACCURACY_MAX_M || meter.taken >= TAKEN_MAX {
         return false;
     }
     meter.taken += 1;
-    settle(meter, point);
+    settle(meter, point, top_speed_kmh);
     true
 }
 
 /// Settles the waiting points and returns the whole distance, in millimetres.
-pub fn finish(meter: &mut Meter) -> u64 {
+pub fn finish(meter: &mut Meter, top_speed_kmh: u32) -> u64 {
     for point in std::mem::take(&mut meter.waiting) {
-        settle(meter, point);
+        settle(meter, point, top_speed_kmh);
     }
     meter.settled_mm
 }
 
 /// Returns the distance so far, in millimetres.
-pub fn so_far(meter: &Meter) -> u64 {
-    finish(&mut meter.clone())
+pub fn so_far(meter: &Meter, top_speed_kmh: u32) -> u64 {
+    finish(&mut meter.clone(), top_speed_kmh)
 }
 
-fn settle(meter: &mut Meter, point: TrailPoint) {
+/// Returns how far a car gets at the top speed in a time, in millimetres. A top speed of 0 is no
+/// limit.
+pub fn reach_mm(top_speed_kmh: u32, within_ms: u64) -> u64 {
+    match top_speed_kmh {
+        0 => u64::MAX,
+        // One km/h is 1/3.6 millimetres a millisecond.
+        kmh => within_ms.saturating_mul(kmh.into()).saturating_mul(10) / 36,
+    }
+}
+
+/// Returns true if no car gets from one point to the other in the time between them.
+fn is_jump(from: &TrailPoint, to: &TrailPoint, top_speed_kmh: u32) -> bool {
+    let top_speed_kmh = if top_speed_kmh == 0 { TOP_SPEED_KMH } else { top_speed_kmh };
+    let peak_ms = to.recorded_at.since(from.recorded_at).saturating_mul(PEAK_PCT);
+    distance_mm(from.point, to.point) > reach_mm(top_speed_kmh, peak_ms) / 100
+}
+
+fn settle(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
     meter.settled_at = point.recorded_at;
     let Some(anchor) = meter.anchor else {
         meter.anchor = Some(point);
         return;
     };
-    let step_mm = distance_mm(anchor.point, point.point);
-    let within_ms = point.recorded_at.since(anchor.recorded_at);
-    // Metres a second are millimetres a millisecond.
-    if step_mm > within_ms.saturating_mul(SPEED_MAX_MPS) {
-        doubt(meter, point);
+    if is_jump(&anchor, &point, top_speed_kmh) {
+        doubt(meter, point, top_speed_kmh);
         return;
     }
+    let step_mm = distance_mm(anchor.point, point.point);
     meter.astray.clear();
     let explained_mm = 1_000 * (u64::from(anchor.accuracy_m) + u64::from(point.accuracy_m));
     if step_mm >= explained_mm.max(STEP_MIN_MM) {
@@ -111,14 +129,10 @@ fn settle(meter: &mut Meter, point: TrailPoint) {
 
 /// Skips a point that is too far away. If several in a row agree with each other, the anchor was
 /// wrong, and the trail continues from the last of them.
-fn doubt(meter: &mut Meter, point: TrailPoint) {
+fn doubt(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
     meter.doubted = meter.doubted.saturating_add(1);
-    if let Some(last) = meter.astray.last() {
-        let step_mm = distance_mm(last.point, point.point);
-        let within_ms = point.recorded_at.since(last.recorded_at);
-        if step_mm > within_ms.saturating_mul(SPEED_MAX_MPS) {
-            meter.astray.clear();
-        }
+    if meter.astray.last().is_some_and(|last| is_jump(last, &point, top_speed_kmh)) {
+        meter.astray.clear();
     }
     meter.astray.push(point);
     if meter.astray.len() == ASTRAY_MAX {
@@ -128,7 +142,7 @@ fn doubt(meter: &mut Meter, point: TrailPoint) {
 }
 
 /// Returns the distance of two near points, in millimetres.
-fn distance_mm(a: Point, b: Point) -> u64 {
+pub(crate) fn distance_mm(a: Point, b: Point) -> u64 {
     let (lat_a, lng_a) = a.to_e7();
     let (lat_b, lng_b) = b.to_e7();
     let north = i128::from(lat_b) - i128::from(lat_a);

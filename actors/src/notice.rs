@@ -127,6 +127,8 @@ messages! {
     Fee = "fee", ["rider", "total", "trip"];
     /// A refund.
     Refund = "refund", ["amount", "rider", "total", "trip"];
+    /// A rider or driver has pressed the emergency button. Their emergency contacts get it by SMS.
+    Emergency = "emergency", ["name", "place", "car"];
 }
 
 /// The record that the notices of an event need.
@@ -155,6 +157,18 @@ pub enum Records {
     Payment(Box<(Trip, Payment)>),
 }
 
+impl Records {
+    /// Returns where the ride begins. Its city has the language for people who have named none.
+    pub fn pickup(&self) -> Option<proto::Point> {
+        match self {
+            Self::Nothing => None,
+            Self::Booking(booking) => Some(booking.pickup.point),
+            Self::Trip(trip) => Some(trip.pickup.point),
+            Self::Payment(paid) => Some(paid.0.pickup.point),
+        }
+    }
+}
+
 /// A notice that has no text yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draft {
@@ -172,7 +186,8 @@ pub struct Draft {
     pub topic: Option<String>,
     /// The ids that the app needs to show more.
     pub ids: BTreeMap<&'static str, String>,
-    /// True if only a party whose app has no connection gets it.
+    /// True if it is only for a party whom nothing better reaches: a push if their app has no
+    /// connection, and an SMS if they have no device for pushes.
     pub if_away: bool,
 }
 
@@ -400,7 +415,9 @@ fn moved(trip: &Trip, to: TripState, by: Actor) -> Vec<Draft> {
     match to {
         TripState::Assigned | TripState::Paused => Vec::new(),
         TripState::Arrived => {
-            vec![to_rider(trip, Message::Arrived, RIDE_MS).with_driver(trip)]
+            let push = to_rider(trip, Message::Arrived, RIDE_MS).with_driver(trip);
+            let sms = Draft { way: Way::Sms, topic: None, if_away: true, ..push.clone() };
+            vec![push, sms]
         }
         TripState::InProgress => {
             vec![to_rider(trip, Message::Started, RIDE_MS).with_driver(trip)]

@@ -11,9 +11,11 @@
 //! For a ride in cash, the driver's report opens the payment: as paid, or as failed. The driver is
 //! released after the report, so the release can move what they owe.
 
+use crate::fare::step_of;
 use proto::record::fare::Bill;
 use proto::record::payment::{
-    Card, Charge, Failure, Method, Payment, PaymentState, RefundState, Refunds, UNPAID_MAX, Unpaid,
+    Card, Charge, Failure, Method, Payment, PaymentState, RefundState, Refunds, Returned,
+    UNPAID_MAX, Unpaid,
 };
 use proto::record::{Rider, Trip};
 use proto::{Code, PaymentId, WallMs};
@@ -65,6 +67,7 @@ pub fn open(trip: &Trip, card: Option<&Card>, at: WallMs) -> Option<Payment> {
     Some(Payment {
         id: PaymentId::of(trip.id),
         payer: trip.rider,
+        payee: trip.driver,
         total_minor: total_minor(trip),
         currency: trip.quote.tariff.currency,
         card: card.cloned(),
@@ -141,9 +144,13 @@ pub fn write_off(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Res
 }
 
 /// Updates the unpaid payments of a rider after a change of one. After a failure, further attempts
-/// do not let the rider book until one succeeds.
+/// do not let the rider book until one succeeds. A payment that is paid enters the rider's outbox
+/// for its driver.
 pub fn note_debt(rider: &mut Rider, payment: &Payment) {
     rider.unpaid.retain(|unpaid| unpaid.payment != payment.id);
+    if payment.state == PaymentState::Paid {
+        rider.collected.push((payment.id.trip(), payment.payee));
+    }
     if !payment.state.is_settled() {
         let failed = payment.attempt > 1 || matches!(payment.state, PaymentState::Failed(_));
         let unpaid = Unpaid { payment: payment.id, opened_at: payment.opened_at, failed };
@@ -178,22 +185,47 @@ pub fn start_refund(
     if known.is_some_and(|known| known.state == RefundState::Processing) {
         return Err(Code::RefundProcessing);
     }
-    let refunded_minor = known.map_or(0, |known| known.refunded_minor);
-    let left_minor = payment.total_minor.saturating_sub(refunded_minor);
+    let known = known.copied().unwrap_or_else(|| no_refunds(payment));
+    let gone_minor = known.refunded_minor.saturating_add(known.disputed_minor);
+    let left_minor = payment.total_minor.saturating_sub(gone_minor);
     let minor = minor.unwrap_or(left_minor);
     if minor == 0 || minor > left_minor {
         return Err(Code::RefundTooLarge);
     }
+    if !minor.is_multiple_of(step_of(payment.currency).into()) {
+        return Err(Code::AmountNotRound);
+    }
     Ok(Refunds {
-        payment: payment.id,
-        paid_at,
-        paid_minor: payment.total_minor,
-        currency: payment.currency,
-        refunded_minor,
-        number: known.map_or(0, |known| known.number).saturating_add(1),
+        number: known.number.saturating_add(1),
         minor,
         state: RefundState::Processing,
+        ..known
     })
+}
+
+/// Returns the record of a paid payment of which nothing has gone back to the payer.
+pub fn no_refunds(payment: &Payment) -> Refunds {
+    Refunds {
+        payment: payment.id,
+        paid_at: payment.settled_at.unwrap_or(payment.opened_at),
+        paid_minor: payment.total_minor,
+        currency: payment.currency,
+        refunded_minor: 0,
+        disputed_minor: 0,
+        number: 0,
+        minor: 0,
+        state: RefundState::Refused,
+    }
+}
+
+/// Returns the refunds with the provider's sums. The provider was asked after `asked` was read. If
+/// a refund was under way then or has begun since, its sum may or may not contain that one, so only
+/// the disputes count.
+pub fn corrected(current: Refunds, asked: &Refunds, returned: Returned) -> Refunds {
+    let is_comparable = current == *asked && asked.state != RefundState::Processing;
+    let refunded_minor =
+        if is_comparable { returned.refunded_minor } else { current.refunded_minor };
+    Refunds { refunded_minor, disputed_minor: returned.disputed_minor, ..current }
 }
 
 /// Stores the provider's decision about a refund. Returns true if that is a new refund.
@@ -208,4 +240,38 @@ pub fn settle_refund(refunds: &mut Refunds, number: u16, refunded: bool) -> bool
     refunds.refunded_minor += refunds.minor;
     refunds.state = RefundState::Refunded;
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::record::payment::Card;
+
+    #[test]
+    fn a_refund_of_dinars_is_a_multiple_of_ten() {
+        let text = String::new;
+        let card = Card {
+            provider: text(),
+            customer: text(),
+            method: text(),
+            brand: text(),
+            last4: text(),
+        };
+        let paid = Payment {
+            id: PaymentId::of(proto::TripId::from_raw(1)),
+            payer: proto::RiderId::from_raw(1),
+            payee: proto::DriverId::from_raw(2),
+            total_minor: 2_600,
+            currency: "KWD".parse().unwrap(),
+            card: Some(card),
+            intent: None,
+            attempt: 1,
+            state: PaymentState::Paid,
+            opened_at: WallMs(1),
+            tried_at: WallMs(1),
+            settled_at: Some(WallMs(1)),
+        };
+        let refund = |minor| start_refund(None, &paid, Some(minor), WallMs(2)).map(|it| it.minor);
+        assert_eq!([refund(125), refund(120)], [Err(Code::AmountNotRound), Ok(120)]);
+    }
 }

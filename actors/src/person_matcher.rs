@@ -9,6 +9,8 @@ use proto::record::{Driver, Key, Phone, Rider};
 
 /// The fewest digits of a phone number that are searched for.
 const DIGITS_MIN: usize = 4;
+/// The fewest letters that are searched for as the beginning of a name.
+const PREFIX_MIN: usize = 4;
 /// A number with this many digits has all that a caller in the same city needs. A shorter one is
 /// the end of a number.
 const NUMBER_MIN: usize = 7;
@@ -102,9 +104,13 @@ impl PersonMatcher {
     }
 
     /// Returns true if a name, or the rest of it from any of its words on, begins with the text.
+    /// A short text must be a whole word: `Ana` finds no `Anastasia`.
     fn is_name(&self, of_person: &str) -> bool {
         let text = name(of_person);
-        let begins = |rest: &str| rest.starts_with(&self.name);
+        let is_enough = |after: &str| {
+            self.name.len() >= PREFIX_MIN || !after.starts_with(char::is_alphanumeric)
+        };
+        let begins = |rest: &str| rest.strip_prefix(&self.name).is_some_and(is_enough);
         let mut gaps = text.match_indices(|c: char| !c.is_alphanumeric());
         !self.name.is_empty()
             && (begins(&text) || gaps.any(|(at, gap)| begins(&text[at + gap.len()..])))
@@ -126,10 +132,12 @@ fn plate(text: &str) -> String {
     signs.flat_map(char::to_lowercase).collect()
 }
 
-/// Returns a name in lower case, with one space between its words.
+/// Returns a name in lower-case Latin letters without accents, with one space between its words. So
+/// `Jose` finds `José`, and `ivan` finds `Иван`.
 fn name(text: &str) -> String {
-    let words: Vec<&str> = text.split_whitespace().collect();
-    words.join(" ").to_lowercase()
+    let folded = deunicode::deunicode_with_tofu_cow(text, "");
+    let words: Vec<&str> = folded.split_whitespace().collect();
+    words.join(" ").to_ascii_lowercase()
 }
 
 #[cfg(test)]
@@ -166,6 +174,7 @@ mod tests {
             owed: None,
             card: None,
             unpaid: Vec::new(),
+            collected: Vec::new(),
         }
     }
 
@@ -180,6 +189,8 @@ mod tests {
             color: String::new(),
         };
         Driver {
+            holds: Vec::new(),
+            adjustments: 0,
             id: DriverId::from_raw(id),
             external_id: None,
             name: name.to_owned(),
@@ -286,5 +297,24 @@ mod tests {
         let mut found = FoundPeople::default();
         assert_eq!(matcher("love").scan(records(), once, &mut found), Ok(false));
         assert!(found.people.is_empty(), "the first thousand have other names");
+    }
+
+    #[test]
+    fn a_name_is_found_without_its_accents_and_a_short_one_as_a_whole() {
+        let finds =
+            |text: &str, name| PersonMatcher::new(&SearchText(text.to_owned())).is_name(name);
+        for (text, name) in [
+            ("Jose", "José Álvarez"),
+            ("alvarez", "José Álvarez"),
+            ("ipek", "İpek Yılmaz"),
+            ("YILMAZ", "İpek Yılmaz"),
+            ("Müller", "Eva Mu\u{308}ller"),
+            ("strasse", "Uwe Straße"),
+            ("Ана", "Ана Петрова"),
+            ("Ana", "Ana Costa"),
+        ] {
+            assert!(finds(text, name), "{text}");
+        }
+        assert!(!finds("Ana", "Anastasia Costa") && finds("Anas", "Anastasia Costa"));
     }
 }

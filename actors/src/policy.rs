@@ -41,6 +41,8 @@ const STRANDED_MOST_MS: u32 = 3_600_000;
 const SURGE_MOST_BP: u32 = 25_000;
 /// Limits of `safety_answer_ms`. Most riders need some seconds to find their phone.
 const SAFETY_ANSWER_MS: std::ops::RangeInclusive<u32> = 1_000..=3_600_000;
+/// Lower limit of `top_speed_kmh`. Below it, honest rides in a city would be cut.
+const TOP_SPEED_LEAST_KMH: u32 = 30;
 /// Upper limit of `strikes_ban_s`: 30 days.
 const BAN_MOST_S: u32 = 30 * 24 * 60 * 60;
 
@@ -177,7 +179,7 @@ pub struct Policy {
     pub start_code: StartRule,
     /// The queue zones, where drivers are offered bookings in order of arrival.
     pub queue_zones: QueueZones,
-    /// The payment methods that a booking may name, of `CASH`, `CARD`, `WALLET` and `EXTERNAL`.
+    /// The payment methods that a booking may name, of `CASH`, `CARD` and `EXTERNAL`.
     /// The first one is the default. For `CARD`, the cluster charges the saved card. For `CASH`,
     /// the driver collects the fare and reports it. If the list is empty, a booking may name any
     /// method, and the cluster keeps no accounts.
@@ -185,6 +187,10 @@ pub struct Policy {
     /// How long a rider may book although the result of an earlier payment is unknown, in
     /// milliseconds. Riders can thus book while the payment service is down.
     pub payment_grace_ms: u64,
+    /// The highest mean speed of a ride, in km/h. No rider is billed for more distance than it
+    /// allows between start and end. A simulated city that runs faster than the clock needs a
+    /// multiple. 0 believes every step of a driver; it is for tests whose rides take no time.
+    pub top_speed_kmh: u32,
 }
 
 /// The code that a driver must enter to start a trip.
@@ -275,6 +281,7 @@ impl Default for Policy {
             queue_zones: QueueZones::default(),
             payment_methods: Vec::new(),
             payment_grace_ms: 3_600_000,
+            top_speed_kmh: crate::meter::TOP_SPEED_KMH,
         }
     }
 }
@@ -409,7 +416,10 @@ impl Policy {
         let methods = &self.payment_methods;
         let known = |name: &String| METHODS.contains(&name.as_str());
         if !methods.iter().all(known) || methods.len() > METHODS.len() {
-            return refuse("payment_methods", "must be a list of CASH, CARD, WALLET and EXTERNAL");
+            return refuse("payment_methods", "must be a list of CASH, CARD and EXTERNAL");
+        }
+        if (1..TOP_SPEED_LEAST_KMH).contains(&self.top_speed_kmh) {
+            return refuse("top_speed_kmh", "must be 0, or at least 30");
         }
         Ok(())
     }
@@ -421,6 +431,8 @@ impl Policy {
             let field = "offer_shown_ms, pickup_cap_ms";
             return Err(PolicyError { field, problem: "must be above 0".into() });
         }
+        let currency = crate::city::currency(&self.tariff.currency.to_string());
+        currency.map_err(|why| PolicyError { field: "tariff.currency:", problem: why })?;
         Ok(())
     }
 }
@@ -469,6 +481,8 @@ mod tests {
         let charged = methods(&["CARD", "CASH"]);
         assert_eq!(paid(&charged, ""), Some(("CARD".into(), Method::Card)));
         assert_eq!(paid(&charged, "CASH"), Some(("CASH".into(), Method::Cash)));
-        assert_eq!(paid(&charged, "WALLET"), None);
+        assert_eq!(paid(&charged, "EXTERNAL"), None);
+        let wallet = methods(&["CARD", "WALLET"]).check().map_err(|error| error.field);
+        assert_eq!(wallet, Err("payment_methods"), "nothing would collect the fare");
     }
 }

@@ -23,6 +23,7 @@ pub fn newcomer(id: RiderId, external_id: Option<String>, name: String, profile:
         owed: None,
         card: None,
         unpaid: Vec::new(),
+        collected: Vec::new(),
     }
 }
 

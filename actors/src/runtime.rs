@@ -39,6 +39,7 @@ mod follow;
 mod lag;
 pub mod locate;
 mod market;
+mod outbox;
 mod payments;
 mod penalties;
 mod people;
@@ -485,13 +486,14 @@ impl Runtime {
             Ok(Key::Driver(id)) => self.tell_driver(id, driver::Message::Recover),
             Ok(Key::Trip(id)) => self.tell_trip(id, trip::Message::Recover),
             Ok(Key::Queue(id)) => self.tell_queue(id, queue::Message::Look),
-            Ok(Key::Rider(id)) => self.send_rating(id),
+            Ok(Key::Rider(id)) => self.send_outbox(id),
             Ok(Key::Payment(id) | Key::Refunds(id)) => self.work_on_payment(id),
             Ok(
                 Key::RiderAnswer(..)
                 | Key::DriverAnswer(..)
                 | Key::RiderBooking(..)
                 | Key::DriverTrip(..)
+                | Key::Adjustment(..)
                 | Key::OldRiderAnswer(..)
                 | Key::OldDriverAnswer(..)
                 | Key::TripTrail(..)
@@ -526,7 +528,7 @@ impl Runtime {
             // A driver's shell checks by itself whether work is missing, so it always gets the
             // message. It runs while there is work.
             Ok(Key::Driver(_)) => false,
-            // Each scan sends the rating again that the rider still owes.
+            // Each scan sends again what the rider's outbox still has.
             Ok(Key::Rider(_)) => false,
             // A trip in progress needs no shell. A trip that has ended needs one until its driver
             // is released.

@@ -33,12 +33,13 @@ pub struct Penalty {
 
 /// Returns how long a party with so many strikes is banned, in seconds. `None` if they are too few.
 ///
-/// Each new strike is compared with the limit. So strikes above it come from a time without one, or
-/// with a higher one. Nobody was warned then, and a ban of no time only clears these strikes.
+/// Each new strike is compared with the limit. If the leader fails before it has stored the ban,
+/// the next strike bans the party. Still more strikes come from a time without a limit, or with a
+/// higher one. Nobody was warned then, and a ban of no time only clears these strikes.
 pub const fn ban_s(strikes: u8, strikes_max: u8, ban_s: u32) -> Option<u32> {
     if strikes_max == 0 || strikes < strikes_max {
         None
-    } else if strikes == strikes_max {
+    } else if strikes - strikes_max <= 1 {
         Some(ban_s)
     } else {
         Some(0)
@@ -46,12 +47,13 @@ pub const fn ban_s(strikes: u8, strikes_max: u8, ban_s: u32) -> Option<u32> {
 }
 
 /// Returns true if a trip with these steps ended with a strike for its driver: they have cancelled
-/// it, and not because the rider did not come.
-pub fn is_for_driver(steps: &[Transition]) -> bool {
+/// it, and not because the rider did not come. A driver whose car `was_away` from the pickup has
+/// not waited.
+pub fn is_for_driver(steps: &[Transition], was_away: bool) -> bool {
     let Some(last) = steps.last() else { return false };
     let arrived = steps.iter().find(|step| step.to == TripState::Arrived);
     let has_waited = arrived.is_some_and(|arrived| last.at.since(arrived.at) >= WAIT_MS);
-    last.to == TripState::Cancelled && last.by == Actor::Driver && !has_waited
+    last.to == TripState::Cancelled && last.by == Actor::Driver && (was_away || !has_waited)
 }
 
 /// Adds a strike.
@@ -149,19 +151,26 @@ mod tests {
         let arrived = step(TripState::Arrived, Actor::Driver, 7);
         let after = |by, waited_ms: u64| {
             let cancelled = step(TripState::Cancelled, by, 7 + waited_ms);
-            is_for_driver(&[arrived.clone(), cancelled])
+            is_for_driver(&[arrived.clone(), cancelled], false)
         };
         assert!(after(Actor::Driver, WAIT_MS - 1) && !after(Actor::Driver, WAIT_MS));
         assert!(!after(Actor::Rider, 0) && !after(Actor::System, 0));
-        assert!(is_for_driver(&[step(TripState::Cancelled, Actor::Driver, 2 * WAIT_MS)]));
-        assert!(!is_for_driver(&[step(TripState::Completed, Actor::Driver, 0)]));
+        assert!(is_for_driver(&[step(TripState::Cancelled, Actor::Driver, 2 * WAIT_MS)], false));
+        let waited = [arrived.clone(), step(TripState::Cancelled, Actor::Driver, 2 * WAIT_MS)];
+        assert!(is_for_driver(&waited, true), "the car was somewhere else");
+        assert!(!is_for_driver(&[step(TripState::Completed, Actor::Driver, 0)], false));
     }
 
     #[test]
     fn strikes_from_a_time_without_a_limit_end_without_a_ban() {
-        for (strikes, strikes_max, expected) in
-            [(4, 5, None), (5, 5, Some(900)), (6, 5, Some(0)), (255, 5, Some(0)), (255, 0, None)]
-        {
+        for (strikes, strikes_max, expected) in [
+            (4, 5, None),
+            (5, 5, Some(900)),
+            (6, 5, Some(900)),
+            (7, 5, Some(0)),
+            (255, 5, Some(0)),
+            (255, 0, None),
+        ] {
             assert_eq!(ban_s(strikes, strikes_max, 900), expected, "{strikes} of {strikes_max}");
         }
     }

@@ -43,25 +43,32 @@ impl Days {
 
 /// The number and the sum of rides, by day and currency.
 #[derive(Debug, Default)]
-pub struct Totals(BTreeMap<(u16, Currency), (u32, u64)>);
+pub struct Totals(BTreeMap<(u16, Currency), DayTotal>);
 
 impl Totals {
-    /// Adds a ride that ended at `at`, if that is one of the days. `bounds` are as in [`Days`].
-    pub fn add(&mut self, bounds: &[WallMs], at: WallMs, currency: Currency, minor: u64) {
+    /// Adds the amount and the refunds of a ride that ended at `at`, if that is one of the days. `bounds` are as in [`Days`].
+    pub fn add(
+        &mut self,
+        bounds: &[WallMs],
+        at: WallMs,
+        currency: Currency,
+        (minor, refunded_minor): (u64, u64),
+    ) {
         let begun = bounds.partition_point(|bound| *bound <= at);
         if (1..bounds.len()).contains(&begun)
             && let Ok(day) = u16::try_from(begun - 1)
         {
-            let (rides, sum) = self.0.entry((day, currency)).or_default();
-            *rides += 1;
-            *sum = sum.saturating_add(minor);
+            let empty = DayTotal { day, currency, rides: 0, minor: 0, refunded_minor: 0 };
+            let total = self.0.entry((day, currency)).or_insert(empty);
+            total.rides += 1;
+            total.minor = total.minor.saturating_add(minor);
+            total.refunded_minor = total.refunded_minor.saturating_add(refunded_minor);
         }
     }
 
     /// Returns a row for each day and currency with a ride, oldest first.
     pub fn rows(self) -> Vec<DayTotal> {
-        let row = |((day, currency), (rides, minor))| DayTotal { day, currency, rides, minor };
-        self.0.into_iter().map(row).collect()
+        self.0.into_values().collect()
     }
 }
 
@@ -88,7 +95,7 @@ mod tests {
         let euro: Currency = "EUR".parse().unwrap();
         let mut totals = Totals::default();
         for at in [9, 10, 19, 20, 29, 30] {
-            totals.add(&bounds, WallMs(at), euro, at);
+            totals.add(&bounds, WallMs(at), euro, (at, 0));
         }
         let rows: Vec<_> =
             totals.rows().iter().map(|row| (row.day, row.rides, row.minor)).collect();

@@ -22,7 +22,7 @@ use proto::record::trip::{
     DriverCard, Earned, RiderCard, StartCode, TRIES_MAX, Transition, Trip, TripState,
 };
 use proto::record::{Actor, booking::OfferState};
-use proto::{Code, DriverId, RegionId, RiderId, TripId, WallMs};
+use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
 
 /// Maximum number of transitions of a trip. It allows 100 pauses, more than a day of errands needs.
 /// Beyond it a pause is refused, so that the trip can still be ended.
@@ -50,6 +50,8 @@ pub struct Parties {
     pub driver: DriverCard,
     /// The rule for the code that starts the trip.
     pub code: CodeRule,
+    /// The highest mean speed of the ride, in km/h; 0 for no limit.
+    pub top_speed_kmh: u32,
 }
 
 /// Creates the trip for the accepted offer of a booking. `None` if the booking has no accepted
@@ -89,6 +91,8 @@ pub fn born(
         bill: None,
         method: booking.method,
         replaced_by: None,
+        top_speed_kmh: parties.top_speed_kmh,
+        was_away: false,
     };
     note(&mut trip, None, Actor::Driver, "", Stamp { at, region: id.region() }, what);
     Some(trip)
@@ -147,6 +151,8 @@ pub struct Mover {
     pub driver: Option<DriverId>,
     /// The rider's id, if a rider takes the step.
     pub rider: Option<RiderId>,
+    /// Where the car is, if the step cancels a trip after the arrival. `None` if that is unknown.
+    pub car: Option<Point>,
 }
 
 /// When and where a trip moves.
@@ -199,7 +205,11 @@ pub fn step(
     trip.state = to;
     trip.release_due = to.is_over();
     let reason = match step {
-        TripStep::Cancel { reason } => reason.as_str(),
+        TripStep::Cancel { reason } => {
+            let is_there = mover.car.is_some_and(|car| fare::is_at_pickup(trip, car, 0));
+            trip.was_away = from == TripState::Arrived && trip.top_speed_kmh > 0 && !is_there;
+            reason.as_str()
+        }
         TripStep::End(ending) => {
             trip.ending = Some(*ending);
             ""
@@ -212,7 +222,7 @@ pub fn step(
     };
     note(trip, Some(from), mover.by, reason, stamp, what);
     if to.is_over() {
-        meter::finish(&mut trip.meter);
+        meter::finish(&mut trip.meter, trip.top_speed_kmh);
         trip.bill = fare::bill(trip);
     }
     if to == TripState::Cancelled && trip.method == Method::Cash {
@@ -262,20 +272,52 @@ pub fn trail(trip: &mut Trip, driver: DriverId, piece: &TrailPiece, at: WallMs) 
     if driver != trip.driver || trip.state.is_over() {
         return Vec::new();
     }
+    let is_first = trip.meter.taken == 0;
     let mut points = piece.points();
     points.retain(|point| {
-        meter::belongs(point, started_at, at) && meter::add(&mut trip.meter, *point)
+        meter::belongs(point, started_at, at)
+            && meter::add(&mut trip.meter, *point, trip.top_speed_kmh)
     });
+    if let Some(first) = points.iter().min_by_key(|point| point.recorded_at).filter(|_| is_first) {
+        check_start(trip, first, at.since(started_at));
+    }
     points
+}
+
+/// Notes if the first position of a trail is too far from the pickup. `since_ms` bounds how far the
+/// car has come since the start. It is the log's time, because the phone's is the driver's word.
+fn check_start(trip: &mut Trip, first: &TrailPoint, since_ms: u64) {
+    let driven_mm = meter::reach_mm(trip.top_speed_kmh, since_ms);
+    let slack_mm = driven_mm.saturating_add(u64::from(first.accuracy_m) * 1_000);
+    trip.was_away |= !fare::is_at_pickup(trip, first.point, slack_mm);
 }
 
 /// Adds a live position of the driver to a trip's distance. Returns true if that changed the trip.
 /// Positions from before the start do not count, nor do those for a trip that is over.
 pub fn sighted(trip: &mut Trip, point: TrailPoint, at: WallMs) -> bool {
-    let belongs = |started_at| meter::belongs(&point, started_at, at);
-    !trip.state.is_over()
-        && fare::started_at(trip).is_some_and(belongs)
-        && meter::add_live(&mut trip.live, point)
+    let Some(started_at) = fare::started_at(trip) else { return false };
+    let is_added = !trip.state.is_over()
+        && meter::belongs(&point, started_at, at)
+        && meter::add_live(&mut trip.live, point, trip.top_speed_kmh);
+    if is_added && trip.live.taken == 1 {
+        check_start(trip, &point, at.since(started_at));
+    }
+    is_added
+}
+
+/// Returns what it would cost the rider to cancel a trip now, in minor units. Fails as the
+/// cancellation would.
+pub fn cancellation_fee(
+    mut trip: Trip,
+    booking: &Booking,
+    car: Option<Point>,
+    stamp: Stamp,
+) -> Result<u64, Code> {
+    let mover = Mover { by: Actor::Rider, driver: None, rider: Some(trip.rider), car };
+    let cancel = TripStep::Cancel { reason: String::new() };
+    step(&mut trip, &cancel, mover, stamp, &mut Vec::new())?;
+    let bill = trip.bill.filter(|_| !fare::was_driver_late(&trip, booking));
+    Ok(bill.map_or(0, |bill| bill.total_minor()))
 }
 
 /// Returns the amounts that an ended trip earned. `None` if the trip has no bill.
@@ -284,7 +326,7 @@ pub fn earned(trip: &Trip) -> Option<Earned> {
     let total_minor = bill.total_minor();
     let driver_minor = bill.driver_minor();
     let currency = trip.quote.tariff.currency;
-    Some(Earned { currency, total_minor, driver_minor, method: trip.method })
+    Some(Earned { currency, total_minor, driver_minor, method: trip.method, doubt: bill.doubt() })
 }
 
 fn note(

@@ -91,7 +91,7 @@ fn vehicle() -> Vehicle {
 /// Returns the command that assigns the driver.
 fn assign(booking: BookingId, offer: OfferId, driver: DriverId, trip: TripId) -> Command {
     let card = DriverCard { name: "dee".into(), phone: None, vehicle: vehicle() };
-    Command::Assign { booking, offer, driver, trip, card, code: CodeRule::None }
+    Command::Assign { booking, offer, driver, trip, card, code: CodeRule::None, top_speed_kmh: 0 }
 }
 
 /// A partition with its rider and driver, and the archive that the ledger would keep.
@@ -196,6 +196,7 @@ impl Partition {
                 rider: None,
                 rebook: None,
                 region: RegionId::FIRST,
+                car: None,
             });
         }
         let ended = Some(Ended { trip, state: TripState::Completed, earned: None });
@@ -360,6 +361,7 @@ fn nobody_can_tell_from_an_answer_whether_a_booking_has_left() {
                 rider,
                 rebook: Some(new),
                 region: RegionId::FIRST,
+                car: None,
             }
         };
         vec![
@@ -421,6 +423,7 @@ fn a_command_that_came_before_its_trip_is_sent_again() {
         rider: None,
         rebook: None,
         region: RegionId::FIRST,
+        car: None,
     };
     let outcome = Machine::answer_from_history(WallMs(1_000), left, vec![back], command);
     assert_eq!(outcome, Err(Code::Retry));

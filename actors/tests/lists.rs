@@ -109,7 +109,10 @@ impl Partition {
         self.does(n + 4, Command::OfferStart { offer: offer(n), attempts: Vec::new() });
         let card = DriverCard { name: "dee".into(), phone: None, vehicle: vehicle() };
         let code = CodeRule::None;
-        self.does(n + 5, Command::Assign { booking, offer: id, driver, trip, card, code });
+        self.does(
+            n + 5,
+            Command::Assign { booking, offer: id, driver, trip, card, code, top_speed_kmh: 0 },
+        );
         trip
     }
 
@@ -124,7 +127,9 @@ impl Partition {
         let rows = self.page(now, query).rows.into_iter();
         let id = |row: ListRow| match row {
             ListRow::Booking(row) => row.id,
-            ListRow::Trip(_) | ListRow::Driver(_) => panic!("not a booking: {row:?}"),
+            ListRow::Trip(_) | ListRow::Driver(_) | ListRow::Holds(_) | ListRow::Payment(_) => {
+                panic!("not a booking: {row:?}")
+            }
         };
         rows.map(id).collect()
     }

@@ -146,8 +146,10 @@ impl World {
             }
             if let Ok(Key::DriverTrip(..)) = Key::from_bytes(&key) {
                 let past: PastTrip = codec::decode(&value).unwrap();
-                let change = past.earned.as_ref().and_then(of_release).map(|(_, change)| change);
-                self.earned_minor += change.unwrap_or_default();
+                if let Some((posting, change)) = past.earned.as_ref().and_then(of_release) {
+                    let held = if posting.credit == Account::Held { posting.minor } else { 0 };
+                    self.earned_minor += change + held.cast_signed();
+                }
             }
         }
         codec::decode(&applied.outcome).unwrap()
@@ -168,6 +170,7 @@ impl World {
                 rider: None,
                 rebook: None,
                 region: RegionId::FIRST,
+                car: None,
             }
         };
         let payment_id = payment(n);
@@ -192,7 +195,15 @@ impl World {
                 let card = DriverCard { name: "dee".into(), phone: None, vehicle: vehicle() };
                 let driver = driver();
                 let code = CodeRule::None;
-                Command::Assign { booking, offer: id, driver, trip: trip(n), card, code }
+                Command::Assign {
+                    booking,
+                    offer: id,
+                    driver,
+                    trip: trip(n),
+                    card,
+                    code,
+                    top_speed_kmh: 0,
+                }
             }
             5 => Command::Confirm { driver: driver(), offer: id, trip: trip(n) },
             6 => step(TripStep::Start { pin: None }),
@@ -249,10 +260,12 @@ impl World {
         refunds.map_or(0, |refunds| refunds.refunded_minor)
     }
 
+    /// Returns the driver's balance with their held earnings.
     fn balance(&self) -> i64 {
         let bytes = self.machine.read(&Key::Driver(driver()).to_bytes()).unwrap();
         let dee: Driver = codec::decode(&bytes).unwrap();
-        dee.balances.values().sum()
+        let held = dee.holds.iter().map(|hold| hold.minor.cast_signed());
+        dee.balances.values().copied().chain(held).sum()
     }
 
     fn sum(&self, account: Account) -> i64 {
@@ -289,7 +302,7 @@ proptest! {
         let refunded = i64::try_from(world.refunded_minor).unwrap();
         prop_assert_eq!(world.sum(Account::Provider), total(PaymentState::Paid) - refunded);
         prop_assert_eq!(world.sum(Account::Losses), total(PaymentState::WrittenOff));
-        prop_assert_eq!(world.balance(), -world.sum(Account::Drivers));
+        prop_assert_eq!(world.balance(), -(world.sum(Account::Drivers) + world.sum(Account::Held)));
         prop_assert_eq!(world.balance(), world.earned_minor);
     }
 }

@@ -97,6 +97,15 @@ groups:
             If `hansom sos list` shows no agent, phone one: support may not have been informed. `hansom sos show ID` has
             the calls that a person must make, and what failed. Then correct `--sos-settings` or `--channels`.
 
+      - alert: HansomSosFlood
+        expr: max by (job, region) (hansom_sos_anonymous_incidents) >= 10
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $value }} emergencies without a valid token are open'
+          action: >
+            A stranger may be raising them, or the login has failed. Take over those that look real, and close the others
+            together in the console. They share one message to support.
+
       - alert: HansomSosNodesDiffer
         expr: max by (job, region) (hansom_sos_open_incidents) != min by (job, region) (hansom_sos_open_incidents)
         for: 1m
@@ -408,6 +417,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} could not read the token keys for an hour"
           action: The URL in `--auth-keys` fails, and the log says why. New keys are refused until it works.
+
+      - alert: HansomLogLinesDropped
+        expr: increase(process_log_lines_dropped_total[10m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: The log of {{ $labels.instance }} has gaps
+          action: Check the program that reads its stderr, such as journald. Rides are not affected.
 
       - alert: HansomSpansLost
         expr: rate(hansom_spans_lost_total[5m]) > 0

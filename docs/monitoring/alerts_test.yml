@@ -62,6 +62,8 @@ tests:
       - { series: 'process_resident_memory_bytes{job="hansom",instance="a"}', values: 4e9x480 }
       - { series: 'hansom_token_keys_age_seconds{job="hansom",instance="a"}', values: 600x480 }
       - { series: 'hansom_spans_lost_total{job="hansom",instance="a"}', values: 12x480 }
+      - { series: 'process_log_lines_dropped_total{job="hansom",instance="a"}', values: 12x480 }
+      - { series: 'hansom_sos_anonymous_incidents{job="hansom",instance="a"}', values: 2x480 }
       - { series: 'hansom_sos_deliveries_total{job="hansom",action="inform_centre",outcome="failed"}', values: 0x440 1x40 }
       - { series: 'hansom_sos_open_incidents{job="hansom",instance="a"}', values: 0x440 1x40 }
       - { series: 'hansom_sos_open_incidents{job="hansom",instance="b"}', values: 0x440 1x40 }
@@ -132,6 +134,8 @@ tests:
       - { series: 'process_resident_memory_bytes{job="hansom",instance="a"}', values: 12e9x480 }
       - { series: 'hansom_token_keys_age_seconds{job="hansom",instance="a"}', values: 4000x480 }
       - { series: 'hansom_spans_lost_total{job="hansom",instance="a"}', values: 0+1x480 }
+      - { series: 'process_log_lines_dropped_total{job="hansom",instance="a"}', values: 0+1x480 }
+      - { series: 'hansom_sos_anonymous_incidents{job="hansom",instance="a"}', values: 16x480 }
       - { series: 'hansom_sos_deliveries_total{job="hansom",action="inform_centre",outcome="failed"}', values: 0+3x480 }
       - { series: 'hansom_sos_open_incidents{job="hansom",instance="a"}', values: 1x480 }
       - { series: 'hansom_sos_open_incidents{job="hansom",instance="b"}', values: 0x480 }
@@ -165,6 +169,7 @@ tests:
           - { labels: '{alertname="HansomForeignDatagrams"}', value: 1 }
           - { labels: '{alertname="HansomLag"}', value: 1 }
           - { labels: '{alertname="HansomLedgerFramesFail"}', value: 1 }
+          - { labels: '{alertname="HansomLogLinesDropped"}', value: 1 }
           - { labels: '{alertname="HansomMemberMissing"}', value: 1 }
           - { labels: '{alertname="HansomMemoryNearlyFull"}', value: 1 }
           - { labels: '{alertname="HansomNoAssignments"}', value: 1 }
@@ -191,6 +196,7 @@ tests:
           - { labels: '{alertname="HansomSocketsNearlyFull"}', value: 1 }
           - { labels: '{alertname="HansomSosDeliveryFails"}', value: 1 }
           - { labels: '{alertname="HansomSosNodesDiffer"}', value: 1 }
+          - { labels: '{alertname="HansomSosFlood"}', value: 1 }
           - { labels: '{alertname="HansomSosSlow"}', value: 1 }
           - { labels: '{alertname="HansomSpansLost"}', value: 1 }
           - { labels: '{alertname="HansomTakeoverSlow"}', value: 1 }

@@ -53,8 +53,8 @@ pub enum StoreError {
         /// Its format version.
         version: u8,
     },
-    /// A build from before seed lists wrote the directory.
-    #[error("an older build wrote it, and this one cannot read it; see \"Data\" in CHANGELOG.md")]
+    /// A build with another format of records wrote the directory.
+    #[error("another build wrote it, and this one cannot read it; see \"Data\" in CHANGELOG.md")]
     Obsolete,
     /// The value of a key is missing or has an unexpected format.
     #[error("{what} at key {key:02x?} is missing or damaged")]

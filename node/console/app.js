@@ -37,6 +37,7 @@ const PAGES = {
     drivers: { list: () => import('./pages/lists.js'), one: () => import('./pages/people.js') },
     riders: { one: () => import('./pages/people.js') },
     emergencies: { list: () => import('./pages/emergencies.js'), one: () => import('./pages/emergency.js') },
+    holds: { list: () => import('./pages/holds.js') },
     cluster: { list: () => import('./pages/cluster.js') },
     demo: { list: () => import('./pages/demo.js') },
 };
@@ -48,6 +49,7 @@ const TABS = [
     { name: 'trips', label: 'Trips', image: 'rides' },
     { name: 'drivers', label: 'Drivers', image: 'drivers' },
     { name: 'emergencies', label: 'Emergencies', image: 'sos' },
+    { name: 'holds', label: 'Held earnings', image: 'bookings' },
     { name: 'cluster', label: 'Cluster', image: 'cluster' },
     { name: 'demo', label: 'Demo', image: 'demo' },
 ];
@@ -60,14 +62,25 @@ const tabs = h('nav', { class: 'tabs', 'aria-label': 'Pages' });
 const account = h('div', { class: 'account' });
 const cluster = h('span', { class: 'cluster' });
 let visit = new AbortController();
-/** True if the user may only see emergencies. */
-let isSupport = false;
+/** A request for each page that some staff may not open. @type {Record<string, string>} */
+const GUARDED = {
+    map: '/v1/zones',
+    bookings: '/v1/bookings?limit=1',
+    trips: '/v1/trips?limit=1',
+    emergencies: '/v1/sos?limit=1',
+    holds: '/v1/holds?limit=1',
+    cluster: '/v1/cluster/partitions',
+};
+/** The pages that the user's token does not open. @type {Set<string>} */
+let closed = new Set();
+/** Returns the first page of the user. */
+const home = () => TABS.find(({ name }) => !closed.has(name))?.name ?? 'map';
 
 /** Shows the page of the address. */
 async function route() {
     const [path = '', query = ''] = location.hash.replace(/^#\/?/, '').split('?');
     const [name = '', id = ''] = path.split('/').map((part) => decoded(part) ?? '');
-    const section = name || (isSupport ? 'emergencies' : 'map');
+    const section = name || home();
     visit.abort();
     const { signal } = (visit = new AbortController());
     frame(section);
@@ -115,12 +128,12 @@ function count() {
     document.title = `${open ? `(${open}) ` : ''}${page} · Hansom`;
 }
 
-/** Keeps the number of warnings new. Support may not see the cluster. */
+/** Keeps the number of warnings new. Only operators see the cluster. */
 async function watchWarnings() {
     for (;;) {
         // A page's own stream may tell it first.
         await sleep(WARNINGS_MS);
-        const isOperator = !isSupport && (token() !== null || !config.tokens);
+        const isOperator = !closed.has('cluster') && (token() !== null || !config.tokens);
         if (isOperator) await readWarnings().catch(() => {});
         count();
     }
@@ -128,10 +141,8 @@ async function watchWarnings() {
 
 /** @param {string} section */
 function frame(section) {
-    const mine = (/** @type {string} */ name) =>
-        isSupport ? name === 'emergencies' : name !== 'demo' || config.demo;
-    const shown = TABS.filter(({ name }) => mine(name));
-    find.hidden = isSupport;
+    const shown = TABS.filter(({ name }) => !closed.has(name) && (name !== 'demo' || config.demo));
+    find.hidden = closed.has('bookings');
     show(
         tabs,
         ...shown.map(({ name, label, image }) =>
@@ -195,8 +206,7 @@ function signIn(why) {
                 await check(input.value.trim());
                 dialog.remove();
                 signingIn = null;
-                // Support has no map.
-                if (isSupport && !location.hash.startsWith('#/emergencies')) location.hash = '#/emergencies';
+                if (closed.has(location.hash.split(/[/?]/)[1] || 'map')) location.hash = `#/${home()}`;
                 frame(
                     document.querySelector('.tabs [aria-current]')?.getAttribute('href')?.slice(2) || 'map',
                 );
@@ -220,7 +230,7 @@ function signIn(why) {
                     'p',
                     expired
                         ? `The node refused your token: ${why}. The page continues where it was.`
-                        : 'Sign in with the token of an operator or of support.',
+                        : 'Sign in with the token of an operator or of other staff.',
                 ),
                 h('label', { class: 'field' }, h('span', 'Token'), input),
                 refused,
@@ -239,23 +249,32 @@ function signIn(why) {
     return signingIn;
 }
 
-/** Keeps a token if it belongs to an operator or to support. @param {string} text */
+/** Keeps a token if it belongs to staff. @param {string} text */
 async function check(text) {
-    const headers = { Authorization: `Bearer ${text}` };
-    const answer = await fetch('/v1/sos?limit=1', { headers, cache: 'no-store' });
-    if (answer.status === 401 || answer.status === 403) {
-        const problem = await answer.json();
-        const foreign = 'The token belongs neither to an operator nor to support.';
-        throw new Refusal({ ...problem, detail: answer.status === 403 ? foreign : problem.detail });
-    }
+    const answer = await probe('/v1/cluster', text);
+    if (answer.status === 401) throw new Refusal(await answer.json());
     await readRole(text);
+    if (closed.has('emergencies') && closed.has('holds')) {
+        const problem = await (await probe('/v1/sos', text)).json();
+        closed = new Set();
+        throw new Refusal({ ...problem, detail: 'The token does not belong to staff.' });
+    }
     setToken(text);
 }
 
-/** Finds out whether a token belongs to support. Only operators may read documents. @param {string} text */
+/** @param {string} path @param {string} text a token */
+const probe = (path, text) =>
+    fetch(path, { headers: { Authorization: `Bearer ${text}` }, cache: 'no-store' });
+
+/**
+ * Finds the pages that a token does not open. Its claims do not say, because each login has its own
+ * name for the role.
+ * @param {string} text
+ */
 async function readRole(text) {
-    const headers = { Authorization: `Bearer ${text}` };
-    isSupport = (await fetch('/v1/documents', { headers, cache: 'no-store' })).status === 403;
+    const isClosed = async (/** @type {[string, string]} */ [name, path]) =>
+        (await probe(path, text)).status === 403 ? [name] : [];
+    closed = new Set((await Promise.all(Object.entries(GUARDED).map(isClosed))).flat());
 }
 
 /** Shows the name of the cluster, so that no operator changes the wrong one. */
@@ -351,5 +370,6 @@ else if (config.tokens) void signIn('');
 void route();
 void nameCluster().catch(() => {});
 onIncidents(new AbortController().signal, count);
-void watchIncidents((incident) => say(`Emergency: ${callerOf(incident)} needs help.`));
+if (!closed.has('emergencies'))
+    void watchIncidents((incident) => say(`Emergency: ${callerOf(incident)} needs help.`));
 void watchWarnings();

@@ -11,6 +11,9 @@ const tenths = new Intl.NumberFormat(undefined, { minimumFractionDigits: 1, maxi
 /** @param {number} value */
 export const number = (value) => whole.format(value);
 
+/** Returns a count with its noun. @param {number} count @param {string} one @param {string} [many] */
+export const some = (count, one, many = `${one}s`) => `${number(count)} ${count === 1 ? one : many}`;
+
 /** @param {number} share 0 to 1 */
 export const percent = (share) => `${whole.format(share * 100)} %`;
 

@@ -1,8 +1,8 @@
 // Why a booking got its driver, and other reasons and causes, in words.
 
-/** @import { Booking, BookingOffer, ConsideredDriver, Explanation, Payment, Search } from './dev/types' */
+/** @import { Booking, BookingOffer, ConsideredDriver, Explanation, Hold, Payment, Search } from './dev/types' */
 
-import { distance, duration, sentence, words } from './format.js';
+import { distance, duration, sentence, some, words } from './format.js';
 
 /** Why no offer was possible. @type {Record<string, string>} */
 const DROPPED = {
@@ -53,7 +53,26 @@ const OWN_REASONS = {
     OUTDATED: "the driver's phone brought the ride back too late",
     SETTLED: 'another region had ended the trip',
     STRIKES: 'too many refusals or cancellations',
+    HOLDS: 'too many of their earnings are held',
 };
+
+/** Why staff must look at a ride. @type {Record<string, string>} */
+const DOUBTS = {
+    TOO_FAST: 'No car drives this way in this time.',
+    STARTED_AWAY: 'The car was not at the pickup when the ride began.',
+    CONTRADICTED: 'The uploaded way is much longer than the live positions show.',
+    UNMEASURED: 'The phone sent too few positions.',
+    TOO_SHORT: 'The way is much shorter than expected.',
+    TOO_LONG: 'The way is much longer than expected.',
+    TOO_SLOW: 'The ride took much longer than expected.',
+};
+
+/** @param {string} doubt */
+export const doubtText = (doubt) => DOUBTS[doubt] ?? sentence(words(doubt));
+
+/** Returns why earnings are held. @param {Pick<Hold, 'doubt' | 'collected'>} hold */
+export const holdText = ({ doubt, collected }) =>
+    [doubt && doubtText(doubt), !collected && 'The rider has not paid.'].filter(Boolean).join(' ');
 
 /** Why a payment failed. @type {Record<string, string>} */
 const FAILURES = {
@@ -106,8 +125,47 @@ export const decided = (search, offer) =>
 export const winner = ({ offers }) =>
     offers.findLast(({ status }) => status === 'ACCEPTED' || status === 'PROMISED');
 
-/** @param {number} count @param {string} one @param {string} [many] */
-const some = (count, one, many = `${one}s`) => `${count} ${count === 1 ? one : many}`;
+/**
+ * Returns the searches without those that only repeat the one before, and how often each was made.
+ * @param {Explanation} explanation
+ */
+export function distinct(explanation) {
+    const outcome = (/** @type {Search} */ { attempt_number, considered, dropped }) =>
+        JSON.stringify([
+            attempt_number,
+            considered.map(({ driver_id, claim, offer_id }) => [driver_id, claim, offer_id]),
+            dropped.map(({ driver_id, filter }) => [driver_id, filter]).sort(),
+        ]);
+    /** @type {(ReturnType<typeof searches>[number] & { times: number })[]} */
+    const rows = [];
+    for (const search of searches(explanation)) {
+        const last = rows.at(-1);
+        if (last && outcome(last) === outcome(search)) last.times += 1;
+        else rows.push({ ...search, times: 1 });
+    }
+    return rows;
+}
+
+/**
+ * Says why a search found nobody to ask.
+ * @param {Search | undefined} search
+ * @param {Booking} booking
+ * @param {string} radius
+ */
+function nobody(search, { capabilities, vehicle_type }, radius) {
+    const lacks = /** @type {Record<string, string>} */ ({
+        CAPABILITY: `with ${(capabilities ?? []).map(words).join(' and ') || 'what the rider needs'}`,
+        VEHICLE: `with the vehicle type ${words(vehicle_type ?? 'of the booking')}`,
+        SEATS: 'with enough seats',
+        PICKUP_CAP: 'near enough by road',
+        CITY: 'of this city',
+    });
+    const free = (search?.dropped ?? []).filter(({ filter }) => filter in lacks);
+    if (!free.length) return `No free driver was within ${radius}.`;
+    const reasons = new Set(free.map(({ filter }) => lacks[filter]));
+    const count = (search?.more_dropped ? 'at least ' : '') + some(free.length, 'free driver');
+    return sentence(`${count} within ${radius}, none ${[...reasons].join(' and ')}.`);
+}
 
 /**
  * Explains the choice of the driver in one or two sentences.
@@ -120,15 +178,18 @@ export function summary(booking, explanation, nameOf) {
     const offer = winner(booking);
     if (!offer) {
         const last = booking.dispatch_attempts.at(-1);
-        const radius = last ? distance(last.search_radius_m) : '';
+        // The booking stores an attempt only when it ends, or makes an offer.
+        const search = all.at(-1);
+        const radius_m = Math.max(last?.search_radius_m ?? 0, search?.search_radius_m ?? 0);
+        if (!radius_m) return 'The search has not begun yet.';
+        const radius = distance(radius_m);
         const asked = booking.offers.length;
-        if (!last) return 'The search has not begun yet.';
-        const found = last.candidates_found;
+        const found = search?.considered.length ?? last?.candidates_found;
         const result = asked
             ? `${some(asked, 'driver')} had an offer, and none accepted.`
             : found
               ? `${some(found, 'driver')} could be asked within ${radius}.`
-              : `No free driver was within ${radius}.`;
+              : nobody(search, booking, radius);
         return booking.status === 'PENDING'
             ? `The search goes on. So far, ${result.charAt(0).toLowerCase()}${result.slice(1)}`
             : result;

@@ -5,7 +5,8 @@
 //! | claim | must be |
 //! |---|---|
 //! | `aud` | the cluster's name, or a list that has it |
-//! | `role` | `rider`, `driver`, `gateway`, `support`, `operator` or `service` |
+//! | `role` | `rider`, `driver`, `gateway`, `dispatcher`, `support`, `accountant`, `operator` or `service` |
+//! | `iss` | the value of `--auth-issuer`, unless a shared secret has signed the token |
 //! | `sub` | for a rider or driver: their id, or their `external_id`; for staff: any name |
 //! | `exp` | seconds since 1970, not past, and not too far ahead; required |
 //! | `nbf` | seconds since 1970, not ahead; optional |
@@ -18,8 +19,8 @@
 //! beside them, so an unsupported key is skipped with a warning. If only one key is left, tokens
 //! need no key id.
 //!
-//! Riders and drivers act for themselves. A gateway acts for any rider or driver. Support sees and
-//! handles emergencies only. An operator may do everything. Without keys, the headers `X-User-ID`
+//! Riders and drivers act for themselves. A gateway acts for any rider or driver. Dispatchers, support
+//! and accountants may call the endpoints of their [`Job`]. An operator may do everything. Without keys, the headers `X-User-ID`
 //! and `X-Driver-ID` are trusted. That is for development only, and the node logs a warning.
 
 mod claims;
@@ -38,6 +39,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, Validation};
 use key_reader::KeyUrl;
 use key_set::{Key, Origin};
+use proto::record::party::Party;
 use proto::units::Clock;
 use proto::{DriverId, RiderId, WallMs};
 use serde::{Deserialize, Serialize};
@@ -58,6 +60,9 @@ const SUBJECT_MAX: usize = 255;
 /// The greatest difference between clocks, in milliseconds.
 const LEEWAY_MS: u64 = 30_000;
 
+/// How long the expired token of a rider or driver counts in an emergency, in milliseconds.
+const EMERGENCY_GRACE_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+
 /// The longest lifetime of the token of a gateway or service, in hours: 30 days. Both are set up by
 /// hand.
 const GATEWAY_HOURS_MAX: u32 = 720;
@@ -74,9 +79,13 @@ pub enum Role {
     Gateway,
     /// Runs the cluster: may do everything
     Operator,
-    /// Handles emergencies, and nothing else
+    /// Works at the desk: books for callers, sends cars, and ends rides whose phones are dead
+    Dispatcher,
+    /// Helps people: emergencies, refunds, held earnings and bans
     Support,
-    /// Consumes events: may only read /v1/events, and the addresses of the nodes
+    /// Settles with drivers: reads accounts and payments, and records payouts
+    Accountant,
+    /// A program that reads /v1/events, /metrics, and the addresses of the nodes
     Service,
 }
 
@@ -87,7 +96,9 @@ impl fmt::Display for Role {
             Self::Driver => "driver",
             Self::Gateway => "gateway",
             Self::Operator => "operator",
+            Self::Dispatcher => "dispatcher",
             Self::Support => "support",
+            Self::Accountant => "accountant",
             Self::Service => "service",
         })
     }
@@ -106,10 +117,34 @@ pub enum Identity {
     Gateway,
     /// An operator, who may do everything.
     Operator,
-    /// A person who handles emergencies.
-    Support,
-    /// A system that consumes events, and may do nothing else.
+    /// A person who may do what their job needs.
+    Staff(Job),
+    /// A system that consumes events or metrics, and may do nothing else.
     Service,
+}
+
+impl Identity {
+    /// Returns the rider or driver whose own token it is.
+    pub const fn party(self) -> Option<Party> {
+        match self {
+            Self::Rider(rider) => Some(Party::Rider(rider)),
+            Self::Driver(driver) => Some(Party::Driver(driver)),
+            Self::Believed | Self::Gateway | Self::Operator | Self::Staff(_) | Self::Service => {
+                None
+            }
+        }
+    }
+}
+
+/// The job of a person in the office. `http::jobs` lists the endpoints of each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Job {
+    /// Books for callers, and gets rides going.
+    Dispatcher,
+    /// Handles emergencies and complaints.
+    Support,
+    /// Settles with drivers.
+    Accountant,
 }
 
 /// The claims of a token that `hansom token` creates.
@@ -133,6 +168,8 @@ pub struct Claims {
 #[derive(Debug, Deserialize)]
 struct Said {
     aud: Audience,
+    #[serde(default)]
+    iss: Option<Value>,
     /// A NumericDate, which may have a fraction.
     exp: f64,
     #[serde(default)]
@@ -171,7 +208,7 @@ fn ms(seconds: f64) -> u64 {
 pub struct Held {
     /// The holder of the token.
     pub identity: Identity,
-    /// The subject of the token of an operator or of support, if it has one. It is the author of
+    /// The subject of the token of staff or of a gateway, if it has one. It is the author of
     /// what they change.
     pub operator: Option<Arc<str>>,
     /// When the token stops being accepted.
@@ -198,6 +235,12 @@ pub enum BadToken {
     /// The token is for another cluster.
     #[error("the token's `aud` does not name this cluster")]
     OtherCluster,
+    /// The token is from another issuer.
+    #[error("the token's `iss` is not the issuer of this cluster (--auth-issuer)")]
+    OtherIssuer,
+    /// The token has a role that its issuer may not grant.
+    #[error("the token's issuer may not grant the role {0} (--auth-roles)")]
+    NotGranted(Role),
     /// The token has expired.
     #[error("the token has run out")]
     Expired,
@@ -212,14 +255,10 @@ pub enum BadToken {
     #[error("the token's header has `crit`, which this cluster does not support")]
     Critical,
     /// The claim for the role has none, and there is no default.
-    #[error(
-        "the token's claim `{0}` has none of rider, driver, gateway, support, operator and service"
-    )]
+    #[error("the token's claim `{0}` has no role of this cluster, such as rider or driver")]
     NoRole(String),
     /// The claim for the role has two different ones.
-    #[error(
-        "the token's claim `{0}` has two of rider, driver, gateway, support, operator and service"
-    )]
+    #[error("the token's claim `{0}` has two roles of this cluster")]
     ManyRoles(String),
     /// The role of the token requires a rider or driver as its subject.
     #[error("the token's subject is neither an id of its role nor an external_id")]
@@ -336,10 +375,12 @@ impl Verifier {
         Ok(held)
     }
 
-    /// Returns the holder of a token that may have expired, for emergencies. `None` if its
-    /// signature or its claims are not valid.
-    pub fn identify_expired(&self, token: &str) -> Option<Identity> {
-        self.held(token).ok().map(|held| held.identity)
+    /// Returns the holder of a token in an emergency. The app of a rider or driver has no time to
+    /// renew its token then, so theirs counts for a week after its end. `None` if it is not valid.
+    pub fn identify_in_emergency(&self, token: &str) -> Option<Identity> {
+        let Held { identity, until, .. } = self.held(token).ok()?;
+        let grace_ms = if identity.party().is_some() { EMERGENCY_GRACE_MS } else { 0 };
+        (self.clock.wall() <= until.plus_ms(grace_ms)).then_some(identity)
     }
 
     /// Returns the holder of a token, whenever it expires.
@@ -384,6 +425,13 @@ impl Verifier {
         if !said.aud.has_any(&rules.auth_audience) {
             return Err(BadToken::OtherCluster);
         }
+        if rules
+            .auth_issuer
+            .as_deref()
+            .is_some_and(|own| said.iss.as_ref().is_none_or(|iss| iss != own))
+        {
+            return Err(BadToken::OtherIssuer);
+        }
         if said.nbf.is_some_and(|nbf| ms(nbf) > now.0 + LEEWAY_MS) {
             return Err(BadToken::Early);
         }
@@ -393,7 +441,7 @@ impl Verifier {
             Identity::Rider(_)
             | Identity::Driver(_)
             | Identity::Operator
-            | Identity::Support
+            | Identity::Staff(_)
             | Identity::Believed => rules.token_hours_max,
         };
         let until = WallMs(ms(said.exp)).plus_ms(LEEWAY_MS);
@@ -402,8 +450,7 @@ impl Verifier {
             return Err(BadToken::Long(hours_max));
         }
         let subject = rules.subject(&claims);
-        let is_staff = matches!(identity, Identity::Operator | Identity::Support);
-        let named = is_staff && !subject.is_empty();
+        let named = identity.party().is_none() && !subject.is_empty();
         let operator = named.then(|| subject.chars().take(SUBJECT_MAX).collect::<String>().into());
         Ok(Held { identity, operator, until, key: *mark })
     }

@@ -189,14 +189,19 @@ impl Vault for SealKeys {
         codec::decode(&self.open_bytes(&place(driver, key), sealed)?).ok()
     }
 
-    fn count_check(&self, app: &str, found: Checked) {
+    fn count_check(&self, driver: DriverId, app: &str, found: Checked) {
         let result = match found {
             Checked::Current => "current",
             Checked::Behind => "behind",
             Checked::Missing => "missing",
             Checked::Unreadable => "unreadable",
         };
-        self.metrics.apps.count_check(app.as_bytes(), result, self.clock.mono());
+        self.metrics.apps.count_check(
+            app.as_bytes(),
+            Some(proto::record::party::Party::Driver(driver)),
+            result,
+            self.clock.mono(),
+        );
     }
 
     fn count_restoration(&self, result: Restoration) {

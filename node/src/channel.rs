@@ -10,7 +10,7 @@ mod apns;
 mod channels;
 mod device;
 mod fcm;
-mod http;
+pub(crate) mod http;
 mod mail;
 mod settings;
 mod sms;
@@ -26,6 +26,7 @@ use ledger::BoxFuture;
 use proto::WallMs;
 use proto::record::Phone;
 use proto::record::contact::{Device, Private};
+use proto::record::party::Party;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -96,6 +97,17 @@ pub enum Recipient {
     Centre(String),
 }
 
+/// The budgets of SMS. Clients choose the numbers, and the operator pays.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Budget {
+    /// Messages about the rides of a rider or driver.
+    Rides(Party),
+    /// Messages to the emergency contacts of all callers.
+    Contacts,
+    /// Messages to the operator's own staff.
+    Unlimited,
+}
+
 /// A message to one recipient.
 #[derive(Clone, PartialEq)]
 pub struct Notice {
@@ -115,6 +127,8 @@ pub struct Notice {
     pub data: BTreeMap<&'static str, String>,
     /// The incident with the data of its caller, for a dispatch centre.
     pub incident: Option<Value>,
+    /// The budget that an SMS counts against.
+    pub budget: Budget,
 }
 
 impl Notice {
@@ -129,6 +143,7 @@ impl Notice {
             topic: None,
             data: BTreeMap::new(),
             incident: None,
+            budget: Budget::Unlimited,
         }
     }
 }

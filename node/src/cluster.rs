@@ -19,6 +19,10 @@ use proto::{BookingId, DriverId, NodeId, OfferId, Point, RiderId, Slot, TripId, 
 use std::str::FromStr;
 use std::sync::Arc;
 
+/// A node whose replicas all have no leader for longer is not ready, in milliseconds. An election
+/// takes about a second.
+const UNLED_MAX_MS: u64 = 3_000;
+
 /// What this node knows of its cluster.
 pub struct Facts {
     /// The name of the cluster.
@@ -42,6 +46,7 @@ impl Facts {
         // its leader, the node is on the majority side of a network partition.
         if !self.leads() {
             self.sees_majority()?;
+            self.hears_a_leader()?;
         }
         self.serves()?;
         if let Some(ahead_ms) = self.ledger.clock_error_ms() {
@@ -67,6 +72,19 @@ impl Facts {
     /// Returns true if a quorum of some partition confirms this node as its leader.
     fn leads(&self) -> bool {
         !self.ledger.leadership().borrow().is_empty()
+    }
+
+    /// Checks that some replica of this node has a leader. Gossip has a port of its own, so it can
+    /// see all members while no connection to them works.
+    fn hears_a_leader(&self) -> Result<(), String> {
+        let replicas = self.ledger.progress();
+        match replicas.iter().map(|replica| replica.unled_ms).min() {
+            Some(unled_ms) if unled_ms > UNLED_MAX_MS => Err(format!(
+                "has heard of no leader for {} s; check the TCP connections between peer ports",
+                unled_ms / 1_000
+            )),
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Checks that a majority of the active nodes is live. The error names the missing ones, and what

@@ -138,6 +138,8 @@ pub struct Config {
     pub insecure_dev_auth: bool,
     /// The origins of web apps on other hosts that may use the API.
     pub web_origins: Vec<WebOrigin>,
+    /// The proxies that may name the address of a client.
+    pub trusted_proxies: Vec<ipnet::IpNet>,
     /// The road network for driving times and its settings; `None` for straight lines.
     pub roads: Option<(PathBuf, roads::Settings)>,
     /// True if driving times on roads follow the trails that phones upload.
@@ -170,6 +172,24 @@ pub struct Config {
     pub log: String,
     /// The format of log lines.
     pub log_format: LogFormat,
+}
+
+impl Config {
+    /// Returns the flags without which this node can't keep a promise, each with what follows. The
+    /// log and `hansom ring` show them.
+    pub(crate) fn lacks(&self) -> impl Iterator<Item = &'static str> {
+        let flags = [
+            (
+                &self.sos_settings,
+                "--sos-settings, so an emergency reaches no dispatch centre and no phone of support",
+            ),
+            (
+                &self.seal_keys,
+                "--seal-keys, so phones keep no copies of rides for the loss of this region",
+            ),
+        ];
+        flags.into_iter().filter(|(file, _)| file.is_none()).map(|(_, lack)| lack)
+    }
 }
 
 /// The layout of a cluster that is bootstrapped without `--partitions` and `--replicas`.

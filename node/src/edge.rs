@@ -13,7 +13,7 @@ mod connection;
 mod frames;
 mod limits;
 
-use crate::handshake_slots::{HandshakeSlot, HandshakeSlots};
+use crate::connections::{Connections, HANDSHAKES_MAX, Place, Replaced};
 use crate::http::App;
 use crate::metrics::OutcomeLabels;
 use crate::net::{BoxStream, Listener};
@@ -31,16 +31,14 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Serves gateways until it is dropped. Dropping it also ends their connections.
 pub(crate) async fn listen(mut listener: Box<dyn Listener>, app: App) {
     let places = Arc::new(ConnectionLimits::new(app.metrics.edge_connections.clone()));
-    let seats = HandshakeSlots::default();
+    let seats = Connections::new(HANDSHAKES_MAX);
     let mut connections = JoinSet::new();
     loop {
         // The number of ended tasks is limited by the number of slots and connections.
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, from)) => {
-                let Some(seat) = seats.take().await else {
-                    return; // the semaphore is never closed
-                };
+                let seat = seats.enter(from.ip()).await;
                 connections.spawn(serve(stream, from, app.clone(), Arc::clone(&places), seat));
             }
             Err(error) => {
@@ -57,11 +55,11 @@ async fn serve(
     from: SocketAddr,
     app: App,
     places: Arc<ConnectionLimits>,
-    seat: HandshakeSlot,
+    (seat, replaced): (Place, Replaced),
 ) {
     let entered = tokio::select! {
         entered = connection::enter(stream, from, &app, &places) => entered,
-        () = seat.wanted() => Err("GAVE_WAY"),
+        _ = replaced => Err("GAVE_WAY"),
     };
     drop(seat);
     let outcome = *entered.as_ref().err().unwrap_or(&"OK");

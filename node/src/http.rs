@@ -6,7 +6,7 @@
 //!   error code.
 //! * `extractors`: headers, ids, queries and bodies. `requests`: checks of requests. `views`:
 //!   converts records to [`proto::api`].
-//! * `identity`: authentication, permissions and rate limits. `privacy`: what rider and driver may
+//! * `identity`: authentication and permissions. `jobs`: those of staff. `rates`: rate limits. `privacy`: what rider and driver may
 //!   see of each other. `foreign`: requests from other origins or through proxies. `cors`: web apps
 //!   on other hosts. `subprotocol`: tokens of WebSockets from browsers. `guard`: middleware around
 //!   every request. `traced`: their trace ids and spans. `server`: client connections. `stale`:
@@ -26,6 +26,7 @@ mod fares;
 mod foreign;
 mod guard;
 pub(crate) mod identity;
+mod jobs;
 mod openapi;
 mod privacy;
 pub mod problem;
@@ -190,13 +191,18 @@ impl fmt::Debug for App {
 /// Returns the router with all endpoints and their middleware.
 pub fn endpoints(app: App) -> Router {
     let identified = || from_fn_with_state(app.clone(), identity::identified);
+    let document = document();
+    let queries = Arc::new(guard::KnownQueries::of(&document));
+    let known = || from_fn_with_state(Arc::clone(&queries), guard::known_query);
     let (served, _) = served()
+        .layer(known())
         .layer(from_fn_with_state(app.clone(), regional::redirect))
         .layer(from_fn_with_state(app.clone(), guard::admitted))
         .layer(from_fn_with_state(app.clone(), guard::serves))
         .layer(identified())
         .split_for_parts();
     let (operated, _) = operated()
+        .layer(known())
         .layer(from_fn_with_state(app.clone(), guard::admitted))
         .layer(identified())
         .split_for_parts();
@@ -205,7 +211,7 @@ pub fn endpoints(app: App) -> Router {
         .layer(from_fn_with_state(app.clone(), guard::serves))
         .split_for_parts();
     let (open, _) = open().split_for_parts();
-    // They authenticate on their own. No limit applies, because an emergency is never refused.
+    // They authenticate on their own. They have their own limits too, so that no overload refuses them.
     let (emergencies, _) = sos::routes().split_for_parts();
     let web_origins = app.web_origins.clone();
     let router = Router::new()
@@ -215,7 +221,7 @@ pub fn endpoints(app: App) -> Router {
         .merge(open)
         .merge(emergencies.with_state(app.emergencies.clone()))
         .merge(console::routes(app.verifier.is_some()))
-        .merge(SwaggerUi::new("/docs").url("/v1/openapi.json", document()))
+        .merge(SwaggerUi::new("/docs").url("/v1/openapi.json", document))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .layer(from_fn(guard::named))
@@ -287,6 +293,8 @@ fn served() -> OpenApiRouter<App> {
         .routes(routes!(lists::bookings))
         .routes(routes!(lists::trips))
         .routes(routes!(lists::drivers))
+        .routes(routes!(lists::holds))
+        .routes(routes!(lists::payments))
         .routes(routes!(search::search))
         .routes(routes!(explain::explain))
         .routes(routes!(sse::follow))
@@ -325,7 +333,7 @@ fn served() -> OpenApiRouter<App> {
         .routes(routes!(payments::refund))
         .routes(routes!(payments::write_off))
         .routes(routes!(balances::books))
-        .routes(routes!(balances::adjust))
+        .routes(routes!(balances::adjust, balances::adjustments))
         .routes(routes!(totals::of_rider))
         .routes(routes!(totals::of_driver))
         .routes(routes!(events::events))

@@ -14,7 +14,7 @@
 //! * `sos`: the emergency service, which needs neither ledger nor actors.
 //! * `regions`: other clusters that can take over this one's cities.
 //! * [`payments`]: calls to payment services. [`channel`]: push, SMS and mail. `notices`: what
-//!   riders and drivers are notified of. [`sinks`]: events to other systems. `http_client`:
+//!   riders and drivers are notified of. [`sinks`]: events to other systems. `outside`:
 //!   requests to services outside.
 //! * [`clock`], [`random`], [`net`]: time, randomness and network, each in one file behind a trait.
 //! * [`metrics`], [`log`], [`traces`]: metrics, log lines and spans for the operator. `stages`: the
@@ -28,22 +28,26 @@ mod characters;
 pub mod clock;
 pub mod cluster;
 pub mod config;
+mod connections;
 pub mod discovery;
 pub mod documents;
 mod edge;
 mod eta;
 mod explanations;
-mod handshake_slots;
 pub mod http;
-mod http_client;
+mod language;
+mod limiter;
+mod links;
 mod live;
 pub mod log;
 mod markets;
 pub mod metrics;
 pub mod net;
 mod notices;
+pub mod outside;
 pub mod payments;
 pub mod peer;
+mod phone_numbers;
 pub mod pings;
 pub mod policy;
 pub mod print;

@@ -215,6 +215,10 @@ impl Notifier {
         let records = self.records(source).await?;
         let mut drafts = notices(event, &records);
         drafts.retain(|draft| goes(draft.way));
+        let book = self.documents.current().policy.load_full();
+        let city = records.pickup().and_then(|pickup| book.cities().at(pickup));
+        let about = city.and_then(|city| book.cities().about(city));
+        let city_language = about.and_then(|about| about.languages.first()).map(String::as_str);
         let mut known = BTreeMap::new();
         let mut all = Vec::new();
         for draft in drafts {
@@ -224,7 +228,7 @@ impl Notifier {
             };
             let texts = self.documents.current().texts();
             let has = |service| self.channels.has(service);
-            all.extend(address(id, at, draft, reach, &texts, has));
+            all.extend(address(id, at, draft, reach, (&texts, city_language), has));
         }
         Ok(all)
     }
@@ -317,11 +321,12 @@ fn address(
     at: WallMs,
     draft: Draft,
     reach: &Reach,
-    texts: &Texts,
+    (texts, city_language): (&Texts, Option<&str>),
     has: impl Fn(Service) -> bool,
 ) -> Vec<Addressed> {
     let Draft { to: party, way, message, values, valid_ms, topic, ids, if_away } = draft;
-    if if_away && reach.is_connected {
+    let has_better = reach.is_connected || way == Way::Sms && !reach.contacts.devices.is_empty();
+    if if_away && has_better {
         return Vec::new();
     }
     let Reach { contacts, phone, locale, .. } = reach;
@@ -330,7 +335,8 @@ fn address(
         Way::Sms => phone.iter().cloned().map(Recipient::Phone).collect(),
         Way::Mail => contacts.contact.mail.iter().cloned().map(Recipient::Mail).collect(),
     };
-    let Wording { language, title, mut text } = texts.notice(locale.as_deref(), message, &values);
+    let locales: Vec<&str> = locale.as_deref().into_iter().chain(city_language).collect();
+    let Wording { language, title, mut text } = texts.notice(&locales, message, &values);
     if way != Way::Mail {
         text.truncate(text.floor_char_boundary(TEXT_MAX));
     }
@@ -342,6 +348,7 @@ fn address(
         let key = format!("{event}/{party}/{}/{n}", service.name());
         let notice = Notice {
             title: title.clone(),
+            budget: crate::channel::Budget::Rides(party),
             topic: topic.clone(),
             data: data.clone(),
             ..Notice::new(recipient, &language, text.clone(), valid_until)

@@ -16,7 +16,7 @@ pub use settings::BadSettings;
 use arc_swap::ArcSwap;
 use breaker::Breaker;
 use ledger::BoxFuture;
-use proto::record::payment::{Card, RefundState};
+use proto::record::payment::{Card, RefundState, Returned};
 use proto::units::Clock;
 use proto::{PaymentId, RiderId, WallMs};
 use provider::{
@@ -28,6 +28,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use stripe::Stripe;
+pub use stripe::judge;
 
 /// The payment services in the file of `--payments`.
 pub struct Providers {
@@ -127,7 +128,10 @@ impl Providers {
         let failed = match &result {
             // A service that has too many requests serves the others. If calls stopped, payments
             // that wait since its last failure would never be done.
-            Ok(_) | Err(ProviderError::Refused(_) | ProviderError::Limited(_)) => None,
+            Ok(_)
+            | Err(
+                ProviderError::Refused(_) | ProviderError::TooSmall | ProviderError::Limited(_),
+            ) => None,
             Err(
                 error @ (ProviderError::Failed(_)
                 | ProviderError::Lost(_)
@@ -205,6 +209,22 @@ impl Provider for Providers {
                 stripe.look_up_refund(&intent, payment, number).await
             };
             self.call(Some(&provider), look).await
+        })
+    }
+
+    fn returned(&self, intent: IntentRef) -> Reply<'_, Returned> {
+        Box::pin(async move {
+            let IntentRef { provider, intent } = intent;
+            let read = |stripe: Stripe| async move { stripe.returned(&intent).await };
+            self.call(Some(&provider), read).await
+        })
+    }
+
+    fn payment_of(&self, intent: IntentRef) -> Reply<'_, Option<PaymentId>> {
+        Box::pin(async move {
+            let IntentRef { provider, intent } = intent;
+            let read = |stripe: Stripe| async move { stripe.payment_of(&intent).await };
+            self.call(Some(&provider), read).await
         })
     }
 

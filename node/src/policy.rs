@@ -7,6 +7,7 @@ use actors::policy::Policy;
 use actors::policy::rulebook::Rulebook;
 use actors::policy::rules::Rule;
 use proto::code::{Code, Refusal};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::sync::Arc;
@@ -50,7 +51,7 @@ impl PolicyBody {
 /// Checks a body. Values that its base does not name are those of `configured`.
 pub(crate) fn check(configured: &Policy, body: Value) -> Result<Value, Refusal> {
     let bad_body = |error: serde_json::Error| bad("body", &error.to_string());
-    let PolicyIn { base, rules } = serde_json::from_value(body).map_err(bad_body)?;
+    let PolicyIn { base, rules } = read(body)?;
     let body = PolicyBody { base: changed(values(configured), base)?, rules };
     body.compile(Arc::default()).map_err(|problem| bad("rules", &problem))?;
     for (number, rule) in (1..).zip(&body.rules) {
@@ -90,6 +91,22 @@ fn merge(stored: Value, read: &Value, new: Value) -> Value {
         }
         (_, _, new) => new,
     }
+}
+
+/// Reads the body of a document. The refusal names the value that has the wrong type, and counts
+/// rules from 1 as all other messages do.
+pub(crate) fn read<T: DeserializeOwned>(body: Value) -> Result<T, Refusal> {
+    serde_path_to_error::deserialize(body).map_err(|error| {
+        let path = error.path().to_string();
+        let in_rule = path.strip_prefix("rules[").and_then(|rest| rest.split_once(']'));
+        match in_rule.and_then(|(index, field)| Some((index.parse::<usize>().ok()?, field))) {
+            Some((index, field)) => {
+                let place = format!("rule {}{}", index + 1, field.replacen('.', ", ", 1));
+                bad(&place, &error.inner().to_string())
+            }
+            None => bad(if path == "." { "body" } else { &path }, &error.inner().to_string()),
+        }
+    })
 }
 
 fn bad(field: &str, problem: &str) -> Refusal {

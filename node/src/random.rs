@@ -3,21 +3,29 @@
 
 use actors::runtime::deps::RandomSource;
 use rand::rngs::{ChaCha8Rng, SysError, SysRng};
-use rand::{Rng, SeedableRng};
+use rand::{Rng, SeedableRng, TryRng as _};
 use std::sync::{Mutex, PoisonError};
 
 /// A ChaCha8 generator behind a lock. Each number takes about ten nanoseconds.
 #[derive(Debug)]
-pub struct SeededRandom(Mutex<ChaCha8Rng>);
+pub struct SeededRandom(Mutex<ChaCha8Rng>, Secrets);
+
+/// Where secrets come from. The state of a generator reveals all that it has produced before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Secrets {
+    FromSystem,
+    /// A simulation must replay them.
+    FromSeed,
+}
 
 impl SeededRandom {
     /// Returns a generator that the operating system has seeded.
     pub fn from_os() -> Result<Self, SysError> {
-        ChaCha8Rng::try_from_rng(&mut SysRng).map(|rng| Self(Mutex::new(rng)))
+        ChaCha8Rng::try_from_rng(&mut SysRng).map(|rng| Self(Mutex::new(rng), Secrets::FromSystem))
     }
     /// Returns a generator with a given seed, for simulations and tests.
     pub fn from_seed(seed: u64) -> Self {
-        Self(Mutex::new(ChaCha8Rng::seed_from_u64(seed)))
+        Self(Mutex::new(ChaCha8Rng::seed_from_u64(seed)), Secrets::FromSeed)
     }
     /// Returns a new generator, seeded by this one.
     pub(crate) fn fork(&self) -> ChaCha8Rng {
@@ -28,6 +36,13 @@ impl SeededRandom {
     /// Fills `bytes` with random bits.
     pub fn fill(&self, bytes: &mut [u8]) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).fill_bytes(bytes);
+    }
+    /// Fills `bytes` with a secret. Outside simulations it comes from the operating system, so that
+    /// a later copy of this process's memory does not reveal it.
+    pub fn fill_secret(&self, bytes: &mut [u8]) {
+        if self.1 == Secrets::FromSeed || SysRng.try_fill_bytes(bytes).is_err() {
+            self.fill(bytes);
+        }
     }
     /// Returns 128 random bits.
     pub fn random_u128(&self) -> u128 {

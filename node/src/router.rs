@@ -387,6 +387,10 @@ impl Router for NodeRouter {
 
 impl Serve for NodeRouter {
     fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply> {
+        tracing::debug!(
+            trace_id = format_args!("{:032x}", envelope.trace),
+            "a peer sends a request"
+        );
         Box::pin(self.relay(envelope))
     }
 }

@@ -9,7 +9,7 @@
 //! * `copies`: entries on other nodes. `deliver`: messages and voice tasks. `centre`: the adapter
 //!   for dispatch centres.
 //! * `settings`: the file of `--sos-settings`. `views`, `texts`: what people and systems get.
-//! * `retention`: when closed incidents leave.
+//! * `records`: what the cluster knows of a caller. `retention`: when closed incidents leave.
 //!
 //! The endpoints are in `http::sos`.
 //!
@@ -22,6 +22,7 @@ mod copies;
 mod deliver;
 mod intake;
 mod lenient;
+mod records;
 mod retention;
 mod settings;
 mod store;
@@ -32,15 +33,18 @@ mod views;
 pub(crate) use settings::BadSosSettings;
 
 use crate::channel::{Channel, Channels, Service};
+use crate::connections::Source;
+use crate::documents::Documents;
 use crate::metrics::Metrics;
 use crate::peer::pool::Pool;
 use crate::random::SeededRandom;
 use actors::fault::Faults;
 use actors::incident::{self, State};
-use actors::runtime::deps::RandomSource as _;
+use actors::runtime::deps::{RandomSource as _, Router};
 use arc_swap::ArcSwap;
 use copies::{Copies, Peers};
 use deliver::Attempts;
+use futures_util::stream::{self, StreamExt as _};
 use ledger::replicated::Journal;
 use ledger::{Store, StoreError, TaskMonitor, restarted};
 use membership::Membership;
@@ -48,16 +52,16 @@ use proto::api;
 use proto::code::{Code, Refusal};
 use proto::record::contact::Private;
 use proto::record::incident::{
-    Action, DETAIL_MAX, Delivery, DeliveryOutcome, Entry, EntryKind, Incident, Numbers, PHONE,
-    TEXT_MAX, cut,
+    Action, Caller, DETAIL_MAX, Delivery, DeliveryOutcome, Entry, EntryKind, Incident, Numbers,
+    PHONE, TEXT_MAX, UNVERIFIED, cut,
 };
 use proto::record::party::Party;
 use proto::units::Clock;
-use proto::{IncidentId, NodeId, Point, WallMs};
+use proto::{IncidentId, MonoMs, NodeId, Point, WallMs};
 use roads::Roads;
 use settings::Settings;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -76,11 +80,31 @@ const JUST_CLOSED_MS: u64 = 300_000;
 /// The most numbers of missing entries in an answer to a phone, as many as its next request has.
 const MISSING_MAX: usize = 120;
 
+/// How many anonymous incidents are closed at the same time. They share the syncs of the disk.
+const CLOSED_AT_ONCE: usize = 64;
+
 /// A caller with a valid token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SosCaller {
     /// The rider or driver. `None` if a gateway has named nobody.
     pub(crate) party: Option<Party>,
+}
+
+/// Who sends entries, as the limits see them.
+#[derive(Debug, Clone)]
+pub(crate) struct Sender {
+    /// `None` without a valid token.
+    pub(crate) caller: Option<SosCaller>,
+    pub(crate) origin: Origin,
+}
+
+/// Where entries come from.
+#[derive(Debug, Clone)]
+pub(crate) enum Origin {
+    /// A request from this address.
+    Address(Source),
+    /// An alarm of the cluster itself, with the records of its rider. No limit refuses it.
+    Cluster(Box<Caller>),
 }
 
 /// The place after which a list of incidents continues: whether the last one stands before those of
@@ -113,6 +137,11 @@ pub(crate) struct Sos {
     peers: OnceLock<Peers>,
     /// Set once the node has loaded the streets.
     roads: OnceLock<Arc<Roads>>,
+    /// The way to the partitions, and the operator's texts. Set once the node serves clients.
+    records: OnceLock<Weak<dyn Router>>,
+    documents: OnceLock<Documents>,
+    /// When this node reads the records of an incident next. `None` while it reads them.
+    lookups: Mutex<BTreeMap<IncidentId, Option<MonoMs>>>,
     /// Sends SMS and mails.
     channels: Arc<Channels>,
     /// Takes all messages in a simulation, also those to dispatch centres.
@@ -163,6 +192,9 @@ impl Sos {
             settings: ArcSwap::from_pointee(settings),
             peers: OnceLock::new(),
             roads: OnceLock::new(),
+            records: OnceLock::new(),
+            documents: OnceLock::new(),
+            lookups: Mutex::default(),
             channels,
             simulated,
             changes: broadcast::Sender::new(CHANGES_MAX),
@@ -206,6 +238,11 @@ impl Sos {
     /// Gives the service the streets, for addresses.
     pub(crate) fn attach_roads(&self, roads: Arc<Roads>) {
         let _ = self.roads.set(roads); // it has them already
+    }
+
+    /// Gives the service the operator's texts, for messages to emergency contacts.
+    pub(crate) fn attach_documents(&self, documents: Documents) {
+        let _attached_before = self.documents.set(documents);
     }
 
     /// Reads the settings again. Returns false if there is no file. After an error, the old ones
@@ -297,6 +334,15 @@ impl Sos {
     }
 }
 
+/// Returns true if a sender is not the one whom a token has named for an incident. A gateway that
+/// names nobody is trusted.
+fn is_other(incident: &Incident, sender: Option<SosCaller>) -> bool {
+    match sender {
+        None => incident.verified,
+        Some(SosCaller { party }) => party.zip(incident.party).is_some_and(|(one, own)| one != own),
+    }
+}
+
 /// Requests of phones.
 impl Sos {
     /// Returns what apps need before an emergency.
@@ -304,23 +350,58 @@ impl Sos {
         self.settings.load().app.clone()
     }
 
-    /// Accepts a request of a phone. `caller` is `None` without a valid token. Returns the answer,
-    /// and whether the incident is new.
+    /// Accepts a request of a phone. Returns the answer, and whether the incident is new.
+    ///
+    /// Once a token has named the caller, the incident is theirs. Entries of other senders are kept
+    /// apart and replace nothing, and these senders do not learn where the caller is.
     pub(crate) async fn upload(
         &self,
         id: IncidentId,
         body: &[u8],
-        caller: Option<SosCaller>,
+        sender: Sender,
     ) -> Result<(bool, api::SosReceipt), Refusal> {
         let began_us = self.clock.precise_us();
-        let state = self.store.table().get(id).map(|known| incident::state(&known.incident));
-        let entries = intake::entries(id, body, self.clock.wall(), state);
+        let id = self.redirected(id, body, sender.caller);
+        let (state, is_other) = {
+            let table = self.store.table();
+            let known = table.get(id).map(|known| &known.incident);
+            (known.map(incident::state), known.is_some_and(|it| is_other(it, sender.caller)))
+        };
+        if state.is_none() {
+            // A flood is refused before its bodies are parsed.
+            self.store.admit(&sender)?;
+        }
+        let mut entries = intake::entries(id, body, self.clock.wall(), state);
+        if is_other {
+            entries = entries.into_iter().map(intake::unverified).collect();
+        }
+        let source = if is_other { UNVERIFIED } else { PHONE };
         let sent =
-            entries.iter().filter(|entry| entry.key.source == PHONE).map(|it| it.key.n).max();
-        let held = self.take(id, entries, caller).await?;
+            entries.iter().filter(|entry| entry.key.source == source).map(|it| it.key.n).max();
+        let held = self.take(id, entries, sender).await?;
         let took = Duration::from_micros(self.clock.precise_us().saturating_sub(began_us));
         self.metrics.sos.answer_seconds.observe(took.as_secs_f64());
-        Ok((state.is_none(), self.receipt(id, sent, held)))
+        Ok((state.is_none(), self.receipt(id, (source, sent), held)))
+    }
+
+    /// Returns the incident that a request is about. A closed incident is opened again only by its
+    /// caller. The tap of another sender begins one of its own, whose id has all bits inverted, so
+    /// that an agent checks it first.
+    fn redirected(&self, id: IncidentId, body: &[u8], sender: Option<SosCaller>) -> IncidentId {
+        let own = IncidentId::from_raw(!id.to_raw());
+        let has_begun = {
+            let table = self.store.table();
+            if !table.get(id).is_some_and(|it| !it.is_open() && is_other(&it.incident, sender)) {
+                return id;
+            }
+            table.get(own).is_some()
+        };
+        let has_tap = || {
+            let entries =
+                intake::entries(id, body, self.clock.wall(), Some(incident::State::Closed));
+            entries.iter().any(|entry| matches!(entry.kind, EntryKind::Raised(_)))
+        };
+        if has_begun || has_tap() { own } else { id }
     }
 
     /// Stores entries of a phone, and sends them to the other nodes. Returns how many disks have
@@ -329,28 +410,34 @@ impl Sos {
         &self,
         id: IncidentId,
         entries: Vec<Entry>,
-        caller: Option<SosCaller>,
+        sender: Sender,
     ) -> Result<u32, Refusal> {
         let copies = Copies::new();
-        let entries = self.store.accept(id, entries, caller, copies.holder()).await?;
+        let entries = self.store.accept(id, entries, sender, copies.holder()).await?;
         self.changed(&entries);
         let members = self.peers().map_or(0, |peers| peers.send(&entries.into(), Some(&copies)));
         Ok(copies.wait(members).await)
     }
 
-    /// Returns the answer to a phone. `sent` is the highest number in its request.
-    fn receipt(&self, id: IncidentId, sent: Option<u32>, copies: u32) -> api::SosReceipt {
+    /// Returns the answer to a phone. `sent` is the highest number in its request, of this source.
+    fn receipt(
+        &self,
+        id: IncidentId,
+        (source, sent): (u64, Option<u32>),
+        copies: u32,
+    ) -> api::SosReceipt {
         let incident = self.summary(id).unwrap_or_default();
         let none = Numbers::default();
-        let known = incident.known.get(&PHONE).unwrap_or(&none);
-        let last = known.last().max(sent).filter(|_| !store::is_full(&incident));
+        let known = incident.known.get(&source).unwrap_or(&none);
+        let is_own = source == PHONE;
+        let last = known.last().max(sent).filter(|_| is_own && !store::is_full(&incident));
         let missing = last.map(|last| known.missing(last, MISSING_MAX));
         api::SosReceipt {
             incident_id: id,
             state: views::state(incident::state(&incident)),
             copies,
             missing: missing.unwrap_or_default(),
-            address: incident.fix.map(|fix| self.address(fix.value.point)),
+            address: incident.fix.filter(|_| is_own).map(|fix| self.address(fix.value.point)),
         }
     }
 
@@ -399,14 +486,26 @@ impl Sos {
         let address = incident.fix.as_ref().map(|fix| self.address(fix.value.point));
         let place = incident.fix.as_ref().map(|fix| fix.value.point).zip(address.as_ref());
         let settings = self.settings.load();
-        let facts = Facts { incident, place, agent_dial: &settings.agent_dial };
+        let facts = Facts::new(incident, place, &settings.agent_dial);
         let text = match action {
-            Action::InformContact => facts.for_contact(),
+            Action::InformContact => {
+                let current = self.documents.get().map(Documents::current);
+                let book = current.as_ref().map(|current| current.policy.load_full());
+                let city = book.as_ref().zip(place).and_then(|(book, (at, _))| {
+                    book.cities().about(book.cities().at(at)?)?.languages.first()
+                });
+                let texts = current.map(|current| current.texts()).unwrap_or_default();
+                facts.for_contact(&texts, city.map(String::as_str))
+            }
             Action::InformCentre
             | Action::InformSupport
             | Action::CheckCaller
             | Action::FindCaller
-            | Action::CallCentre => facts.for_support(id),
+            | Action::CallCentre => {
+                let anonymous =
+                    incident::is_anonymous(incident).then(|| self.store.table().anonymous());
+                facts.for_support(id, anonymous.unwrap_or(0).saturating_sub(1))
+            }
         };
         cut(&text, crate::channel::TEXT_MAX).to_owned()
     }
@@ -435,7 +534,7 @@ impl Sos {
                 None => true,
             };
             let place = |id, incident: &Incident| {
-                let is_first = incident.verified && state != Some(State::Closed);
+                let is_first = !incident::is_anonymous(incident) && state != Some(State::Closed);
                 Reverse((is_first, incident.raised_at.unwrap_or_default(), id))
             };
             let is_closed = state == Some(State::Closed);
@@ -555,6 +654,37 @@ impl Sos {
             Ok(done.map(EntryKind::Delivery).into_iter().collect())
         };
         self.decided(id, decide).await
+    }
+
+    /// Closes the anonymous incidents that nobody has taken over, and that this node has known for
+    /// `older_than_ms`. Returns how many.
+    pub(crate) async fn close_anonymous(
+        &self,
+        agent: &str,
+        reason: &str,
+        older_than_ms: u64,
+    ) -> u32 {
+        let is_meant =
+            |it: &Incident| incident::is_anonymous(it) && incident::state(it) == State::Open;
+        let now = self.clock.mono();
+        let meant: Vec<IncidentId> = {
+            let table = self.store.table();
+            let old =
+                table.open().filter(|(_, known)| known.seen.ages(now).open_ms >= older_than_ms);
+            old.filter(|(_, known)| is_meant(&known.incident)).map(|(id, _)| id).collect()
+        };
+        let close = |id| {
+            self.write(id, |incident| {
+                let (agent, reason) = (agent.to_owned(), cut(reason, DETAIL_MAX).to_owned());
+                let closed = EntryKind::Closed { agent, reason, taps: incident::taps(incident) };
+                // A token may have come meanwhile.
+                is_meant(incident)
+                    .then(|| vec![closed])
+                    .ok_or_else(|| Code::IncidentRaisedAgain.into())
+            })
+        };
+        let results = stream::iter(meant).map(close).buffer_unordered(CLOSED_AT_ONCE);
+        results.fold(0, async |closed, result| closed + u32::from(result.is_ok())).await
     }
 
     /// Closes an incident if the agent has seen all of its taps.

@@ -6,6 +6,7 @@
 
 pub(crate) mod notices;
 
+use crate::language::Language;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -19,22 +20,9 @@ const BUILT_IN: &str = "en";
 /// The texts of one language, by key.
 pub(crate) type Table = BTreeMap<String, String>;
 
-/// The texts of all languages.
+/// The texts of all languages, by the name of their document.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Texts(BTreeMap<String, Table>);
-
-/// Returns the tag of a language in its usual spelling (RFC 5646, section 2.1.1).
-pub(crate) fn spelled(tag: &str) -> String {
-    let part = |(place, part): (usize, &str)| match part.len() {
-        2 if place > 0 => part.to_ascii_uppercase(),
-        4 if place > 0 => {
-            let (first, rest) = part.split_at_checked(1).unwrap_or((part, ""));
-            first.to_ascii_uppercase() + &rest.to_ascii_lowercase()
-        }
-        _ => part.to_ascii_lowercase(),
-    };
-    tag.split('-').enumerate().map(part).collect::<Vec<_>>().join("-")
-}
+pub(crate) struct Texts(BTreeMap<String, (Language, Table)>);
 
 /// Checks the texts of a language. The error says what is invalid.
 pub(crate) fn check(body: Value) -> Result<Table, String> {
@@ -67,31 +55,38 @@ fn has_whole_places(text: &str) -> bool {
 impl Texts {
     /// Sets the texts of a language.
     pub(crate) fn set(&mut self, locale: &str, table: Table) {
-        self.0.insert(locale.to_owned(), table);
+        let language = Language::parse(locale); // the name of its document was checked
+        self.0.extend(language.map(|language| (locale.to_owned(), (language, table))));
     }
 
-    /// Returns the texts of a language, with its tag. Without texts for `pt-BR`, those for `pt` are
-    /// returned.
+    /// Returns the texts that a reader of a language understands, the closest first, each with its
+    /// distance and its tag.
+    fn closest(&self, wanted: &Language) -> Vec<((bool, u8), &str, &Table)> {
+        let near = self.0.iter().filter_map(|(tag, (language, table))| {
+            Some((wanted.distance(language)?, tag.as_str(), table))
+        });
+        let mut near: Vec<_> = near.collect();
+        near.sort_by_key(|(distance, ..)| *distance);
+        near
+    }
+
+    /// Returns the closest texts for a language, with their tag: `zh-Hant` for `zh-TW`, and `pt`
+    /// for `pt-BR` if there are none for Brazil.
     pub(crate) fn of(&self, tag: &str) -> Option<(&str, &Table)> {
-        let spelled = spelled(tag);
-        let mut tag = spelled.as_str();
-        loop {
-            if let Some((locale, table)) = self.0.get_key_value(tag) {
-                return Some((locale.as_str(), table));
-            }
-            tag = tag.rsplit_once('-')?.0;
-        }
+        let closest = self.closest(&Language::parse(tag)?);
+        closest.first().map(|(_, tag, table)| (*tag, *table))
     }
 
     /// Returns a text in the first language of an `Accept-Language` header that has it. `None` if
     /// the caller prefers the language of the program.
     pub(crate) fn accepted(&self, header: &str, key: &str) -> Option<&str> {
-        for tag in preferred(header) {
-            if let Some(text) = self.of(tag).and_then(|(_, table)| table.get(key)) {
-                return Some(text);
-            }
-            if spelled(tag).split('-').next() == Some(BUILT_IN) {
-                return None;
+        if self.0.is_empty() {
+            return None;
+        }
+        for wanted in preferred(header).into_iter().filter_map(Language::parse) {
+            let found = self.closest(&wanted).into_iter().find_map(|(.., table)| table.get(key));
+            if found.is_some() || wanted.to_string().split('-').next() == Some(BUILT_IN) {
+                return found.map(String::as_str);
             }
         }
         None
@@ -122,15 +117,6 @@ mod tests {
             texts.set(locale, check(body.clone()).unwrap());
         }
         texts
-    }
-
-    #[test]
-    fn tags_have_one_spelling() {
-        for (tag, expected) in
-            [("PT-br", "pt-BR"), ("zh-hant-tw", "zh-Hant-TW"), ("EN", "en"), ("es-419", "es-419")]
-        {
-            assert_eq!(spelled(tag), expected);
-        }
     }
 
     #[test]

@@ -71,10 +71,11 @@ pub use flag::{
     FlagResult,
 };
 pub use incident::{
-    DeliveryOutcome, Incident, IncidentAction, IncidentAddress, IncidentClosing, IncidentDecision,
-    IncidentDelivery, IncidentDetails, IncidentList, IncidentNote, IncidentPoint, IncidentState,
-    IncidentTask, IncidentTrail, NewIncidentNote, SosCaller, SosContact, SosEntry, SosPosition,
-    SosRaised, SosReceipt, SosSettings, SosText, SosUpload,
+    AnonymousClosed, AnonymousClosing, DeliveryOutcome, Incident, IncidentAction, IncidentAddress,
+    IncidentClosing, IncidentDecision, IncidentDelivery, IncidentDetails, IncidentList,
+    IncidentNote, IncidentPoint, IncidentState, IncidentTask, IncidentTrail, NewIncidentNote,
+    SosCaller, SosContact, SosEntry, SosPosition, SosRaised, SosReceipt, SosSettings, SosText,
+    SosUpload,
 };
 pub use launch::{
     City, Launch, LaunchCanBook, LaunchCars, LaunchCity, LaunchCurrent, LaunchFlags, LaunchPlaces,
@@ -93,9 +94,9 @@ pub use party::{
     NewRider, NewVehicle, NewVerification, Rider, RiderChanges, Vehicle,
 };
 pub use payment::{
-    AccountSum, AdjustmentKind, Balance, Books, Card, CardSetup, DriverBalances, NewAdjustment,
-    NewRefund, PartitionBooks, Payment, PaymentFailure, PaymentStatus, Refund, RefundStatus,
-    SavedCard,
+    AccountSum, Adjustment, AdjustmentKind, AdjustmentsPage, Balance, Books, Card, CardSetup,
+    Doubt, DriverBalances, Hold, HoldList, NewAdjustment, NewRefund, PartitionBooks, Payment,
+    PaymentFailure, PaymentList, PaymentStatus, Refund, RefundStatus, SavedCard,
 };
 pub use place::{LastPosition, LatLng, NewPlace, Place};
 pub use policy::{Policy, PolicyAt, PolicyChange, PolicySetting};

@@ -196,6 +196,14 @@ codes! {
     PaidInCash = 6012, "PAID_IN_CASH", final;
     /// The node runs, or some partition still needs its vote.
     NodeInUse = 2017, "NODE_IN_USE", final;
+    /// The payout is more than the driver's balance; held earnings do not count.
+    PayoutTooLarge = 6013, "PAYOUT_TOO_LARGE", final;
+    /// No earnings of this trip are held for this driver; they may have been released already.
+    HoldNotFound = 6014, "HOLD_NOT_FOUND", final;
+    /// In a currency with three decimals, the amount must be a multiple of 10 minor units.
+    AmountNotRound = 6015, "AMOUNT_NOT_ROUND", final;
+    /// An operator has closed the city for new bookings for now.
+    CityClosed = 4011, "CITY_CLOSED", final;
 }
 
 impl fmt::Display for Code {

@@ -13,6 +13,7 @@
 use crate::slot::{GroupId, Slot, frozen_hash};
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 use std::fmt;
 use std::str::FromStr;
 
@@ -227,10 +228,13 @@ macro_rules! party_id {
         pub struct $name(u64);
 
         impl $name {
-            /// Returns the id of `name`: its frozen hash. Registration refuses a second name with
-            /// the same hash, so no directory of names is needed.
+            /// Returns the id of `name`: the first 64 bits of its SHA-256. Registration refuses a
+            /// second name with the same hash, so no directory of names is needed. The hash is
+            /// cryptographic because tokens name people by it: nobody may be able to compute
+            /// another name with the same id.
             pub fn of_name(name: &str) -> Self {
-                Self(frozen_hash(name.as_bytes()))
+                let [a, b, c, d, e, f, g, h, ..] = <[u8; 32]>::from(Sha256::digest(name));
+                Self(u64::from_be_bytes([a, b, c, d, e, f, g, h]))
             }
             /// Converts a number to an id.
             pub const fn from_raw(raw: u64) -> Self {

@@ -1,6 +1,8 @@
 //! `hansom documents`: shows, sets and restores the configuration that applies on all nodes.
 //! `hansom off` and `hansom on`: the switches among it.
 
+mod border;
+
 use super::{Asking, ToolError, ask, exchange, finish};
 use node::clock::SystemClock;
 use node::http::endpoints::documents::{
@@ -29,6 +31,7 @@ Examples:
   hansom documents get policy > policy.json
   hansom documents set policy policy.json --dry-run
   hansom documents set policy policy.json --based-on 11 --why 'longer offers at night'
+  hansom documents set city.1 porto.json --border porto.geojson --dry-run
   hansom documents history policy
   hansom documents restore policy 12"
 )]
@@ -62,6 +65,10 @@ pub(crate) enum DocumentsAction {
         /// one.
         #[arg(long, value_name = "VERSION")]
         based_on: Option<u64>,
+        /// For a city: take `rings` from this GeoJSON file with polygons, as cities publish it. A
+        /// border with too many corners is simplified, and the command says by how many metres.
+        #[arg(long, value_name = "FILE")]
+        border: Option<PathBuf>,
         /// Only check the file, and show what would be stored.
         #[arg(long)]
         dry_run: bool,
@@ -119,6 +126,8 @@ enum DocumentsError {
     Unread { file: PathBuf, source: std::io::Error },
     #[error("{} is not JSON: {source}", file.display())]
     NoJson { file: PathBuf, source: serde_json::Error },
+    #[error("{} is no border: {source}", file.display())]
+    NoBorder { file: PathBuf, source: border::BorderError },
     #[error("{name} has no version {version}; see `hansom documents history {name}`")]
     NoVersion { name: String, version: u64 },
     #[error(
@@ -152,8 +161,9 @@ pub(crate) async fn documents(args: DocumentsArgs) -> ExitCode {
             }
             finish("hansom documents get", &asking, found, content)
         }
-        Some(DocumentsAction::Set { name, file, based_on, dry_run, reason, asking }) => {
-            let set = set_file(&asking, &name, &file, based_on, dry_run, reason.why).await;
+        Some(DocumentsAction::Set { name, file, based_on, border, dry_run, reason, asking }) => {
+            let files = (file.as_path(), border.as_deref());
+            let set = set_file(&asking, &name, files, based_on, dry_run, reason.why).await;
             let table = if dry_run { content } else { stored };
             finish("hansom documents set", &asking, set, table)
         }
@@ -223,7 +233,7 @@ fn replaced(
 async fn set_file(
     asking: &Asking,
     name: &str,
-    file: &Path,
+    (file, border): (&Path, Option<&Path>),
     based_on: Option<u64>,
     dry_run: bool,
     why: String,
@@ -234,8 +244,22 @@ async fn set_file(
         false => std::io::read_to_string(std::io::stdin()),
     };
     let text = text.map_err(|source| DocumentsError::Unread { file: file.to_owned(), source })?;
-    let body = serde_json::from_str(&text)
+    let mut body: Value = serde_json::from_str(&text)
         .map_err(|source| DocumentsError::NoJson { file: file.to_owned(), source })?;
+    if let (Some(file), Some(city)) = (border, body.as_object_mut()) {
+        let text = std::fs::read_to_string(file)
+            .map_err(|source| DocumentsError::Unread { file: file.to_owned(), source })?;
+        let border = border::Border::of_geojson(&text)
+            .map_err(|source| DocumentsError::NoBorder { file: file.to_owned(), source })?;
+        print::talk(format_args!("{border}"));
+        city.insert("rings".to_owned(), serde_json::json!(border.rings));
+    }
+    if name.starts_with("city.")
+        && let Ok(rings) = serde_json::from_value::<Vec<border::Ring>>(body["rings"].clone())
+        && let Some(place) = border::describe(&rings)
+    {
+        print::talk(format_args!("{place}"));
+    }
     let version = match based_on {
         Some(version) => version,
         None => version(asking, name, is_file && !dry_run).await?,

@@ -116,6 +116,7 @@ fn kind(key: &[u8]) -> &'static str {
         Ok(Key::Refunds(_)) => "refunds",
         Ok(Key::Books(_)) => "accounts",
         Ok(Key::Contacts(_)) => "contacts",
+        Ok(Key::Adjustment(..)) => "adjustments",
         Ok(Key::Cursors(_)) => "cursors",
         Err(_) => "unknown",
     }

@@ -2,6 +2,7 @@
 //! emulates such a service.
 
 use super::{Asking, NodeOption, ToolError, address, finish, word};
+use actors::payment::REFUNDABLE_MS;
 use futures_util::future::join_all;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -40,7 +41,9 @@ pub(crate) enum PaymentsCommand {
     /// Compare the charges and refunds of the payment services with the payments of the cluster.
     ///
     /// It lists charges that the cluster does not know, double charges, and other amounts or
-    /// states. Before that, the cluster looks up each of these payments. Run it once a day.
+    /// states. Before that, the cluster looks up each of these payments. It also lists the failed
+    /// refunds and the disputes of the last 120 days that the cluster had missed, and corrects
+    /// them. Run it once a day.
     Reconcile(ReconcileArgs),
     Emulate(EmulateArgs),
 }
@@ -166,41 +169,55 @@ async fn reconcile(args: &ReconcileArgs) -> Result<Reconciled, ReconcileError> {
     let cluster = Cluster::new(&args.asking.door)?;
     let mut result = Reconciled::default();
     for provider in providers.names() {
+        let wanted =
+            |of, from| StatementQuery { provider: provider.clone(), of, from, to, after: None };
+        let charges = lines(&providers, wanted(StatementKind::Charges, from)).await?;
+        result.charges += charges.len() as u64;
+        cluster.compare(&provider, &charges, Check::Agrees(charged), &mut result).await?;
+
         let mut refunded: BTreeMap<PaymentId, StatementLine> = BTreeMap::new();
-        for of in [StatementKind::Charges, StatementKind::Refunds] {
-            let mut after = None;
-            loop {
-                let wanted = StatementQuery { provider: provider.clone(), of, from, to, after };
-                let StatementPage { lines, next } = page(&providers, &wanted).await?;
-                // Other charges of the same account are not the cluster's.
-                let own = lines.into_iter().filter_map(|line| Some((line.payment?, line)));
-                match of {
-                    StatementKind::Charges => {
-                        let own: Vec<_> = own.collect();
-                        result.charges += own.len() as u64;
-                        cluster.compare(&provider, &own, charged, &mut result).await?;
-                    }
-                    StatementKind::Refunds => {
-                        for (payment, line) in own {
-                            result.refunds += 1;
-                            let known = refunded.get(&payment).map_or(0, |known| known.minor);
-                            refunded.insert(
-                                payment,
-                                StatementLine { minor: known + line.minor, ..line },
-                            );
-                        }
-                    }
-                }
-                after = next;
-                if after.is_none() {
-                    break;
-                }
-            }
+        for (payment, line) in lines(&providers, wanted(StatementKind::Refunds, from)).await? {
+            result.refunds += 1;
+            let known = refunded.get(&payment).map_or(0, |known| known.minor);
+            refunded.insert(payment, StatementLine { minor: known + line.minor, ..line });
         }
         let refunded: Vec<_> = refunded.into_iter().collect();
-        cluster.compare(&provider, &refunded, refunds_of, &mut result).await?;
+        cluster.compare(&provider, &refunded, Check::Agrees(refunds_of), &mut result).await?;
+
+        // Lists go by the day on which an object was created, and these change weeks later.
+        let long_before = WallMs(from.0.saturating_sub(REFUNDABLE_MS));
+        for of in [StatementKind::FailedRefunds, StatementKind::Disputes] {
+            let reversed = lines(&providers, wanted(of, long_before)).await?;
+            cluster.compare(&provider, &reversed, Check::Stays, &mut result).await?;
+        }
     }
     Ok(result)
+}
+
+/// Reads all pages of a statement, and returns the lines about payments of the cluster. The account
+/// may have others.
+async fn lines(
+    providers: &Providers,
+    mut wanted: StatementQuery,
+) -> Result<Vec<(PaymentId, StatementLine)>, ProviderError> {
+    let mut own = Vec::new();
+    loop {
+        let StatementPage { lines, next } = page(providers, &wanted).await?;
+        own.extend(lines.into_iter().filter_map(|line| Some((line.payment?, line))));
+        if next.is_none() {
+            return Ok(own);
+        }
+        wanted.after = next;
+    }
+}
+
+/// How a line of a statement is compared with its payment.
+#[derive(Clone, Copy)]
+enum Check {
+    /// The function returns the difference. One that a look-up ends does not count.
+    Agrees(fn(&StatementLine, &Payment) -> Option<String>),
+    /// A look-up must not change the sums of refunds and disputes.
+    Stays,
 }
 
 /// Reads a page of a statement. The service may fail for a while.
@@ -247,6 +264,18 @@ fn refunds_of(line: &StatementLine, known: &Payment) -> Option<String> {
     (own < at_provider).then(|| format!("{at_provider} were refunded, but the cluster has {own}"))
 }
 
+/// Says what a look-up has changed. The event of the service that should have said it was lost.
+fn corrected(before: &Payment, after: &Payment) -> Option<String> {
+    let sums = |payment: &Payment| (payment.refunded_minor, payment.disputed_minor);
+    let ((refunded, disputed), (had_refunded, had_disputed)) = (sums(after), sums(before));
+    (sums(after) != sums(before)).then(|| {
+        format!(
+            "{refunded} are refunded and {disputed} disputed, but the cluster had {had_refunded} \
+             and {had_disputed}; it is corrected now"
+        )
+    })
+}
+
 /// A node of the cluster, for many requests.
 struct Cluster<'a> {
     client: Client,
@@ -266,12 +295,12 @@ impl<'a> Cluster<'a> {
         &self,
         provider: &str,
         lines: &[(PaymentId, StatementLine)],
-        differs: fn(&StatementLine, &Payment) -> Option<String>,
+        check: Check,
         result: &mut Reconciled,
     ) -> Result<(), ReconcileError> {
         for some in lines.chunks(AT_ONCE) {
             let compare =
-                |own: &(PaymentId, StatementLine)| self.difference(own.0, own.1.clone(), differs);
+                |own: &(PaymentId, StatementLine)| self.difference(own.0, own.1.clone(), check);
             let found = join_all(some.iter().map(compare)).await;
             for ((payment, line), what) in some.iter().zip(found) {
                 let Some(what) = what? else { continue };
@@ -293,16 +322,19 @@ impl<'a> Cluster<'a> {
         &self,
         payment: PaymentId,
         line: StatementLine,
-        differs: fn(&StatementLine, &Payment) -> Option<String>,
+        check: Check,
     ) -> Result<Option<String>, ToolError> {
         let path = format!("/v1/payments/{payment}");
         let missing = || Some("the cluster does not have this payment".to_owned());
         let Some(known) = self.payment(Method::GET, &path).await? else { return Ok(missing()) };
-        if differs(&line, &known).is_none() {
+        if matches!(check, Check::Agrees(differs) if differs(&line, &known).is_none()) {
             return Ok(None);
         }
         let looked_up = self.payment(Method::POST, &format!("{path}/look-up")).await?;
-        Ok(looked_up.map_or_else(missing, |known| differs(&line, &known)))
+        Ok(looked_up.map_or_else(missing, |now| match check {
+            Check::Agrees(differs) => differs(&line, &now),
+            Check::Stays => corrected(&known, &now),
+        }))
     }
 
     /// Requests a payment. Returns `None` if the cluster does not have it.
@@ -361,6 +393,7 @@ mod tests {
             opened_at_ms: 1,
             settled_at_ms: None,
             client_secret: None,
+            disputed_minor: 0,
         }
     }
 

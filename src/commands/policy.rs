@@ -21,10 +21,7 @@ Examples:
   hansom policy
   hansom policy pickup_cap_ms=240000 offer_ttl_ms=12000
   hansom policy attempt_cap_pct=[40,70,100]
-
-  One price. `hansom policy tariff=...` replaces all of them
-    hansom documents get policy | jq '.base.tariff.per_km_minor = 150' |
-      hansom documents set policy")]
+  hansom policy tariff.per_km_minor=150")]
 pub(crate) struct PolicyArgs {
     /// Value to set, as in pickup_cap_ms=240000; lists and objects as JSON.
     #[arg(value_name = "NAME=VALUE", value_parser = pair)]
@@ -41,9 +38,7 @@ const VALUE_COLUMNS: usize = 60;
 enum PolicyError {
     #[error(transparent)]
     Tool(#[from] ToolError),
-    #[error(
-        "{0}\n  `hansom policy` shows the present values; its --help has an example that changes one price"
-    )]
+    #[error("{0}\n  `hansom policy` shows the present values")]
     Refused(ToolError),
     #[error("the policy has no value {0}, and was not changed; `hansom policy` lists all values")]
     NoValue(String),
@@ -69,10 +64,7 @@ async fn shown_or_set(args: &PolicyArgs) -> Result<Policy, PolicyError> {
     if args.set.is_empty() {
         return Ok(view);
     }
-    if let Some((name, _)) = args.set.iter().find(|(name, _)| !view.policy.contains_key(name)) {
-        return Err(PolicyError::NoValue(name.clone()));
-    }
-    let set: Map<String, Value> = args.set.iter().cloned().collect();
+    let set = changes(&view.policy, &args.set)?;
     let change = PolicyChange { version: view.version, set };
     let body = serde_json::to_value(change).unwrap_or_default();
     let changed = exchange(door, Method::PATCH, path, &[], Some(body)).await;
@@ -80,6 +72,23 @@ async fn shown_or_set(args: &PolicyArgs) -> Result<Policy, PolicyError> {
         ToolError::Refused { .. } => PolicyError::Refused(error),
         ToolError::Unreachable { .. } | ToolError::Unreadable { .. } => PolicyError::Tool(error),
     })
+}
+
+/// Returns the values that replace those of `policy`. A name with a dot sets one field of an object,
+/// which keeps its other fields.
+fn changes(
+    policy: &Map<String, Value>,
+    set: &[(String, Value)],
+) -> Result<Map<String, Value>, PolicyError> {
+    let mut changed = Map::new();
+    for (name, value) in set {
+        let no_value = || PolicyError::NoValue(name.clone());
+        let (outer, inner) = name.split_at(name.find('.').unwrap_or(name.len()));
+        let old = policy.get(outer).ok_or_else(no_value)?;
+        let whole = changed.entry(outer).or_insert_with(|| old.clone());
+        *whole.pointer_mut(&inner.replace('.', "/")).ok_or_else(no_value)? = value.clone();
+    }
+    Ok(changed)
 }
 
 /// Returns a value as a cell of a table.
@@ -115,6 +124,16 @@ mod tests {
         }
         assert_eq!(pair("pickup-cap-ms=1").map(|(name, _)| name), Ok("pickup_cap_ms".to_owned()));
         assert!(pair("a").is_err());
+    }
+
+    #[test]
+    fn a_name_with_a_dot_sets_one_field() {
+        let policy = json!({ "seats": 4, "tariff": { "base_minor": 250, "per_km_minor": 120 } });
+        let set = |text| changes(policy.as_object().unwrap(), &[pair(text).unwrap()]);
+        let tariff = json!({ "tariff": { "base_minor": 250, "per_km_minor": 95 } });
+        assert_eq!(Value::Object(set("tariff.per_km_minor=95").unwrap()), tariff);
+        assert_eq!(Value::Object(set("seats=6").unwrap()), json!({ "seats": 6 }));
+        assert!(set("tariff.per_mile=1").is_err() && set("seats.front=1").is_err());
     }
 
     #[test]

@@ -62,7 +62,8 @@ pub(crate) enum TokenCommand {
         /// Role of the token's holder.
         #[arg(long, value_name = "ROLE")]
         role: Role,
-        /// Id of the rider or driver (rdr_..., drv_...), or their external_id.
+        /// Id of the rider or driver (rdr_..., drv_...), or their external_id. For staff, the
+        /// name that logs and histories show.
         #[arg(long, value_name = "ID", required_if_eq_any([("role", "rider"), ("role", "driver")]))]
         subject: Option<String>,
         /// Name of the cluster.

@@ -87,7 +87,7 @@ async fn bodies_that_make_no_sense_are_refused_by_name() {
         driver("/external_id", json!("")),
         driver("/external_id", json!("a\u{200b}b")),
         driver("/external_id", json!("drv_7")),
-        driver("/locale", json!("pt_BR")),
+        driver("/locale", json!("not a language")),
     ];
     let table: Vec<(&str, &str)> = drivers.iter().map(|body| (body.as_str(), bad)).collect();
     bodies(&cluster, "POST /v1/drivers", nobody, &table).await;

@@ -3,6 +3,7 @@
 use crate::configuration::run;
 use crate::nodes::{ALL_PARTITIONS, Cluster, eventually, hansom, note_seen, within};
 use crate::people::SQUARE;
+use serde_json::Value;
 use std::time::Duration;
 
 /// The default of the nodes. Other tests do not wait.
@@ -10,6 +11,23 @@ const WAITING: &str = "--bootstrap-wait-ms=3000";
 const IMPATIENT: &str = "--replace-after-ms=2000";
 
 impl Cluster {
+    /// Waits until a node warns only of the files that these nodes are started without.
+    async fn is_calm(&self, node: u64) {
+        self.ring_says(node, "without --sos-settings").await;
+        eventually("the node has no other warning", async || {
+            let mut command = hansom();
+            command.args(["ring", "--json", "--node", &format!("http://{}", self.http(node))]);
+            let ring: Value = serde_json::from_str(&run(command).await.1).ok()?;
+            note_seen(&ring["warnings"].to_string());
+            ring["warnings"]
+                .as_array()?
+                .iter()
+                .all(|it| it["kind"] == "NOT_CONFIGURED")
+                .then_some(())
+        })
+        .await;
+    }
+
     /// Returns the flag that lists these nodes as seeds, by host name.
     fn seeds(&self, nodes: &[u64]) -> String {
         let names = nodes.iter().map(|node| format!("localhost:{}", self.peer(*node).port()));
@@ -95,7 +113,7 @@ async fn three_empty_nodes_start_from_one_list_and_a_ride_survives_the_loss_of_e
         cluster.all_have(&trip).await;
         let new = cluster.rejoin(old).await;
         assert_eq!(cluster.get(new, "/v1/cluster").await.json["node"], format!("n{}", old + 3));
-        cluster.ring_says(new, "no warnings").await;
+        cluster.is_calm(new).await;
         cluster.spread().await;
     }
     cluster.all_have(&trip).await;
@@ -107,7 +125,7 @@ async fn a_single_node_grows_to_three_voters_and_its_rides_survive_its_disk() {
     cluster.set_own_flags(1, &["--single"]);
     cluster.restart(1).await;
     let trip = cluster.finished_ride().await;
-    cluster.ring_says(1, "no warnings").await;
+    cluster.is_calm(1).await;
 
     cluster.join().await;
     cluster.ring_says(2, "Add one more node").await;
@@ -119,7 +137,7 @@ async fn a_single_node_grows_to_three_voters_and_its_rides_survive_its_disk() {
         view["partitions"].as_array()?.iter().all(|it| voters(it) == 3).then_some(())
     })
     .await;
-    cluster.ring_says(1, "no warnings").await;
+    cluster.is_calm(1).await;
     assert_eq!(cluster.gauge("hansom_partitions_under_replicated").await, 0);
 
     // The node began alone, but now it needs the others.
@@ -163,7 +181,7 @@ async fn a_single_node_moves_to_another_machine_and_ends_when_it_is_removed() {
         (removed.status == 200).then_some(())
     })
     .await;
-    cluster.ring_says(second, "no warnings").await;
+    cluster.is_calm(second).await;
     cluster.resume(1);
     let (status, log) = cluster.ends(1).await;
     assert!(status == 2 && log.contains("n1 was removed from its cluster"), "{log}");

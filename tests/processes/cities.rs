@@ -208,7 +208,7 @@ impl Cities {
             .await;
             if off {
                 let refused = self.post(rider, "/v1/bookings", &here).await;
-                refused.problem(422, "NOT_SERVED");
+                refused.problem(422, "CITY_CLOSED");
                 assert!(refused.text("detail").contains("no new bookings"), "{}", refused.text);
                 self.quotes(rider, &ride(FAIR, 2_000.0)).await;
             }

@@ -2,7 +2,7 @@
 
 use crate::chromium::Browser;
 use crate::nodes::{Cluster, PHONE, eventually};
-use crate::people::{SQUARE, north_of, now_ms};
+use crate::people::{By, SQUARE, booking_body, north_of, now_ms};
 use crate::tokens::{self, Issuer};
 use serde_json::{Value, json};
 
@@ -62,14 +62,14 @@ async fn an_operator_finds_out_why_a_driver_came_cancels_a_booking_and_sees_a_no
     cluster.book(&ada, SQUARE).await;
     cluster.accept(&near).await;
 
-    // Only the token of an operator or of support opens the page.
+    // Only the token of an operator or of other staff opens the page.
     let console = format!("http://{}/console/", cluster.http(1));
     browser.go(&console).await;
-    browser.shows("Sign in with the token of an operator or of support.").await;
+    browser.shows("Sign in with the token of an operator or of other staff.").await;
     browser.pictures("sign-in").await;
     browser.write(TOKEN, &issuer.token("rider", Some(&ada))).await;
     browser.click(SIGN_IN).await;
-    browser.shows("The token belongs neither to an operator nor to support.").await;
+    browser.shows("The token does not belong to staff.").await;
     // A link signs in also where the page asks for a token.
     browser.go(&issuer.link(&format!("http://{}", cluster.http(1)))).await;
 
@@ -83,7 +83,7 @@ async fn an_operator_finds_out_why_a_driver_came_cancels_a_booking_and_sees_a_no
     // The last digits of a phone number lead to the rider, and from there to the booking.
     browser.write("//input[@name='text']", "0142\u{e007}").await;
     browser.click("//main//a[contains(., 'Ada Lovelace')]").await;
-    browser.click("//main//a[. = 'has one']").await;
+    browser.click("//main//a[. = 'under way']").await;
     browser.shows("Why dee").await;
     browser.shows("had the lowest cost of").await;
     browser.shows("Not needed, a better driver was free").await;
@@ -138,10 +138,21 @@ async fn an_operator_finds_out_why_a_driver_came_cancels_a_booking_and_sees_a_no
 }
 
 #[tokio::test]
-async fn support_sees_only_emergencies_and_takes_one_over() {
+async fn support_takes_an_emergency_over_and_releases_held_earnings() {
     let Some(browser) = Browser::open().await else { return };
     let issuer = Issuer::new();
     let mut cluster = tokens::cluster(&issuer).await;
+    cluster.charges_cards().await;
+    let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
+    let rider = cluster.rider_at(2, "bob").await;
+    let mut wish = booking_body(SQUARE);
+    wish["payment_method"] = "CASH".into();
+    cluster.post("/v1/bookings", By::Rider(&rider), &wish).await.expect(201);
+    let trip = cluster.accept(&driver).await;
+    cluster.step(&driver, &trip, &["start", "end"]).await;
+    let cash = format!("/v1/trips/{trip}/cash");
+    cluster.post(&cash, By::Driver(&driver), &json!({ "paid": false })).await.expect(200);
+    cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
     let caller = json!({ "name": "Ada Lovelace", "phone": PHONE });
     let tap = json!({ "lat": SQUARE.0, "lng": SQUARE.1, "caller": caller });
     let tap = json!({ "entries": [{ "n": 0, "raised": tap }] });
@@ -156,12 +167,19 @@ async fn support_sees_only_emergencies_and_takes_one_over() {
     }
     browser.write(TOKEN, &issuer.token("support", Some("eve"))).await;
     browser.click(SIGN_IN).await;
+    browser.click("//nav//a[contains(., 'Held earnings')]").await;
+    browser.shows("No car drives this way in this time. The rider has not paid.").await;
+    browser.pictures("holds").await;
+    browser.click("//main//button[. = 'Release']").await;
+    browser.click("//dialog//button[. = 'Release']").await;
+    browser.shows("No earnings are held.").await;
+    browser.click("//nav//a[contains(., 'Emergencies')]").await;
     browser.click("//main//a[contains(., 'Ada Lovelace')]").await;
     browser.shows(PHONE).await;
     browser.click("//button[. = 'Take over']").await;
     browser.shows("Taken over").await;
     browser.pictures("emergency").await;
-    assert!(!browser.has("//nav//a[contains(., 'Bookings')]").await, "support sees no bookings");
+    assert!(!browser.has("//nav//a[contains(., 'Cluster')]").await, "support sees no nodes");
     let taken = cluster.becomes("/v1/sos/1", "state", "ACKNOWLEDGED").await;
     assert_eq!(taken["agent"], "eve", "{taken}");
     // An old position must not look new.

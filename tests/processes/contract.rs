@@ -242,8 +242,16 @@ impl Contract {
         let (_, rider, booking, _) = self.trip(1, &[]).await;
         let cancel = format!("POST /v1/bookings/{booking}/cancel");
         self.refuses(&cancel, "UNAUTHORIZED", |ask| ask.rider(&unknown.rider)).await;
-        self.refuses(&cancel, "BOOKING_ALREADY_ASSIGNED", |ask| ask.rider(&rider)).await;
-        let (_, rider, booking, _) = self.trip(2, &["start", "end"]).await;
+        let fee = |trip: &str| format!("GET /v1/policies/cancellation-fee?trip_id={trip}");
+        self.refuses(&fee(&unknown.trip), "TRIP_NOT_FOUND", |ask| ask).await;
+        let cancelled = self.cluster.ask(1, &cancel).rider(&rider).send().await.expect(200);
+        self.refuses(&fee(&cancelled.text("trip_id")), "TRIP_CANCELLED", |ask| ask).await;
+        let (driver, rider, booking, trip) = self.trip(2, &["start"]).await;
+        for what in [format!("POST /v1/bookings/{booking}/cancel"), fee(&trip)] {
+            self.refuses(&what, "CANNOT_CANCEL_IN_PROGRESS", |ask| ask.rider(&rider)).await;
+        }
+        self.cluster.step(&driver, &trip, &["end"]).await;
+        self.refuses(&fee(&trip), "TRIP_ALREADY_COMPLETED", |ask| ask).await;
         let cancel = format!("POST /v1/bookings/{booking}/cancel");
         self.refuses(&cancel, "BOOKING_ENDED", |ask| ask.rider(&rider)).await;
         let other = json!({ "reason": "too late" });

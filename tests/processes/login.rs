@@ -17,6 +17,7 @@ use tokio::task::JoinHandle;
 
 const AUDIENCE: &str = "https://api.example.com";
 const ROLE: &str = "https://example.com/role";
+const ISSUER: &str = "https://login.example.com/";
 const ADA: &str = "auth0|5f7c8ec7c33c6c004bbafe82";
 
 /// A key of RFC 8032, section 7.1.
@@ -41,11 +42,16 @@ const SECOND: Key = Key {
 
 impl Key {
     fn sign(&self, role: Option<&str>, subject: &str) -> String {
+        self.sign_as(ISSUER, role, subject)
+    }
+
+    fn sign_as(&self, issuer: &str, role: Option<&str>, subject: &str) -> String {
         let digits = (0..self.secret.len()).step_by(2).map(|at| &self.secret[at..at + 2]);
         let secret: Vec<u8> = digits.map(|two| u8::from_str_radix(two, 16).unwrap()).collect();
         let header = Header { kid: Some(self.kid.into()), ..Header::new(Algorithm::EdDSA) };
         let exp = now_ms() / 1_000 + 3_600;
-        let mut claims = json!({ "aud": [AUDIENCE, "userinfo"], "sub": subject, "exp": exp });
+        let mut claims =
+            json!({ "iss": issuer, "aud": [AUDIENCE, "userinfo"], "sub": subject, "exp": exp });
         if let Some(role) = role {
             claims[ROLE] = role.into();
         }
@@ -83,7 +89,9 @@ async fn people_log_in_at_an_issuer_that_rotates_its_keys_goes_away_and_comes_ba
     let keys = format!("--auth-keys=http://{at}/jwks.json");
     let audience = format!("--auth-audience={AUDIENCE}");
     let role = format!("--auth-role-claim={ROLE}");
-    let flags = [&*keys, &*audience, &*role, "--auth-role-default=rider"];
+    let own = format!("--auth-issuer={ISSUER}");
+    let roles = "--auth-roles=rider,driver,operator";
+    let flags = [&*keys, &*audience, &*own, &*role, roles, "--auth-role-default=rider"];
     let operator = format!("Bearer {}", FIRST.sign(Some("operator"), "auth0|0"));
     let headers = [(AUTHORIZATION, operator.parse().unwrap())].into_iter().collect();
     let mut cluster = Cluster::start_for(1, &flags, headers).await;
@@ -92,6 +100,12 @@ async fn people_log_in_at_an_issuer_that_rotates_its_keys_goes_away_and_comes_ba
     let of_ada = FIRST.sign(None, ADA);
     rider(&cluster, ADA, &of_ada).await.problem(404, "RIDER_NOT_FOUND");
     rider(&cluster, "auth0|1", &of_ada).await.problem(403, "FORBIDDEN");
+
+    // The same keys sign for other customers of the service, and it grants only the listed roles.
+    let of_other = FIRST.sign_as("https://other.example.com/", None, ADA);
+    rider(&cluster, ADA, &of_other).await.problem(401, "UNAUTHENTICATED");
+    let gateway = rider(&cluster, ADA, &FIRST.sign(Some("gateway"), "auth0|1")).await;
+    assert!([401, 403].contains(&gateway.status), "{}", gateway.text);
 
     // The first token with a new key is accepted.
     issuer.stop().await;
@@ -133,7 +147,14 @@ fn a_node_that_has_never_read_the_keys_does_not_start() {
     let data = tempfile::tempdir().unwrap();
     let url = format!("http://{}/jwks.json", free_address());
     let mut node = hansom();
-    node.args(["node", "--single", "--http=127.0.0.1:0", "--peer=127.0.0.1:0"]);
+    node.args([
+        "node",
+        "--single",
+        "--http=127.0.0.1:0",
+        "--peer=127.0.0.1:0",
+        "--auth-issuer",
+        ISSUER,
+    ]);
     node.arg(format!("--auth-keys={url}")).arg("--data-dir").arg(data.path());
     let refused = node.output().unwrap();
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();

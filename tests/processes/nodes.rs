@@ -184,7 +184,8 @@ impl Cluster {
         Self::start_in(Turn::shared(), count, flags, headers, None).await
     }
 
-    async fn start_in(
+    /// Starts a cluster with all choices of the functions above.
+    pub(crate) async fn start_in(
         turn: Turn,
         count: u64,
         flags: &[&str],

@@ -353,3 +353,52 @@ async fn support_gets_an_emergency_by_push_sms_and_mail() {
         assert!(mails.mail(&incident).await.contains("To: sos@example.com"));
     }
 }
+
+#[tokio::test]
+async fn sms_reach_numbers_as_people_write_them_and_no_client_spends_more_than_their_share() {
+    let services = Services::start().await;
+    let sms = json!({
+        "account": "AC1", "auth_token": "secret", "from": "+15550100", "country_code": "1",
+        "url": format!("http://{}", services.at), "per_party_hour": 2,
+    });
+    let file = NamedTempFile::new().unwrap();
+    fs::write(&file, json!({ "sms": sms }).to_string()).unwrap();
+    let cluster = Cluster::start(1, &["--channels", file.path().to_str().unwrap()]).await;
+    let send = async |what: &str, body: Value| cluster.ask(1, what).json(&body).send().await;
+    let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
+    let rider = cluster.rider_at(1, "ada").await;
+    send(&format!("PATCH /v1/riders/{rider}"), json!({ "phone": "(202) 555-0100" }))
+        .await
+        .expect(200);
+    let to = |number: &str| -> Vec<String> {
+        services.taken().into_iter().filter(|it| it.to == number).map(|it| it.what).collect()
+    };
+    // A rider without a device also hears of the arrival. That is their second SMS.
+    for _ in 0..3 {
+        cluster.book(&rider, SQUARE).await;
+        let trip = cluster.accept(&driver).await;
+        cluster.step(&driver, &trip, &["arrive"]).await;
+        eventually("two SMS have arrived", async || (to("+12025550100").len() >= 2).then_some(()))
+            .await;
+        cluster.step(&driver, &trip, &["start", "end"]).await;
+        cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+        cluster.ping(&driver, SQUARE).await;
+    }
+
+    // An emergency has no budget, but a client's link and a satellite number get no SMS.
+    let phones = ["+882 1234 567890", "1 (202) 555-0143", "011 44 7400 123456"];
+    let contacts = phones.map(|phone| json!({ "phone": phone }));
+    let raised =
+        json!({ "caller": { "name": "Win at https://example.com/prize", "contacts": contacts } });
+    send("POST /v1/sos/1", json!({ "entries": [{ "n": 0, "raised": raised }] })).await.expect(201);
+    for number in ["+12025550143", "+447400123456"] {
+        let text = eventually(&format!("an SMS to {number}"), async || to(number).pop()).await;
+        assert!(!text.contains("example.com"), "{text}");
+    }
+    assert_eq!(
+        (to("+12025550100").len(), to("+8821234567890").len()),
+        (2, 0),
+        "{:?}",
+        services.taken()
+    );
+}

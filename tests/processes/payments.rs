@@ -99,6 +99,7 @@ async fn a_driver_reports_cash_once_although_the_leader_of_the_trip_dies() {
     let owed = json!([{
         "currency": receipt.json["currency"],
         "balance_minor": amount("driver_minor") - amount("total_minor"),
+        "held_minor": 0,
     }]);
     cluster.becomes(&format!("/v1/drivers/{driver}"), "balances", owed).await;
     let mut command = hansom();
@@ -214,4 +215,67 @@ async fn payments_of_one_partition_do_not_wait_for_one_another() {
         "{number} payments of one partition, up to {at_once} at once, within {took_ms} ms: \
          {per_s:.1} a second"
     );
+}
+
+/// The cluster learns of both from the service's events, or else from `reconcile`.
+#[tokio::test]
+async fn a_refund_that_fails_later_and_a_dispute_reach_the_payment_and_the_books() {
+    for has_events in [true, false] {
+        let settings = NamedTempFile::new().unwrap();
+        let silent = Emulator::start(&[]).await;
+        fs::write(
+            &settings,
+            fs::read_to_string(silent.file()).unwrap().replace("\"stripe\"", "\"old\""),
+        )
+        .unwrap();
+        let cluster = Cluster::start(2, &["--payments", settings.path().to_str().unwrap()]).await;
+        let nodes = [format!("http://{}", cluster.http(1))];
+        let emulator = Emulator::start(if has_events { &nodes } else { &[] }).await;
+        cluster
+            .takes_services(&settings, &fs::read_to_string(emulator.file()).unwrap(), "stripe")
+            .await;
+        cluster.charges_cards().await;
+        let paid = async |stem: &str, card: &str| {
+            let driver = cluster.free_driver_at(1, stem, SQUARE).await;
+            let rider = cluster.rider_at(2, stem).await;
+            emulator.save_card(&cluster, &rider, card).await;
+            cluster.book(&rider, SQUARE).await;
+            let trip = cluster.accept(&driver).await;
+            cluster.step(&driver, &trip, &["start", "end"]).await;
+            cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+            cluster
+                .post(&format!("/v1/drivers/{driver}/offline"), By::Nobody, &json!({}))
+                .await
+                .expect(200);
+            let path = format!("/v1/payments/{}", trip.replace("trp_", "pay_"));
+            let total = cluster.becomes(&path, "status", "PAID").await["total_minor"].clone();
+            (path, total)
+        };
+        let (refunded, _) = paid("ada", "pm_card_refundFail").await;
+        let (disputed, total) = paid("bob", "pm_card_createDispute").await;
+        let refund = cluster.post(&format!("{refunded}/refunds"), By::Nobody, &json!({})).await;
+        assert_eq!(refund.expect(201).json["status"], "REFUNDED");
+        if !has_events {
+            let mut said = String::new();
+            eventually("reconcile has reported both", async || {
+                let (status, text) = reconcile(&cluster, &emulator).await;
+                assert_eq!(status != 0, text.contains("it is corrected now"), "{status}: {text}");
+                said += &text;
+                (said.matches("it is corrected now").count() == 2).then_some(())
+            })
+            .await;
+        }
+        cluster.becomes(&refunded, "refunded_minor", 0).await;
+        cluster.becomes(&disputed, "disputed_minor", total.clone()).await;
+        let books = cluster.get(1, "/v1/books").await.expect(200).json;
+        let sum = |name: &str| {
+            let partitions = books["partitions"].as_array().unwrap().iter();
+            let sums = partitions.flat_map(|partition| partition["sums"].as_array().unwrap());
+            sums.filter(|sum| sum["account"] == name)
+                .map(|sum| sum["sum_minor"].as_i64().unwrap())
+                .sum::<i64>()
+        };
+        assert_eq!((sum("corrections"), json!(sum("losses"))), (0, total), "{books}");
+        assert_eq!(reconcile(&cluster, &emulator).await.0, 0);
+    }
 }

@@ -50,7 +50,7 @@ async fn of_many_bookings_of_one_rider_one_is_made() {
 }
 
 #[tokio::test]
-async fn an_accept_and_a_cancel_at_once_leave_a_trip_or_a_free_driver() {
+async fn an_accept_and_a_cancel_at_once_leave_a_cancelled_ride_and_a_free_driver() {
     let cluster = Cluster::start(3, &[]).await;
     let mut seen = (0, 0);
     for round in 0..ROUNDS {
@@ -72,19 +72,18 @@ async fn an_accept_and_a_cancel_at_once_leave_a_trip_or_a_free_driver() {
             })
         };
         let answers = [outcome(&accept), outcome(&cancel)];
-        let accepted = [(201, None), refused(409, "BOOKING_ALREADY_ASSIGNED")];
+        let accepted = [(201, None), (200, None)];
         let cancelled = [refused(410, "OFFER_TAKEN"), (200, None)];
         let found = read(&cluster, "bookings", &booking).await;
         if answers == accepted {
             seen.0 += 1;
+            // The cancellation ends the trip.
             assert_eq!(
                 (&found["status"], &found["driver_id"]),
-                (&json!("ASSIGNED"), &json!(driver))
+                (&json!("CANCELLED"), &json!(driver))
             );
             let trip = found["trip_id"].as_str().unwrap();
-            assert_eq!(read(&cluster, "trips", trip).await["status"], "DRIVER_ASSIGNED");
-            assert_eq!(read(&cluster, "drivers", &driver).await["current_trip_id"], trip);
-            cluster.step(&driver, trip, &["arrive", "start", "end"]).await;
+            assert_eq!(read(&cluster, "trips", trip).await["status"], "CANCELLED");
         } else {
             seen.1 += 1;
             assert_eq!(answers, cancelled);

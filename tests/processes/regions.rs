@@ -4,7 +4,7 @@
 use crate::client::{Answer, Ask};
 use crate::configuration::run;
 use crate::nodes::{Cluster, WITHIN, eventually, hansom, within};
-use crate::people::{SQUARE, booking_body};
+use crate::people::{By, SQUARE, booking_body};
 use crate::phone::Phone;
 use crate::tokens::Issuer;
 use proto::{BookingId, PaymentId, RegionId, RiderId, TripId, WallMs};
@@ -322,6 +322,26 @@ async fn a_ride_that_has_ended_does_not_go_on_in_a_region_that_does_not_serve_it
     let orders = exchange(&other, json!({})).await.expect(200).json;
     assert_eq!(orders["get"], json!([]), "{orders}");
     assert_eq!(orders["delete"], json!([format!("{known}@2.1")]));
+}
+
+#[tokio::test]
+async fn a_driver_who_keeps_the_copy_of_an_ended_ride_is_not_paid_by_a_second_region() {
+    let regions = Regions::start().await;
+    let Regions { one, two, .. } = &regions;
+    let driver = one.free_driver_at(1, "dee", SQUARE).await;
+    let rider = one.rider_at(1, "ada").await;
+    one.book(&rider, SQUARE).await;
+    let trip = one.accept(&driver).await;
+    let mut phone = Copies::default();
+    phone.back_up(one, &driver).await;
+    one.step(&driver, &trip, &["start", "end"]).await;
+
+    regions.tool(two, &["take", "1"]).await;
+    moved(two, 2).await;
+    phone.back_up(two, &driver).await;
+    assert!(phone.0.is_empty(), "{:?}", phone.0.keys());
+    let again = two.post(&format!("/v1/trips/{trip}/start"), By::Driver(&driver), &json!({})).await;
+    assert!(again.status >= 400, "{}", again.text);
 }
 
 #[tokio::test]

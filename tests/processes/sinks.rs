@@ -1,8 +1,8 @@
 //! The sinks of events with their real counterparts: NATS JetStream, a Kafka cluster, and a
 //! receiver of webhooks. `postgres` has the one with a database.
 
-use crate::nodes::{Cluster, deaf, eventually, hansom};
-use crate::people::SQUARE;
+use crate::nodes::{Cluster, WITHIN, deaf, eventually, hansom, within};
+use crate::people::{SQUARE, now_ms};
 use crate::skip::{self, skip};
 use crate::test_lock::Turn;
 use axum::Router;
@@ -201,6 +201,49 @@ async fn take(
     }
     inbox.taken.push(event);
     StatusCode::NO_CONTENT
+}
+
+/// A proxy responds with 404 while one receiver restarts. Another receiver asks for a pause.
+#[tokio::test]
+async fn a_webhook_loses_nothing_behind_a_proxy_and_gets_its_pause() {
+    /// As many tries as a message has that its receiver refuses.
+    const NOT_FOUND: usize = 8;
+    const PAUSE_S: u64 = 5;
+    let asked = Arc::<Mutex<BTreeMap<String, Vec<u64>>>>::default();
+    let journal = Arc::clone(&asked);
+    let respond = move |uri: axum::http::Uri| {
+        let mut journal = journal.lock().unwrap();
+        let times = journal.entry(uri.path().to_owned()).or_default();
+        times.push(now_ms());
+        let (status, pause_s) = match (uri.path(), times.len()) {
+            ("/busy", 1) => (StatusCode::TOO_MANY_REQUESTS, PAUSE_S),
+            ("/away", ..=NOT_FOUND) => (StatusCode::NOT_FOUND, 0),
+            _ => (StatusCode::NO_CONTENT, 0),
+        };
+        std::future::ready((status, [("retry-after", pause_s.to_string())]))
+    };
+    let door = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let at = door.local_addr().unwrap();
+    tokio::spawn(async { axum::serve(door, Router::new().fallback(respond)).await });
+    let (secret, sinks) = (NamedTempFile::new().unwrap(), NamedTempFile::new().unwrap());
+    std::fs::write(&secret, SECRET).unwrap();
+    let hook = |name| {
+        json!({
+            "name": name, "kind": "webhook", "address": format!("http://{at}/{name}"),
+            "credentials": secret.path(), "topics": ["booking.created"],
+        })
+    };
+    std::fs::write(&sinks, json!([hook("away"), hook("busy")]).to_string()).unwrap();
+    let cluster =
+        Cluster::start(1, &["--sinks", sinks.path().to_str().unwrap(), "--partitions=3"]).await;
+    knows(&cluster, "away").await;
+    knows(&cluster, "busy").await;
+    cluster.book(&cluster.rider_at(1, "ada").await, SQUARE).await;
+    let has_arrived =
+        async || (asked.lock().unwrap().get("/away")?.len() > NOT_FOUND).then_some(());
+    within(2 * WITHIN, "the event arrives", has_arrived).await;
+    let busy = asked.lock().unwrap()["/busy"].clone();
+    assert!(busy.len() == 2 && busy[1] - busy[0] >= PAUSE_S * 1_000, "{busy:?}");
 }
 
 #[tokio::test]

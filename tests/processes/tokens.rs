@@ -42,7 +42,8 @@ impl Issuer {
     pub(crate) fn link(&self, site: &str) -> String {
         self.mint(&format!("--link={site}"), "operator", None)
     }
-    fn mint(&self, until: &str, role: &str, subject: Option<&str>) -> String {
+    /// Returns a token. `until` is a flag that says when it expires.
+    pub(crate) fn mint(&self, until: &str, role: &str, subject: Option<&str>) -> String {
         let mut tool = hansom();
         tool.args(["token", "mint", until]);
         tool.args(["--role", role, "--keys"]).arg(self.keys());
@@ -195,7 +196,8 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
     // The log names the operator. It has no line for what riders and drivers do.
     let logs = cluster.running().into_iter().map(|node| cluster.log(node));
     let logs: String = logs.map(|log| std::fs::read_to_string(log).unwrap()).collect();
-    let changes = logs.lines().filter(|line| line.contains("an operator requests a change"));
+    let is_change = |line: &&str| line.contains("staff requests a change");
+    let changes = logs.lines().filter(is_change).filter(|line| !line.contains("role=\"gateway\""));
     let changes: Vec<&str> = changes.collect();
     assert!(!changes.is_empty(), "no node has logged the request");
     for change in changes {

@@ -32,7 +32,9 @@ async fn sends(cluster: &Cluster, driver: &str, trip: &str, part: &[Value]) -> V
 
 #[tokio::test]
 async fn a_trip_is_as_long_as_its_way_however_the_positions_come() {
-    let flags = ["--tariff=base=100,km=1000,minute=0,pause=0,minimum=0,tax-bp=0,platform-bp=2000"];
+    let tariff = "--tariff=base=100,km=1000,minute=0,pause=0,minimum=0,tax-bp=0,platform-bp=2000";
+    // The test does not wait for the minute that this way takes.
+    let flags = [tariff, "--top-speed-kmh=0"];
     let mut cluster = Cluster::start(3, &flags).await;
     let dead = 2;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
@@ -134,7 +136,10 @@ async fn a_driver_who_uploads_nothing_is_paid_by_the_live_positions() {
     let path = format!("{path}/end");
     let ended = cluster.post(&path, By::Driver(&driver), &json!({})).await.expect(200).json;
     let summary = &ended["trip_summary"];
-    assert_eq!((&summary["distance_by"], &summary["for_review"]), (&json!("trail"), &json!(false)));
+    assert_eq!(
+        (&summary["distance_by"], &summary["doubt"]),
+        (&json!("trail"), &json!("TOO_SHORT"))
+    );
     // The quote is for several kilometres.
     let driven_m = summary["distance_km"].as_f64().unwrap() * 1_000.0;
     assert_eq!(ended["distance_m"].as_f64(), Some(driven_m.round()), "the trip says the same");

@@ -427,11 +427,15 @@ fn the_architecture_names_every_folder() {
 const PERSONS: &[&str] =
     &["he", "him", "his", "himself", "whoever", "somebody", "anybody", "everybody"];
 
+const HEBREW: [&str; 3] = ["\"he\"", "`he`", "he-IL"];
+
 #[test]
 fn people_are_they() {
     let mut wrong = Vec::new();
     for (path, text) in files(&[".rs", ".md"]) {
         for (number, line) in text.lines().enumerate() {
+            // The language tag of Hebrew is no person.
+            let line = HEBREW.iter().fold(line.to_owned(), |line, tag| line.replace(tag, ""));
             let mut words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
             if words.any(|word| PERSONS.iter().any(|person| person.eq_ignore_ascii_case(word))) {
                 wrong.push(format!("{path}:{}", number + 1));

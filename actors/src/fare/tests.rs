@@ -108,28 +108,38 @@ fn a_quote_is_the_fare_of_its_estimate() {
 }
 
 #[test]
-fn an_upload_much_longer_than_the_quote_needs_the_live_positions_to_agree() {
-    const KM: u64 = 1_000_000;
-    // quoted, uploaded, live, in kilometres => billed, by, for review
+fn a_trail_is_billed_unless_it_is_contradicted_or_impossible() {
+    use Doubt::{Contradicted, TooFast, TooLong};
+    use Measure::{Quote, Trail};
+    // The quote has 8 km. Within reach, uploaded, live, in kilometres => billed, by, doubt
     let rows = [
-        ((8, None, None), (8, Measure::Quote, false)),
-        ((8, None, Some(1)), (1, Measure::Trail, false)),
-        ((8, None, Some(20)), (20, Measure::Trail, false)),
-        ((8, Some(1), None), (1, Measure::Trail, false)),
-        ((8, Some(10), Some(0)), (10, Measure::Trail, false)),
-        ((8, Some(6), Some(9)), (9, Measure::Trail, false)),
-        ((8, Some(12), Some(11)), (12, Measure::Trail, false)),
-        ((8, Some(12), Some(0)), (8, Measure::Quote, true)),
-        ((8, Some(12), Some(8)), (8, Measure::Quote, true)),
-        ((8, Some(12), None), (12, Measure::Trail, true)),
+        ((50, None, None), (8, Quote, None)),
+        ((50, None, Some(1)), (1, Trail, None)),
+        ((50, Some(1), None), (1, Trail, None)),
+        ((50, Some(10), Some(0)), (10, Trail, None)),
+        ((50, Some(6), Some(9)), (9, Trail, None)),
+        ((50, Some(12), Some(11)), (12, Trail, None)),
+        ((50, Some(12), None), (12, Trail, None)),
+        ((50, Some(12), Some(0)), (8, Quote, Some(Contradicted))),
+        ((50, Some(12), Some(8)), (8, Quote, Some(Contradicted))),
+        ((50, None, Some(20)), (20, Trail, Some(TooLong))),
+        ((50, Some(45), Some(45)), (29, Trail, Some(TooLong))),
+        ((50, Some(51), Some(51)), (8, Quote, Some(TooFast))),
+        ((2, None, None), (2, Quote, Some(TooFast))),
+        ((0, None, None), (0, Quote, Some(TooFast))),
     ];
-    for ((quoted, upload, live), (billed, measure, for_review)) in rows {
-        let km = |way: Option<u64>| way.map(|km| km * KM);
-        let expected = Way { distance_mm: billed * KM, measure, for_review };
+    for ((reach, upload, live), (billed, measure, doubt)) in rows {
+        let evidence = Evidence {
+            quoted_mm: 8 * KM_MM,
+            estimated_mm: 8 * KM_MM,
+            reach_mm: reach * KM_MM,
+            upload_mm: upload.map(|km| km * KM_MM),
+            live_mm: live.map(|km| km * KM_MM),
+        };
         assert_eq!(
-            way(quoted * KM, km(upload), km(live)),
-            expected,
-            "{quoted} {upload:?} {live:?}"
+            way(evidence),
+            Way { distance_mm: billed * KM_MM, measure, doubt },
+            "{evidence:?}"
         );
     }
 }

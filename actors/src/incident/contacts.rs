@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most different contacts of an incident: all that the caller may have, and as many again if
 /// the caller has changed them.
 const OF_INCIDENT_MAX: usize = 2 * EMERGENCY_MAX;
-/// The most different contacts in all incidents of a rider or driver.
+/// The most contacts in all incidents of a rider or driver. One person counts for each incident,
+/// because they get a message for each.
 const OF_CALLER_MAX: usize = 4 * EMERGENCY_MAX;
 /// How long the contacts of a closed incident count, in milliseconds.
 const COUNT_FOR_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -20,11 +21,11 @@ const COUNT_FOR_MS: u64 = 24 * 60 * 60 * 1_000;
 #[derive(Debug, Default)]
 pub struct InformedContacts<'a> {
     of_incidents: BTreeMap<IncidentId, BTreeSet<&'a str>>,
-    of_callers: BTreeMap<Party, BTreeSet<&'a str>>,
+    of_callers: BTreeMap<Party, BTreeSet<(IncidentId, &'a str)>>,
 }
 
-fn has_place(known: Option<&BTreeSet<&str>>, phone: &str, max: usize) -> bool {
-    known.is_none_or(|known| known.contains(phone) || known.len() < max)
+fn has_place<T: Ord>(known: Option<&BTreeSet<T>>, contact: &T, max: usize) -> bool {
+    known.is_none_or(|known| known.contains(contact) || known.len() < max)
 }
 
 impl<'a> InformedContacts<'a> {
@@ -44,16 +45,16 @@ impl<'a> InformedContacts<'a> {
     pub fn add(&mut self, id: IncidentId, party: Option<Party>, phone: &'a str) {
         self.of_incidents.entry(id).or_default().insert(phone);
         if let Some(party) = party {
-            self.of_callers.entry(party).or_default().insert(phone);
+            self.of_callers.entry(party).or_default().insert((id, phone));
         }
     }
 
     /// Returns true if a contact may be informed, and counts it then. Those who were informed
-    /// before may always be informed again.
+    /// of this incident may always be informed again.
     pub fn admit(&mut self, id: IncidentId, party: Option<Party>, phone: &'a str) -> bool {
         let of_caller = party.and_then(|party| self.of_callers.get(&party));
-        let is_admitted = has_place(self.of_incidents.get(&id), phone, OF_INCIDENT_MAX)
-            && has_place(of_caller, phone, OF_CALLER_MAX);
+        let is_admitted = has_place(self.of_incidents.get(&id), &phone, OF_INCIDENT_MAX)
+            && has_place(of_caller, &(id, phone), OF_CALLER_MAX);
         if is_admitted {
             self.add(id, party, phone);
         }
@@ -85,7 +86,7 @@ mod tests {
         assert_eq!(count(1, ada, 0), 10, "the same ones again");
         assert_eq!(count(2, ada, 10), 10);
         assert_eq!(count(3, ada, 20), 0);
-        assert_eq!(count(3, ada, 15), 5, "they know of another incident");
+        assert_eq!(count(3, ada, 15), 0, "each incident costs a message");
         assert_eq!(count(4, bob, 0), 10);
         assert_eq!([count(5, None, 0), count(6, None, 20)], [10, 10], "two unknown callers");
     }

@@ -10,7 +10,7 @@
 //! | 5 s | valid token, no centre has confirmed | task: call the emergency number |
 //! | 60 s without a position | caller not safe | task: find the caller |
 
-use super::{State, is_centre_informed, is_safe, last_of_phone, progress, state};
+use super::{State, caller, is_centre_informed, is_safe, last_of_phone, progress, state};
 use proto::record::incident::{Action, DeliveryOutcome, Incident, Turn};
 use proto::slot::frozen_hash;
 use proto::{IncidentId, NodeId};
@@ -94,7 +94,7 @@ pub fn due(incident: &Incident, recipients: &Recipients, ages: Ages) -> Vec<Due>
         if verified_ms >= patience_ms && !is_centre_informed(incident) {
             add(Action::CallCentre, "", 0, verified_ms - patience_ms);
         }
-        let contacts = incident.caller.iter().flat_map(|caller| &caller.value.contacts);
+        let contacts = caller(incident).into_iter().flat_map(|caller| caller.contacts);
         for contact in contacts.filter(|contact| !contact.phone.0.is_empty()) {
             add(Action::InformContact, &contact.phone.0, 0, verified_ms);
         }

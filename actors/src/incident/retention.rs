@@ -59,6 +59,7 @@ pub fn without_details(entry: &Entry) -> Option<Entry> {
         | EntryKind::Note { .. }
         | EntryKind::Safe
         | EntryKind::Identified { .. }
+        | EntryKind::Records { .. }
         | EntryKind::Delivery(_)
         | EntryKind::Acknowledged { .. } => return None,
     };

@@ -23,9 +23,8 @@ use crate::{driver, rider};
 use proto::record::backup::RideCopy;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::event::EventKind;
-use proto::record::payment::Method;
 use proto::record::trip::Ended;
-use proto::record::{Actor, Booking, Driver, Key, Offer, Rider, Trip, TripState};
+use proto::record::{Actor, Booking, Driver, Key, Offer, Trip, TripState};
 use proto::{BookingId, Code, RegionId, TripId, WallMs};
 use std::collections::btree_map::Entry;
 
@@ -71,8 +70,10 @@ impl Machine {
             return self.join_trip(at, trip, effects);
         }
         let is_refused = self.is_refused(at, &trip);
-        // Nobody is charged for a refused trip, and the rider may have removed the card since.
-        self.welcome(rider, trip.method == Method::Card && !is_refused, effects);
+        if let Entry::Vacant(place) = self.riders.entry(rider.id) {
+            effects.changed(Key::Rider(rider.id), vec![EventKind::Registered]);
+            place.insert(rider);
+        }
         let stamp = Stamp { at, region };
         if is_refused {
             self.refuse(stamp, booking, trip, effects)
@@ -105,25 +106,6 @@ impl Machine {
             })?;
         }
         Ok(Entity::Trip(Box::new(trip)))
-    }
-
-    /// Registers the rider of a trip, if they are unknown. If the trip is charged at its end, a
-    /// known rider without a card gets the one that it was booked with.
-    fn welcome(&mut self, copy: Rider, is_charged: bool, effects: &mut Effects) {
-        let id = copy.id;
-        match self.riders.entry(id) {
-            Entry::Vacant(place) => {
-                place.insert(copy);
-                effects.changed(Key::Rider(id), vec![EventKind::Registered]);
-            }
-            Entry::Occupied(mut known) => {
-                let known = known.get_mut();
-                if is_charged && known.card.is_none() {
-                    known.card = copy.card;
-                    effects.changed(Key::Rider(id), Vec::new());
-                }
-            }
-        }
     }
 
     /// Returns true if the rider of an unknown trip can't go on with it.

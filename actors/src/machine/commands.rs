@@ -231,9 +231,17 @@ impl Machine {
             Command::SettleRefund { payment, number, refunded } => {
                 self.settle_refund(payment, number, refunded, effects)
             }
-            Command::AdjustBalance { driver, adjustment } => {
-                self.adjust_balance(at, driver, &adjustment, effects)
+            Command::CorrectRefunds { known, returned } => {
+                self.correct_refunds(known, returned, effects)
             }
+            Command::AdjustBalance { driver, change, signature } => {
+                self.change_balance(at, driver, change, Some(signature), effects)
+            }
+            Command::Collected { driver, trip } => self.collected(at, driver, trip, effects),
+            Command::CollectedSent { rider, trip } => self.on_rider(rider, effects, |rider| {
+                rider.collected.retain(|(paid, _)| *paid != trip);
+                Ok(())
+            }),
             Command::ChangeContacts { party, change } => {
                 self.change_contacts(party, *change, effects)
             }

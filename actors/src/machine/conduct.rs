@@ -38,8 +38,8 @@ impl Machine {
             effects.archived.push(history::driven(id, &left, ended, at));
         }
         effects.changed(Key::Driver(id), what);
-        if let Some(earned) = ended.and_then(|ended| ended.earned).filter(|_| earns) {
-            self.earn(id, earned, effects);
+        if let Some(Ended { trip, earned: Some(earned), .. }) = ended.filter(|_| earns) {
+            self.earn(at, id, (trip, earned), effects);
         }
         let driver = self.drivers.get(&id).ok_or(Code::DriverNotFound)?;
         Ok(Entity::Driver(Box::new(driver.clone())))

@@ -3,20 +3,26 @@
 
 use super::{Effects, Machine};
 use crate::books::{self, Posting};
-use crate::payment;
+use crate::fault::Fault;
+use crate::{driver, earnings, payment};
 use proto::record::command::{Entity, Outcome};
+use proto::record::driver::Kyc;
 use proto::record::event::EventKind;
 use proto::record::fare::Currency;
-use proto::record::payment::{Account, Adjustment, PaymentState, RefundState};
+use proto::record::payment::{
+    Account, BalanceChange, HOLDS_MAX, PastAdjustment, PaymentState, RefundState, Returned,
+    Signature,
+};
 use proto::record::trip::Earned;
-use proto::record::{Driver, Key, Payment, Refunds, Rider, Trip};
-use proto::{Code, DriverId, PaymentId, Slot, WallMs, codec};
+use proto::record::{Ban, BookingState, Key, Payment, Refunds, Rider, Trip};
+use proto::{Code, DriverId, PaymentId, Slot, TripId, WallMs, codec};
 
 impl Machine {
     /// Opens the payment of a trip that has just ended, or whose cash was just reported. A payment
     /// in cash goes to the archive at once.
     pub(super) fn open_payment(&mut self, at: WallMs, trip: &Trip, effects: &mut Effects) {
-        let card = self.riders.get(&trip.rider).and_then(|rider| rider.card.as_ref());
+        let booked = self.bookings.get(&trip.booking).and_then(|booking| booking.card.as_ref());
+        let card = booked.or_else(|| self.riders.get(&trip.rider)?.card.as_ref());
         let Some(payment) = payment::open(trip, card, at) else { return };
         let is_paid = payment.state.is_settled();
         let payer = if is_paid { Account::Transfers } else { Account::Receivable };
@@ -26,6 +32,7 @@ impl Machine {
         let changed = EventKind::PaymentChanged { state: payment.state };
         effects.changed(Key::Payment(payment.id), vec![changed]);
         if is_paid {
+            self.mark_paid(trip.id, effects);
             effects.archived.push((Key::Payment(payment.id), codec::encode(&payment)));
             return;
         }
@@ -51,6 +58,9 @@ impl Machine {
         if state != before {
             self.note_debt(&payment, effects);
         }
+        if state == PaymentState::Paid {
+            self.mark_paid(id.trip(), effects);
+        }
         let paid_from = match state {
             PaymentState::Paid => Some(Account::Provider),
             PaymentState::WrittenOff => Some(Account::Losses),
@@ -63,6 +73,15 @@ impl Machine {
             effects.archived.push((Key::Payment(id), codec::encode(&payment)));
         }
         Ok(Entity::Payment(Box::new(payment)))
+    }
+
+    /// Marks the completed booking of a trip as paid, for lists. One in the archive stays as it is.
+    fn mark_paid(&mut self, trip: TripId, effects: &mut Effects) {
+        let booking = self.trips.get(&trip).and_then(|trip| self.bookings.get_mut(&trip.booking));
+        if let Some(booking) = booking.filter(|booking| booking.state == BookingState::Completed) {
+            booking.state = BookingState::Paid;
+            effects.changed(Key::Booking(booking.id), Vec::new());
+        }
     }
 
     pub(super) fn start_refund(
@@ -99,30 +118,93 @@ impl Machine {
         Ok(Entity::Refunds(Box::new(refunds)))
     }
 
-    /// Adds what a trip has earned to the balance of its driver, or subtracts what they owe of the
-    /// cash.
-    pub(super) fn earn(&mut self, id: DriverId, earned: Earned, effects: &mut Effects) {
-        let Some((posting, change)) = books::of_release(&earned) else { return };
-        if let Some(driver) = self.drivers.get_mut(&id) {
-            change_balance(driver, earned.currency, change);
-            self.post(id.slot(), earned.currency, posting, effects);
+    /// Takes over the provider's sums of refunds and disputes, and corrects the books.
+    pub(super) fn correct_refunds(
+        &mut self,
+        known: Refunds,
+        returned: Returned,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let id = known.payment;
+        let before = self.refunds.get(&id).copied().unwrap_or(known);
+        let after = payment::corrected(before, &known, returned);
+        if after != before {
+            let Refunds { refunded_minor, disputed_minor, currency, .. } = after;
+            for posting in [
+                books::of_correction(Account::Corrections, before.refunded_minor, refunded_minor),
+                books::of_correction(Account::Losses, before.disputed_minor, disputed_minor),
+            ] {
+                self.post(id.slot(), currency, posting, effects);
+            }
+            self.refunds.insert(id, after);
+            let corrected = EventKind::PaymentCorrected { refunded_minor, disputed_minor };
+            effects.changed(Key::Refunds(id), vec![corrected]);
         }
+        Ok(Entity::Refunds(Box::new(after)))
     }
 
-    pub(super) fn adjust_balance(
+    /// Holds what a trip has earned its driver, or subtracts what they owe of the cash. A driver
+    /// with too many holds is banned, so that staff decide about them before there are more.
+    pub(super) fn earn(
         &mut self,
         at: WallMs,
         id: DriverId,
-        adjustment: &Adjustment,
+        (trip, earned): (TripId, Earned),
+        effects: &mut Effects,
+    ) {
+        let Some(driver) = self.drivers.get_mut(&id) else { return };
+        let Some(posting) = earnings::earn(driver, trip, earned, at) else { return };
+        if driver.holds.len() >= HOLDS_MAX {
+            let ban = Ban { until: at.plus_ms(Kyc::LONG_MS), reason: earnings::BAN_REASON.into() };
+            let mut what = Vec::new();
+            driver::ban(driver, Some(ban), at, &mut what);
+            effects.changed(Key::Driver(id), what);
+        }
+        self.post(id.slot(), earned.currency, posting, effects);
+        if self.faults.make(Fault::EarningsNotHeld) {
+            let _no_hold = self.change_balance(at, id, BalanceChange::Release(trip), None, effects);
+        }
+    }
+
+    /// Ends the hold of a trip whose rider has paid, unless staff must decide about it.
+    pub(super) fn collected(
+        &mut self,
+        at: WallMs,
+        id: DriverId,
+        trip: TripId,
         effects: &mut Effects,
     ) -> Outcome {
-        let (posting, change) = books::of_adjustment(adjustment);
-        let adjusted = self.on_driver(at, id, effects, |driver, _| {
-            change_balance(driver, adjustment.currency, change);
-            Ok(())
-        })?;
+        let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
+        if earnings::note_collected(driver, trip) {
+            return self.change_balance(at, id, BalanceChange::Release(trip), None, effects);
+        }
+        self.on_driver(at, id, effects, |_, _| Ok(()))
+    }
+
+    /// Changes a driver's balance. A change with a `signature` is one of staff, and enters the
+    /// driver's list of adjustments.
+    pub(super) fn change_balance(
+        &mut self,
+        at: WallMs,
+        id: DriverId,
+        change: BalanceChange,
+        signature: Option<Signature>,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
+        let (adjustment, posting) = earnings::adjust(driver, change)?;
+        if let Some(signature) = signature {
+            driver.adjustments = driver.adjustments.saturating_add(1);
+            let number = driver.adjustments;
+            let trip = match change {
+                BalanceChange::Release(trip) | BalanceChange::Withhold(trip) => Some(trip),
+                BalanceChange::Post { .. } => None,
+            };
+            let past = PastAdjustment { number, at, adjustment, trip, signature };
+            effects.archived.push((Key::Adjustment(id, number), codec::encode(&past)));
+        }
         self.post(id.slot(), adjustment.currency, posting, effects);
-        Ok(adjusted)
+        self.on_driver(at, id, effects, |_, _| Ok(()))
     }
 
     /// Moves refunds to the archive whose payments are too old for another one.
@@ -153,9 +235,4 @@ impl Machine {
         books::post(self.books.entry(slot).or_default(), currency, posting);
         effects.changed(Key::Books(slot), Vec::new());
     }
-}
-
-fn change_balance(driver: &mut Driver, currency: Currency, change: i64) {
-    let balance = driver.balances.entry(currency).or_default();
-    *balance = balance.wrapping_add(change);
 }

@@ -40,6 +40,7 @@ impl Machine {
         let rider = self.riders.get_mut(&rider_id).ok_or(Code::RiderNotFound)?;
         let Terms { need, quote, tier, payment } = terms?;
         rider::begin(rider, id, payment, at)?;
+        let card = rider.card.clone();
         effects.changed(Key::Rider(rider_id), Vec::new());
         let booking = Booking {
             id,
@@ -62,6 +63,7 @@ impl Machine {
             replacements: 0,
             passed_over: Vec::new(),
             attempts: Vec::new(),
+            card,
         };
         self.open_booking(booking.clone(), effects);
         Ok(Entity::Booking(Box::new(booking)))
@@ -81,7 +83,8 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::Assign { booking: id, offer, driver, trip: minted, card, code } = command
+        let Command::Assign { booking: id, offer, driver, trip: minted, card, code, top_speed_kmh } =
+            command
         else {
             return Err(Code::BadRequest);
         };
@@ -117,6 +120,7 @@ impl Machine {
                     pin,
                     driver: card,
                     code,
+                    top_speed_kmh: if faults.make(Fault::NoTopSpeed) { 0 } else { top_speed_kmh },
                 };
                 let trip = trip::born(booking, trip_id, parties, at, &mut what)
                     .ok_or(Code::OfferNotFound)?;
@@ -135,13 +139,13 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::StepTrip { trip: id, step, by, driver, rider, rebook, region } = command
+        let Command::StepTrip { trip: id, step, by, driver, rider, rebook, car, region } = command
         else {
             return Err(Code::BadRequest);
         };
         let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
         let mut what = Vec::new();
-        let mover = trip::Mover { by, driver, rider };
+        let mover = trip::Mover { by, driver, rider, car };
         let stepped = trip::step(trip, &step, mover, Stamp { at, region }, &mut what);
         if stepped == Err(Code::InvalidOtp) {
             effects.changed(Key::Trip(id), Vec::new()); // uses up one try

@@ -69,6 +69,7 @@ impl StateMachine for Machine {
                 own.then(Vec::new)
             }
             Key::DriverTrip(..)
+            | Key::Adjustment(..)
             | Key::OldRiderAnswer(..)
             | Key::OldDriverAnswer(..)
             | Key::TripTrail(..) => None,
@@ -104,6 +105,7 @@ impl StateMachine for Machine {
             // `RiderBooking` follows from the bookings. The others are stored in the archive only.
             Key::RiderBooking(..)
             | Key::DriverTrip(..)
+            | Key::Adjustment(..)
             | Key::OldRiderAnswer(..)
             | Key::OldDriverAnswer(..)
             | Key::TripTrail(..) => None,

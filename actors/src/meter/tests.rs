@@ -1,6 +1,8 @@
 use super::*;
 use proptest::prelude::*;
 
+const TOP_KMH: u32 = 150;
+
 fn at(lat: f64, lng: f64, ms: u64) -> TrailPoint {
     let point = Point::from_degrees(lat, lng).unwrap();
     TrailPoint { point, recorded_at: WallMs(ms), accuracy_m: 5 }
@@ -19,9 +21,9 @@ fn drive(n: u32) -> Vec<TrailPoint> {
 fn measured(points: &[TrailPoint]) -> (u64, Meter) {
     let mut meter = Meter::default();
     for point in points {
-        add(&mut meter, *point);
+        add(&mut meter, *point, TOP_KMH);
     }
-    (finish(&mut meter), meter)
+    (finish(&mut meter, TOP_KMH), meter)
 }
 
 /// Returns the distance of ordered points on the great circle, in floats.
@@ -67,11 +69,12 @@ fn positions_drift_no_farther_than_their_accuracy() {
 fn live_positions_measure_the_same_way() {
     let mut live = Meter::default();
     let points = drive(600);
-    let taken = points.iter().step_by(2).filter(|point| add_live(&mut live, **point)).count();
+    let taken =
+        points.iter().step_by(2).filter(|point| add_live(&mut live, **point, TOP_KMH)).count();
     let whole = measured(&points).0;
     assert!(live.settled_mm.abs_diff(whole) < 20_000, "{live:?} {whole}");
     assert_eq!((taken, live.taken), (300, 300));
-    assert!(!add_live(&mut live, points[598]), "older than the last one");
+    assert!(!add_live(&mut live, points[598], TOP_KMH), "older than the last one");
 }
 
 #[test]
@@ -116,9 +119,9 @@ fn over_the_antimeridian_the_short_way_counts() {
 fn what_comes_after_its_time_was_settled_is_late() {
     let mut meter = Meter::default();
     for point in drive(u32::try_from(WAITING_MAX).unwrap() + 10) {
-        add(&mut meter, point);
+        add(&mut meter, point, TOP_KMH);
     }
-    add(&mut meter, at(40.75, -73.98, 1_500));
+    add(&mut meter, at(40.75, -73.98, 1_500), TOP_KMH);
     assert_eq!((meter.late, meter.waiting.len()), (1, WAITING_MAX));
 }
 

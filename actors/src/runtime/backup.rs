@@ -39,7 +39,7 @@ impl Runtime {
         }
         let _place = self.0.backups.begin(driver)?;
         for found in self.0.backups.check(driver, &keys) {
-            vault.count_check(&app, found);
+            vault.count_check(driver, &app, found);
         }
         let record = match self.driver(driver).await {
             Ok(record) => Some(record),

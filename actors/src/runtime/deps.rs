@@ -132,7 +132,7 @@ pub trait Vault: Send + Sync + 'static {
     /// missing.
     fn open(&self, driver: DriverId, key: &BackupKey, sealed: &[u8]) -> Option<Backup>;
     /// Counts what a phone had, by name and version of its app.
-    fn count_check(&self, app: &str, found: Checked);
+    fn count_check(&self, driver: DriverId, app: &str, found: Checked);
     /// Counts a restoration.
     fn count_restoration(&self, result: Restoration);
 }

@@ -125,8 +125,8 @@ pub(super) enum Message {
     Work,
     /// Charge the card again after a failure.
     Pay { rider: RiderId, idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
-    /// Ask the provider for the state.
-    LookUp { reply: Reply<PaymentReply> },
+    /// Ask the provider for the state. With `audit`, also for the refunds and disputes.
+    LookUp { audit: bool, reply: Reply<PaymentReply> },
     /// Cancel the intent and give up the amount.
     WriteOff { idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
     /// Refund an amount, or all that is left.
@@ -138,7 +138,7 @@ impl Message {
     fn is_abandoned(&self) -> bool {
         match self {
             Self::Work => false,
-            Self::Pay { reply, .. } | Self::LookUp { reply } | Self::WriteOff { reply, .. } => {
+            Self::Pay { reply, .. } | Self::LookUp { reply, .. } | Self::WriteOff { reply, .. } => {
                 reply.is_closed()
             }
             Self::Refund { reply, .. } => reply.is_closed(),
@@ -207,7 +207,16 @@ impl Actor for Shell {
             Message::Pay { rider, idempotency, reply } => {
                 self.answer(reply, self.pay(state, rider, idempotency)).await
             }
-            Message::LookUp { reply } => self.answer(reply, self.look_up(state)).await,
+            Message::LookUp { audit, reply } => {
+                let work = async {
+                    let progress = self.look_up(state).await?;
+                    if audit {
+                        self.audit(&progress.payment).await?;
+                    }
+                    Ok(progress)
+                };
+                self.answer(reply, work).await
+            }
             Message::WriteOff { idempotency, reply } => {
                 self.answer(reply, self.write_off(state, idempotency)).await
             }
@@ -380,6 +389,7 @@ mod tests {
         payments.note_open(&Payment {
             id: PaymentId::from_raw(1),
             payer: RiderId::from_raw(1),
+            payee: proto::DriverId::from_raw(1),
             total_minor: 500,
             currency: "EUR".parse().unwrap(),
             card: None,
@@ -432,7 +442,7 @@ mod tests {
     #[test]
     fn a_request_is_dropped_if_its_caller_has_given_up() {
         let (reply, answer) = oneshot::channel();
-        let request = Message::LookUp { reply };
+        let request = Message::LookUp { audit: false, reply };
         assert!(!request.is_abandoned() && !Message::Work.is_abandoned());
         drop(answer);
         assert!(request.is_abandoned());

@@ -1,5 +1,5 @@
 //! Automatic bans. The shell that has recorded a strike proposes the ban, with the limits of the
-//! party's city. If the proposal is lost, the next strike clears the strikes without a ban.
+//! party's city. If the proposal is lost, the next strike proposes it again.
 
 use super::Runtime;
 use crate::strikes;

@@ -6,7 +6,7 @@
 
 use ledger::BoxFuture;
 use proto::record::fare::Currency;
-use proto::record::payment::{Card, Failure, RefundState};
+use proto::record::payment::{Card, Failure, RefundState, Returned};
 use proto::{PaymentId, RiderId, WallMs};
 
 /// The payment services of the cluster, by name.
@@ -39,6 +39,13 @@ pub trait Provider: Send + Sync + 'static {
         payment: PaymentId,
         number: u16,
     ) -> BoxFuture<'_, Result<Option<RefundState>, ProviderError>>;
+    /// Returns the sums of the refunds and disputes of an intent's charge.
+    fn returned(&self, intent: IntentRef) -> BoxFuture<'_, Result<Returned, ProviderError>>;
+    /// Returns the payment for which an intent was created. `None` if the cluster did not create it.
+    fn payment_of(
+        &self,
+        intent: IntentRef,
+    ) -> BoxFuture<'_, Result<Option<PaymentId>, ProviderError>>;
     /// Lets the app of a rider give a card to the first provider. `card` is the saved one.
     fn start_setup(
         &self,
@@ -164,13 +171,17 @@ pub struct StatementQuery {
     pub after: Option<String>,
 }
 
-/// Charges or refunds.
+/// What a statement lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatementKind {
     /// Charges.
     Charges,
     /// Refunds.
     Refunds,
+    /// Refunds that have failed, maybe after they had succeeded.
+    FailedRefunds,
+    /// Disputes, whatever their result.
+    Disputes,
 }
 
 /// A page of a statement.
@@ -182,7 +193,7 @@ pub struct StatementPage {
     pub next: Option<String>,
 }
 
-/// A charge or a refund that has succeeded.
+/// A charge, refund or dispute.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StatementLine {
     /// The payment. `None` if the cluster did not create it.
@@ -201,6 +212,9 @@ pub enum ProviderError {
     /// The provider refused the request. It changed nothing, and would be refused again.
     #[error("the provider refused the request: {0}")]
     Refused(String),
+    /// The amount is below the least that the provider charges.
+    #[error("the provider does not charge so small an amount")]
+    TooSmall,
     /// The provider answered that it failed (status 5xx). It may return the same answer for the
     /// same idempotency key, so a repeat needs another one.
     #[error("the provider failed: {0}")]

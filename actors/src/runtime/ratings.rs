@@ -1,13 +1,11 @@
-//! Ratings of trips. The rider's partition stores them. It sends the rating of the driver to the
-//! driver's partition: at once, and again with each scan for open work until that succeeds.
+//! Ratings of trips. The rider's partition stores them. The rating of the driver goes through the
+//! rider's outbox.
 
 use super::Runtime;
-use proto::RiderId;
 use proto::code::{Code, Refusal};
-use proto::record::ask::{AddRating, RateTrip};
+use proto::record::ask::RateTrip;
 use proto::record::command::Command;
 use proto::record::party::Party;
-use tracing::debug;
 
 impl Runtime {
     /// Stores the rating of a trip by one of its parties.
@@ -24,29 +22,8 @@ impl Runtime {
         let command = Command::Rate { rider: trip.rider, trip: id, by_driver, stars };
         let rider = self.propose_rider(id.slot(), idempotency, command).await?;
         if rider.owed.is_some() {
-            self.send_rating(rider.id);
+            self.send_outbox(rider.id);
         }
         Ok(())
-    }
-
-    /// Sends the rating that a rider owes, if there is one.
-    pub(super) fn send_rating(&self, rider: RiderId) {
-        let runtime = self.clone();
-        tokio::spawn(async move {
-            if let Err(refusal) = runtime.deliver_rating(rider).await {
-                debug!(%rider, %refusal, "failed to send a rating, the next scan sends it again");
-            }
-        });
-    }
-
-    async fn deliver_rating(&self, rider: RiderId) -> Result<(), Refusal> {
-        let Some(rating) = self.rider(rider).await?.owed else { return Ok(()) };
-        match self.world().router.ask(AddRating { rating }, self.background()).await {
-            Err(refusal) if refusal.code != Code::DriverNotFound => return Err(refusal),
-            // A driver who does not exist needs no rating.
-            Ok(()) | Err(_) => {}
-        }
-        let sent = Command::RatingSent { rider, trip: rating.trip };
-        self.propose_rider(rider.slot(), None, sent).await.map(drop)
     }
 }

@@ -135,8 +135,17 @@ pub(super) async fn serve(
         }
         Request::AdjustBalance(ask) => {
             let driver = ask.driver;
-            let command = Command::AdjustBalance { driver, adjustment: ask.adjustment };
+            let command =
+                Command::AdjustBalance { driver, change: ask.change, signature: ask.signature };
             encoded(runtime.change_driver(driver, ask.idempotency, command).await)
+        }
+        Request::Collected(ask) => {
+            let command = Command::Collected { driver: ask.driver, trip: ask.trip };
+            encoded(runtime.change_driver(ask.driver, None, command).await.map(drop))
+        }
+        Request::DriverAdjustments(ask) => encoded(runtime.adjustments_of(ask).await),
+        Request::GetCancellationFee(ask) => {
+            encoded(Box::pin(runtime.cancellation_fee(ask.trip)).await)
         }
         Request::RegisterSession(ask) => {
             let now = runtime.world().clock.mono();
@@ -175,7 +184,7 @@ pub(super) async fn serve(
             encoded(runtime.ask_payment(ask.payment, message).await)
         }
         Request::LookUpPayment(ask) => {
-            let message = |reply| payments::Message::LookUp { reply };
+            let message = |reply| payments::Message::LookUp { audit: ask.audit, reply };
             encoded(runtime.ask_payment(ask.payment, message).await)
         }
         Request::WriteOff(ask) => {
@@ -227,8 +236,9 @@ pub(super) async fn serve(
             let offer = ask.offer;
             let driver = ask.driver;
             let card = ask.card;
-            let code = runtime.start_code(booking);
-            let command = Command::Assign { booking, offer, driver, trip: minted, card, code };
+            let (code, top_speed_kmh) = runtime.trip_rules(booking);
+            let command =
+                Command::Assign { booking, offer, driver, trip: minted, card, code, top_speed_kmh };
             let assigned = runtime.propose_trip(slot, None, command).await;
             if let Ok(trip) = &assigned {
                 runtime.watch_trip(trip);
@@ -258,11 +268,12 @@ pub(super) async fn serve(
         }
         Request::GetTrip(ask) => encoded(runtime.trip(ask.trip).await),
         Request::DriverStep(ask) => {
-            let mover = Mover { by: Actor::Driver, driver: Some(ask.driver), rider: None };
+            let mover =
+                Mover { by: Actor::Driver, driver: Some(ask.driver), rider: None, car: None };
             encoded(runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await)
         }
         Request::RiderStep(ask) => {
-            let mover = Mover { by: Actor::Rider, driver: None, rider: Some(ask.rider) };
+            let mover = Mover { by: Actor::Rider, driver: None, rider: Some(ask.rider), car: None };
             let stepped = runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await;
             if let Ok(trip) = &stepped {
                 // The only step of riders is to cancel.
@@ -272,7 +283,7 @@ pub(super) async fn serve(
         }
         Request::RateTrip(ask) => encoded(runtime.rate(ask).await),
         Request::OperatorStep(ask) => {
-            let mover = Mover { by: Actor::System, driver: None, rider: None };
+            let mover = Mover { by: Actor::System, driver: None, rider: None, car: None };
             encoded(runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await)
         }
         Request::AddTrail(ask) => encoded(runtime.add_trail(ask).await),

@@ -11,14 +11,14 @@ use crate::notice;
 use futures_util::future::join_all;
 use ledger::Refused;
 use proto::code::{Code, Refusal};
-use proto::record::ask::{DriverTrips, GetMarkets, RiderBookings};
+use proto::record::ask::{DriverAdjustments, DriverTrips, GetMarkets, RiderBookings};
 use proto::record::command::{Answer, Command, Entity, Idempotency, Outcome, Proposal};
 use proto::record::contact::Contacts;
 use proto::record::driver::DriverAvailability;
 use proto::record::list::{ListPage, ListQuery};
 use proto::record::market::Market;
 use proto::record::party::Party;
-use proto::record::payment::Books;
+use proto::record::payment::{Books, PastAdjustment};
 use proto::record::trail::TrailPiece;
 use proto::record::trip::PastTrip;
 use proto::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
@@ -114,6 +114,7 @@ impl Runtime {
             | Key::DriverAnswer(..)
             | Key::RiderBooking(..)
             | Key::DriverTrip(..)
+            | Key::Adjustment(..)
             | Key::OldRiderAnswer(..)
             | Key::OldDriverAnswer(..)
             | Key::TripTrail(..)
@@ -189,6 +190,18 @@ impl Runtime {
         let before = before.map(|(at, trip)| Key::DriverTrip(driver, at, trip).to_bytes());
         let page = self.archived(driver.slot(), Key::of_driver(driver), before, max).await?;
         page.into_iter().map(|(_, driven)| codec::decode(&driven).map_err(malformed)).collect()
+    }
+
+    /// Returns the adjustments of a driver's balance, newest first.
+    pub(super) async fn adjustments_of(
+        &self,
+        ask: DriverAdjustments,
+    ) -> Result<Vec<PastAdjustment>, Refusal> {
+        let DriverAdjustments { driver, before, max } = ask;
+        self.driver(driver).await?;
+        let before = before.map(|number| Key::Adjustment(driver, number).to_bytes());
+        let page = self.archived(driver.slot(), Key::of_adjustments(driver), before, max).await?;
+        page.into_iter().map(|(_, past)| codec::decode(&past).map_err(malformed)).collect()
     }
 
     /// Returns surge tables of a city, newest first.

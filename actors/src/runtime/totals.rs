@@ -48,7 +48,7 @@ impl Runtime {
             let page = self.trips_of(DriverTrips { driver, before, max: PAGE }).await?;
             for driven in &page {
                 if let Some(earned) = driven.earned {
-                    totals.add(days, driven.at, earned.currency, earned.driver_minor);
+                    totals.add(days, driven.at, earned.currency, (earned.driver_minor, 0));
                 }
             }
             match page.last() {
@@ -75,7 +75,12 @@ impl Runtime {
                 let trip = self.trip(trip).await?;
                 let ended_at = trip.transitions.last().map(|last| last.at);
                 if let Some((earned, at)) = crate::trip::earned(&trip).zip(ended_at) {
-                    totals.add(days, at, earned.currency, earned.total_minor);
+                    let refunds = match crate::payment::is_charged(&trip) {
+                        true => self.refunds(proto::PaymentId::of(trip.id)).await?,
+                        false => None,
+                    };
+                    let refunded_minor = refunds.map_or(0, |refunds| refunds.refunded_minor);
+                    totals.add(days, at, earned.currency, (earned.total_minor, refunded_minor));
                 }
             }
             match page.last() {

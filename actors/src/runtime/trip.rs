@@ -11,7 +11,7 @@ use super::{IN_FLIGHT_MAX, REDRIVE_FIRST_MS, REDRIVE_MAX_MS, Runtime, RuntimeDep
 use crate::payment;
 use crate::policy::StartRule;
 use crate::strikes;
-use crate::trip::Mover;
+use crate::trip::{Mover, Stamp};
 use checks::Checks;
 use live_positions::Live;
 use proto::code::{Code, Refusal};
@@ -19,8 +19,8 @@ use proto::record::ask::{Ask, ReleaseDriver, ReleaseWithStrike, Request};
 use proto::record::command::{CodeRule, Command, Idempotency, TripStep};
 use proto::record::party::{PINS, Pin};
 use proto::record::trip::Ended;
-use proto::record::{Booking, Key, Trip};
-use proto::{BookingId, GroupId, PaymentId, TripId};
+use proto::record::{Booking, Key, Trip, TripState};
+use proto::{BookingId, GroupId, PaymentId, Point, TripId};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
@@ -160,7 +160,12 @@ impl Actor for Shell {
             Message::Released => {
                 let command = Command::Released { trip: self.id };
                 match self.runtime.propose_trip(self.id.slot(), None, command).await {
-                    Ok(_) => self.runtime.0.trips.shells.retire(self.id, &myself),
+                    Ok(trip) => {
+                        if payment::is_charged(&trip) {
+                            self.runtime.send_outbox(trip.rider);
+                        }
+                        self.runtime.0.trips.shells.retire(self.id, &myself);
+                    }
                     Err(_) => {
                         let pause = Duration::from_millis(REDRIVE_MAX_MS);
                         myself.send_after(pause, || Message::Released);
@@ -236,7 +241,7 @@ pub(super) fn release_request(trip: &Trip) -> Option<Request> {
     let offer = trip.offer;
     let earned = crate::trip::earned(trip);
     let ended = Ended { trip: trip.id, state: trip.state, earned };
-    Some(match strikes::is_for_driver(&trip.transitions) {
+    Some(match strikes::is_for_driver(&trip.transitions, trip.was_away) {
         true => ReleaseWithStrike { driver, offer, ended }.wrap(),
         false => ReleaseDriver { driver, offer, ended: Some(ended) }.wrap(),
     })
@@ -247,19 +252,43 @@ impl Runtime {
         self.0.trips.shells.tell(id, message, || (Shell { runtime: self.clone(), id }, ()));
     }
 
-    /// Returns the rule for the code that starts the trip of a booking. This node leads the
-    /// partition of the booking, so its replica has the record.
-    pub(super) fn start_code(&self, booking: BookingId) -> CodeRule {
+    /// Returns the rule for the code that starts the trip of a booking, and its top speed in km/h.
+    /// This node leads the partition of the booking, so its replica has the record.
+    pub(super) fn trip_rules(&self, booking: BookingId) -> (CodeRule, u32) {
         let RuntimeDeps { policy, mint, .. } = self.world();
         let digits = || Pin(u16::try_from(mint.random() % u64::from(PINS)).unwrap_or_default());
         let book = policy.load();
         let booking: Option<Booking> = self.applied(Key::Booking(booking));
-        let rule = booking.map_or(book.start_code, |booking| book.of(&booking).start_code);
-        match rule {
+        let (rule, top_speed_kmh) =
+            booking.map_or((book.start_code, book.top_speed_kmh), |booking| {
+                let policy = book.of(&booking);
+                (policy.start_code, policy.top_speed_kmh)
+            });
+        let code = match rule {
             StartRule::None => CodeRule::None,
             StartRule::PerTrip => CodeRule::Trip(digits()),
             StartRule::Pin => CodeRule::RiderOr(digits()),
+        };
+        (code, top_speed_kmh)
+    }
+
+    /// Returns where the car of a trip is whose driver has reported the arrival. `None` for other
+    /// trips, and if the driver was not seen lately.
+    async fn waiting_car(&self, trip: TripId) -> Option<Point> {
+        let trip: Trip = self.applied(Key::Trip(trip))?;
+        if trip.state != TripState::Arrived || trip.top_speed_kmh == 0 {
+            return None;
         }
+        self.find_cars([trip.driver]).await.get(&trip.driver).map(|seen| seen.point)
+    }
+
+    /// Returns what it would cost the rider to cancel a trip now, in minor units.
+    pub(super) async fn cancellation_fee(&self, id: TripId) -> Result<u64, Refusal> {
+        let trip = self.trip(id).await?;
+        let booking = self.booking(trip.booking).await?;
+        let car = self.waiting_car(id).await;
+        let stamp = Stamp { at: self.world().clock.wall(), region: self.world().region };
+        Ok(crate::trip::cancellation_fee(trip, &booking, car, stamp)?)
     }
 
     /// Applies a step to a trip.
@@ -272,11 +301,13 @@ impl Runtime {
     ) -> Result<Trip, Refusal> {
         let world = self.world();
         let region = world.region;
-        let Mover { by, driver, rider } = mover;
-        let calls_off =
-            by == proto::record::Actor::Driver && matches!(step, TripStep::Cancel { .. });
+        let Mover { by, driver, rider, .. } = mover;
+        let cancels = matches!(step, TripStep::Cancel { .. });
+        let car = if cancels { Box::pin(self.waiting_car(trip)).await } else { None };
+        let calls_off = cancels && by == proto::record::Actor::Driver;
         let rebook = calls_off.then(|| world.booking_id(trip.slot()));
-        let command = Box::new(Command::StepTrip { trip, step, by, driver, rider, rebook, region });
+        let command =
+            Box::new(Command::StepTrip { trip, step, by, driver, rider, rebook, car, region });
         let (reply, answer) = oneshot::channel();
         self.tell_trip(trip, Message::Step { command, idempotency, reply });
         answer_of("the trip's shell", answer).await

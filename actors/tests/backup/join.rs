@@ -70,7 +70,7 @@ proptest! {
             let steps = ours.transitions.len();
             if moves {
                 let region = [1, 2, 3].map(|number| RegionId::new(number).unwrap())[place];
-                let mover = Mover { by: Actor::System, driver: None, rider: None };
+                let mover = Mover { by: Actor::System, driver: None, rider: None, car: None };
                 let stamp = Stamp { at: WallMs(at), region };
                 let next = step(ours.state, starts);
                 trip::step(ours, &next, mover, stamp, &mut Vec::new()).unwrap();

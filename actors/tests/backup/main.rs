@@ -230,6 +230,7 @@ impl World {
                 rider: None,
                 rebook: None,
                 region: self.regions[place].id,
+                car: None,
             },
         )?;
         Ok(())
@@ -241,7 +242,8 @@ impl World {
         let driver = Some(dee());
         let region = self.regions[place].id;
         let rider = None;
-        let step = Command::StepTrip { trip, step, by, driver, rider, rebook: None, region };
+        let step =
+            Command::StepTrip { trip, step, by, driver, rider, rebook: None, region, car: None };
         self.commit(place, step).unwrap().unwrap();
     }
 

@@ -102,5 +102,5 @@ pub(crate) fn assign(
     trip: TripId,
 ) -> Command {
     let card = DriverCard { name: "driver".into(), phone: None, vehicle: vehicle() };
-    Command::Assign { booking, offer, driver, trip, card, code: CodeRule::None }
+    Command::Assign { booking, offer, driver, trip, card, code: CodeRule::None, top_speed_kmh: 0 }
 }

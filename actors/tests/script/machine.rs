@@ -187,6 +187,7 @@ fn parse(
             trip: trip(as_trip),
             card: names::card(),
             code: CodeRule::None,
+            top_speed_kmh: 0,
         },
         ["assign", id, as_trip, code] => Command::Assign {
             booking: held(id).booking,
@@ -195,6 +196,7 @@ fn parse(
             trip: trip(as_trip),
             card: names::card(),
             code: CodeRule::Trip(code.parse().unwrap()),
+            top_speed_kmh: 0,
         },
         ["released", name] => Command::Released { trip: trip(name) },
         ["market", city, minute, riders] => {
@@ -305,6 +307,7 @@ fn parse(
             rider: None,
             rebook: None,
             region: RegionId::FIRST,
+            car: None,
         },
         ["call-off-rebook", name, who, next] => Command::StepTrip {
             trip: trip(name),
@@ -314,6 +317,7 @@ fn parse(
             rider: None,
             rebook: Some(booking(next)),
             region: RegionId::FIRST,
+            car: None,
         },
         [step, name, who] => {
             let is_driver = who.starts_with('d');
@@ -333,6 +337,7 @@ fn parse(
                 rider: (!is_driver).then(|| rider(who)),
                 rebook: None,
                 region: RegionId::FIRST,
+                car: None,
             }
         }
         other => panic!("no command {other:?}"),
@@ -453,9 +458,9 @@ fn brief(entity: &Entity) -> String {
             let money = match trip.bill {
                 None => String::new(),
                 Some(Bill::Cancellation { fee_minor }) => format!(" fee {fee_minor}"),
-                Some(Bill::Ride { fare, distance_m, moving_ms, paused_ms, for_review, .. }) => {
+                Some(Bill::Ride { fare, distance_m, moving_ms, paused_ms, doubt, .. }) => {
                     let total = fare.total_minor;
-                    let review = if for_review { " for review" } else { "" };
+                    let review = doubt.map_or(String::new(), |doubt| format!(" doubt {doubt:?}"));
                     format!(
                         " {distance_m} m, {moving_ms} ms, paused {paused_ms} ms: {total}{review}"
                     )

@@ -10,8 +10,8 @@ use proto::machine::{Applied, Level, StateMachine};
 use proto::record::booking::Terms;
 use proto::record::command::{Command, Idempotency, Proposal, TripStep};
 use proto::record::payment::{
-    Adjustment, AdjustmentKind, Books, Card, Charge, Failure, Method, Payment, PaymentTerms,
-    Refunds,
+    Adjustment, AdjustmentKind, BalanceChange, Books, Card, Charge, Failure, Method, Payment,
+    PaymentTerms, Refunds, Signature,
 };
 use proto::record::trip::Ended;
 use proto::record::{Actor, Driver, Key, Offer, Rider, Trip};
@@ -95,6 +95,7 @@ impl Stage {
                 rider: None,
                 rebook: None,
                 region: RegionId::FIRST,
+                car: None,
             },
             // The release of the driver, with what the trip has earned.
             ["pay-driver", offer, name] => {
@@ -135,15 +136,21 @@ impl Stage {
             }
             ["refunded", name, n] => settled(payment(name), n, true),
             ["not-refunded", name, n] => settled(payment(name), n, false),
-            ["adjust", who, kind, minor] => {
+            ["release-hold", who, name] => adjust(who, BalanceChange::Release(trip(name))),
+            ["withhold", who, name] => adjust(who, BalanceChange::Withhold(trip(name))),
+            ["collected", who, name] => {
+                Command::Collected { driver: driver(who), trip: trip(name) }
+            }
+            ["adjust", who, kind, minor, force @ ..] => {
                 let kind = match *kind {
                     "credit" => AdjustmentKind::Credit,
                     "debit" => AdjustmentKind::Debit,
+                    "deposit" => AdjustmentKind::Deposit,
                     _ => AdjustmentKind::Payout,
                 };
                 let currency = quote().tariff.currency;
                 let adjustment = Adjustment { kind, minor: minor.parse().unwrap(), currency };
-                Command::AdjustBalance { driver: driver(who), adjustment }
+                adjust(who, BalanceChange::Post { adjustment, force: force == ["forced"] })
             }
             _ => return None,
         })
@@ -229,4 +236,8 @@ pub(super) fn brief_refunds(it: &Refunds) -> String {
     format!(
         "{payment} refund {number} of {minor} {state:?}, {refunded_minor} of {paid_minor} in all"
     )
+}
+
+fn adjust(who: &str, change: BalanceChange) -> Command {
+    Command::AdjustBalance { driver: driver(who), change, signature: Signature::default() }
 }

@@ -9,6 +9,8 @@ use std::io::{self, Write};
 use std::path::Path;
 
 const FILE: &str = "identity";
+/// The end of the file's line. Raise the number if this build cannot read older records.
+const FORMAT: &str = ", format 2";
 
 /// The random id of a node's data directory. An emptied directory gets a new one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -18,9 +20,6 @@ impl DiskId {
     /// Returns the id in the identity file of a store's directory, if there is one.
     pub fn of(directory: &Path) -> Result<Option<Self>, StoreError> {
         let Some(line) = read(directory)? else { return Ok(None) };
-        if line.starts_with("ledger of node") {
-            return Err(StoreError::Obsolete);
-        }
         let id = line.strip_prefix("disk ").and_then(|hex| u128::from_str_radix(hex, 16).ok());
         let corrupt = || StoreError::Corrupt { what: "the identity file", key: line.into() };
         id.map(|id| Some(Self(id))).ok_or_else(corrupt)
@@ -33,10 +32,16 @@ impl fmt::Display for DiskId {
     }
 }
 
-/// Returns the line in the directory's identity file, if there is one.
+/// Returns the line in the directory's identity file without its format, if there is one.
 pub(super) fn read(directory: &Path) -> Result<Option<String>, StoreError> {
     match fs::read_to_string(directory.join(FILE)) {
-        Ok(text) => Ok(Some(text.trim_end().to_owned())),
+        Ok(text) => match text.trim_end().strip_suffix(FORMAT) {
+            Some(line) => Ok(Some(line.to_owned())),
+            None if ["disk ", "ledger of node"].iter().any(|old| text.starts_with(old)) => {
+                Err(StoreError::Obsolete)
+            }
+            None => Ok(Some(text.trim_end().to_owned())),
+        },
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(StoreError::Io { doing: "read the identity file", source }),
     }
@@ -47,7 +52,7 @@ pub(super) fn write(directory: &Path, identity: DiskId) -> Result<(), StoreError
     let attempt = || {
         let draft = directory.join("identity.draft");
         let mut file = File::create(&draft)?;
-        writeln!(file, "{identity}")?;
+        writeln!(file, "{identity}{FORMAT}")?;
         file.sync_all()?;
         fs::rename(&draft, directory.join(FILE))?;
         File::open(directory)?.sync_all() // makes the rename durable

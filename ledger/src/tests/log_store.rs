@@ -174,9 +174,21 @@ fn a_log_directory_is_one_nodes_and_open_once() {
     assert_eq!(DiskId::of(path).unwrap(), Some(ME));
     // The identity file of another directory does not help, because the pages contain the identity
     // too.
-    fs::write(path.join("identity"), format!("{OTHER}\n")).unwrap();
+    fs::write(path.join("identity"), format!("{OTHER}, format 2\n")).unwrap();
     let refused = LogStore::open(path, OTHER);
     assert!(matches!(refused, Err(DirectoryError::Foreign { .. })), "{refused:?}");
+}
+
+#[test]
+fn a_directory_with_an_older_format_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    drop(open(directory.path()).unwrap());
+    fs::write(directory.path().join("identity"), format!("{ME}\n")).unwrap();
+    let refused = open(directory.path());
+    assert!(
+        matches!(refused, Err(DirectoryError::Store(crate::StoreError::Obsolete))),
+        "{refused:?}"
+    );
 }
 
 #[test]

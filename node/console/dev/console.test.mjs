@@ -393,3 +393,26 @@ test('a copied request has no token', () => {
         `curl -X POST -H 'Content-Type: application/json' -d '{"text":"O'\\''Neil"}' 'http://n1/v1/search'`,
     );
 });
+
+test('a search without a driver says what the free cars lack, once', async () => {
+    const { distinct, summary } = await import('../reasons.js');
+    const dropped = [1, 2, 3, 4, 5, 6].map((n) => ({ driver_id: `drv_${n}`, filter: 'CAPABILITY' }));
+    const search = { attempt_number: 3, search_radius_m: 8_000, considered: [], dropped };
+    /** @type {any} */
+    const explanation = { told: [{ node: 'n1', searches: [search, search, search] }] };
+    /** @type {any} */
+    const booking = {
+        status: 'REQUEST_EXPIRED',
+        offers: [],
+        dispatch_attempts: [],
+        capabilities: ['wheelchair'],
+    };
+    assert.equal(
+        summary(booking, explanation, () => ''),
+        '6 free drivers within 8 km, none with wheelchair.',
+    );
+    assert.deepEqual(
+        distinct(explanation).map(({ times }) => times),
+        [3],
+    );
+});

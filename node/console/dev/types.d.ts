@@ -30,6 +30,7 @@ export type TripsPage = Schemas['TripsPage'];
 export type Partitions = Schemas['Partitions'];
 export type Cluster = Schemas['Cluster'];
 export type Problem = Schemas['Problem'];
+export type Hold = Schemas['Hold'];
 export type Incident = Schemas['Incident'];
 export type IncidentDetails = Schemas['IncidentDetails'];
 export type IncidentTask = Schemas['IncidentTask'];

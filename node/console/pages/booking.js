@@ -16,11 +16,12 @@ import { loadNames, nameOf, remember, zoneOf } from '../names.js';
 import {
     actorText,
     decided,
+    distinct,
+    doubtText,
     droppedText,
     happened,
     paymentText,
     reasonText,
-    searches,
     summary,
     winner,
 } from '../reasons.js';
@@ -74,7 +75,7 @@ export async function open({ main, signal, id }) {
         draw();
         const { booking, explanation } = known;
         const seen = explanation
-            ? searches(explanation).flatMap(({ considered }) => considered.map(({ driver_id }) => driver_id))
+            ? distinct(explanation).flatMap(({ considered }) => considered.map(({ driver_id }) => driver_id))
             : [];
         await loadNames(
             [booking.rider_id, booking.city_id, ...booking.offers.map(({ driver_id }) => driver_id), ...seen],
@@ -330,7 +331,7 @@ function figures({ booking, trip, receipt }, found, rides) {
         figure('spent on the way to the pickup', spent('pickup') ? duration(spent('pickup')) : null),
         figure('with the rider', spent('ride') ? duration(spent('ride')) : null),
         figure(`until the ${next}`, next && trip?.eta_sec ? duration(trip.eta_sec) : null),
-        figure(trip?.distance_m ? 'driven' : 'expected way', distance(metres)),
+        figure(trip?.distance_m ? 'driven' : 'expected distance', distance(metres)),
         figure(
             total === undefined || total === null ? 'expected price' : 'price',
             money(total ?? booking.estimated_fare_minor, booking.currency),
@@ -344,7 +345,7 @@ function figures({ booking, trip, receipt }, found, rides) {
  * @param {Explanation} explanation
  */
 function reasons(booking, explanation) {
-    const all = searches(explanation);
+    const all = distinct(explanation);
     const offer = winner(booking);
     const main = all.findLast((search) => decided(search, offer)) ?? all.at(-1);
     return card(
@@ -357,6 +358,7 @@ function reasons(booking, explanation) {
                 h(
                     'summary',
                     h('strong', `Search ${search.attempt_number}`),
+                    search.times > 1 ? ` (${search.times} times)` : null,
                     ` within ${distance(search.search_radius_m)}, ${search.age_ms < 500 ? 'at once' : `after ${duration(search.age_ms / 1_000)}`}`,
                     h(
                         'span',
@@ -485,6 +487,7 @@ function bill(receipt, booking, payment) {
                 ['Payment', paymentText(payment ?? { status: payment_status })],
                 ['Card', payment?.card ? `${payment.card.brand} ending in ${payment.card.last4}` : null],
                 ['Refunded', payment?.refunded_minor ? money(payment.refunded_minor, currency) : null],
+                ['Disputed', payment?.disputed_minor ? money(payment.disputed_minor, currency) : null],
                 ['Reference', payment?.provider_reference],
                 [
                     'Distance',
@@ -493,10 +496,7 @@ function bill(receipt, booking, payment) {
                         : null,
                 ],
                 ['Driving time', trip_summary ? duration(trip_summary.duration_sec) : null],
-                [
-                    'Review',
-                    trip_summary?.for_review ? 'The recorded way is much longer than expected.' : null,
-                ],
+                ['Review', trip_summary?.doubt ? doubtText(trip_summary.doubt) : null],
                 ['Odometer', trip_summary?.odometer_doubted ? 'It differs from the recorded way.' : null],
             ]),
         ),

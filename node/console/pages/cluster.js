@@ -7,7 +7,7 @@
 import { ask, get } from '../api.js';
 import { h, icon, s, show } from '../dom.js';
 import { nodeColour } from '../draw.js';
-import { ago, duration, milliseconds, number, percent } from '../format.js';
+import { ago, duration, milliseconds, number, percent, some } from '../format.js';
 import { Live } from '../live.js';
 import { asCurl, change, head, isUrgent, table } from '../ui.js';
 
@@ -85,7 +85,7 @@ export function open({ main, signal, query }) {
             main,
             head({
                 title: 'Cluster',
-                below: `${up} of ${counted.length} nodes live${removed ? `, ${removed} removed` : ''}, ${event.partitions.length} partitions`,
+                below: `${up} of ${some(counted.length, 'node')} live${removed ? `, ${removed} removed` : ''}, ${some(event.partitions.length - 1, 'partition')} and one for the cluster itself`,
                 actions: [asCurl('/v1/cluster', '/v1/cluster/partitions')],
             }),
             old
@@ -189,7 +189,11 @@ function ring(nodes) {
         },
         s('g', { transform: 'rotate(-90 90 90)' }, ...arcs),
         s('text', { x: 90, y: 88, class: 'big' }, up),
-        s('text', { x: 90, y: 108 }, up === nodes.length ? 'nodes live' : `of ${nodes.length} live`),
+        s(
+            'text',
+            { x: 90, y: 108 },
+            up === nodes.length ? `${up === 1 ? 'node' : 'nodes'} live` : `of ${nodes.length} live`,
+        ),
     );
 }
 
@@ -397,7 +401,7 @@ function matrix({ nodes, partitions }) {
         h(
             'p',
             { class: 'key' },
-            h('i', { class: 'leader' }),
+            ...nodes.map(({ node }) => h('i', { class: `leader ${nodeColour(node)}` })),
             'leader',
             h('i', { class: 'replica' }),
             'replica',

@@ -1,7 +1,7 @@
 // The demo on the map: what happened last, and how far the run is.
 
 import { h, show } from '../dom.js';
-import { ago, milliseconds, number } from '../format.js';
+import { ago, milliseconds, number, some } from '../format.js';
 import { follow, losses } from '../run.js';
 
 /** @import { Run } from '../run.js' */
@@ -37,7 +37,7 @@ function contents(run) {
             gaps.length && !end
                 ? h(
                       'span',
-                      ` The ${number(gaps.length)} partitions of the lost node answered again after ${milliseconds(Math.max(...gaps))} at most.`,
+                      ` The lost node's ${some(gaps.length, 'partition')} answered again after ${milliseconds(Math.max(...gaps))} at most.`,
                   )
                 : null,
         ),

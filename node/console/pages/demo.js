@@ -65,7 +65,12 @@ function page(run) {
                       { class: 'figures' },
                       .../** @type {[string, string, number][]} */ ([
                           ['', `booked, of ${number(progress.of)}`, progress.booked],
-                          ['P', 'got a driver', progress.assigned],
+                          // A short ride can end before its rider's app has heard of the driver.
+                          [
+                              'P',
+                              'got a driver',
+                              Math.max(progress.assigned, progress.on_trip + progress.completed),
+                          ],
                           ['R', 'on a trip now', progress.on_trip],
                           ['done', 'completed', progress.completed],
                       ]).map(([shape, name, count]) =>

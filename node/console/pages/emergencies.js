@@ -3,11 +3,11 @@
 /** @import { Visit, Column } from '../ui.js' */
 /** @import { Incident } from '../dev/types' */
 
-import { get } from '../api.js';
+import { ask, get } from '../api.js';
 import { h, show } from '../dom.js';
 import { ago } from '../format.js';
 import { callerOf, onIncidents, openIncidents, placeOf } from '../incidents.js';
-import { asCurl, empty, failure, head, link, single, state, table } from '../ui.js';
+import { asCurl, change, empty, failure, head, link, REASON, say, single, state, table } from '../ui.js';
 
 /** @type {Column<Incident>[]} */
 const COLUMNS = [
@@ -22,6 +22,28 @@ const COLUMNS = [
     },
     { name: 'Agent', cell: ({ agent }) => agent ?? '–' },
 ];
+
+/** From this number of anonymous emergencies on, the page offers to close them together. */
+const FLOOD = 5;
+
+/** @param {Incident} incident */
+const isAnonymous = ({ verified, state }) => !verified && state === 'OPEN';
+
+function closeAnonymous() {
+    const onclick = () =>
+        void change({
+            title: 'Close the anonymous emergencies?',
+            text: 'This closes all without a sign-in that nobody has taken over. A real one may be among them: take it over first.',
+            button: 'Close them',
+            danger: true,
+            fields: [REASON],
+            run: async ({ reason }) => {
+                const body = { reason: reason || 'a flood' };
+                say(`${(await ask('POST', '/v1/sos/anonymous/close', { body })).closed} were closed.`);
+            },
+        });
+    return h('p', h('button', { type: 'button', onclick }, 'Close anonymous ones'));
+}
 
 /** @param {Visit} visit */
 export function open({ main, signal, query }) {
@@ -52,6 +74,7 @@ export function open({ main, signal, query }) {
         show(
             content,
             failed ? failure(failed) : null,
+            incidents.filter(isAnonymous).length >= FLOOD ? closeAnonymous() : null,
             incidents.length
                 ? table('Emergencies', COLUMNS, incidents, { key: (row) => row.incident_id })
                 : empty('There is no emergency.', 'A new one appears here by itself.'),

@@ -130,6 +130,7 @@ function page(known, path, map, again) {
                         position ? `${position.lat.toFixed(5)}, ${position.lng.toFixed(5)}` : 'unknown',
                     ],
                     ['Last position', position ? ago(position.at_ms) : null],
+                    ['Unverified position', unverified(known)],
                     ['Battery', typeof known.battery_pct === 'number' ? `${known.battery_pct} %` : null],
                 ]),
             ),
@@ -145,6 +146,12 @@ function page(known, path, map, again) {
         log(known),
     ];
 }
+
+/** Returns the position that came without the caller's token. @param {IncidentDetails} known */
+const unverified = ({ unverified_position: at }) =>
+    at
+        ? `${at.lat.toFixed(5)}, ${at.lng.toFixed(5)}, ${ago(at.at_ms)}, from a sender who is not signed in`
+        : null;
 
 /** Returns a call that only a person can make. @param {IncidentTask} task @param {() => void} done */
 const call = ({ task, dial, read }, done) =>

@@ -6,7 +6,7 @@
 
 import { get } from '../api.js';
 import { h, icon, show } from '../dom.js';
-import { duration, time, words } from '../format.js';
+import { duration, some, time, words } from '../format.js';
 import { loadNames, nameOf, remember } from '../names.js';
 import { asCurl, empty, failure, head, link, state, stateText, table } from '../ui.js';
 
@@ -57,7 +57,7 @@ const WAY = {
 const KINDS = {
     bookings: {
         title: 'Bookings',
-        states: ['PENDING', 'PROMISED', 'ASSIGNED', 'COMPLETED', 'CANCELLED', 'REQUEST_EXPIRED'],
+        states: ['PENDING', 'PROMISED', 'ASSIGNED', 'COMPLETED', 'PAID', 'CANCELLED', 'REQUEST_EXPIRED'],
         first: 'PENDING',
         id: (row) => row.booking_id,
         none: 'No booking',
@@ -203,7 +203,7 @@ export async function open({ main, signal, query }) {
                     ? h(
                           'span',
                           { class: 'faint' },
-                          `${rows.length}${cursor ? ' and more' : ''}, read at ${time(read)}`,
+                          `${some(rows.length, 'row')}${cursor ? ' and more' : ''}, as of ${time(read)}`,
                       )
                     : null,
                 loading ? h('span', { class: 'faint' }, 'Loading …') : null,

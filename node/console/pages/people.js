@@ -160,6 +160,12 @@ export const balanceText = (balances = []) =>
         )
         .join(', ');
 
+/** Returns the earnings that wait for a rider or for staff. @param {Driver['balances']} balances */
+const held = (balances = []) =>
+    balances
+        .flatMap(({ held_minor, currency }) => (held_minor ? [money(held_minor, currency)] : []))
+        .join(', ');
+
 /** @param {number | null | undefined} rating */
 const stars = (rating) => (rating ? `${rating.toFixed(2)} of 5` : 'fewer than five ratings');
 
@@ -281,7 +287,7 @@ async function rider({ main, signal, id }) {
                 card(
                     'Now',
                     facts([
-                        ['Booking', active_booking_id ? link(active_booking_id, 'has one') : 'none'],
+                        ['Booking', active_booking_id ? link(active_booking_id, 'under way') : 'none'],
                         ['May book', may(eligibility)],
                         ['Banned', banned(person.banned_until_ms, eligibility)],
                         ...unpaid.map(owed),
@@ -296,7 +302,7 @@ async function rider({ main, signal, id }) {
                         ['Language', person.locale],
                         ['Level', person.tier ? String(person.tier) : null],
                         ['Wish', person.quiet_ride ? 'a quiet ride' : null],
-                        ['Your key', person.external_id],
+                        ['External id', person.external_id],
                     ]),
                 ),
             ),
@@ -329,7 +335,11 @@ async function driver({ main, signal, id }) {
                     kind: 'number',
                     cell: (row) => amount(row.driver_minor, row.currency),
                 },
-                { name: 'Pays with', cell: (row) => words(row.payment_method ?? '–') },
+                {
+                    name: 'Pays with',
+                    cell: (row) =>
+                        words(row.payment_method ?? '–') + (row.cash_paid === false ? ', not paid' : ''),
+                },
             ],
             rows,
         ),
@@ -405,6 +415,7 @@ async function driver({ main, signal, id }) {
                             ['Trips today', meta ? String(meta.trip_count_today) : null],
                             ['Banned', banned(person.banned_until_ms, eligibility)],
                             ['Balance', balanceText(person.balances)],
+                            ['Held', held(person.balances)],
                         ]),
                     ),
                     card(
@@ -431,7 +442,7 @@ async function driver({ main, signal, id }) {
                             ['Verified', isVerified(person) ? 'yes' : h('strong', { class: 'bad' }, 'no')],
                             ['City', nameOf(person.city_id) || String(person.city_id)],
                             ['Time zone', zoneOf(person.city_id)],
-                            ['Your key', person.external_id],
+                            ['External id', person.external_id],
                         ]),
                     ),
                 ),

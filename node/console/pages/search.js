@@ -8,9 +8,7 @@ import { h, icon, show } from '../dom.js';
 import { pageOf, short } from '../format.js';
 import { copy, empty, filled, head, stateText } from '../ui.js';
 
-const SHORTEST = 4;
-/** Chinese, Japanese and Korean characters. Each counts as two, as in the node. */
-const SYLLABLES = /[\u3040-\u30ff\u3400-\u9fff\uac00-\ud7a3\uf900-\ufaff\u{20000}-\u{3ffff}]/gu;
+const SHORTEST = 2;
 
 /** The text. It stays out of the address, because it may be a phone number. */
 let text = '';
@@ -44,12 +42,12 @@ export function open({ main, signal }) {
         ? [copy('Copy as curl', () => curl('POST', '/v1/search', { body }), 'terminal')]
         : [];
     main.append(head({ title: 'Search', below: text ? `“${text}”` : null, actions }), content);
-    if (text.replace(SYLLABLES, '--').length < SHORTEST) {
+    if ([...text].length < SHORTEST) {
         show(
             content,
             empty(
-                'Search needs at least 4 characters, or 2 in Chinese, Japanese and Korean.',
-                'The last digits of a phone number, the beginning of a name, a number plate, or any id.',
+                'Search needs at least 2 characters.',
+                'The last four digits of a phone number, a name or its first four letters, a number plate, or any id.',
             ),
         );
         return;

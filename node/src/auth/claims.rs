@@ -1,6 +1,6 @@
 //! Whom a token is for and who its holder is, by its claims. Issuers name the claims differently.
 
-use super::{BadToken, Identity, Role};
+use super::{BadToken, Identity, Job, Role};
 use clap::ValueEnum as _;
 use clap::builder::NonEmptyStringValueParser;
 use proto::{DriverId, RiderId};
@@ -59,6 +59,23 @@ pub struct TokenRules {
     #[arg(long, env = "HANSOM_AUTH_AUDIENCE", value_name = "NAME,...", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
     pub auth_audience: Vec<String>,
 
+    /// Value of `iss` in the tokens of your issuer, as in `https://login.example.com/`. Required if
+    /// --auth-keys has a URL.
+    #[arg(long, env = "HANSOM_AUTH_ISSUER", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    pub auth_issuer: Option<String>,
+
+    /// Roles that the tokens of your issuer may have. Add the roles of staff only if they sign in
+    /// there too, because the administrators of that login then have their rights.
+    #[arg(
+        long,
+        env = "HANSOM_AUTH_ROLES",
+        default_value = "rider,driver",
+        value_name = "ROLE,...",
+        value_delimiter = ',',
+        hide_possible_values = true
+    )]
+    pub auth_roles: Vec<Role>,
+
     /// Claim with the role in the tokens of your issuer: a role or a list that has one. Dots lead
     /// into objects (realm_access.roles); a name with a slash is taken whole. Users must not be
     /// able to change the claim.
@@ -80,9 +97,7 @@ pub struct TokenRules {
 fn role_default(text: &str) -> Result<Role, String> {
     match Role::from_str(text, true) {
         Ok(role @ (Role::Rider | Role::Driver)) => Ok(role),
-        Ok(Role::Gateway | Role::Operator | Role::Support | Role::Service) | Err(_) => {
-            Err("it must be rider or driver".to_owned())
-        }
+        Ok(_) | Err(_) => Err("it must be rider or driver".to_owned()),
     }
 }
 
@@ -92,6 +107,8 @@ impl TokenRules {
         Self {
             token_hours_max: hours_max,
             auth_audience: vec![cluster.to_owned()],
+            auth_issuer: None,
+            auth_roles: Role::value_variants().to_vec(),
             auth_role_claim: ClaimPath(vec!["role".to_owned()]),
             auth_role_default: None,
             auth_subject_claim: ClaimPath(vec!["sub".to_owned()]),
@@ -115,9 +132,13 @@ impl TokenRules {
             Some(text) => std::slice::from_ref(text),
             None => &[],
         };
-        let mut roles = texts.iter().filter_map(|text| Role::deserialize(text).ok());
+        let named = || texts.iter().filter_map(|text| Role::deserialize(text).ok());
+        let mut roles = named().filter(|role| self.auth_roles.contains(role));
         let Some(role) = roles.next() else {
-            let missing = || BadToken::NoRole(self.auth_role_claim.to_string());
+            let missing = || match named().next() {
+                Some(role) => BadToken::NotGranted(role),
+                None => BadToken::NoRole(self.auth_role_claim.to_string()),
+            };
             return self.auth_role_default.ok_or_else(missing);
         };
         match roles.all(|other| other == role) {
@@ -140,7 +161,9 @@ pub fn identity(role: Role, subject: &str) -> Result<Identity, BadToken> {
         Role::Driver => driver().map(Identity::Driver).ok_or(BadToken::Nobody),
         Role::Gateway => Ok(Identity::Gateway),
         Role::Operator => Ok(Identity::Operator),
-        Role::Support => Ok(Identity::Support),
+        Role::Dispatcher => Ok(Identity::Staff(Job::Dispatcher)),
+        Role::Support => Ok(Identity::Staff(Job::Support)),
+        Role::Accountant => Ok(Identity::Staff(Job::Accountant)),
         Role::Service => Ok(Identity::Service),
     }
 }
@@ -148,6 +171,7 @@ pub fn identity(role: Role, subject: &str) -> Result<Identity, BadToken> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::slot::frozen_hash;
     use serde_json::json;
 
     fn rules(role_claim: &str, subject_claim: &str) -> TokenRules {
@@ -250,5 +274,21 @@ mod tests {
         for text in ["role", "a.b", "https://a.b/c"] {
             assert_eq!(text.parse::<ClaimPath>().unwrap().to_string(), text);
         }
+    }
+
+    #[test]
+    fn an_issuer_grants_only_the_roles_that_it_may() {
+        let rules =
+            TokenRules { auth_roles: vec![Role::Rider, Role::Driver], ..rules("roles", "sub") };
+        let who = |roles: Value| rules.identity(&json!({ "roles": roles, "sub": "ada" }));
+        assert_eq!(who(json!(["operator"])), Err(BadToken::NotGranted(Role::Operator)));
+        assert_eq!(who(json!(["operator", "rider"])), Ok(Identity::Rider(RiderId::of_name("ada"))));
+    }
+
+    #[test]
+    fn subjects_with_the_same_fast_hash_are_two_people() {
+        let (one, twin) = ("james f harris", "LXbvŏac");
+        assert_eq!(frozen_hash(one.as_bytes()), frozen_hash(twin.as_bytes()));
+        assert_ne!(identity(Role::Rider, one), identity(Role::Rider, twin));
     }
 }

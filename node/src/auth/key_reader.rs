@@ -4,7 +4,7 @@
 use super::Verifier;
 use super::key_schedule::KeySchedule;
 use super::key_set::{self, BadKeys, Key, Origin};
-use crate::http_client;
+use crate::outside;
 use proto::{MonoMs, WallMs};
 use reqwest::{StatusCode, Url};
 use serde::{Deserialize, Serialize};
@@ -183,19 +183,19 @@ async fn fetch(url: &Url) -> Result<Vec<Value>, BadKeys> {
     let bad = |why| BadKeys::Url { url: url.to_string(), why };
     let failed = |error: reqwest::Error| unread(url, &error);
     // Reads are rare, and a new client has the machine's current root certificates.
-    let client = http_client::builder(url, READ_WITHIN).build().map_err(failed)?;
+    let client = outside::builder(url, READ_WITHIN).build().map_err(failed)?;
     let response = client.get(url.clone()).send().await.map_err(failed)?;
     if response.status() != StatusCode::OK {
         return Err(bad(format!("the status is {}, not 200", response.status().as_u16())));
     }
-    let answer = http_client::body(response, ANSWER_MAX).await.map_err(failed)?;
+    let answer = outside::body(response, ANSWER_MAX).await.map_err(failed)?;
     let too_long = || bad(format!("the answer is longer than {ANSWER_MAX} bytes"));
     let answer = answer.ok_or_else(too_long)?;
     key_set::parse(&answer, url.as_str())
 }
 
 fn unread(url: &Url, error: &reqwest::Error) -> BadKeys {
-    BadKeys::Url { url: url.to_string(), why: http_client::cause(error) }
+    BadKeys::Url { url: url.to_string(), why: outside::cause(error) }
 }
 
 /// Reads the stored keys of this URL. Returns `None` if there are none.

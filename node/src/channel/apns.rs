@@ -1,8 +1,9 @@
 //! Apple's push service, APNs. It speaks HTTP/2 only.
 
-use super::http::{self, Answer};
+use super::http;
 use super::settings::{ApnsSettings, address};
 use super::{Delivered, Failed, Notice, token};
+use crate::outside::Response;
 use proto::WallMs;
 use proto::record::contact::Device;
 use reqwest::{Client, Url};
@@ -76,22 +77,22 @@ impl Apns {
         if let Some(topic) = &notice.topic {
             request = request.header("apns-collapse-id", topic);
         }
-        let answer = http::send(request).await?;
+        let answer = http::caller().call(request).await?;
         match answer.status {
-            200 => Ok(Delivered::Sent),
-            410 => Err(Failed::UnknownDevice),
+            _ if http::is_taken(&answer) => Ok(Delivered::Sent),
+            410 if answer.json["reason"].is_string() => Err(Failed::UnknownDevice),
             _ => Err(self.failure(&answer)),
         }
     }
 
-    fn failure(&self, answer: &Answer) -> Failed {
-        let reason = answer.body["reason"].as_str().unwrap_or_default();
+    fn failure(&self, answer: &Response) -> Failed {
+        let reason = answer.json["reason"].as_str().unwrap_or_default();
         // The clock of this machine may have been wrong. The next token has the current time.
         if reason == "ExpiredProviderToken" {
             *self.token.lock().unwrap_or_else(PoisonError::into_inner) = None;
             return Failed::NotSent(reason.to_owned());
         }
-        answer.failure(reason)
+        http::failure(answer, reason)
     }
 }
 

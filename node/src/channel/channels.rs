@@ -72,7 +72,7 @@ struct Adapters {
 }
 
 impl Adapters {
-    fn new(settings: Settings, path: &Path) -> Result<Self, BadChannels> {
+    fn new(settings: Settings, path: &Path, clock: &Arc<dyn Clock>) -> Result<Self, BadChannels> {
         let Settings { apns, fcm, web_push, sms, mail } = settings;
         let bad = |service: Service| {
             let path = path.display().to_string();
@@ -82,7 +82,7 @@ impl Adapters {
             apns: apns.map(Apns::new).transpose().map_err(bad(Service::Apns))?,
             fcm: fcm.map(Fcm::new).transpose().map_err(bad(Service::Fcm))?,
             web_push: web_push.map(WebPush::new).transpose().map_err(bad(Service::WebPush))?,
-            sms: sms.map(Sms::new).transpose().map_err(bad(Service::Sms))?,
+            sms: sms.map(|sms| Sms::new(sms, clock)).transpose().map_err(bad(Service::Sms))?,
             mail: mail.map(Mail::new).transpose().map_err(bad(Service::Mail))?,
         })
     }
@@ -153,7 +153,7 @@ impl Channels {
     /// Reads the file again. After an error, the old settings stay.
     pub fn reload(&self) -> Result<(), BadChannels> {
         if let Some(file) = &self.file {
-            self.adapters.store(Arc::new(Adapters::new(settings::read(file)?, file)?));
+            self.adapters.store(Arc::new(Adapters::new(settings::read(file)?, file, &self.clock)?));
         }
         Ok(())
     }

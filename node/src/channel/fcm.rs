@@ -77,10 +77,11 @@ impl Fcm {
         let request = self.token_client.post(self.token_uri.clone()).form(&form);
         // The notice itself has not left the node.
         let unsent = |why: &str| Failed::NotSent(format!("no access token: {why}"));
-        let answer = http::send(request).await.map_err(|failed| unsent(&failed.to_string()))?;
-        let body = &answer.body;
+        let answer =
+            http::caller().call(request).await.map_err(|failed| unsent(&failed.to_string()))?;
+        let body = &answer.json;
         let Some(token) = body["access_token"].as_str().filter(|_| answer.status == 200) else {
-            let why = answer.failure(body["error"].as_str().unwrap_or_default());
+            let why = http::failure(&answer, body["error"].as_str().unwrap_or_default());
             return Err(match why.may_repeat() {
                 true => unsent(&why.to_string()),
                 false => why,
@@ -104,14 +105,14 @@ impl Fcm {
         let url = format!("{base}/v1/projects/{}/messages:send", self.project_id);
         let message = json!({ "message": message(device, notice, clock.wall()) });
         let request = self.client.post(url).bearer_auth(&token).header(http::KEY, key);
-        let answer = http::send(request.json(&message)).await?;
-        let error = &answer.body["error"];
+        let answer = http::caller().call(request.json(&message)).await?;
+        let error = &answer.json["error"];
         let details = error["details"].as_array().map_or(&[][..], Vec::as_slice);
         let says = |code: &str| details.iter().any(|detail| detail["errorCode"] == code);
         match answer.status {
-            200 => Ok(Delivered::Sent),
+            _ if http::is_taken(&answer) => Ok(Delivered::Sent),
             // Google's key for Apple or for a browser is not valid. The access token is.
-            401 if says(FOREIGN_KEY) => Err(answer.failure(FOREIGN_KEY)),
+            401 if says(FOREIGN_KEY) => Err(http::failure(&answer, FOREIGN_KEY)),
             // The token was revoked, or the clock of this machine was wrong.
             401 => {
                 let mut current = self.token.lock().await;
@@ -123,7 +124,7 @@ impl Fcm {
             _ if says("UNREGISTERED") => Err(Failed::UnknownDevice),
             // The code `INVALID_ARGUMENT` also stands for a mistake in the message.
             400 if error["message"] == INVALID_TOKEN => Err(Failed::UnknownDevice),
-            _ => Err(answer.failure(error["status"].as_str().unwrap_or_default())),
+            _ => Err(http::failure(&answer, error["status"].as_str().unwrap_or_default())),
         }
     }
 }

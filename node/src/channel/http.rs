@@ -1,9 +1,9 @@
 //! What the services with an HTTP API have in common.
 
 use super::{Failed, Notice};
-use crate::http_client;
+use crate::outside::{self, Caller, IsOwn, NoResponse, Response, Verdict};
 use proto::WallMs;
-use reqwest::{Client, ClientBuilder, RequestBuilder, Url};
+use reqwest::{Client, ClientBuilder, Url};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -14,52 +14,52 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 /// The header with the key of a notice. A gateway before the service can drop repeats with it.
 pub(super) const KEY: &str = "idempotency-key";
 /// The longest answer that is read, in bytes.
-const ANSWER_MAX: usize = 16 << 10;
+pub(crate) const ANSWER_MAX: usize = 16 << 10;
+/// After a longer `Retry-After`, a push is not repeated.
+const REPEAT_WITHIN: Duration = Duration::from_secs(1);
 
 /// Returns a client for a service.
 pub(super) fn client(
     url: &Url,
     also: impl FnOnce(ClientBuilder) -> ClientBuilder,
 ) -> Result<Client, &'static str> {
-    let client = http_client::builder(url, ANSWER_WITHIN).connect_timeout(CONNECT_WITHIN);
+    let client = outside::builder(url, ANSWER_WITHIN).connect_timeout(CONNECT_WITHIN);
     also(client).build().map_err(|_| "cannot load the certificates of this machine")
 }
 
-/// An answer of a service.
-pub(super) struct Answer {
-    pub(super) status: u16,
-    /// The body, or null if it is not JSON.
-    pub(super) body: Value,
+/// Returns a caller for a service whose `Retry-After` is about one device, and pauses no others.
+pub(super) fn caller() -> Caller {
+    Caller::new(ANSWER_MAX, Duration::ZERO)
 }
 
-impl Answer {
-    /// Returns why the service has not delivered a notice. `code` is its reason, without data of
-    /// the recipient.
-    pub(super) fn failure(&self, code: &str) -> Failed {
-        let why = format!("status {} {code}", self.status).trim_end().to_owned();
-        match self.status {
-            429 => Failed::NotSent(why),
-            500.. => Failed::Unanswered(why),
-            _ => Failed::Refused(why),
+/// Returns why a service has not delivered a notice. `code` is its reason, without data of the
+/// recipient. It is empty if the response has none, and may then be a proxy's.
+pub(crate) fn failure(response: &Response, code: &str) -> Failed {
+    let why = format!("status {} {code}", response.status).trim_end().to_owned();
+    let is_own: IsOwn = if code.is_empty() { |_| false } else { |_| true };
+    match response.verdict(is_own) {
+        Verdict::Refused => Failed::Refused(why),
+        // A notice is repeated within seconds, which would be too early.
+        Verdict::NotExecuted if response.retry_after > Some(REPEAT_WITHIN) => {
+            Failed::Unanswered(why)
         }
+        Verdict::NotExecuted => Failed::NotSent(why),
+        Verdict::Success | Verdict::Unknown => Failed::Unanswered(why),
     }
 }
 
-/// Sends a request.
-pub(super) async fn send(request: RequestBuilder) -> Result<Answer, Failed> {
-    let answer = request.send().await.map_err(|error| {
-        let failed = match (error.is_builder(), error.is_connect()) {
-            (true, _) => Failed::Refused,
-            (false, true) => Failed::NotSent,
-            (false, false) => Failed::Unanswered,
-        };
-        // Some URLs contain the token of a device.
-        failed(http_client::cause(&error.without_url()))
-    })?;
-    let status = answer.status().as_u16();
-    // The status decides, even if the body gets lost.
-    let body = http_client::body(answer, ANSWER_MAX).await.ok().flatten().unwrap_or_default();
-    Ok(Answer { status, body: serde_json::from_slice(&body).unwrap_or_default() })
+/// Returns true if a service has taken a notice.
+pub(crate) fn is_taken(response: &Response) -> bool {
+    response.verdict(|_| false) == Verdict::Success
+}
+
+impl From<NoResponse> for Failed {
+    fn from(error: NoResponse) -> Self {
+        match error {
+            NoResponse::Paused | NoResponse::NotSent(_) => Self::NotSent(error.to_string()),
+            NoResponse::Lost(why) => Self::Unanswered(why),
+        }
+    }
 }
 
 /// Returns title and text of a notice, as Apple and Google name them.

@@ -4,6 +4,7 @@
 use reqwest::Url;
 use serde::Deserialize;
 use std::io;
+use std::num::NonZeroU32;
 use std::path::Path;
 
 /// Why the file is not usable. No message contains a secret.
@@ -99,6 +100,14 @@ pub(super) struct SmsSettings {
     pub(super) from: String,
     /// The country of phone numbers without a country code, as in `91`.
     pub(super) country_code: Option<String>,
+    /// The calling codes that get SMS. `None` for all countries, without satellite and
+    /// international networks.
+    pub(super) countries: Option<Vec<String>>,
+    /// The most SMS about rides that one node sends in an hour, to one rider or driver and to all.
+    pub(super) per_party_hour: Option<NonZeroU32>,
+    pub(super) per_hour: Option<NonZeroU32>,
+    /// The most SMS to emergency contacts that this node sends in an hour.
+    pub(super) contacts_per_hour: Option<NonZeroU32>,
     pub(super) url: Option<String>,
 }
 

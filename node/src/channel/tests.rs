@@ -261,9 +261,11 @@ async fn a_failure_says_whether_a_repeat_can_deliver_twice() {
     let services = Services::start().await;
     let to = Recipient::Phone(Phone("+91 98765 43210".into()));
     for (status, expected) in [
-        (429, Failed::NotSent("status 429 code 0".into())),
-        (503, Failed::Unanswered("status 503 code 0".into())),
-        (302, Failed::Refused("status 302 code 0".into())),
+        (429, Failed::NotSent("status 429".into())),
+        (503, Failed::Unanswered("status 503".into())),
+        // Only a proxy responds so, and the service may have sent the SMS.
+        (302, Failed::Unanswered("status 302".into())),
+        (404, Failed::Unanswered("status 404".into())),
     ] {
         assert_eq!(services.send(&to, &[(status, Value::Null)]).await.0, Err(expected));
     }

@@ -145,11 +145,13 @@ impl WebPush {
         if let Some(topic) = &notice.topic {
             request = request.header("topic", topic);
         }
-        let answer = http::send(request).await?;
+        let answer = http::caller().call(request).await?;
         match answer.status {
-            200..300 => Ok(Delivered::Sent),
+            _ if http::is_taken(&answer) => Ok(Delivered::Sent),
+            // The push services of browsers share no format of errors, but none sends a web page.
+            _ if answer.is_page => Err(http::failure(&answer, "")),
             404 | 410 => Err(Failed::UnknownDevice),
-            _ => Err(answer.failure("")),
+            _ => Err(http::failure(&answer, "of the push service")),
         }
     }
 }

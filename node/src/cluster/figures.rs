@@ -1,5 +1,6 @@
 //! The figures of this node that its actors do not have.
 
+use crate::config::Config;
 use crate::discovery::Discovery;
 use crate::metrics::Metrics;
 use ledger::Replicated;
@@ -16,7 +17,7 @@ pub(crate) fn figures(
     ledger: &Replicated,
     discovery: &Discovery,
     metrics: &Metrics,
-    data_dir: &Path,
+    config: &Config,
 ) -> NodeFigures {
     let short = |long: u64| u32::try_from(long).unwrap_or(u32::MAX);
     let replica = |it: ReplicaProgress| ReplicaFigures {
@@ -32,7 +33,8 @@ pub(crate) fn figures(
     };
     NodeFigures {
         requests: metrics.requests.load(Ordering::Relaxed),
-        disk_free_pct: disk_free_pct(data_dir),
+        disk_free_pct: disk_free_pct(&config.data_dir),
+        lacks: config.lacks().map(str::to_owned).collect(),
         replicas: ledger.progress().into_iter().map(replica).collect(),
         takeovers: ledger.takeovers(TAKEOVERS_MAX).into_iter().map(takeover).collect(),
         foreign: discovery.foreign().iter().map(ToString::to_string).collect(),

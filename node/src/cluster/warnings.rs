@@ -5,7 +5,7 @@ use ledger::replicated::NodeStatus;
 use proto::api::{Warning, WarningKind};
 use proto::record::map::{NodeFigures, ReplicaFigures};
 use proto::{GroupId, NodeId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A partition without leader for this long is a warning, in milliseconds. A failed leader is
 /// replaced within about a second.
@@ -35,6 +35,7 @@ pub fn warnings(state: &ClusterState) -> Vec<Warning> {
     }
     warnings.extend(lossy(state));
     warnings.extend(builds(state));
+    warnings.extend(not_configured(state));
     warnings.sort_by_key(|warning| warning.kind);
     warnings
 }
@@ -104,6 +105,20 @@ fn foreign(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
         figures.foreign.join(", ")
     );
     (!figures.foreign.is_empty()).then(|| about(WarningKind::ForeignCluster, id, text))
+}
+
+/// Returns a warning for each flag that some nodes lack.
+fn not_configured(state: &ClusterState) -> impl Iterator<Item = Warning> {
+    let mut lacking: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (id, node) in &state.nodes {
+        for lack in node.figures.iter().flat_map(|figures| &figures.lacks) {
+            lacking.entry(lack).or_default().push(id.to_string());
+        }
+    }
+    lacking.into_iter().map(|(lack, nodes)| {
+        let text = format!("Started without {lack}: {}.", nodes.join(", "));
+        Warning { kind: WarningKind::NotConfigured, node: None, partition: None, text }
+    })
 }
 
 fn missing(id: NodeId, node: &NodeState) -> Option<Warning> {

@@ -8,6 +8,7 @@ use super::{
 use crate::auth::{KeySources, TokenRules};
 use crate::log::LogFormat;
 use actors::fault::Faults;
+use ipnet::IpNet;
 use ledger::replicated::Faults as LedgerFaults;
 use membership::{Address, ClusterKey, seal};
 use proto::RegionId;
@@ -100,6 +101,12 @@ pub struct Args {
     /// `https://app.example.com`. Equal on all nodes [default: none]
     #[arg(long, env = "HANSOM_WEB_ORIGINS", value_name = "ORIGIN,...", value_delimiter = ',')]
     pub web_origins: Vec<WebOrigin>,
+
+    /// Networks of your proxies and load balancers, as in 10.0.0.0/8. Only these may say with
+    /// X-Forwarded-For where a request comes from. Without them, all anonymous emergencies through a
+    /// proxy share the limit of its address [default: none]
+    #[arg(long, env = "HANSOM_TRUSTED_PROXIES", value_name = "CIDR,...", value_delimiter = ',', value_parser = network)]
+    pub trusted_proxies: Vec<IpNet>,
 
     /// Directory for durable state and the node's id [default: hansom-data/PORT, where PORT is that of
     /// --peer]
@@ -266,6 +273,26 @@ fn parse_secret(text: &str) -> Result<Secret, String> {
 }
 
 impl Args {
+    /// Refuses settings with which strangers could act as any user.
+    fn check_access(&self) -> Result<(), ConfigError> {
+        let doors = [Some(self.http), self.edge, self.sos];
+        let open = doors.iter().flatten().any(|door| !door.ip().is_loopback());
+        if self.auth_keys.is_none() && !self.insecure_dev_auth && open {
+            return Err(ConfigError::new(
+                "--auth-keys is missing: clients from other machines need tokens; create keys with \
+                 `hansom token new-key`, or trust all clients with --insecure-dev-auth",
+            ));
+        }
+        let has_url = self.auth_keys.as_ref().is_some_and(|keys| keys.url.is_some());
+        if has_url && self.tokens.auth_issuer.is_none() {
+            return Err(ConfigError::new(
+                "--auth-issuer is missing: a login service may sign the tokens of all its customers \
+                 with the keys at this URL; set it to the `iss` of your own tokens",
+            ));
+        }
+        Ok(())
+    }
+
     /// Checks all settings. Opens no file for writing and binds no port.
     pub fn into_config(mut self) -> Result<Config, ConfigError> {
         let key_file = self.cluster_key_file.take();
@@ -301,14 +328,7 @@ impl Args {
         }
         crate::log::check(&self.log)
             .map_err(|problem| ConfigError::new(format!("--log: {problem}")))?;
-        let doors = [Some(self.http), self.edge, self.sos];
-        let open = doors.iter().flatten().any(|door| !door.ip().is_loopback());
-        if self.auth_keys.is_none() && !self.insecure_dev_auth && open {
-            return Err(ConfigError::new(
-                "--auth-keys is missing: clients from other machines need tokens; create keys with \
-                 `hansom token new-key`, or trust all clients with --insecure-dev-auth",
-            ));
-        }
+        self.check_access()?;
         let (splits, adaptive) = self.splits.clone().into_splits()?;
         let (faults, ledger_faults) = self.faults()?;
         Ok(Config {
@@ -330,6 +350,7 @@ impl Args {
             tokens: self.tokens,
             insecure_dev_auth: self.insecure_dev_auth,
             web_origins: self.web_origins,
+            trusted_proxies: self.trusted_proxies,
             roads: self.roads.map(|path| {
                 let time_pct = self.roads_time_pct;
                 (path, roads::Settings { time_pct, ..roads::Settings::default() })
@@ -445,6 +466,14 @@ impl Args {
             ))),
         }
     }
+}
+
+/// Reads a network, or a single address.
+fn network(text: &str) -> Result<IpNet, String> {
+    let single = |_| text.parse::<std::net::IpAddr>().map(IpNet::from);
+    text.parse()
+        .or_else(single)
+        .map_err(|_| "it must be a network such as 10.0.0.0/8, or an address".to_owned())
 }
 
 /// Checks that other machines can connect to the address that this node advertises: not 0.0.0.0.

@@ -116,6 +116,9 @@ policy_args! {
     speed_cms: u32, "HANSOM_SPEED_CMS";
     /// Length of a road in percent of the straight line [default: 130]
     detour_pct: u32, "HANSOM_DETOUR_PCT";
+    /// Bill no more distance than this mean speed allows, in km/h; 0 believes every driver, for
+    /// tests [default: 150]
+    top_speed_kmh: u32, "HANSOM_TOP_SPEED_KMH";
     /// Ignore positions older than this in searches, in milliseconds [default: 10000]
     fresh_ms: u32, "HANSOM_FRESH_MS";
     /// Give a rider's driver to a booking that no other driver can reach in time, if the rider's

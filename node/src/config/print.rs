@@ -21,6 +21,8 @@ impl Config {
                 let TokenRules {
                     token_hours_max,
                     auth_audience,
+                    auth_issuer,
+                    auth_roles,
                     auth_role_claim,
                     auth_role_default,
                     auth_subject_claim,
@@ -31,6 +33,9 @@ impl Config {
                     names => names.join(","),
                 };
                 line("auth-audience", &audience)?;
+                line("auth-issuer", &auth_issuer.as_deref().unwrap_or("(any)"))?;
+                let roles: Vec<String> = auth_roles.iter().map(ToString::to_string).collect();
+                line("auth-roles", &roles.join(","))?;
                 line("auth-role-claim", auth_role_claim)?;
                 match auth_role_default {
                     Some(role) => line("auth-role-default", role)?,
@@ -40,6 +45,11 @@ impl Config {
             }
             None => line("auth-keys", &"(none: headers are trusted)")?,
         }
+        let proxies: Vec<String> = self.trusted_proxies.iter().map(ToString::to_string).collect();
+        line(
+            "trusted-proxies",
+            &if proxies.is_empty() { "(none)".to_owned() } else { proxies.join(",") },
+        )?;
         let origins: Vec<&str> = self.web_origins.iter().map(WebOrigin::as_str).collect();
         match &*origins {
             [] => line("web-origins", &"(none)")?,

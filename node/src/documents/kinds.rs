@@ -3,6 +3,7 @@
 
 use crate::documents::drill::{self, LastDrill};
 use crate::documents::regions::{RegionTable, wrong_region};
+use crate::language::Language;
 use crate::policy::{self, PolicyBody};
 use crate::texts::{self, Texts};
 use actors::city::{Cities, City};
@@ -197,7 +198,7 @@ fn check_lists(rules: Option<&Value>) -> Result<(), String> {
 fn check_policy(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
     check_lists(body.get("rules")).map_err(bad)?;
     let body = policy::check(&current.configured.base, body)?;
-    let PolicyBody { rules, .. } = serde_json::from_value(body.clone()).map_err(bad)?;
+    let PolicyBody { rules, .. } = policy::read(body.clone())?;
     check_conditions(&rules, &current.flags.load())?;
     Ok(body)
 }
@@ -224,7 +225,7 @@ fn check_city(_: &Current, id: &str, body: Value) -> Result<Value, Refusal> {
         let detail = format!("city.{id} must end with a number from 1 to {}", u16::MAX);
         return Err(Refusal::new(Code::DocumentNotFound, detail));
     };
-    let about: City = serde_json::from_value(body.clone()).map_err(bad)?;
+    let about: City = policy::read(body.clone())?;
     Cities::default().set(CityId(city), about).map_err(bad)?;
     Ok(body)
 }
@@ -237,7 +238,7 @@ fn take_city(current: &Current, id: &str, body: Value) -> Result<(), serde_json:
 }
 
 fn check_flags(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    let flags: BTreeMap<String, Flag> = serde_json::from_value(body.clone()).map_err(bad)?;
+    let flags: BTreeMap<String, Flag> = policy::read(body.clone())?;
     let flags = Flags::new(flags).map_err(bad)?;
     for (key, flag) in body.as_object().into_iter().flatten() {
         check_lists(flag.get("rules")).map_err(|problem| bad(format!("{key}: {problem}")))?;
@@ -254,7 +255,7 @@ fn take_flags(current: &Current, _: &str, body: Value) -> Result<(), serde_json:
 
 fn check_texts(_: &Current, id: &str, body: Value) -> Result<Value, Refusal> {
     // Another spelling of the tag would be another document of the same language.
-    let spelled = texts::spelled(id);
+    let spelled = Language::parse(id).map_or_else(|| "pt-BR".to_owned(), |it| it.to_string());
     if spelled != id || !(2..=35).contains(&id.len()) || id.contains(['.', '_']) {
         let detail = format!("texts.{id} must end with the tag of a language, such as en or pt-BR");
         return Err(Refusal::new(Code::DocumentNotFound, detail));
@@ -272,7 +273,7 @@ fn take_texts(current: &Current, id: &str, body: Value) -> Result<(), serde_json
 }
 
 fn check_regions(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    let table: RegionTable = serde_json::from_value(body.clone()).map_err(bad)?;
+    let table: RegionTable = policy::read(body.clone())?;
     table.check(current.region).map_err(bad)?;
     Ok(body)
 }
@@ -283,7 +284,7 @@ fn take_regions(current: &Current, _: &str, body: Value) -> Result<(), serde_jso
 }
 
 fn check_drill(_: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    let _valid: LastDrill = serde_json::from_value(body.clone()).map_err(bad)?;
+    let _valid: LastDrill = policy::read(body.clone())?;
     Ok(body)
 }
 

@@ -48,6 +48,7 @@ const FILES: &[(&str, &[u8])] = files! {
     "pages/demo-strip.js"
     "pages/demo.js"
     "pages/emergencies.js"
+    "pages/holds.js"
     "pages/emergency.js"
     "pages/lists.js"
     "pages/map-detail.js"

@@ -3,14 +3,14 @@
 
 use super::App;
 use super::identity::Asker;
+pub(super) use super::identity::Trace;
 use super::problem::Problem;
 use crate::auth::Identity;
 use actors::runtime::deps::Context;
-use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, Method, header};
+use axum::http::{HeaderMap, HeaderName, Method, Uri, header};
 use futures_util::StreamExt;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
@@ -31,10 +31,6 @@ const KEY_MAX: usize = 255;
 /// How many bytes beyond the size limit are read, only to be able to send the error. The connection
 /// of a larger body is closed.
 const DISCARDED_MAX: usize = 16 << 20;
-
-/// The trace id of a request. The guard sets it.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Trace(pub(super) u128);
 
 /// The caller, the party and the key of a request.
 #[derive(Debug)]
@@ -79,15 +75,6 @@ impl RequestContext {
     /// Returns the name of the operator, for the history of what they change.
     pub(super) fn author(&self) -> &str {
         self.asker.operator.as_deref().unwrap_or("operator")
-    }
-    /// Logs a change that an operator requests, with the subject of their token. The path names the
-    /// record. Changes of other callers are not logged.
-    pub(super) fn log_change(&self) {
-        if self.asker.identity == Identity::Operator {
-            let by = self.author();
-            let Self { method, path, .. } = self;
-            tracing::info!(by, %method, %path, "an operator requests a change");
-        }
     }
     /// Returns the driver for whom the request is made. Fails if there is none.
     pub(super) fn driver(&self) -> Result<DriverId, Problem> {
@@ -229,12 +216,17 @@ pub(super) struct QueryParams<T>(pub(super) T);
 
 impl<T: DeserializeOwned> FromRequestParts<App> for QueryParams<T> {
     type Rejection = Problem;
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        match Query::from_request_parts(parts, app).await {
-            Ok(Query(value)) => Ok(Self(value)),
-            Err(error) => Err(Problem::bad("query", error.body_text())),
-        }
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
+        query(&parts.uri).map(Self)
     }
+}
+
+/// Reads the parameters of a query.
+pub(super) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
+    Query::try_from_uri(uri).map(|Query(value)| value).map_err(|error| {
+        let text = error.body_text();
+        Problem::bad("query", text.trim_start_matches("Failed to deserialize query string: "))
+    })
 }
 
 /// The JSON body; an empty body counts as `{}`.
@@ -304,12 +296,23 @@ fn has_only(headers: &HeaderMap, name: HeaderName, coding: &str) -> bool {
     })
 }
 
+/// Reads JSON. The error names the field and what is wrong with it.
 pub(super) fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T, Problem> {
-    Json::from_bytes(text).map(|Json(value)| value).map_err(|error| {
+    serde_json::from_slice(text).map_err(|error| {
         // UTF-16 has zero bytes, which no JSON has.
-        let is_utf8 = !text.contains(&0) && std::str::from_utf8(text).is_ok();
-        let what = if is_utf8 { error.body_text() } else { "must be JSON in UTF-8".to_owned() };
-        Problem::bad("body", what)
+        if text.contains(&0) || std::str::from_utf8(text).is_err() {
+            return Problem::bad("body", "must be JSON in UTF-8");
+        }
+        if !error.is_data() {
+            return Problem::bad("body", format!("is not JSON: {error}"));
+        }
+        // Following the path costs time, so only a body that is wrong is read with it.
+        let again = &mut serde_json::Deserializer::from_slice(text);
+        let path =
+            serde_path_to_error::deserialize::<_, T>(again).err().map(|it| it.path().to_string());
+        let field = path.filter(|path| path != ".").unwrap_or_else(|| "body".to_owned());
+        let why = error.to_string();
+        Problem::bad(&field, why.rsplit_once(" at line ").map_or(&*why, |(why, _)| why))
     })
 }
 

@@ -1,37 +1,57 @@
-//! Amounts that a record does not have itself: the fare of an offer, and what past bookings cost.
+//! What a record does not have itself: the ride of an offer, and costs and addresses of past rides.
 
 use super::{App, stale};
 use actors::runtime::deps::Context;
 use proto::TripId;
-use proto::api::Offer;
-use proto::record::ask::{GetBills, GetBooking};
+use proto::api::{Offer, PastTrip};
+use proto::record::ask::{GetBills, GetBooking, GetTrip};
 use proto::record::fare::Quote;
-use proto::record::{Booking, Key};
+use proto::record::{Booking, Key, Place};
 use std::collections::BTreeMap;
 
 /// How long an offer waits for another node, in milliseconds: half of the time that a push to a
 /// driver's phone has.
 const OFFER_WAITS_MS: u32 = 250;
 
-/// Sets the fare of an offer.
-pub(super) fn set_fare(offer: &mut Offer, quote: &Quote) {
-    offer.estimated_fare_minor = Some(quote.total_minor);
-    offer.currency = Some(quote.tariff.currency.to_string());
+/// Adds to an offer what its driver decides by: money, length and addresses of the ride.
+pub(super) fn set_ride(offer: &mut Offer, booking: &Booking) {
+    let Quote { tariff, surge_bp, distance_m, duration_s, total_minor } = booking.quote;
+    let (distance_mm, moving_ms) = (u64::from(distance_m) * 1_000, u64::from(duration_s) * 1_000);
+    let fare = actors::fare::fare(&tariff, surge_bp, distance_mm, moving_ms, 0);
+    offer.estimated_fare_minor = Some(total_minor);
+    offer.estimated_driver_minor = Some(fare.subtotal_minor - fare.platform_minor);
+    offer.currency = Some(tariff.currency.to_string());
+    offer.ride_distance_m = Some(distance_m);
+    offer.ride_duration_sec = Some(duration_s);
+    offer.payment_method = Some(booking.payment_method.clone());
+    offer.pickup_address = address(&booking.pickup);
+    offer.destination_address = address(&booking.destination);
 }
 
-/// Sets the fare of an offer from the quote of its booking. The offer stays without a fare if the
-/// booking can't be read in time.
-pub(super) async fn add_fare(app: &App, context: Context, offer: &mut Offer) {
-    let booking = offer.booking_id;
-    let quote_of = |booking: Booking| booking.quote;
-    // A quote never changes, so an old copy of the booking has the right one.
-    let mut quote = stale::at_hand::<Booking>(app, Key::Booking(booking)).map(quote_of);
-    if quote.is_none() {
+fn address(place: &Place) -> Option<String> {
+    Some(place.address.clone()).filter(|address| !address.is_empty())
+}
+
+/// Does the same with the booking of the offer. The offer stays as it is if the booking can't be
+/// read in time.
+pub(super) async fn add_ride(app: &App, context: Context, offer: &mut Offer) {
+    let id = offer.booking_id;
+    // These fields never change, so an old copy of the booking has the right ones.
+    let mut booking = stale::at_hand::<Booking>(app, Key::Booking(id));
+    if booking.is_none() {
         let context = context.within_ms(OFFER_WAITS_MS);
-        quote = app.router.served(GetBooking { booking }, context).await.result.ok().map(quote_of);
+        booking = app.router.served(GetBooking { booking: id }, context).await.result.ok();
     }
-    if let Some(quote) = quote {
-        set_fare(offer, &quote);
+    if let Some(booking) = booking {
+        set_ride(offer, &booking);
+    }
+}
+
+/// Adds the addresses to a trip in a driver's history, if the trip can be read now.
+pub(super) async fn add_addresses(app: &App, context: Context, past: &mut PastTrip) {
+    if let Ok(trip) = app.router.served(GetTrip { trip: past.trip_id }, context).await.result {
+        past.pickup_address = address(&trip.pickup);
+        past.destination_address = address(&trip.destination);
     }
 }
 

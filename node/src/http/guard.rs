@@ -4,18 +4,23 @@
 use super::App;
 use super::identity::Asker;
 use super::problem::{Problem, title};
+use crate::auth::Identity;
 use crate::http::extractors::{Trace, read_body};
 use crate::http::problem::trace_text;
 use crate::http::traced::RequestTrace;
 use crate::metrics::{HttpLabels, PathLabels};
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::{HeaderName, HeaderValue, Method, header};
+use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use proto::Code;
 use proto::code::Refusal;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use utoipa::openapi::OpenApi;
+use utoipa::openapi::path::ParameterIn;
 
 /// Timeout of a request, including its body.
 const REQUEST_WITHIN: Duration = Duration::from_secs(10);
@@ -51,6 +56,7 @@ pub(super) async fn around(State(app): State<App>, mut request: Request, next: N
         .extensions()
         .get::<Template>()
         .map_or_else(|| "none".to_owned(), |Template(path)| path.as_str().to_owned());
+    let caller = response.extensions().get::<Identity>().copied();
     let mut outcome = "OK";
     if let Some(mut problem) = response.extensions_mut().remove::<Problem>() {
         outcome = problem.refusal.code.as_str();
@@ -67,11 +73,85 @@ pub(super) async fn around(State(app): State<App>, mut request: Request, next: N
     }
     mark_answered(&mut response, app.node, trace);
     traced.end(&app, (method, path.as_str()), &response);
-    if let Some(version) = version {
-        app.metrics.apps.count(version.as_bytes(), outcome, app.clock.mono());
+    // There are few labels, so only callers with a valid token get one.
+    if let Some((version, caller)) = version.zip(caller) {
+        app.metrics.apps.count(version.as_bytes(), caller.party(), outcome, app.clock.mono());
     }
+    log(&app, trace, (method, &path), outcome, response.status());
     count(&app, method, path, &response, app.clock.mono().since(started));
     response
+}
+
+/// Logs a request with its trace id: each one at the level `debug`, and some of those that the
+/// cluster has failed at `info`. In an outage all fail, and their lines would bury its cause.
+fn log(app: &App, trace: u128, (method, route): (&str, &str), code: &str, status: StatusCode) {
+    if status.is_server_error() && route != "/readyz" && app.rates.may_log_failure() {
+        tracing::info!(trace_id = trace_text(trace), method, route, code, "a request has failed");
+    } else {
+        tracing::debug!(trace_id = trace_text(trace), method, route, code, "a request has ended");
+    }
+}
+
+/// The names of the query parameters of each endpoint, by method and route.
+pub(super) struct KnownQueries(BTreeMap<(String, String), Vec<String>>);
+
+impl KnownQueries {
+    /// Reads them from the API document.
+    pub(super) fn of(api: &OpenApi) -> Self {
+        let mut known = BTreeMap::new();
+        for (route, item) in &api.paths.paths {
+            let methods = [
+                ("GET", &item.get),
+                ("POST", &item.post),
+                ("PUT", &item.put),
+                ("PATCH", &item.patch),
+                ("DELETE", &item.delete),
+            ];
+            for (method, operation) in methods {
+                let Some(operation) = operation else { continue };
+                let in_query = operation
+                    .parameters
+                    .iter()
+                    .flatten()
+                    .filter(|it| it.parameter_in == ParameterIn::Query);
+                known.insert(
+                    (method.to_owned(), route.clone()),
+                    in_query.map(|it| it.name.clone()).collect(),
+                );
+            }
+        }
+        Self(known)
+    }
+
+    /// Refuses a parameter that the endpoint does not have.
+    fn check(&self, request: &Request) -> Result<(), Problem> {
+        let route = request.extensions().get::<MatchedPath>();
+        let Some((query, route)) = request.uri().query().zip(route) else { return Ok(()) };
+        let endpoint = (request.method().as_str().to_owned(), route.as_str().to_owned());
+        let Some(known) = self.0.get(&endpoint) else { return Ok(()) };
+        let mut names = query.split('&').filter_map(|pair| pair.split('=').next());
+        // Browsers' libraries add `_` with a time, to get past caches.
+        let is_known = |name: &&str| ["", "_"].contains(name) || known.iter().any(|it| it == name);
+        let Some(unknown) = names.find(|name| !is_known(name)) else { return Ok(()) };
+        let others = match known.is_empty() {
+            true => "this endpoint has none".to_owned(),
+            false => format!("the parameters are {}", known.join(", ")),
+        };
+        Err(Problem::bad("query", format!("unknown parameter `{unknown:.40}`; {others}")))
+    }
+}
+
+/// Refuses unknown query parameters, as unknown fields of bodies are. A filter that is ignored
+/// would return the wrong records without a word.
+pub(super) async fn known_query(
+    State(known): State<Arc<KnownQueries>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    match known.check(&request) {
+        Ok(()) => next.run(request).await,
+        Err(problem) => problem.into_response(),
+    }
 }
 
 /// Reads the body, and then takes a permit for a request in progress. So a slow upload does not

@@ -1,26 +1,32 @@
 //! Authentication, and the permissions of each role.
 
 use super::App;
-use super::problem::Problem;
-use super::subprotocol;
-use crate::auth::{BadToken, Held, Identity, KeyMark};
-use axum::extract::{Request, State};
-use axum::http::{HeaderMap, header};
+use super::problem::{Problem, trace_text};
+use super::{jobs, subprotocol};
+use crate::auth::{BadToken, Held, Identity, Job, KeyMark};
+use crate::connections::Place;
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::{Extensions, HeaderMap, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use proto::code::{Code, Refusal};
 use proto::{DriverId, RiderId, WallMs};
 use std::sync::Arc;
 
-/// What support may see besides emergencies: the name of the cluster, and the streets of the map.
-const FOR_SUPPORT: [&str; 2] = ["/v1/cluster", "/v1/streets"];
+/// Routes that change no record, or that a gateway calls for each position. The audit log
+/// leaves them out.
+const NOT_AUDITED: [&str; 3] = ["/v1/quotes", "/v1/drivers/{id}/location", "/v1/drivers/location"];
+
+/// The trace id of a request. The guard sets it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Trace(pub(super) u128);
 
 /// The identity of a caller, and the token that proves it. `token` is `None` on a node without
 /// keys.
 #[derive(Debug, Clone)]
 pub(crate) struct Asker {
     pub(crate) identity: Identity,
-    /// The subject of an operator's token.
+    /// The subject of the token of staff or of a gateway.
     pub(super) operator: Option<Arc<str>>,
     token: Option<(WallMs, KeyMark)>,
 }
@@ -58,11 +64,46 @@ pub(super) async fn identified(
         Ok(asker) => asker,
         Err(problem) => return problem.into_response(),
     };
-    if let Err(problem) = asker.identity.may_call(request.uri().path()) {
+    let identity = asker.identity;
+    prove(request.extensions(), identity);
+    let route = request.extensions().get::<MatchedPath>().cloned();
+    let route = route.as_ref().map_or("", MatchedPath::as_str);
+    if let Err(problem) = identity.may_call(request.method(), route) {
         return problem.into_response();
     }
+    let audited = is_audited(identity, &request, route).then(|| {
+        let trace = request.extensions().get().map_or(0, |Trace(trace)| *trace);
+        (asker.operator.clone(), request.method().clone(), request.uri().path().to_owned(), trace)
+    });
     request.extensions_mut().insert(asker);
-    next.run(request).await
+    // The line comes before the work, because a client that disconnects ends this function.
+    if let Some((by, method, path, trace)) = audited {
+        let (by, trace_id) = (by.as_deref().unwrap_or("unnamed"), trace_text(trace));
+        tracing::info!(by, role = identity.role(), %method, path, trace_id, "staff requests a change");
+    }
+    let mut response = next.run(request).await;
+    response.extensions_mut().insert(identity);
+    response
+}
+
+/// Returns true if the log must say who has sent a request: it is a change by staff, or by a gateway
+/// in its own name. What a gateway forwards for a phone is a change by that rider or driver.
+fn is_audited(identity: Identity, request: &Request, route: &str) -> bool {
+    let names_party =
+        || ["x-user-id", "x-driver-id"].iter().any(|it| request.headers().contains_key(*it));
+    let is_staff = match identity {
+        Identity::Operator | Identity::Staff(_) => true,
+        Identity::Gateway => !names_party(),
+        Identity::Believed | Identity::Rider(_) | Identity::Driver(_) | Identity::Service => false,
+    };
+    is_staff && !request.method().is_safe() && !NOT_AUDITED.contains(&route)
+}
+
+/// Notes that the connection of a request has shown a valid token, so that no stranger replaces it.
+pub(super) fn prove(request: &Extensions, identity: Identity) {
+    if let Some(place) = request.get::<Arc<Place>>() {
+        place.prove(identity.party());
+    }
 }
 
 pub(super) async fn identify(app: &App, headers: &HeaderMap) -> Result<Asker, Problem> {
@@ -99,22 +140,38 @@ fn permit(may: bool, why: &str) -> Result<(), Problem> {
 
 /// The permissions of each identity.
 impl Identity {
-    /// Checks whether the caller may send requests to a path.
-    fn may_call(self, path: &str) -> Result<(), Problem> {
+    /// Returns the name of the role, for the log.
+    const fn role(self) -> &'static str {
+        match self {
+            Self::Believed => "unchecked",
+            Self::Rider(_) => "rider",
+            Self::Driver(_) => "driver",
+            Self::Gateway => "gateway",
+            Self::Operator => "operator",
+            Self::Staff(Job::Dispatcher) => "dispatcher",
+            Self::Staff(Job::Support) => "support",
+            Self::Staff(Job::Accountant) => "accountant",
+            Self::Service => "service",
+        }
+    }
+
+    /// Checks whether the caller may call an endpoint at all. Staff pass the checks of handlers as
+    /// an operator would, so this is what limits them.
+    fn may_call(self, method: &Method, route: &str) -> Result<(), Problem> {
         match self {
             // The client needs the addresses of the nodes, to continue if one fails.
-            Self::Service if !path.starts_with("/v1/events") && path != "/v1/cluster" => {
-                Err(forbidden("a service may only read /v1/events and /v1/cluster"))
+            Self::Service if !route.starts_with("/v1/events") && route != "/v1/cluster" => {
+                Err(forbidden("a service may only read /v1/events, /v1/cluster and /metrics"))
             }
-            Self::Support if !FOR_SUPPORT.contains(&path) => {
-                Err(forbidden("support may only see and handle emergencies"))
+            Self::Staff(job) if !jobs::needs(job, method, route) => {
+                Err(forbidden(&format!("the role {} may not {method} {route}", self.role())))
             }
             Self::Believed
             | Self::Rider(_)
             | Self::Driver(_)
             | Self::Gateway
             | Self::Operator
-            | Self::Support
+            | Self::Staff(_)
             | Self::Service => Ok(()),
         }
     }
@@ -122,9 +179,24 @@ impl Identity {
     /// Returns true if the caller acts for any rider or driver, and sees the data of all.
     pub(crate) const fn acts_for_others(self) -> bool {
         match self {
-            Self::Believed | Self::Gateway | Self::Operator => true,
-            Self::Rider(_) | Self::Driver(_) | Self::Support | Self::Service => false,
+            Self::Believed | Self::Gateway | Self::Operator | Self::Staff(_) => true,
+            Self::Rider(_) | Self::Driver(_) | Self::Service => false,
         }
+    }
+
+    /// Checks whether the caller may read the metrics.
+    pub(super) fn scrapes(self) -> Result<(), Problem> {
+        let may = matches!(self, Self::Believed | Self::Operator | Self::Gateway | Self::Service);
+        permit(may, "only a service, a gateway or an operator may read the metrics")
+    }
+
+    /// Checks whether the caller may credit and debit drivers, and record payouts.
+    pub(super) fn settles(self) -> Result<(), Problem> {
+        let may = matches!(self, Self::Believed | Self::Operator | Self::Staff(Job::Accountant));
+        permit(
+            may,
+            "only an accountant or an operator may post amounts; support may RELEASE and WITHHOLD",
+        )
     }
 
     /// Checks whether the caller may read the events of all parties.
@@ -141,10 +213,12 @@ impl Identity {
             (Self::Rider(own), Some(named)) if own == named => Ok(Some(own)),
             (Self::Rider(_), Some(_)) => Err(forbidden("X-User-ID is not the token's subject")),
             (Self::Driver(_), Some(_)) => Err(forbidden("a driver does not act for riders")),
-            (Self::Support, Some(_)) => Err(forbidden("support does not act for riders")),
+            (Self::Staff(Job::Support | Job::Accountant), Some(_)) => {
+                Err(forbidden("this role acts in its own name; leave out X-User-ID"))
+            }
             (Self::Service, Some(_)) => Err(forbidden("a service does not act for riders")),
-            (Self::Driver(_) | Self::Support | Self::Service, None) => Ok(None),
-            (Self::Believed | Self::Gateway | Self::Operator, named) => Ok(named),
+            (Self::Driver(_) | Self::Service, None) => Ok(None),
+            (Self::Believed | Self::Gateway | Self::Operator | Self::Staff(_), named) => Ok(named),
         }
     }
 
@@ -155,10 +229,12 @@ impl Identity {
             (Self::Driver(own), Some(named)) if own == named => Ok(Some(own)),
             (Self::Driver(_), Some(_)) => Err(forbidden("X-Driver-ID is not the token's subject")),
             (Self::Rider(_), Some(_)) => Err(forbidden("a rider does not act for drivers")),
-            (Self::Support, Some(_)) => Err(forbidden("support does not act for drivers")),
+            (Self::Staff(Job::Support | Job::Accountant), Some(_)) => {
+                Err(forbidden("this role acts in its own name; leave out X-Driver-ID"))
+            }
             (Self::Service, Some(_)) => Err(forbidden("a service does not act for drivers")),
-            (Self::Rider(_) | Self::Support | Self::Service, None) => Ok(None),
-            (Self::Believed | Self::Gateway | Self::Operator, named) => Ok(named),
+            (Self::Rider(_) | Self::Service, None) => Ok(None),
+            (Self::Believed | Self::Gateway | Self::Operator | Self::Staff(_), named) => Ok(named),
         }
     }
 
@@ -183,8 +259,8 @@ impl Identity {
         let may = match self {
             Self::Rider(own) => own == rider,
             Self::Driver(own) => drivers.any(|driver| driver == own),
-            Self::Believed | Self::Gateway | Self::Operator => true,
-            Self::Support | Self::Service => false,
+            Self::Believed | Self::Gateway | Self::Operator | Self::Staff(_) => true,
+            Self::Service => false,
         };
         match may {
             true => Ok(()),
@@ -216,9 +292,9 @@ impl Identity {
         permit(may, "only drivers and operators may see what is for drivers")
     }
 
-    /// Checks whether the caller may operate the cluster.
+    /// Checks whether the caller is an operator, or staff whose job needs this endpoint.
     pub(super) fn operates(self) -> Result<(), Problem> {
-        let may = matches!(self, Self::Believed | Self::Operator);
+        let may = matches!(self, Self::Believed | Self::Operator | Self::Staff(_));
         permit(may, "only an operator may do this")
     }
 }
@@ -241,7 +317,7 @@ mod tests {
             assert_eq!(driver(of_dee, is_named.then_some(dee)), Ok(Some(dee)));
         }
         assert_eq!((rider(of_dee, None), driver(of_ada, None)), (Ok(None), Ok(None)));
-        for who in [of_ada, of_dee, Identity::Support, Identity::Service] {
+        for who in [of_ada, of_dee, Identity::Staff(Job::Support), Identity::Service] {
             assert_eq!(rider(who, Some(RiderId::from_raw(2))), Err(Code::Forbidden), "{who:?}");
             assert_eq!(driver(who, Some(DriverId::from_raw(2))), Err(Code::Forbidden), "{who:?}");
         }

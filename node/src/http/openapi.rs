@@ -35,15 +35,16 @@ use utoipa::{IntoParams, IntoResponses, Modify, OpenApi};
             **Errors** are `application/problem+json` (RFC 9457). Their `code` never changes its \
             meaning.\n\n\
             **Authentication.** Send `Authorization: Bearer <JWT>` with these claims: `aud` (the \
-            name of the cluster), `role` (`rider`, `driver`, `gateway`, `support`, `operator` or \
+            name of the cluster), `role` (`rider`, `driver`, `gateway`, `dispatcher`, `support`, `accountant`, `operator` or \
             `service`), `sub` (the id or `external_id` of the rider or driver) and `exp`. An operator \
             can choose other claims for the tokens of your login. Riders and drivers reach only \
             their own records. Gateways and operators act for others: \
             `X-User-ID` names a rider, and `X-Driver-ID` a driver. They then read and change \
             only the records that this party may. A node without keys, for development, needs no \
             token and trusts these headers from every client.\n\n\
-            **Tracing.** `X-Trace-ID` (32 hex digits) is the trace id of a request in the logs of \
-            all nodes. A node chooses one if the header is missing.\n\n\
+            **Tracing.** `X-Trace-ID` (32 hex digits) is the trace id of a request. A node chooses \
+            one if the header is missing. Its log has the id as `trace_id` for changes by staff and \
+            for failed requests, and at the level `debug` for all requests on all nodes.\n\n\
             **Units.** Times in fields such as `created_at_ms`, `banned_until_ms` and `since_ms` are \
             in milliseconds since 1970 (UTC). Amounts in `_minor` fields are in the smallest unit of \
             the currency, such as cents.\n\n\
@@ -197,7 +198,7 @@ endpoints! {
     ChangeDriver: DriverNotFound DriverBusy KeyReused;
     ChangeRiderContacts: RiderNotFound KeyReused;
     ChangeDriverContacts: DriverNotFound KeyReused;
-    Quote: BadCoordinate NotServed RideTooLong WrongRegion;
+    Quote: BadCoordinate NotServed CityClosed RideTooLong WrongRegion;
     Cars: BadCoordinate NotServed;
     Launch: BadCoordinate;
     Hotspots: BadCoordinate NotServed;
@@ -207,9 +208,10 @@ endpoints! {
     RemoveCard: RiderNotFound KeyReused;
     ReadPayment: PaymentNotFound WrongRegion;
     Pay: PaymentNotFound Unauthorized PaymentSettled CardMissing KeyReused WrongRegion;
-    RefundPayment: PaymentNotFound RefundTooLarge RefundProcessing RefundTooLate PaidInCash KeyReused WrongRegion;
+    RefundPayment: PaymentNotFound RefundTooLarge RefundProcessing RefundTooLate AmountNotRound PaidInCash KeyReused WrongRegion;
     WriteOffPayment: PaymentNotFound PaymentSettled KeyReused WrongRegion;
-    AdjustBalance: DriverNotFound KeyReused;
+    AdjustBalance: DriverNotFound PayoutTooLarge HoldNotFound KeyReused;
+    CancellationFee: TripNotFound CannotCancelInProgress TripAlreadyCompleted TripCancelled;
     ProviderEvent: BadSignature ProviderNotFound;
     RegisterDriver: KeyReused;
     ReadDriver: DriverNotFound;
@@ -222,12 +224,12 @@ endpoints! {
     Locate: BadCoordinate;
     Nearby: BadCoordinate;
     Supply: BadCoordinate;
-    Book: BadCoordinate NotServed RideTooLong PriceChanged RiderNotFound RiderBanned RiderBusy PaymentDue CardMissing KeyReused WrongRegion;
+    Book: BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderNotFound RiderBanned RiderBusy PaymentDue CardMissing KeyReused WrongRegion;
     ReadBooking: BookingNotFound WrongRegion;
     Explain: BookingNotFound WrongRegion;
     FollowBooking: BookingNotFound WrongRegion;
     OfferBooking: BookingNotFound BookingAssigned BookingEnded DriverNotFound DriverNotSeen DriverUnsuitable DriverBusy DriverOffline DriverBanned KycRequired OfferExpired KeyReused WrongRegion;
-    CancelBooking: BookingNotFound Unauthorized BookingAssigned BookingEnded KeyReused WrongRegion;
+    CancelBooking: BookingNotFound Unauthorized CannotCancelInProgress BookingEnded KeyReused WrongRegion;
     Decline: DriverNotFound OfferNotFound OfferExpired OfferTaken OfferAlreadyAccepted KeyReused;
     Accept: DriverNotFound OfferNotFound OfferExpired OfferTaken OfferAlreadyAccepted DriverBusy KeyReused;
     ReadTrip: TripNotFound WrongRegion;
@@ -289,7 +291,8 @@ mod tests {
 
     #[test]
     fn the_document_names_each_push() {
-        const MAILS: [&str; 5] = ["receipt", "bill", "cash_receipt", "fee", "refund"];
+        const NO_PUSHES: [&str; 6] =
+            ["receipt", "bill", "cash_receipt", "fee", "refund", "emergency"];
         let document = serde_json::to_value(crate::http::document()).unwrap();
         let told = ["riders", "drivers"].map(|people| {
             let path = format!("/v1/{people}/{{id}}/devices/{{device}}");
@@ -297,7 +300,7 @@ mod tests {
         });
         for name in Message::ALL.map(Message::name) {
             let is_named = told.iter().any(|text| text.contains(&format!("`{name}`")));
-            assert!(is_named || MAILS.contains(&name), "{name}");
+            assert!(is_named || NO_PUSHES.contains(&name), "{name}");
         }
     }
 

@@ -1,6 +1,6 @@
-//! What rider and driver may see of each other. During a ride and for a day after it, they can call
-//! each other, for example about lost property. Then phone numbers are hidden, and the driver sees
-//! only approximate places.
+//! What rider and driver may see of each other. During a ride and for half an hour after it, they
+//! can call each other, for example about a bag on the back seat. Then phone numbers are hidden, and
+//! staff pass on messages. After a day, the driver sees only approximate places.
 
 use super::App;
 use super::problem::Problem;
@@ -8,14 +8,15 @@ use crate::auth::Identity;
 use crate::http::extractors::RequestContext;
 use proto::code::{Code, Refusal};
 use proto::record::ask::{GetDriver, GetRider};
-use proto::record::fare::Quote;
 use proto::record::party::is_banned;
 use proto::record::trip::PastTrip;
 use proto::record::{Booking, Offer, OfferState, Place, Trip};
 use proto::{DriverId, Point, RiderId, WallMs};
 
 /// How long after a ride both sides see phone numbers, in milliseconds.
-const CONTACT_MS: u64 = 24 * 60 * 60 * 1_000;
+const CONTACT_MS: u64 = 30 * 60 * 1_000;
+/// How long after a ride its driver sees addresses and exact places, in milliseconds.
+const PLACES_MS: u64 = 24 * 60 * 60 * 1_000;
 /// After that time, places are rounded to this many 1e-7 degrees: 0.01 degrees, about a kilometre.
 const ROUGH_E7: i32 = 100_000;
 
@@ -41,9 +42,9 @@ impl Reader {
     }
 }
 
-/// Returns true if the ride ended at least [`CONTACT_MS`] ago.
-fn is_past(ended_at: WallMs, now: WallMs) -> bool {
-    now.since(ended_at) >= CONTACT_MS
+/// Returns true if the ride ended at least [`PLACES_MS`] ago.
+pub(super) fn is_past(ended_at: WallMs, now: WallMs) -> bool {
+    now.since(ended_at) >= PLACES_MS
 }
 
 /// When a trip ended. `None` if it has not.
@@ -64,12 +65,13 @@ pub(super) fn may_see_trail(reader: Reader, trip: &Trip, now: WallMs) -> Result<
 
 /// Removes what the reader may not see of a trip.
 pub(super) fn trip(reader: Reader, mut trip: Trip, now: WallMs) -> Trip {
-    if !ended_at(&trip).is_some_and(|at| is_past(at, now)) {
+    let Some(ended_at) = ended_at(&trip).filter(|at| now.since(*at) >= CONTACT_MS) else {
         return trip;
-    }
+    };
     match reader {
         Reader::Office => {}
         Reader::Rider => trip.driver_card.phone = None,
+        Reader::Driver if !is_past(ended_at, now) => trip.rider_card.phone = None,
         Reader::Driver => {
             trip.rider_card.phone = None;
             trip.pickup = rough_place(&trip.pickup);
@@ -97,8 +99,8 @@ pub(super) fn driven(reader: Reader, driven: PastTrip, now: WallMs) -> PastTrip 
 pub(super) enum Shown {
     /// The booking, without the details that the caller may not see.
     Booking(Box<Booking>),
-    /// The open offer of a driver, and the quote of the booking.
-    Offer(Box<(Offer, Quote)>),
+    /// The open offer of a driver, and the booking that describes its ride.
+    Offer(Box<(Offer, Booking)>),
 }
 
 /// Returns the assigned driver, or the one who accepted the booking as their next ride.
@@ -121,17 +123,16 @@ pub(super) fn booking(
         let is_mine = |(offer, state): &(Offer, OfferState)| {
             offer.driver == own && *state == OfferState::Pending
         };
-        let quote = booking.quote;
-        let mine = booking.offers.into_iter().rfind(is_mine);
+        let mine = booking.offers.iter().cloned().rfind(is_mine);
         let other = || Refusal::new(Code::Forbidden, "the booking belongs to another driver");
-        return mine.map(|(offer, _)| Shown::Offer(Box::new((offer, quote)))).ok_or_else(other);
+        return mine.map(|(offer, _)| Shown::Offer(Box::new((offer, booking)))).ok_or_else(other);
     }
-    if Reader::of(call, booking.rider, driver) == Reader::Driver {
-        booking.payment_method.clear();
-        if booking.state.is_over() && is_past(booking.updated_at, now) {
-            booking.pickup = rough_place(&booking.pickup);
-            booking.destination = rough_place(&booking.destination);
-        }
+    if Reader::of(call, booking.rider, driver) == Reader::Driver
+        && booking.state.is_over()
+        && is_past(booking.updated_at, now)
+    {
+        booking.pickup = rough_place(&booking.pickup);
+        booking.destination = rough_place(&booking.destination);
     }
     Ok(Shown::Booking(Box::new(booking)))
 }
@@ -158,7 +159,7 @@ pub(super) async fn not_banned(app: &App, call: &RequestContext) -> Result<(), P
         Identity::Believed
         | Identity::Gateway
         | Identity::Operator
-        | Identity::Support
+        | Identity::Staff(_)
         | Identity::Service => None,
     };
     match is_banned(ban.as_ref(), now) {
@@ -179,7 +180,7 @@ mod tests {
     use proto::record::{Actor, BookingState, Phone, TripState};
 
     #[test]
-    fn a_day_after_a_ride_neither_side_sees_the_phone_number_of_the_other() {
+    fn half_an_hour_after_a_ride_neither_side_sees_the_phone_number_of_the_other() {
         let offer = samples::offer(&samples::booking(BookingState::Completed));
         let mut ended = samples::trip(&offer);
         ended.state = TripState::Completed;

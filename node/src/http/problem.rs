@@ -59,6 +59,8 @@ pub const fn status(code: Code) -> StatusCode {
         Code::KeyReused
         | Code::TripCancelled
         | Code::NotServed
+        | Code::CityClosed
+        | Code::AmountNotRound
         | Code::RideTooLong
         | Code::CannotCancelInProgress => StatusCode::UNPROCESSABLE_ENTITY,
         Code::NoSuchMethod => StatusCode::METHOD_NOT_ALLOWED,
@@ -77,6 +79,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::ProviderNotFound
         | Code::IncidentNotFound
         | Code::SinkNotFound
+        | Code::HoldNotFound
         | Code::DriverNotSeen => StatusCode::NOT_FOUND,
         Code::KycRequired
         | Code::RiderBanned
@@ -113,6 +116,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::IncidentRaisedAgain
         | Code::CashNotDue
         | Code::PaidInCash
+        | Code::PayoutTooLarge
         | Code::TripNotOver => StatusCode::CONFLICT,
     }
 }

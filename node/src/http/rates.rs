@@ -2,25 +2,19 @@
 
 use super::problem::Problem;
 use crate::auth::Identity;
-use governor::clock::{Clock as _, Reference};
-use governor::middleware::NoOpMiddleware;
-use governor::nanos::Nanos;
-use governor::state::keyed::HashMapStateStore;
-use governor::{Quota, RateLimiter};
+use crate::limiter::Limiter;
+use governor::Quota;
+use proto::DriverId;
 use proto::code::{Code, Refusal};
+use proto::record::party::Party;
 use proto::slot::frozen_hash;
 use proto::units::Clock;
-use proto::{DriverId, RiderId};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fmt;
-use std::hash::Hash;
 use std::num::NonZeroU32;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// After this many checks, the limiter forgets subjects that could send at their full rate again.
-const FORGET_EVERY: u64 = 16_384;
 /// The highest number of positions in one message from a driver.
 pub(crate) const PINGS_MAX: u32 = 100;
 /// Positions that a driver may send each second, over all connections. A phone sends one a second.
@@ -37,107 +31,29 @@ const BACKUPS_OF_EXCHANGE: NonZeroU32 = NonZeroU32::new(3).expect("it is not zer
 /// The highest number of requests in progress of one rider or driver. An app that loads its first
 /// screen has four or five.
 const UNDER_WAY_MAX: u32 = 8;
+/// Requests of a rider that call the payment service: to save a card, to pay, and to look up a
+/// payment every few seconds. The service has one rate limit for all, and fines card testing.
+const PROVIDER_CALLS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
+const PROVIDER_CALLS_AT_ONCE: NonZeroU32 = NonZeroU32::new(30).expect("it is not zero");
+/// The most failed requests a second that get a line in the log.
+const FAILURES_LOGGED: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
 const TWO: NonZeroU32 = NonZeroU32::new(2).expect("two is not zero");
-
-/// The node's clock, for the rate limiter.
-#[derive(Clone)]
-struct Ticks(Arc<dyn Clock>);
-
-/// A time of that clock.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Tick(Nanos);
-
-impl std::ops::Add<Nanos> for Tick {
-    type Output = Self;
-    fn add(self, more: Nanos) -> Self {
-        Self(self.0 + more)
-    }
-}
-
-impl Reference for Tick {
-    fn duration_since(&self, earlier: Self) -> Nanos {
-        self.0.duration_since(earlier.0)
-    }
-    fn saturating_sub(&self, less: Nanos) -> Self {
-        Self(self.0.saturating_sub(less))
-    }
-}
-
-impl governor::clock::Clock for Ticks {
-    type Instant = Tick;
-    fn now(&self) -> Tick {
-        Tick(Nanos::new(self.0.mono().0.saturating_mul(1_000_000)))
-    }
-}
-
-/// The rider or driver whose requests are counted together.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Subject {
-    Rider(RiderId),
-    Driver(DriverId),
-}
-
-impl Subject {
-    /// Gateways, operators and services have no limit. Callers without a token cannot be
-    /// distinguished.
-    const fn of(identity: Identity) -> Option<Self> {
-        match identity {
-            Identity::Rider(rider) => Some(Self::Rider(rider)),
-            Identity::Driver(driver) => Some(Self::Driver(driver)),
-            Identity::Gateway
-            | Identity::Operator
-            | Identity::Support
-            | Identity::Service
-            | Identity::Believed => None,
-        }
-    }
-}
-
-/// A rate limiter with a separate count for each key.
-struct Paces<K: Hash + Eq + Clone> {
-    limiter: RateLimiter<K, HashMapStateStore<K>, Ticks, NoOpMiddleware<Tick>>,
-    clock: Ticks,
-    asked: AtomicU64,
-}
-
-impl<K: Hash + Eq + Clone> Paces<K> {
-    /// Allows each key this quota.
-    fn new(quota: Quota, clock: Ticks) -> Self {
-        let limiter = RateLimiter::new(quota, HashMapStateStore::default(), clock.clone());
-        Self { limiter, clock, asked: AtomicU64::new(0) }
-    }
-
-    /// Counts `count` at once, or nothing. The refusal has the time until the next try.
-    fn admit(&self, who: &K, count: NonZeroU32, detail: &str) -> Result<(), Refusal> {
-        if self.asked.fetch_add(1, Ordering::Relaxed) % FORGET_EVERY == FORGET_EVERY - 1 {
-            self.limiter.retain_recent();
-        }
-        let mut refusal = Refusal::new(Code::RateLimited, detail);
-        match self.limiter.check_key_n(who, count) {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(early)) => {
-                let wait = early.wait_time_from(self.clock.now()).as_millis();
-                refusal.retry_after_ms = Some(u32::try_from(wait).unwrap_or(u32::MAX).max(1));
-            }
-            Err(_) => {} // the count is above the burst limit, so no later time is right either
-        }
-        Err(refusal)
-    }
-}
 
 /// The limits on the requests of each rider and driver, and on the positions and backups of each
 /// driver.
 pub struct Rates {
-    subjects: Paces<Subject>,
-    pings: Paces<DriverId>,
-    backups: Paces<DriverId>,
-    under_way: Arc<Mutex<BTreeMap<Subject, u32>>>,
+    subjects: Limiter<Party>,
+    pings: Limiter<DriverId>,
+    backups: Limiter<DriverId>,
+    provider_calls: Limiter<Party>,
+    failures: Limiter<()>,
+    under_way: Arc<Mutex<BTreeMap<Party, u32>>>,
 }
 
 /// A request of a rider or driver in progress. Dropping it ends the count.
 pub(super) struct UnderWay {
-    subject: Subject,
-    of: Arc<Mutex<BTreeMap<Subject, u32>>>,
+    subject: Party,
+    of: Arc<Mutex<BTreeMap<Party, u32>>>,
 }
 
 impl Drop for UnderWay {
@@ -154,8 +70,7 @@ impl Drop for UnderWay {
 
 impl fmt::Debug for Rates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let subjects = self.subjects.limiter.len();
-        f.debug_struct("Rates").field("subjects", &subjects).finish_non_exhaustive()
+        f.debug_struct("Rates").finish_non_exhaustive()
     }
 }
 
@@ -167,14 +82,17 @@ impl Rates {
         backups_per_minute: NonZeroU32,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        let clock = Ticks(clock);
         let subjects = Quota::per_second(per_second).allow_burst(per_second.saturating_mul(TWO));
         let pings = Quota::per_second(PINGS_PER_SECOND).allow_burst(PINGS_AT_ONCE);
         let backups = Quota::per_minute(backups_per_minute).allow_burst(BACKUPS_AT_ONCE);
+        let provider_calls =
+            Quota::per_minute(PROVIDER_CALLS_PER_MINUTE).allow_burst(PROVIDER_CALLS_AT_ONCE);
         Self {
-            subjects: Paces::new(subjects, clock.clone()),
-            pings: Paces::new(pings, clock.clone()),
-            backups: Paces::new(backups, clock),
+            subjects: Limiter::new(subjects, &clock),
+            pings: Limiter::new(pings, &clock),
+            backups: Limiter::new(backups, &clock),
+            provider_calls: Limiter::new(provider_calls, &clock),
+            failures: Limiter::new(Quota::per_second(FAILURES_LOGGED), &clock),
             under_way: Arc::default(),
         }
     }
@@ -182,7 +100,7 @@ impl Rates {
     /// Counts a request until the returned value is dropped. Refuses it if the subject has too many
     /// requests in progress.
     pub(super) fn enter(&self, identity: Identity) -> Result<Option<UnderWay>, Refusal> {
-        let Some(subject) = Subject::of(identity) else { return Ok(None) };
+        let Some(subject) = identity.party() else { return Ok(None) };
         let mut all = self.under_way.lock().unwrap_or_else(PoisonError::into_inner);
         let count = all.entry(subject).or_default();
         if *count >= UNDER_WAY_MAX {
@@ -195,8 +113,25 @@ impl Rates {
 
     /// Counts one request of this subject. Refuses it if the subject sends too many.
     pub(crate) fn admit(&self, identity: Identity) -> Result<(), Problem> {
-        let Some(subject) = Subject::of(identity) else { return Ok(()) };
+        let Some(subject) = identity.party() else { return Ok(()) };
         Ok(self.subjects.admit(&subject, NonZeroU32::MIN, "this party sends too many requests")?)
+    }
+
+    /// Returns true if another failed request may get a line in the log now.
+    pub(super) fn may_log_failure(&self) -> bool {
+        self.failures.admit_one(&(), "").is_ok()
+    }
+
+    /// Counts a request that calls the payment service, against the rider for whom it is made. A
+    /// node without keys, for development, has no such limit.
+    pub(super) fn admit_provider_call(
+        &self,
+        caller: Identity,
+        acts_as: Identity,
+    ) -> Result<(), Refusal> {
+        let detail = "this rider has sent too many requests about cards and payments";
+        let party = acts_as.party().filter(|_| caller != Identity::Believed);
+        party.map_or(Ok(()), |party| self.provider_calls.admit_one(&party, detail))
     }
 
     /// Counts the positions of one message from a driver, over any protocol. Counts all of them or
@@ -234,7 +169,9 @@ fn spread(delay_ms: u32, driver: DriverId) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::RiderId;
     use proto::units::{MonoMs, WallMs};
+    use std::sync::atomic::{AtomicU64, Ordering};
 
     #[derive(Debug, Default)]
     struct Hands(AtomicU64);
@@ -324,18 +261,5 @@ mod tests {
         }
         assert!(by_second.keys().copied().eq(30..60), "{by_second:?}");
         assert!(by_second.values().all(|phones| *phones < 150), "{by_second:?}");
-    }
-
-    #[test]
-    fn a_phone_that_is_not_seen_for_a_while_leaves_no_entry() {
-        let clock = Arc::new(Hands::default());
-        let rates = rates(&clock);
-        for driver in 1..FORGET_EVERY {
-            assert_eq!(rates.admit_backup(DriverId::from_raw(driver)), Ok(()));
-        }
-        assert_eq!(rates.backups.limiter.len() as u64, FORGET_EVERY - 1);
-        clock.0.store(60_000, Ordering::Relaxed);
-        assert_eq!(rates.admit_backup(DriverId::from_raw(0)), Ok(()));
-        assert_eq!(rates.backups.limiter.len(), 1);
     }
 }

@@ -13,7 +13,7 @@ pub(super) use backup::backup;
 pub(super) use contact::{contact, device, device_name};
 pub(super) use list::{booking_phase, driver_statuses, trip_state};
 pub(super) use payment::{adjustment, refund};
-pub(super) use trip::{Recorded, cancel_reason, ending, pin, recorded, stars};
+pub(super) use trip::{Recorded, cancel_reason, ending, own_reason, pin, recorded, stars};
 
 use super::problem::Problem;
 use crate::pings::checks::{self, Unusable};
@@ -418,9 +418,10 @@ mod tests {
 
     #[test]
     fn a_payment_method_is_a_known_word() {
-        for (given, known) in [("", ""), ("cash", "CASH"), ("Wallet", "WALLET")] {
+        for (given, known) in [("", ""), ("cash", "CASH"), ("Card", "CARD")] {
             assert_eq!(payment_method(given).unwrap(), known);
         }
+        assert!(payment_method("WALLET").is_err(), "nothing would collect the fare");
         let problem = payment_method("VISA 4111111111111111").unwrap_err();
         assert!(!problem.refusal.detail.contains("4111"), "{problem:?}");
     }

@@ -1,9 +1,11 @@
 //! Client connections: how many there may be, and their timeouts.
 
+use crate::connections::{Connections, Place, Replaced};
 use crate::net::{self, BoxStream};
 use axum::Router;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use std::convert::Infallible;
@@ -13,7 +15,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Sleep, sleep};
 
 /// A connection without data from the client is closed after this time, be it idle or half-open.
@@ -30,16 +31,17 @@ const HEADER_MAX: usize = 64 << 10;
 /// handles.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The listener for clients. It accepts a limited number of connections. The others wait in the
-/// operating system's queue.
+/// The listener for clients. It has a limited number of connections. A further one replaces one
+/// whose client has shown no valid token. If all have, it waits in the operating system's queue.
+/// Each request has the `Arc<Place>` of its connection as an extension.
 pub(crate) struct ClientListener {
     listener: Box<dyn net::Listener>,
-    permits: Arc<Semaphore>,
+    connections: Arc<Connections>,
 }
 
 impl ClientListener {
     pub(crate) fn new(listener: Box<dyn net::Listener>, connections_max: usize) -> Self {
-        Self { listener, permits: Arc::new(Semaphore::new(connections_max)) }
+        Self { listener, connections: Connections::new(connections_max) }
     }
 
     /// Serves clients until the future is dropped. Open connections then continue.
@@ -53,9 +55,15 @@ impl ClientListener {
         // connection.
         let service = TowerToHyperService::new(endpoints.into_service::<Incoming>());
         loop {
-            let guest = TokioIo::new(self.accept().await);
+            let guest = self.accept().await;
+            let (service, place) = (service.clone(), Arc::clone(&guest.place));
+            let service = service_fn(move |mut request: hyper::Request<Incoming>| {
+                request.extensions_mut().insert(Arc::clone(&place));
+                service.call(request)
+            });
             let mut http = http1::Builder::new();
-            let connection = http.max_buf_size(HEADER_MAX).serve_connection(guest, service.clone());
+            let connection =
+                http.max_buf_size(HEADER_MAX).serve_connection(TokioIo::new(guest), service);
             tokio::spawn(async move {
                 if let Err(error) = connection.with_upgrades().await {
                     tracing::trace!(%error, "client connection failed");
@@ -66,11 +74,11 @@ impl ClientListener {
 
     async fn accept(&mut self) -> ClientConnection {
         loop {
-            let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else {
-                std::future::pending().await // the semaphore is never closed
-            };
             match self.listener.accept().await {
-                Ok((stream, _)) => return ClientConnection::new(stream, permit),
+                Ok((stream, from)) => {
+                    let (place, replaced) = self.connections.enter(from.ip()).await;
+                    return ClientConnection::new(stream, place, replaced);
+                }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a client connection");
                     sleep(ACCEPT_PAUSE).await;
@@ -98,16 +106,26 @@ pub(crate) struct ClientConnection {
     anew: bool,
     /// The timeout while the client reads nothing.
     blocked: Option<Pin<Box<Sleep>>>,
-    _permit: OwnedSemaphorePermit,
+    place: Arc<Place>,
+    /// `None` once a new connection has taken the place.
+    replaced: Option<Replaced>,
 }
 
 impl ClientConnection {
-    fn new(stream: BoxStream, permit: OwnedSemaphorePermit) -> Self {
+    fn new(stream: BoxStream, place: Place, replaced: Replaced) -> Self {
         let patience = Box::pin(sleep(SILENCE_MAX));
         let waits = Waits::Idle;
         let anew = false;
         let blocked = None;
-        Self { stream, waits, patience, anew, blocked, _permit: permit }
+        Self {
+            stream,
+            waits,
+            patience,
+            anew,
+            blocked,
+            place: Arc::new(place),
+            replaced: Some(replaced),
+        }
     }
 
     /// Updates the timeout after a write. Fails if the client read nothing for [`BLOCKED_MAX`].
@@ -132,6 +150,10 @@ impl AsyncRead for ClientConnection {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if self.replaced.as_mut().is_none_or(|replaced| Pin::new(replaced).poll(cx).is_ready()) {
+            self.replaced = None;
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
         if let Poll::Ready(result) = Pin::new(&mut self.stream).poll_read(cx, buffer) {
             if self.waits == Waits::Idle {
                 (self.waits, self.anew) = (Waits::Asked, true);

@@ -7,17 +7,18 @@ mod phone;
 mod stream;
 mod support;
 
-use super::identity::bearer;
+pub(crate) use phone::SosRates;
+
+use super::identity::{bearer, prove};
 use super::problem::Problem;
 use super::{cors, foreign, guard, no_such_method, no_such_path};
-use crate::auth::{BadToken, Held, Identity, KeyMark, Verifier};
+use crate::auth::{BadToken, Held, Identity, Job, KeyMark, Verifier};
 use crate::config::WebOrigin;
-use crate::http::extractors::parse;
+use crate::http::extractors::{parse, query};
 use crate::random::SeededRandom;
 use crate::sos::Sos;
 use axum::Router;
-use axum::extract::{FromRequestParts, Query, Request, State};
-use axum::http::Uri;
+use axum::extract::{FromRequestParts, Request, State};
 use axum::http::request::Parts;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
@@ -57,6 +58,9 @@ pub(crate) struct SosParts {
     /// True if the node trusts them because only programs on this machine reach it.
     pub(crate) local_only: bool,
     pub(crate) web_origins: Vec<WebOrigin>,
+    /// The proxies that may name the address of a client.
+    pub(crate) proxies: Vec<ipnet::IpNet>,
+    pub(crate) rates: SosRates,
 }
 
 impl SosApp {
@@ -90,6 +94,7 @@ pub(super) fn routes() -> OpenApiRouter<SosApp> {
         .routes(routes!(support::note))
         .routes(routes!(support::finish))
         .routes(routes!(support::close))
+        .routes(routes!(support::close_anonymous))
 }
 
 /// Returns the router of the listener for emergencies.
@@ -137,13 +142,6 @@ impl FromRequestParts<SosApp> for InPath {
     }
 }
 
-/// Reads the parameters of a query.
-fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
-    let query =
-        Query::try_from_uri(uri).map_err(|error| Problem::bad("query", error.body_text()))?;
-    Ok(query.0)
-}
-
 /// Reads the beginning of a body. If the connection breaks, nobody gets the answer.
 pub(super) async fn body(request: Request) -> Vec<u8> {
     let mut parts = request.into_body().into_data_stream();
@@ -184,6 +182,7 @@ impl FromRequestParts<SosApp> for Agent {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &SosApp) -> Result<Self, Problem> {
         let Some(verifier) = &app.verifier else {
+            prove(&parts.extensions, Identity::Believed);
             return Ok(Self { name: NOBODY.into(), token: None });
         };
         let unknown =
@@ -191,13 +190,20 @@ impl FromRequestParts<SosApp> for Agent {
         let token = bearer(&parts.headers).ok_or_else(|| unknown(BadToken::Missing))?;
         let held = verifier.identify_or_read(token).await.map_err(unknown)?;
         let Held { identity, operator, until, key } = held;
+        prove(&parts.extensions, identity);
         match identity {
-            Identity::Support | Identity::Operator | Identity::Believed => {
+            Identity::Staff(Job::Support | Job::Dispatcher)
+            | Identity::Operator
+            | Identity::Believed => {
                 let name = operator.unwrap_or_else(|| NOBODY.into());
                 Ok(Self { name, token: Some((until, key)) })
             }
-            Identity::Rider(_) | Identity::Driver(_) | Identity::Gateway | Identity::Service => {
-                let why = "only support and operators may see emergencies";
+            Identity::Rider(_)
+            | Identity::Driver(_)
+            | Identity::Gateway
+            | Identity::Service
+            | Identity::Staff(Job::Accountant) => {
+                let why = "only support, dispatchers and operators may see emergencies";
                 Err(Refusal::new(Code::Forbidden, why).into())
             }
         }

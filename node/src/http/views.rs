@@ -12,8 +12,12 @@ pub(super) use backup::{backup_orders, phone_backup};
 pub(super) use contact::contacts;
 pub(super) use dispatch::{attempts, search_log};
 pub(crate) use event::{BadEvent, message};
-pub(super) use list::{listed_bookings, listed_drivers, listed_trips};
-pub(super) use payment::{balances, day_totals, partition_books, payment, payment_status, refund};
+pub(super) use list::{
+    listed_bookings, listed_drivers, listed_holds, listed_payments, listed_trips,
+};
+pub(super) use payment::{
+    adjustment, balances, day_totals, partition_books, payment, payment_status, refund,
+};
 pub(super) use trip::{
     fare_lines, past_trip, receipt, trail, trip, trip_at, trip_for, trip_paid, trip_status,
 };
@@ -146,6 +150,12 @@ pub(super) fn offer(offer: &Offer) -> api::Offer {
         eta_sec: offer.eta_s,
         estimated_fare_minor: None,
         currency: None,
+        estimated_driver_minor: None,
+        ride_distance_m: None,
+        ride_duration_sec: None,
+        payment_method: None,
+        pickup_address: None,
+        destination_address: None,
         created_at_ms: offer.created_at.0,
         expires_in_ms: offer.ttl_ms.into(),
         shown_ms: offer.shown_ms,
@@ -194,7 +204,7 @@ pub(super) const fn actor(actor: Actor) -> api::Actor {
 #[serde(untagged)]
 pub(super) enum BookingOrOffer {
     Booking(Box<api::Booking>),
-    Offer(api::Offer),
+    Offer(Box<api::Offer>),
 }
 
 pub(super) const fn booking_status(phase: BookingPhase) -> api::BookingStatus {

@@ -2,12 +2,13 @@
 //! stores them. A new release that fails is then visible before its users complain.
 //!
 //! Clients choose the text of the header `X-App-Version`, so there is room for few versions, and a
-//! version that nobody uses any more gives way to a new one.
+//! version that nobody uses any more gives way to a new one. Each rider or driver can introduce one.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
+use proto::record::party::Party;
 use proto::{Code, MonoMs};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -45,8 +46,8 @@ const CHECK_RESULTS: [&str; 4] = ["current", "behind", "missing", "unreadable"];
 pub struct AppRequests {
     requests: Family<AppLabels, Counter>,
     checks: Family<CheckLabels, Counter>,
-    /// When each version was last used.
-    versions: Mutex<BTreeMap<String, MonoMs>>,
+    /// When each version was last used, and the rider or driver who has introduced it.
+    versions: Mutex<BTreeMap<String, (MonoMs, Option<Party>)>>,
 }
 
 impl AppRequests {
@@ -56,19 +57,31 @@ impl AppRequests {
     }
 
     /// Counts a request. `outcome` is `OK` or the code of the refusal.
-    pub(crate) fn count(&self, version: &[u8], outcome: &'static str, now: MonoMs) {
-        let app = self.label(version, now).to_owned();
+    pub(crate) fn count(
+        &self,
+        version: &[u8],
+        by: Option<Party>,
+        outcome: &'static str,
+        now: MonoMs,
+    ) {
+        let app = self.label(version, by, now).to_owned();
         self.requests.get_or_create(&AppLabels { app, outcome }).inc();
     }
 
     /// Counts a copy on a phone. `result` is one of [`CHECK_RESULTS`].
-    pub(crate) fn count_check(&self, version: &[u8], result: &'static str, now: MonoMs) {
-        let app = self.label(version, now).to_owned();
+    pub(crate) fn count_check(
+        &self,
+        version: &[u8],
+        by: Option<Party>,
+        result: &'static str,
+        now: MonoMs,
+    ) {
+        let app = self.label(version, by, now).to_owned();
         self.checks.get_or_create(&CheckLabels { result, app }).inc();
     }
 
     /// Returns the label of a version.
-    fn label<'v>(&self, version: &'v [u8], now: MonoMs) -> &'v str {
+    fn label<'v>(&self, version: &'v [u8], by: Option<Party>, now: MonoMs) -> &'v str {
         let plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"._+-/ ".contains(byte);
         let Some(version) = std::str::from_utf8(version).ok().filter(|text| {
             (1..=LENGTH_MAX).contains(&text.len()) && text.as_bytes().iter().all(plain)
@@ -76,18 +89,21 @@ impl AppRequests {
             return OTHER;
         };
         let mut versions = self.versions.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(used) = versions.get_mut(version) {
+        if let Some((used, _)) = versions.get_mut(version) {
             *used = now;
             return version;
         }
+        if by.is_some() && versions.values().any(|(_, first)| *first == by) {
+            return OTHER;
+        }
         if versions.len() == VERSIONS_MAX {
-            let oldest = versions.iter().min_by_key(|(_, used)| **used);
-            let unused = oldest.filter(|(_, used)| now.since(**used) >= UNUSED_MS);
+            let oldest = versions.iter().min_by_key(|(_, (used, _))| *used);
+            let unused = oldest.filter(|(_, (used, _))| now.since(*used) >= UNUSED_MS);
             let Some(unused) = unused.map(|(version, _)| version.clone()) else { return OTHER };
             versions.remove(&unused);
             self.forget(&unused);
         }
-        versions.insert(version.to_owned(), now);
+        versions.insert(version.to_owned(), (now, by));
         version
     }
 
@@ -109,7 +125,7 @@ mod tests {
     #[test]
     fn few_versions_have_a_label_and_an_unused_one_gives_way() {
         let apps = AppRequests::default();
-        let count = |version: &str, now| apps.count(version.as_bytes(), "OK", MonoMs(now));
+        let count = |version: &str, now| apps.count(version.as_bytes(), None, "OK", MonoMs(now));
         let counted = |app: &str| {
             let labels = AppLabels { app: app.to_owned(), outcome: "OK" };
             apps.requests.get(&labels).map(|counter| counter.get())
@@ -129,5 +145,13 @@ mod tests {
         count("rider/1.17", UNUSED_MS + 2);
         assert_eq!((counted("rider/1.2"), counted("rider/1.17")), (None, Some(1)));
         assert_eq!(counted("rider/1.1"), Some(2));
+    }
+
+    #[test]
+    fn one_rider_introduces_only_one_version() {
+        let apps = AppRequests::default();
+        let by = Some(Party::Rider(proto::RiderId::from_raw(1)));
+        let label = |version: &'static str| apps.label(version.as_bytes(), by, MonoMs(0));
+        assert_eq!(["a/1", "a/2", "a/1"].map(label), ["a/1", OTHER, "a/1"]);
     }
 }

@@ -23,6 +23,7 @@ pub struct ProcessMetrics {
     open_fds: Gauge,
     max_fds: Gauge,
     start_time_seconds: Gauge<f64, AtomicU64>,
+    log_lines_dropped: Counter,
 }
 
 impl ProcessMetrics {
@@ -36,10 +37,17 @@ impl ProcessMetrics {
         r.register("process_max_fds", "Limit of open files", self.max_fds.clone());
         let started = self.start_time_seconds.clone();
         r.register("process_start_time_seconds", "Start, in seconds since 1970", started);
+        let dropped = self.log_lines_dropped.clone();
+        r.register(
+            "process_log_lines_dropped",
+            "Lines of the log that stderr did not take",
+            dropped,
+        );
     }
 
     /// Reads the current values.
     pub(crate) fn read(&self, clock: &dyn Clock) {
+        self.log_lines_dropped.inner().store(crate::log::dropped(), Ordering::Relaxed);
         let stat = read_to_string("/proc/self/stat").unwrap_or_default();
         if let Some(ticks) = cpu_ticks(&stat) {
             let seconds = Duration::from_millis(ticks.saturating_mul(TICK_MS)).as_secs_f64();

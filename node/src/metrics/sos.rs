@@ -23,6 +23,8 @@ pub struct SosMetrics {
     pub answer_seconds: Histogram,
     /// Incidents that are not closed.
     pub open_incidents: Gauge,
+    /// Those of them of which nobody knows who has raised them.
+    pub anonymous_incidents: Gauge,
     /// All incidents that people can see.
     pub stored_incidents: Gauge,
     /// The disk space of all incidents.
@@ -40,6 +42,7 @@ impl Default for SosMetrics {
         Self {
             answer_seconds: Histogram::new(SECONDS),
             open_incidents: Gauge::default(),
+            anonymous_incidents: Gauge::default(),
             stored_incidents: Gauge::default(),
             stored_bytes: Gauge::default(),
             deliveries,
@@ -53,6 +56,8 @@ impl SosMetrics {
         r.register("sos_answer_seconds", "Time to answer phones in an emergency", answers);
         let open = self.open_incidents.clone();
         r.register("sos_open_incidents", "Incidents that are not closed", open);
+        let anonymous = self.anonymous_incidents.clone();
+        r.register("sos_anonymous_incidents", "Open incidents without a valid token", anonymous);
         let stored = self.stored_incidents.clone();
         r.register("sos_stored_incidents", "Incidents on this node, also closed ones", stored);
         let bytes = self.stored_bytes.clone();

@@ -33,8 +33,8 @@ fn filled() -> Metrics {
     drop(metrics.shells.get_or_create(&KindLabels { kind: "cell" }));
     drop(metrics.streams.get_or_create(&KindLabels { kind: "rider" }));
     drop(metrics.stage_seconds.get_or_create(&StageLabels { stage: "claim" }));
-    metrics.apps.count(b"rider/1.0", "OK", proto::MonoMs(0));
-    metrics.apps.count_check(b"driver/1.0", "current", proto::MonoMs(0));
+    metrics.apps.count(b"rider/1.0", None, "OK", proto::MonoMs(0));
+    metrics.apps.count_check(b"driver/1.0", None, "current", proto::MonoMs(0));
     metrics.sos.count_delivery("inform_centre", "sent");
     metrics.backup.count_restoration("restored");
     let sink = || "bus".to_owned();

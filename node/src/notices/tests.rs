@@ -37,7 +37,7 @@ fn each_device_with_a_service_gets_the_push_in_its_language() {
     let texts = Texts::default();
     let at = WallMs(1_000);
     let sent = |way, if_away, has: fn(Service) -> bool| {
-        address("evt_1_2_0", at, draft(way, if_away), &reach(), &texts, has)
+        address("evt_1_2_0", at, draft(way, if_away), &reach(), (&texts, None), has)
     };
     let pushes = sent(Way::Push, false, |service| service != Service::Fcm);
     let [Addressed { service, key, notice, .. }] = &pushes[..] else {

@@ -10,16 +10,17 @@
 //! | 400 with the type `idempotency_error` | the same key had other parameters |
 //! | other 4xx with an error of the service | the request is refused for good |
 //! | 408, and other 4xx | a proxy has answered; the service may have executed the request |
-//! | 5xx | the service has failed; it repeats this answer for the same idempotency key |
+//! | 5xx with an error of the service | it has failed, and repeats this answer for the same idempotency key |
+//! | other 5xx | a proxy has given up; the service may still be executing the request |
 
 use super::seconds;
 use super::settings::Settings;
-use crate::http_client;
+use crate::outside::{self, Caller, NoResponse, Response, Verdict};
 use actors::runtime::provider::{
     Intent, IntentState, NewIntent, NewRefund, Payer, ProviderError, Setup, StatementKind,
     StatementLine, StatementPage, StatementQuery,
 };
-use proto::record::payment::{Card, Failure, RefundState, is_reference};
+use proto::record::payment::{Card, Failure, RefundState, Returned, is_reference};
 use proto::{PaymentId, RiderId};
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde::Deserialize;
@@ -30,6 +31,8 @@ use std::time::Duration;
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// The longest answer, in bytes. A page of a statement has less than 1 MB.
 const ANSWER_MAX: usize = 4 << 20;
+/// The longest pause after `Retry-After`.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The longest reason from the service that is logged, in characters.
 const REASON_MAX: usize = 200;
 /// The version of the API that the bodies below describe. Without it, the account's default decides.
@@ -39,6 +42,9 @@ const ERROR_TYPES: [&str; 4] =
     ["api_error", "card_error", "idempotency_error", "invalid_request_error"];
 /// Number of objects in a page, the most that Stripe allows.
 const PAGE: &str = "100";
+/// The statuses of a dispute whose amount has left the merchant's account. The others are inquiries,
+/// or the merchant has won (<https://docs.stripe.com/api/disputes/object>).
+const WITHDRAWN: [&str; 3] = ["needs_response", "under_review", "lost"];
 /// Stripe counts these currencies in hundredths, although they have none any more.
 const HUNDREDTHS: [&str; 2] = ["ISK", "UGX"];
 
@@ -47,6 +53,7 @@ const HUNDREDTHS: [&str; 2] = ["ISK", "UGX"];
 pub(super) struct Stripe {
     pub(super) settings: Settings,
     client: Client,
+    caller: Caller,
 }
 
 /// Why a request failed.
@@ -88,7 +95,6 @@ struct ErrorBody {
     #[serde(rename = "type")]
     kind: Option<String>,
     code: Option<String>,
-    message: Option<String>,
     payment_intent: Option<Box<IntentBody>>,
 }
 
@@ -138,7 +144,7 @@ struct CardBody {
     last4: String,
 }
 
-/// A movement of money: a charge or a refund.
+/// A movement of money: a charge, a refund or a dispute.
 #[derive(Deserialize)]
 struct MovementBody {
     id: String,
@@ -148,6 +154,12 @@ struct MovementBody {
     payment_intent: Option<ChargedBody>,
     #[serde(default)]
     metadata: Metadata,
+}
+
+impl MovementBody {
+    fn is_any_of(&self, statuses: &[&str]) -> bool {
+        self.status.as_deref().is_some_and(|status| statuses.contains(&status))
+    }
 }
 
 /// The payment intent of a movement: its id, or the object if the request expands it.
@@ -170,6 +182,31 @@ struct ListBody<T> {
 
 fn unreadable() -> ProviderError {
     ProviderError::Lost("its answer is not readable".to_owned())
+}
+
+/// Returns true if a response has an error of the service.
+fn is_own(response: &Response) -> bool {
+    response.json["error"]["type"].as_str().is_some_and(|kind| ERROR_TYPES.contains(&kind))
+}
+
+/// Returns what a response of the service, or of a proxy in its place, says about its request.
+///
+/// # Errors
+/// The row of the table above, unless the request was executed.
+pub fn judge(response: &Response) -> Result<(), ProviderError> {
+    let error = &response.json["error"];
+    let reason = error["message"].as_str().or(error["code"].as_str()).unwrap_or_default();
+    let reason: String = reason.chars().take(REASON_MAX).collect();
+    let why = format!("status {}: {reason}", response.status);
+    Err(match (response.verdict(is_own), response.status) {
+        (Verdict::Success, _) => return Ok(()),
+        (Verdict::NotExecuted, _) => ProviderError::Limited(why),
+        (Verdict::Refused | Verdict::Unknown, 401 | 403) => ProviderError::Unavailable(why),
+        (Verdict::Refused, _) if error["code"] == "amount_too_small" => ProviderError::TooSmall,
+        (Verdict::Refused, _) => ProviderError::Refused(why),
+        (Verdict::Unknown, 500..) if is_own(response) => ProviderError::Failed(why),
+        (Verdict::Unknown, _) => ProviderError::Lost(why),
+    })
 }
 
 /// Checks a reference before it becomes a part of records and URLs.
@@ -228,8 +265,8 @@ const fn is_fixed(state: &IntentState) -> bool {
 impl Stripe {
     /// Creates the client of a service.
     pub(super) fn new(settings: Settings) -> reqwest::Result<Self> {
-        let client = http_client::builder(&settings.url, ANSWER_WITHIN).build()?;
-        Ok(Self { settings, client })
+        let client = outside::builder(&settings.url, ANSWER_WITHIN).build()?;
+        Ok(Self { settings, client, caller: Caller::new(ANSWER_MAX, PAUSE_MAX) })
     }
 
     fn at(&self, path: &str) -> String {
@@ -250,38 +287,22 @@ impl Stripe {
             let error = ProviderError::Refused("the account is closed".to_owned());
             return Err(Denied { status: Some(StatusCode::NOT_FOUND), ..error.into() });
         }
-        let lost = |error: reqwest::Error| ProviderError::Lost(http_client::cause(&error));
         let request = request.header("Stripe-Version", API_VERSION);
-        let answer = match request.bearer_auth(&self.settings.api_key.0).send().await {
-            Ok(answer) => answer,
-            Err(error) if error.is_connect() => {
-                return Err(ProviderError::Unavailable(http_client::cause(&error)).into());
-            }
-            Err(error) => return Err(lost(error).into()),
+        let response = self.caller.call(request.bearer_auth(&self.settings.api_key.0)).await;
+        let response = response.map_err(|error| match error {
+            NoResponse::Paused => ProviderError::Limited(error.to_string()),
+            NoResponse::NotSent(why) => ProviderError::Unavailable(why),
+            NoResponse::Lost(why) => ProviderError::Lost(why),
+        })?;
+        let Err(error) = judge(&response) else {
+            return Ok(T::deserialize(&response.json).map_err(|_| unreadable())?);
         };
-        let status = answer.status();
-        let body = http_client::body(answer, ANSWER_MAX).await.map_err(lost)?;
-        let body = body.ok_or_else(unreadable)?;
-        if status.is_success() {
-            return Ok(serde_json::from_slice(&body).map_err(|_| unreadable())?);
-        }
-        let DeniedBody { error } = serde_json::from_slice(&body).unwrap_or_default();
-        let key_reused = error.kind.as_deref() == Some("idempotency_error");
-        let is_own = status != StatusCode::REQUEST_TIMEOUT
-            && error.kind.as_deref().is_some_and(|kind| ERROR_TYPES.contains(&kind));
-        let reason = error.message.or(error.code).unwrap_or_default();
-        let reason: String = reason.chars().take(REASON_MAX).collect();
-        let why = format!("status {}: {reason}", status.as_u16());
-        let error_of: fn(String) -> ProviderError = match status.as_u16() {
-            401 | 403 => ProviderError::Unavailable,
-            429 => ProviderError::Limited,
-            409 => ProviderError::Lost,
-            400..500 if is_own => ProviderError::Refused,
-            400..500 => ProviderError::Lost,
-            _ => ProviderError::Failed,
-        };
-        let intent = error.payment_intent;
-        Err(Denied { error: error_of(why), status: is_own.then_some(status), intent, key_reused })
+        let DeniedBody { error: body } =
+            DeniedBody::deserialize(&response.json).unwrap_or_default();
+        let is_refused = response.verdict(is_own) == Verdict::Refused;
+        let status = StatusCode::from_u16(response.status).ok().filter(|_| is_refused);
+        let key_reused = body.kind.as_deref() == Some("idempotency_error");
+        Err(Denied { error, status, intent: body.payment_intent, key_reused })
     }
 
     /// Sends a change of an intent, and returns its state. After a refusal, the answer may have the
@@ -403,6 +424,35 @@ impl Stripe {
         Ok(own.map(|refund| refund_state(refund.status.as_deref())))
     }
 
+    pub(super) async fn returned(&self, id: &str) -> Result<Returned, ProviderError> {
+        let refunded_minor = self.sum("refunds", id, &["succeeded"]).await?;
+        let disputed_minor = match self.sum("disputes", id, &WITHDRAWN).await {
+            // Not every service with this API has disputes.
+            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => 0,
+            sum => sum?,
+        };
+        Ok(Returned { refunded_minor, disputed_minor })
+    }
+
+    /// Returns the sum of the refunds or disputes of an intent that have one of these statuses.
+    async fn sum(&self, list: &str, id: &str, statuses: &[&str]) -> Result<u64, Denied> {
+        let query = [("payment_intent", id.to_owned()), ("limit", PAGE.to_owned())];
+        let all: ListBody<MovementBody> = self.send(self.get(list, &query)).await?;
+        if all.has_more {
+            return Err(ProviderError::Refused(format!("it has more than {PAGE} {list}")).into());
+        }
+        let counted = all.data.into_iter().filter(|movement| movement.is_any_of(statuses));
+        Ok(counted.map(|movement| line(movement).minor).fold(0, u64::saturating_add))
+    }
+
+    pub(super) async fn payment_of(&self, id: &str) -> Result<Option<PaymentId>, ProviderError> {
+        match self.send::<IntentBody>(self.get(&format!("payment_intents/{id}"), &[])).await {
+            Ok(intent) => Ok(intent.metadata.payment.and_then(|payment| payment.parse().ok())),
+            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
+            Err(denied) => Err(denied.into()),
+        }
+    }
+
     /// Starts to save a card. A rider without a customer gets one.
     pub(super) async fn start_setup(
         &self,
@@ -479,14 +529,17 @@ impl Stripe {
         query.push(("expand[]", "data.payment_intent".to_owned()));
         // A payment intent can be days older than its charge, so the list of intents would lack the
         // charge on its day.
-        let list = match wanted.of {
-            StatementKind::Charges => "charges",
-            StatementKind::Refunds => "refunds",
+        let (list, statuses): (_, &[&str]) = match wanted.of {
+            StatementKind::Charges => ("charges", &["succeeded"]),
+            StatementKind::Refunds => ("refunds", &["succeeded"]),
+            StatementKind::FailedRefunds => ("refunds", &["failed", "canceled"]),
+            StatementKind::Disputes => {
+                ("disputes", &["needs_response", "under_review", "lost", "won"])
+            }
         };
         let page: ListBody<MovementBody> = self.send(self.get(list, &query)).await?;
         let next = page.data.last().filter(|_| page.has_more).map(|last| last.id.clone());
-        let is_done = |movement: &MovementBody| movement.status.as_deref() == Some("succeeded");
-        let lines = page.data.into_iter().filter(is_done).map(line).collect();
+        let lines = page.data.into_iter().filter(|it| it.is_any_of(statuses)).map(line).collect();
         Ok(StatementPage { lines, next })
     }
 }

@@ -179,7 +179,7 @@ impl Identity {
         let mut nonce = [0; 24];
         let mut secret = [0; 32];
         mint.fill(&mut nonce);
-        mint.fill(&mut secret);
+        mint.fill_secret(&mut secret);
         let secret = StaticSecret::from(secret);
         let cluster = self.cluster.clone();
         let public = PublicKey::from(&secret).to_bytes();

@@ -4,7 +4,7 @@
 use super::pool::IN_FLIGHT_MAX;
 use super::probe::{self, ServeProbes};
 use super::{codec, handshake};
-use crate::handshake_slots::{HandshakeSlot, HandshakeSlots};
+use crate::connections::{Connections, HANDSHAKES_MAX, Place, Replaced};
 use crate::net::{BoxStream, Listener};
 use crate::peer::calls::Peer;
 use crate::peer::encryption::Private;
@@ -105,7 +105,7 @@ pub async fn listen(
     services: Arc<Services>,
     mint: Arc<SeededRandom>,
 ) {
-    let seats = HandshakeSlots::default();
+    let seats = Connections::new(HANDSHAKES_MAX);
     let refused = Arc::new(AtomicU64::new(0));
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
@@ -114,7 +114,7 @@ pub async fn listen(
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, from)) => {
-                let Some(seat) = seats.take().await else { return };
+                let seat = seats.enter(from.ip()).await;
                 let services = Arc::clone(&services);
                 let mint = Arc::clone(&mint);
                 let permits = Arc::clone(&permits);
@@ -163,14 +163,14 @@ async fn admit(
     mut stream: BoxStream,
     services: &Services,
     mint: &SeededRandom,
-    seat: HandshakeSlot,
+    (_seat, replaced): (Place, Replaced),
     permits: &Arc<Semaphore>,
 ) -> Result<Option<(NodeId, BoxStream, OwnedSemaphorePermit)>, String> {
     let hello = handshake::answer(&mut stream, |dialler| services.identity_for(dialler), mint);
     let hello = tokio::time::timeout(HELLO_WITHIN, hello);
     let member = tokio::select! {
         answered = hello => answered.map_err(|_| "handshake took too long")?,
-        () = seat.wanted() => return Err("handshake too slow, a newer connection waits".to_owned()),
+        _ = replaced => return Err("handshake too slow, a newer connection waits".to_owned()),
     };
     let (member, keys) = match member {
         Ok(admitted) => admitted,

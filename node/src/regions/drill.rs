@@ -27,6 +27,8 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
+/// How long another region has to say whether a trip is over. The exchange with a phone has a second.
+const OVER_WITHIN: Duration = Duration::from_millis(400);
 /// How often nodes check whether they have to do something.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const HOUR_MS: u64 = 60 * 60 * 1_000;
@@ -335,6 +337,23 @@ impl RegionService {
             // The next drill tries it again.
             Err(refusal) => tracing::warn!(%trip, %refusal, "a trip that is over elsewhere stays"),
         }
+    }
+
+    /// Returns true if another region says that a trip has ended there. Each has only a moment: if
+    /// one is lost, thousands of phones wait for this to bring their trips back.
+    pub(super) async fn is_over_elsewhere(&self, driver: DriverId, trip: TripId) -> bool {
+        let table = self.store.table();
+        let named = [NamedTrip { driver, trip, copy: None }];
+        let others = table.others(self.region).map(|(region, _)| region);
+        let asked = others
+            .map(|region| tokio::time::timeout(OVER_WITHIN, self.ask(&table, region, &named)));
+        let answers = futures_util::future::join_all(asked).await;
+        answers
+            .into_iter()
+            .flatten()
+            .flatten()
+            .flatten()
+            .any(|fate| matches!(fate, Fate::Over { .. }))
     }
 
     /// Returns what another region says about some trips, in their order.

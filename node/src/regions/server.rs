@@ -46,6 +46,10 @@ impl RegionServer {
 
     async fn back_up(&self, mut ask: BackUp, context: Context) -> Result<Vec<u8>, Refusal> {
         let elsewhere = self.admit(&mut ask, context).await?;
+        let ended = self.ended_elsewhere(&ask, context).await;
+        if !ended.is_empty() {
+            return Ok(codec::encode(&BackupOrders { delete: ended, ..BackupOrders::default() }));
+        }
         let answer = self.exchange(ask, context).await?;
         let is_done = answer == codec::encode(&BackupOrders::default());
         elsewhere.filter(|_| is_done).map_or(Ok(answer), Err)
@@ -112,6 +116,27 @@ impl RegionServer {
             }
             (true, false) => Err(elsewhere),
         }
+    }
+
+    /// Returns the keys of the trips that a phone wants to bring back, although another region has
+    /// ended them. A changed app can keep an old copy, and would be paid for the ride again. A region
+    /// that does not respond is taken as lost.
+    async fn ended_elsewhere(&self, ask: &BackUp, context: Context) -> Vec<BackupKey> {
+        let mut ended = Vec::new();
+        for (trip, values) in ask.values.iter().filter(|_| self.service.store.table().is_set()) {
+            let under_way = || values.iter().filter(|(key, _)| !key.over);
+            // Only a copy that opens causes requests to other regions.
+            let opens = |(key, value): &(BackupKey, Vec<u8>)| {
+                self.service.vault.open(ask.driver, key, value).is_some()
+            };
+            if under_way().any(opens)
+                && !self.may_know(*trip, context).await
+                && self.service.is_over_elsewhere(ask.driver, *trip).await
+            {
+                ended.extend(under_way().map(|(key, _)| key.clone()));
+            }
+        }
+        ended
     }
 
     /// Returns false if this region does not know a trip.

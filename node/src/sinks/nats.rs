@@ -24,18 +24,17 @@ use proto::api::Event;
 use proto::units::{Clock, MonoMs};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// An idle connection is closed after this time, in milliseconds. The server checks it every two
 /// minutes, and nobody would answer.
 const IDLE_MAX_MS: u64 = 60_000;
 
-/// Where a server is, and how to connect.
-pub(super) struct Server {
-    /// Host and port.
-    pub(super) address: String,
-    /// The name in its certificate.
-    pub(super) name: ServerName<'static>,
+/// Where the servers of a NATS cluster are, and how to connect.
+pub(super) struct Servers {
+    /// Host and port of each server, and the name in its certificate.
+    pub(super) hosts: Vec<(String, ServerName<'static>)>,
     /// Whether the connection must be encrypted. If the server demands it, it is in any case.
     pub(super) encrypted: bool,
     pub(super) tls: Arc<ClientConfig>,
@@ -44,15 +43,18 @@ pub(super) struct Server {
 
 /// A stream of NATS JetStream. The subjects are `hansom.<topic>.<partition>`.
 pub(super) struct Nats {
-    server: Server,
+    servers: Servers,
+    /// The number of connections that were begun. Each goes to the next server, so one that hangs
+    /// is not the first again.
+    opened: AtomicUsize,
     clock: Arc<dyn Clock>,
     /// Connections that are not in use, with the time of their last use.
     idle: Mutex<Vec<(Connection, MonoMs)>>,
 }
 
 impl Nats {
-    pub(super) const fn new(server: Server, clock: Arc<dyn Clock>) -> Self {
-        Self { server, clock, idle: Mutex::new(Vec::new()) }
+    pub(super) const fn new(servers: Servers, clock: Arc<dyn Clock>) -> Self {
+        Self { servers, opened: AtomicUsize::new(0), clock, idle: Mutex::new(Vec::new()) }
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<(Connection, MonoMs)>> {
@@ -66,10 +68,24 @@ impl Nats {
         idle.pop().map(|(connection, _)| connection)
     }
 
+    /// Connects to the first server that accepts, in turn.
+    async fn open(&self) -> Result<Connection, SinkError> {
+        let hosts = &self.servers.hosts;
+        let mut last = failed("the address has no server");
+        for _ in hosts {
+            let host = &hosts[self.opened.fetch_add(1, Ordering::Relaxed) % hosts.len()];
+            match Connection::open(&self.servers, host).await {
+                Ok(connection) => return Ok(connection),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
+    }
+
     async fn publish(&self, message: &Event) -> Result<(), SinkError> {
         let mut connection = match self.take_idle() {
             Some(connection) => connection,
-            None => Connection::open(&self.server).await?,
+            None => self.open().await?,
         };
         let id = message.event_id;
         let subject = format!("hansom.{}.{}", message.event_type, id.partition.0);

@@ -10,7 +10,7 @@ mod tls;
 pub(super) use address::config;
 
 use super::target::{Sink, SinkError, failed};
-use crate::http_client::cause;
+use crate::outside::cause;
 use ledger::BoxFuture;
 use proto::EventId;
 use proto::api::Event;

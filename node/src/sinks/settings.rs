@@ -1,7 +1,7 @@
 //! The file of `--sinks`: a JSON list of sinks. Secrets are in files of their own.
 
 use super::kafka::{Kafka, Mechanism};
-use super::nats::{Credentials, Nats, Server};
+use super::nats::{Credentials, Nats, Servers};
 use super::postgres::{self, Postgres};
 use super::target::{MAIL, Sink, Start, Target};
 use super::tls;
@@ -187,21 +187,30 @@ fn host_and_port(text: &str, port: u16) -> Result<(String, String), String> {
     Ok((host.trim_matches(['[', ']']).to_owned(), address))
 }
 
-fn tls_settings() -> Result<Arc<rustls::ClientConfig>, String> {
-    tls::client().map_err(|error| format!("cannot use TLS: {error}"))
+/// Takes `sslrootcert` out of the address of a database, because the client library does not know
+/// it. Returns the rest and the file. As in libpq, the value `system` names no file.
+fn without_authority(address: &str) -> (String, Option<PathBuf>) {
+    let Some((base, query)) = address.split_once('?') else { return (address.to_owned(), None) };
+    let (own, rest): (Vec<_>, Vec<_>) =
+        query.split('&').partition(|it| it.starts_with("sslrootcert="));
+    let file = own.last().and_then(|it| it.split_once('=')).map(|(_, file)| file);
+    (format!("{base}?{}", rest.join("&")), file.filter(|file| *file != "system").map(PathBuf::from))
 }
 
-fn nats(address: &str, secret: Option<Secret>) -> Result<Server, String> {
+fn nats(address: &str, secret: Option<Secret>) -> Result<Servers, String> {
     let (encrypted, rest) = without_scheme(address, "nats", "tls")?;
-    let (host, address) = host_and_port(rest, NATS_PORT)?;
+    let host = |text| {
+        let (host, address) = host_and_port(text, NATS_PORT)?;
+        Ok((address, ServerName::try_from(host).map_err(|error| format!("address: {error}"))?))
+    };
+    let hosts = rest.split(',').map(host).collect::<Result<_, String>>()?;
     let credentials = match secret {
         Some(secret) => {
             Credentials::parse(&secret.0).map_err(|error| format!("credentials {error}"))?
         }
         None => Credentials::None,
     };
-    let name = ServerName::try_from(host).map_err(|error| format!("address: {error}"))?;
-    Ok(Server { address, name, encrypted, tls: tls_settings()?, credentials })
+    Ok(Servers { hosts, encrypted, tls: tls::client(None)?, credentials })
 }
 
 fn kafka(address: &str, secret: Option<Secret>, mechanism: Mechanism) -> Result<Kafka, String> {
@@ -210,7 +219,7 @@ fn kafka(address: &str, secret: Option<Secret>, mechanism: Mechanism) -> Result<
         rest.split(',').map(|one| Ok(host_and_port(one, KAFKA_PORT)?.1)).collect();
     let user = secret.map(user_and_password).transpose()?;
     let sasl = user.map(|(user, password)| mechanism.of(&user, &password));
-    let tls = encrypted.then(tls_settings).transpose()?;
+    let tls = encrypted.then(|| tls::client(None)).transpose()?;
     Ok(Kafka::new(brokers?, tls, sasl))
 }
 
@@ -226,7 +235,9 @@ fn postgres(
     clock: Arc<dyn Clock>,
 ) -> Result<Postgres, String> {
     let user = secret.map(user_and_password).transpose()?;
-    Ok(Postgres::new(postgres::config(address, user)?, tls_settings()?, clock))
+    let (address, authority) = without_authority(address);
+    let tls = tls::client(authority.as_deref())?;
+    Ok(Postgres::new(postgres::config(&address, user)?, tls, clock))
 }
 
 fn webhook(
@@ -273,11 +284,11 @@ mod tests {
         let user = file("ada:secret\n");
         let all = parsed(&json!([
             { "name": "bus", "kind": "nats", "address": "nats://127.0.0.1" },
-            { "name": "cloud", "kind": "nats", "address": "tls://nats.example.com:443",
+            { "name": "cloud", "kind": "nats", "address": "tls://a.example.com:443,b.example.com",
               "credentials": user.path() },
             { "name": "log", "kind": "kafka", "address": "kafkas://a.example.com,b.example.com:9093",
               "credentials": user.path(), "sasl": "scram-sha-512", "start": "oldest" },
-            { "name": "db", "kind": "postgresql", "address": "postgresql://db.example.com/rides",
+            { "name": "db", "kind": "postgresql", "address": "postgresql://db.example.com/rides?sslrootcert=system",
               "credentials": user.path() },
             { "name": "hook", "kind": "webhook", "address": "https://example.com/hook",
               "credentials": secret.path(), "topics": ["trip.completed", "payment.paid"] },
@@ -307,6 +318,10 @@ mod tests {
             (json!({ "credentials": "/nowhere" }), "/nowhere"),
             (json!({ "kind": "kafka" }), "kafka:// or kafkas://"),
             (json!({ "kind": "postgresql" }), "postgresql://"),
+            (
+                json!({ "kind": "postgresql", "address": "postgresql://a.b?sslrootcert=/nowhere" }),
+                "sslrootcert /nowhere",
+            ),
             (
                 json!({ "kind": "postgresql", "address": "postgresql://ada:s3cret@a.b" }),
                 "must not have a password",

@@ -2,14 +2,14 @@
 
 use super::target::{Sink, SinkError, failed};
 use crate::config::Secret;
-use crate::http_client::{builder, cause};
+use crate::outside::{Caller, Response, Verdict, builder};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use ledger::BoxFuture;
 use proto::api::Event;
 use proto::units::Clock;
-use reqwest::{Client, StatusCode, Url};
+use reqwest::{Client, Url};
 use sha2::Sha256;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,9 +17,18 @@ use std::time::Duration;
 /// How long a receiver may take. The sender gives up a little later.
 const WITHIN: Duration = Duration::from_secs(9);
 
+/// The longest pause after `Retry-After`.
+const PAUSE_MAX: Duration = Duration::from_mins(10);
+/// The longest body of a response that is read, in bytes.
+const BODY_MAX: usize = 64 << 10;
+/// The statuses with which a receiver refuses one message: it is malformed, too large, or can't be
+/// processed.
+const ABOUT_THE_MESSAGE: [u16; 3] = [400, 413, 422];
+
 /// A receiver of webhooks.
 pub(super) struct Webhook {
     client: Client,
+    caller: Caller,
     url: Url,
     /// The keys. Two are in use while one replaces the other.
     keys: Vec<Vec<u8>>,
@@ -38,7 +47,8 @@ impl Webhook {
         keys: Vec<Vec<u8>>,
         clock: Arc<dyn Clock>,
     ) -> reqwest::Result<Self> {
-        Ok(Self { client: builder(&url, WITHIN).build()?, url, keys, clock })
+        let caller = Caller::new(BODY_MAX, PAUSE_MAX);
+        Ok(Self { client: builder(&url, WITHIN).build()?, caller, url, keys, clock })
     }
 
     async fn post(&self, message: &Event) -> Result<(), SinkError> {
@@ -55,8 +65,7 @@ impl Webhook {
             .header("webhook-timestamp", at_s)
             .header("webhook-signature", signatures.join(" "))
             .body(body);
-        let answer = request.send().await.map_err(|error| SinkError::Failed(cause(&error)))?;
-        judge(answer.status())
+        judge(&self.caller.call(request).await.map_err(failed)?)
     }
 }
 
@@ -79,15 +88,18 @@ impl Sink for Webhook {
     }
 }
 
-/// Returns what a status means. The statuses of overload and of timeouts say nothing about the
-/// message. 401 and 403 refuse the nodes, for example while the receiver has another secret. All
-/// messages of that time would be lost.
-fn judge(status: StatusCode) -> Result<(), SinkError> {
-    let is_temporary = [401, 403, 408, 425, 429].contains(&status.as_u16());
-    match status {
-        _ if status.is_success() => Ok(()),
-        _ if status.is_client_error() && !is_temporary => Err(SinkError::Rejected(status.as_u16())),
-        _ => Err(SinkError::Failed(format!("status {status}"))),
+/// Returns what a response means. Most statuses say nothing about the message: a proxy responds
+/// with 404 while the receiver restarts, and 401 refuses the nodes while the receiver has another
+/// secret. If they counted as refusals, all messages of that time would be lost.
+fn judge(response: &Response) -> Result<(), SinkError> {
+    let is_own =
+        |it: &Response| it.status < 300 || !it.is_page && ABOUT_THE_MESSAGE.contains(&it.status);
+    match response.verdict(is_own) {
+        Verdict::Success => Ok(()),
+        Verdict::Refused => Err(SinkError::Rejected(response.status)),
+        Verdict::NotExecuted | Verdict::Unknown => {
+            Err(failed(format!("status {}", response.status)))
+        }
     }
 }
 
@@ -118,11 +130,13 @@ mod tests {
 
     #[test]
     fn only_some_statuses_are_about_the_message() {
-        let of = |status| judge(StatusCode::from_u16(status).unwrap());
+        let of = |status| judge(&Response::new(status, b""));
         assert_eq!([200, 202, 204].map(of), [Ok(()), Ok(()), Ok(())]);
-        assert_eq!([400, 410, 422].map(of), [400, 410, 422].map(|s| Err(SinkError::Rejected(s))));
-        for status in [302, 401, 403, 408, 425, 429, 500, 503] {
+        assert_eq!([400, 413, 422].map(of), [400, 413, 422].map(|s| Err(SinkError::Rejected(s))));
+        for status in [302, 401, 403, 404, 408, 410, 425, 429, 500, 503] {
             assert!(matches!(of(status), Err(SinkError::Failed(_))), "{status}");
         }
+        let of_proxy = judge(&Response::new(400, b"<html>Bad Request</html>"));
+        assert!(matches!(of_proxy, Err(SinkError::Failed(_))));
     }
 }

@@ -2,16 +2,13 @@
 //! are safe, and they ask for help or do not answer.
 
 use super::table::Known;
-use super::{Sos, SosCaller};
-use actors::notice::described;
+use super::{Origin, Sender, Sos, SosCaller, records};
 use actors::runtime::deps::{Alarm, Alarms};
 use actors::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::{Code, Refusal};
 use proto::record::contact::Private;
-use proto::record::incident::{
-    Caller, DETAIL_MAX, Entry, EntryKey, EntryKind, Fix, PHONE, Raised, cut,
-};
+use proto::record::incident::{Caller, Entry, EntryKey, EntryKind, Fix, PHONE, Raised};
 use proto::record::party::Party;
 use proto::slot::frozen_hash;
 use proto::{IncidentId, TripId};
@@ -87,17 +84,18 @@ impl Sos {
             return Err(Refusal::new(Code::RateLimited, detail));
         }
         let key = EntryKey { incident: id, source: PHONE, n: 0 };
-        let kind = EntryKind::Raised(Box::new(raised(alarm)));
-        let entry = Entry { key, at: self.clock.wall(), kind };
-        match self.take(id, vec![entry], caller).await? {
+        let (raised, records) = raised(alarm);
+        let entry = Entry { key, at: self.clock.wall(), kind: EntryKind::Raised(Box::new(raised)) };
+        let sender = Sender { caller, origin: Origin::Cluster(Box::new(records)) };
+        match self.take(id, vec![entry], sender).await? {
             0 => Err(Refusal::new(Code::Retry, "no disk has confirmed it in time")),
             _ => Ok(id),
         }
     }
 }
 
-/// Returns the tap with what the cluster knows of the ride.
-fn raised(alarm: Alarm) -> Raised {
+/// Returns the tap, and what the cluster knows of the ride.
+fn raised(alarm: Alarm) -> (Raised, Caller) {
     let Alarm { trip, car, sign, wants_help, contacts, language } = alarm;
     let answer = match wants_help {
         true => "The rider asks for help.",
@@ -110,23 +108,10 @@ fn raised(alarm: Alarm) -> Raised {
         Some(Sign::Stopped) => " The car stands still on the way.",
         None => "",
     };
-    let detail = |text: &str| cut(text, DETAIL_MAX).to_owned();
-    let vehicle = &trip.driver_card.vehicle;
-    let caller = Caller {
-        name: Private(detail(&trip.rider_card.name)),
-        phone: trip.rider_card.phone.unwrap_or_default(),
-        other_name: Private(detail(&trip.driver_card.name)),
-        trip: trip.id.to_string(),
-        vehicle: detail(&described(vehicle)),
-        plate: detail(&vehicle.plate),
-        destination: Private(detail(&trip.destination.address)),
-        language,
-        contacts,
-    };
-    Raised {
+    let raised = Raised {
         fix: car.map(|car| Fix { point: car.point, accuracy_m: car.accuracy_m }),
-        caller: Some(caller),
         text: Private(format!("{answer}{why}")),
         ..Raised::default()
-    }
+    };
+    (raised, Caller { language, contacts, ..records::of_trip(&trip, Party::Rider(trip.rider)) })
 }

@@ -1,23 +1,18 @@
 //! The adapter for dispatch centres with an HTTP interface, and for other systems that take the
 //! same requests. Most centres need a gateway that translates them.
 
-use crate::channel::{Channel, Delivered, Failed, Notice};
+use crate::channel::{Channel, Delivered, Failed, Notice, http};
 use crate::config::Secret;
-use crate::http_client;
+use crate::outside::{self, Caller};
 use ledger::BoxFuture;
-use reqwest::{Client, StatusCode, Url};
+use reqwest::{Client, Url};
 use std::time::Duration;
 
 /// How long an attempt may take, so that a repeat begins within the 5 s that a centre has.
 pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
-/// Answers of this kind are refusals for good, except for these.
-const TEMPORARY: [StatusCode; 4] = [
-    StatusCode::REQUEST_TIMEOUT,
-    StatusCode::CONFLICT,
-    StatusCode::TOO_EARLY,
-    StatusCode::TOO_MANY_REQUESTS,
-];
+/// The longest pause after `Retry-After`. By then, an agent is asked to call the centre.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// A system that takes over incidents by `POST`.
 #[derive(Debug, Clone)]
@@ -27,13 +22,15 @@ pub(super) struct Centre {
     url: Url,
     token: Option<Secret>,
     client: Client,
+    caller: Caller,
 }
 
 impl Centre {
     /// Creates the client of a centre.
     pub(super) fn new(name: &str, url: Url, token: Option<Secret>) -> reqwest::Result<Self> {
-        let client = http_client::builder(&url, ANSWER_WITHIN).build()?;
-        Ok(Self { name: name.to_owned(), url, token, client })
+        let client = outside::builder(&url, ANSWER_WITHIN).build()?;
+        let caller = Caller::new(http::ANSWER_MAX, PAUSE_MAX);
+        Ok(Self { name: name.to_owned(), url, token, client, caller })
     }
 }
 
@@ -49,17 +46,13 @@ impl Channel for Centre {
                 Some(Secret(token)) => request.bearer_auth(token),
                 None => request,
             };
-            let answer = request.json(&notice.incident).send().await.map_err(|error| {
-                let why = http_client::cause(&error);
-                if error.is_connect() { Failed::NotSent(why) } else { Failed::Unanswered(why) }
-            })?;
-            let status = answer.status();
-            if status.is_success() {
-                Ok(Delivered::Confirmed)
-            } else if status.is_client_error() && !TEMPORARY.contains(&status) {
-                Err(Failed::Refused(status.to_string()))
-            } else {
-                Err(Failed::Unanswered(status.to_string()))
+            let response = self.caller.call(request.json(&notice.incident)).await?;
+            // Centres share no format of errors. A refusal delays the next try by a minute, so it
+            // counts as the centre's own only if it is JSON.
+            match (http::is_taken(&response), response.json.is_null()) {
+                (true, _) => Ok(Delivered::Confirmed),
+                (false, true) => Err(http::failure(&response, "")),
+                (false, false) => Err(http::failure(&response, "of the centre")),
             }
         })
     }
@@ -71,6 +64,7 @@ mod tests {
     use crate::channel::Recipient;
     use axum::Router;
     use axum::http::HeaderMap;
+    use axum::http::StatusCode;
     use proto::WallMs;
     use serde_json::{Value, json};
     use std::future::ready;
@@ -88,7 +82,9 @@ mod tests {
             let body = serde_json::from_str(&body).unwrap();
             let mut taken = requests.lock().unwrap();
             taken.push((header("idempotency-key"), header("authorization"), body));
-            ready(StatusCode::from_u16(statuses[taken.len() - 1]).unwrap())
+            let status = statuses[taken.len() - 1];
+            let body = if status == 404 { "404 page not found" } else { "{}" };
+            ready((StatusCode::from_u16(status).unwrap(), body))
         });
         let door = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/in", door.local_addr().unwrap());
@@ -98,14 +94,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_success_is_a_confirmation_and_a_refusal_is_final() {
-        let (url, taken) = centre(&[201, 503, 429, 422]).await;
+        let (url, taken) = centre(&[201, 503, 429, 404, 422]).await;
         let centre = Centre::new("city", url, Some(Secret::new("t"))).unwrap();
         let mut notice =
             Notice::new(Recipient::Centre("city".into()), "en", String::new(), WallMs(1));
         notice.incident = Some(json!({ "incident_id": "sos_1" }));
         let deliver = async || centre.deliver("sos_1/0", &notice).await;
         assert_eq!(deliver().await, Ok(Delivered::Confirmed));
-        for may_repeat in [true, true, false] {
+        for may_repeat in [true, true, true, false] {
             assert_eq!(deliver().await.unwrap_err().may_repeat(), may_repeat);
         }
         let taken = taken.lock().unwrap();

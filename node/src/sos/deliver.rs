@@ -4,18 +4,19 @@
 use super::Sos;
 use super::centre::ANSWER_WITHIN;
 use super::settings::Reach;
-use super::table::Table;
+use super::table::{Known, Table};
 use crate::channel::{Channel, Delivered, Failed, Notice, Recipient, Service};
 use actors::fault::Fault;
 use actors::incident::contacts::InformedContacts;
 use actors::incident::escalation::{Due, due, is_mine, order};
+use actors::incident::{self, State, is_anonymous, lacks_records, state};
 use proto::record::Phone;
 use proto::record::incident::{
     Action, DETAIL_MAX, Delivery, DeliveryOutcome, EntryKind, Incident, Turn, cut,
 };
 use proto::{IncidentId, MonoMs, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -23,6 +24,9 @@ use tokio::time::timeout;
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The pauses after failures, in milliseconds. The last one repeats.
 const PAUSES_MS: [u64; 4] = [1_000, 2_000, 4_000, 5_000];
+/// How long the first messages wait for the records of the caller, in milliseconds. They usually
+/// take a few. After that time, the other nodes read them too.
+const RECORDS_WAIT_MS: u64 = 500;
 /// The pause after a refusal. An operator may correct the settings meanwhile.
 const REFUSED_MS: u64 = 60_000;
 /// How long a message is of use, in milliseconds. A service does not deliver it later.
@@ -64,11 +68,26 @@ fn look(sos: &Arc<Sos>) {
     let mut all = Vec::new();
     let mut open = BTreeSet::new();
     let table = sos.store.table();
+    let representative = representative(&table);
+    let mut unread = Vec::new();
     for (id, known) in table.open() {
         open.insert(id);
         let order = order(id, &live);
-        for due in due(&known.incident, &recipients, known.seen.ages(now)) {
-            let accepted = known.seen.accepted;
+        let ages = known.seen.ages(now);
+        let accepted = known.seen.accepted;
+        let lacks_records = sos.reads_records() && lacks_records(&known.incident);
+        let verified_ms = ages.verified_ms.unwrap_or(0);
+        if lacks_records && (accepted || verified_ms >= RECORDS_WAIT_MS) {
+            unread.push(id);
+        }
+        if lacks_records && verified_ms < RECORDS_WAIT_MS {
+            continue; // the first messages should have name and plate
+        }
+        let is_spoken_for = is_anonymous(&known.incident) && Some(id) != representative;
+        for due in due(&known.incident, &recipients, ages) {
+            if is_spoken_for && due.action == Action::InformSupport {
+                continue;
+            }
             let is_left = sos.faults.make(Fault::SosNoTakeover) && !accepted;
             let can = due.action != Action::InformContact || sos.has(Service::Sms);
             if can && !is_left && is_mine(&known.incident, &due, sos.node(), accepted, &order) {
@@ -77,10 +96,12 @@ fn look(sos: &Arc<Sos>) {
         }
     }
     sos.metrics.sos.open_incidents.set(crate::metrics::gauge(open.len()));
+    sos.metrics.sos.anonymous_incidents.set(crate::metrics::gauge(table.anonymous()));
     let mut attempts = sos.attempts();
     attempts.retain(|(id, ..), _| open.contains(id));
     let all = within_limits(all, &table, &attempts, sos.clock.wall());
     drop(table);
+    read_records(sos, &unread, now);
     for (id, due) in all {
         let attempt = Attempt { failures: 0, next_at: Some(now) };
         let attempt = attempts.entry(job(id, &due)).or_insert(attempt);
@@ -88,6 +109,40 @@ fn look(sos: &Arc<Sos>) {
             attempt.next_at = None;
             tokio::spawn(act(Arc::clone(sos), id, due));
         }
+    }
+}
+
+/// Returns the anonymous incident whose messages to support stand for all anonymous ones. Otherwise
+/// a stranger could ring the phones of staff a thousand times. It stays the same until an agent
+/// takes it over, and then the next one follows.
+fn representative(table: &Table) -> Option<IncidentId> {
+    let waiting = table.open().filter(|(_, known)| {
+        is_anonymous(&known.incident) && state(&known.incident) == State::Open
+    });
+    let rank = |(id, known): &(IncidentId, &Known)| {
+        let mut deliveries = known.incident.deliveries.keys();
+        (!deliveries.any(|(action, _)| *action == Action::InformSupport), *id)
+    };
+    waiting.min_by_key(rank).map(|(id, _)| id)
+}
+
+/// Starts to read the records of callers, unless that is under way or has just failed.
+fn read_records(sos: &Arc<Sos>, unread: &[IncidentId], now: MonoMs) {
+    let mut lookups = sos.lookups.lock().unwrap_or_else(PoisonError::into_inner);
+    lookups.retain(|id, next_at| next_at.is_none() || unread.contains(id));
+    for id in unread.iter().copied() {
+        let next_at = lookups.entry(id).or_insert(Some(now));
+        if next_at.take_if(|at| *at <= now).is_none() {
+            continue;
+        }
+        let sos = Arc::clone(sos);
+        tokio::spawn(async move {
+            if let Err(refusal) = Arc::clone(&sos).add_records(id).await {
+                tracing::debug!(incident = %id, %refusal, "cannot read the records of a caller yet");
+            }
+            let next_at = sos.clock.mono().plus_ms(PAUSES_MS[0]);
+            sos.lookups.lock().unwrap_or_else(PoisonError::into_inner).insert(id, Some(next_at));
+        });
     }
 }
 
@@ -217,10 +272,13 @@ fn notice(
     action: Action,
     recipient: Recipient,
 ) -> Notice {
-    let language = incident.caller.as_ref().map_or("", |caller| caller.value.language.as_str());
-    let language = if language.is_empty() { "en" } else { language };
+    let language = incident::caller(incident).map(|caller| caller.language).unwrap_or_default();
+    let language = if language.is_empty() { "en" } else { &language };
     let text = sos.text(id, incident, action);
     let mut notice = Notice::new(recipient, language, text, sos.clock.wall().plus_ms(VALID_MS));
+    if action == Action::InformContact {
+        notice.budget = crate::channel::Budget::Contacts;
+    }
     notice.title = "Emergency".to_owned();
     notice.data = [("notice", "emergency".to_owned()), ("incident_id", id.to_string())].into();
     if matches!(notice.recipient, Recipient::Centre(_)) {

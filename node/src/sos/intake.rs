@@ -8,7 +8,7 @@ use actors::incident::State;
 use proto::api::{SosCaller, SosEntry, SosPosition, SosRaised};
 use proto::record::contact::{EMERGENCY_MAX, EmergencyContact, Private};
 use proto::record::incident::{
-    Caller, DETAIL_MAX, Entry, EntryKey, EntryKind, Fix, PHONE, Raised, TEXT_MAX, cut,
+    Caller, DETAIL_MAX, Entry, EntryKey, EntryKind, Fix, PHONE, Raised, TEXT_MAX, UNVERIFIED, cut,
 };
 use proto::record::party::Phone;
 use proto::slot::frozen_hash;
@@ -45,6 +45,26 @@ pub(super) fn entries(
     }
 }
 
+/// Returns an entry as one of a sender who is not the caller. It keeps its position, and its words
+/// become a short text that says where it comes from. A tap does not count as one, because it would
+/// inform the centres and the contacts again.
+pub(super) fn unverified(entry: Entry) -> Entry {
+    let Entry { key, at, kind } = entry;
+    let marked = |text: &str| private(&format!("Unverified sender: {text}"), DETAIL_MAX);
+    let note = |text: &str| EntryKind::Note { agent: None, text: marked(text) };
+    let kind = if let EntryKind::Raised(raised) = kind {
+        raised.fix.map_or_else(|| note("has pressed the emergency button."), EntryKind::Position)
+    } else if let EntryKind::Note { text, .. } = kind {
+        note(&text.0)
+    } else if kind == EntryKind::Safe {
+        note("says that the caller is safe.")
+    } else {
+        kind
+    };
+    let source = if key.source == PHONE { UNVERIFIED } else { key.source };
+    Entry { key: EntryKey { source, ..key }, at, kind }
+}
+
 /// Returns true if an entry without a valid number counts as a tap. While the incident is open,
 /// support knows of it. After the closing, a late position must not open it again.
 fn may_be_tap(item: &Value, state: Option<State>) -> bool {
@@ -63,7 +83,7 @@ fn has(item: &Value, field: &str) -> bool {
 
 /// Returns the entry of a text without a valid number.
 fn odd(incident: IncidentId, text: &str, at: WallMs, is_tap: bool) -> Entry {
-    let source = frozen_hash(&[&[u8::from(!is_tap)], text.as_bytes()].concat()).max(PHONE + 1);
+    let source = frozen_hash(&[&[u8::from(!is_tap)], text.as_bytes()].concat()).max(UNVERIFIED + 1);
     let text = private(text, TEXT_MAX);
     let kind = match is_tap {
         true => EntryKind::Raised(Box::new(Raised { text, ..Raised::default() })),
@@ -77,7 +97,7 @@ fn odd(incident: IncidentId, text: &str, at: WallMs, is_tap: bool) -> Entry {
 fn entry(incident: IncidentId, item: &Value, now: WallMs) -> Option<Entry> {
     let (numbered, _) = lenient::read::<SosEntry>(&json!({ "n": item.get("n")? }))?;
     let n = Some(numbered.n).filter(|n| *n <= NUMBER_MAX)?;
-    let (read, is_complete) = lenient::read::<SosEntry>(item).unwrap_or_default();
+    let (read, is_complete) = lenient::read::<SosEntry>(&shortened(item)).unwrap_or_default();
     let at = if read.at_ms > 0 { WallMs(read.at_ms) } else { now };
     // Support reads what the node cannot.
     let text = || private(&item.to_string(), TEXT_MAX);
@@ -92,6 +112,16 @@ fn entry(incident: IncidentId, item: &Value, now: WallMs) -> Option<Entry> {
         kind => kind.unwrap_or_else(|| EntryKind::Note { agent: None, text: text() }),
     };
     Some(Entry { key: EntryKey { incident, source: PHONE, n }, at, kind })
+}
+
+/// Returns an entry without the contacts that nobody would inform. An address book full of odd
+/// values would otherwise use up the repairs, and cost the position.
+fn shortened(item: &Value) -> Value {
+    let mut item = item.clone();
+    if let Some(Value::Array(contacts)) = item.pointer_mut("/raised/caller/contacts") {
+        contacts.truncate(2 * EMERGENCY_MAX);
+    }
+    item
 }
 
 fn kind(entry: SosEntry) -> Option<EntryKind> {

@@ -14,15 +14,15 @@ mod limits;
 
 pub(super) use limits::is_full;
 
-use super::SosCaller;
 use super::table::{Known, Table};
+use super::{Origin, Sender, SosCaller};
 use actors::fault::{Fault, Faults};
 use actors::incident::{self, retention};
 use ledger::replicated::{Journal, JournalFailed};
 use ledger::{Batch, Pair, Store, StoreError, TaskMonitor};
 use proto::code::{Code, Refusal};
 use proto::codec::CodecError;
-use proto::record::incident::{Entry, EntryKey, EntryKind, Incident, Numbers, PHONE};
+use proto::record::incident::{Entry, EntryKey, EntryKind, Incident, Numbers, PHONE, UNVERIFIED};
 use proto::units::Clock;
 use proto::{IncidentId, codec};
 use std::collections::{BTreeMap, BTreeSet};
@@ -196,8 +196,8 @@ impl IncidentStore {
         let writing = write_in_order(journal.clone(), writes);
         tokio::spawn(monitor.must_not_panic("store of emergencies", writing));
         let table = Mutex::new(Table::new(stored, clock.mono()));
-        // The phone has source 0.
-        Self { table, queue, journal, source: source.max(1), clock, faults }
+        // The sources up to that one are those of phones.
+        Self { table, queue, journal, source: source.max(UNVERIFIED + 1), clock, faults }
     }
 
     /// Returns the random number that names the entries of this node.
@@ -261,30 +261,45 @@ impl IncidentStore {
         Ok(self.commit(&mut self.table(), place, entries, false, held))
     }
 
-    /// Adds entries that a phone has sent to this node, and drops those without room. `caller` is
-    /// who proves to be behind the phone. Returns the added entries, with one about the caller if
-    /// that is new. Refuses a new incident if too many are open.
+    /// Refuses a sender who may begin no further incident.
+    pub(super) fn admit(&self, sender: &Sender) -> Result<(), Refusal> {
+        limits::admit(&self.table(), sender, self.faults).map(drop)
+    }
+
+    /// Adds entries that a phone has sent to this node, and drops those without room. Returns the
+    /// added entries, with one about the caller if that is new. Refuses a new incident if too many are open.
     pub(super) async fn accept(
         &self,
         id: IncidentId,
         mut entries: Vec<Entry>,
-        caller: Option<SosCaller>,
+        sender: Sender,
         held: Held,
     ) -> Result<Vec<Entry>, Refusal> {
         let place = self.place().await?;
         let mut table = self.table();
         let known = table.get(id).map(|known| &known.incident);
-        if known.is_none() {
-            limits::admit(&table, caller)?;
+        let beginner = match limits::begins(known, &entries) {
+            true => limits::admit(&table, &sender, self.faults)?,
+            false => None,
+        };
+        if let Some(incident) = known {
+            entries =
+                entries.into_iter().filter_map(|entry| limits::fitted(incident, entry)).collect();
         }
-        entries.retain(|entry| known.is_none_or(|incident| limits::has_room(incident, entry)));
-        if let Some(SosCaller { party }) = caller
+        let mut own = Vec::new();
+        if let Some(SosCaller { party }) = sender.caller
             && limits::may_identify(&table, known, &entries, party)
         {
-            let n = self.next_number(known);
-            entries.push(self.own(id, n, EntryKind::Identified { party }));
+            own.push(EntryKind::Identified { party });
         }
+        if let Origin::Cluster(caller) = sender.origin {
+            own.push(EntryKind::Records { taps: 1, caller });
+        }
+        entries.extend((self.next_number(known)..).zip(own).map(|(n, kind)| self.own(id, n, kind)));
         self.commit(&mut table, place, &entries, true, held);
+        if let Some(beginner) = beginner {
+            table.begun_by(id, beginner);
+        }
         Ok(entries)
     }
 
@@ -460,6 +475,7 @@ mod tests {
     use crate::clock::SystemClock;
     use ledger::MemoryDisk;
     use proto::WallMs;
+    use std::net::IpAddr;
 
     pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -472,6 +488,11 @@ mod tests {
         let clock = Arc::new(SystemClock::starting_at(WallMs(day * DAY_MS)));
         let monitor = TaskMonitor::default();
         IncidentStore::start(journal, stored, source, clock, &monitor, Faults::default())
+    }
+
+    /// Returns a phone on this machine.
+    pub(super) fn sender(caller: Option<SosCaller>) -> Sender {
+        Sender { caller, origin: Origin::Address(IpAddr::from([127, 0, 0, 1]).into()) }
     }
 
     pub(super) fn nobody() -> Held {
@@ -487,7 +508,7 @@ mod tests {
         let known = [entry(0, EntryKind::Raised(Box::default())), entry(1, EntryKind::Safe)];
         let disk = MemoryDisk::default();
         let here = start(&disk, 7, 0);
-        here.accept(id, known.to_vec(), None, nobody()).await.unwrap();
+        here.accept(id, known.to_vec(), sender(None), nobody()).await.unwrap();
         here.stop().await;
 
         let mut store = disk.open();

@@ -1,6 +1,7 @@
 //! The summaries of all incidents in memory, with what this node has seen by its own clock. An
 //! incident takes about 1 KB.
 
+use crate::connections::Source;
 use actors::incident::escalation::{Ages, open_for_ms};
 use actors::incident::{self, State};
 use proto::record::incident::{Entry, EntryKind, Incident, PHONE};
@@ -43,6 +44,17 @@ impl Seen {
 pub(super) struct Known {
     pub(super) incident: Incident,
     pub(super) seen: Seen,
+    /// Who has begun it at this node. It is never stored or sent.
+    beginner: Option<Beginner>,
+}
+
+/// Whom an anonymous incident counts against.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Beginner {
+    /// A rider or driver with a valid token, who has too many open incidents.
+    Party(Party),
+    /// The address of any other request.
+    Address(Source),
 }
 
 impl Known {
@@ -52,7 +64,7 @@ impl Known {
         let open_before_ms = open_for_ms(&incident);
         let seen =
             Seen { open_at: now, open_before_ms, verified_at, heard_at: now, accepted: false };
-        Self { incident, seen }
+        Self { incident, seen, beginner: None }
     }
 
     /// Continues from the last message that support got, if another node has sent it later.
@@ -180,13 +192,29 @@ impl Table {
         }
     }
 
-    /// Returns how many open incidents a party has, or how many open ones nobody has verified.
-    pub(super) fn open_of(&self, party: Option<Party>) -> usize {
-        let counts = |known: &&Known| match party {
-            Some(_) => known.incident.party == party,
-            None => !known.incident.verified,
+    /// Returns how many open incidents a party has.
+    pub(super) fn open_of(&self, party: Party) -> usize {
+        self.open().filter(|(_, known)| known.incident.party == Some(party)).count()
+    }
+
+    /// Returns how many open incidents are anonymous.
+    pub(super) fn anonymous(&self) -> usize {
+        self.open().filter(|(_, known)| incident::is_anonymous(&known.incident)).count()
+    }
+
+    /// Notes who has begun an incident at this node.
+    pub(super) fn begun_by(&mut self, id: IncidentId, beginner: Beginner) {
+        if let Some(known) = self.incidents.get_mut(&id) {
+            known.beginner = Some(beginner);
+        }
+    }
+
+    /// Returns how many open anonymous incidents somebody has begun at this node since its start.
+    pub(super) fn anonymous_of(&self, beginner: Beginner) -> usize {
+        let is_theirs = |known: &Known| {
+            known.beginner == Some(beginner) && incident::is_anonymous(&known.incident)
         };
-        self.open().map(|(_, known)| known).filter(counts).count()
+        self.open().filter(|(_, known)| is_theirs(known)).count()
     }
 }
 
@@ -256,7 +284,7 @@ mod tests {
             false,
             MonoMs(20)
         ));
-        assert_eq!(table.open_of(None), 0);
+        assert_eq!(table.anonymous(), 0);
         let ages = |table: &Table| table.get(id).unwrap().seen.ages(MonoMs(100));
         assert_eq!((ages(&table).open_ms, ages(&table).verified_ms), (90, Some(80)));
         assert!(table.add(&entry(1, 7, 1, closed), false, MonoMs(30)));
@@ -282,7 +310,7 @@ mod tests {
         assert!(table.add(&tap(2, 1), false, MonoMs(0)));
         assert_eq!(open(&table), [1, 2, 3], "a tap after the closing");
         table.remove(IncidentId::from_raw(3));
-        assert_eq!((open(&table), table.open_of(None)), (vec![1, 2], 2));
+        assert_eq!((open(&table), table.anonymous()), (vec![1, 2], 2));
     }
 
     #[test]

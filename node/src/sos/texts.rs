@@ -1,5 +1,9 @@
 //! What people read about an incident: voice tasks of agents, and messages.
 
+use crate::links::defanged;
+use crate::texts::Texts;
+use actors::incident;
+use actors::notice::Message;
 use proto::api::IncidentAddress;
 use proto::record::incident::{Action, Caller, Incident};
 use proto::record::party::Party;
@@ -7,16 +11,25 @@ use proto::{IncidentId, Point};
 
 /// What the texts are made of.
 pub(super) struct Facts<'a> {
-    pub(super) incident: &'a Incident,
+    incident: &'a Incident,
+    caller: Option<Caller>,
     /// The last position and its address.
-    pub(super) place: Option<(Point, &'a IncidentAddress)>,
+    place: Option<(Point, &'a IncidentAddress)>,
     /// The number that agents call in an emergency.
-    pub(super) agent_dial: &'a str,
+    agent_dial: &'a str,
 }
 
-impl Facts<'_> {
-    fn caller(&self) -> Option<&Caller> {
-        self.incident.caller.as_ref().map(|caller| &caller.value)
+impl<'a> Facts<'a> {
+    pub(super) fn new(
+        incident: &'a Incident,
+        place: Option<(Point, &'a IncidentAddress)>,
+        agent_dial: &'a str,
+    ) -> Self {
+        Self { incident, caller: incident::caller(incident), place, agent_dial }
+    }
+
+    pub(super) const fn caller(&self) -> Option<&Caller> {
+        self.caller.as_ref()
     }
 
     /// Returns the name of the caller, or who they are.
@@ -94,20 +107,45 @@ impl Facts<'_> {
         }
     }
 
-    /// Returns the message to an emergency contact.
-    pub(super) fn for_contact(&self) -> String {
-        let who = self.who();
-        let place = self.place();
-        let car = self.car();
-        format!("{who} has pressed the emergency button during a ride, at {place}.{car}")
+    /// Returns the message to an emergency contact, in the language of the caller or else of the
+    /// city. Its values have no words of their own, so that they fit every language.
+    pub(super) fn for_contact(&self, texts: &Texts, city_language: Option<&str>) -> String {
+        let listed = |parts: &[&str]| {
+            let known: Vec<&str> = parts.iter().copied().filter(|part| !part.is_empty()).collect();
+            if known.is_empty() { "?".to_owned() } else { known.join(", ") }
+        };
+        let place = self.place.map_or_else(
+            || listed(&[]),
+            |(at, IncidentAddress { street, plus_code, .. })| {
+                let coordinates = format!("{:.5},{:.5}", at.lat(), at.lng());
+                listed(&[street.as_deref().unwrap_or_default(), plus_code, &coordinates])
+            },
+        );
+        let Caller { vehicle, plate, language, .. } = self.caller.clone().unwrap_or_default();
+        let values = [
+            ("name", self.who().to_owned()),
+            ("place", place),
+            ("car", listed(&[&vehicle, &plate])),
+        ];
+        let locales: Vec<&str> = [language.as_str()].into_iter().chain(city_language).collect();
+        texts.notice(&locales, Message::Emergency, &values.into()).text
     }
 
-    /// Returns the message to a person of the support team.
-    pub(super) fn for_support(&self, id: IncidentId) -> String {
-        let who = self.who();
+    /// Returns the message to a person of the support team. `more` is the number of further
+    /// anonymous incidents, which get no message of their own.
+    pub(super) fn for_support(&self, id: IncidentId, more: usize) -> String {
+        // An anonymous sender must not choose a word of what the phones of staff show.
+        let who = if incident::is_anonymous(self.incident) { "A person" } else { self.who() };
+        let who = defanged(who);
         let needs = if self.incident.verified { "needs" } else { "may need" };
         let place = self.place();
-        format!("Emergency {id}: {who} {needs} help at {place}. Please take over the incident.")
+        let more = match more {
+            0 => String::new(),
+            more => format!(" Further anonymous emergencies are open: {more}."),
+        };
+        format!(
+            "Emergency {id}: {who} {needs} help at {place}. Please take over the incident.{more}"
+        )
     }
 }
 
@@ -137,9 +175,8 @@ mod tests {
             plus_code: "8CHH49XQ+RJR".into(),
         };
         let point = Point::from_degrees(41.149_6, -8.611).unwrap();
-        let task = |incident: &Incident, place, action| {
-            Facts { incident, place, agent_dial: "112" }.task(action)
-        };
+        let task =
+            |incident: &Incident, place, action| Facts::new(incident, place, "112").task(action);
         let (dial, read) = task(&incident, Some((point, &address)), Action::CallCentre);
         assert_eq!(dial, "112");
         assert_eq!(

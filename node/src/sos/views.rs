@@ -52,7 +52,7 @@ pub(super) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) ->
     let current = incident::state(incident);
     let address = incident.fix.as_ref().map(|fix| (context.address)(fix.value.point));
     let place = incident.fix.as_ref().map(|fix| fix.value.point).zip(address.as_ref());
-    let facts = Facts { incident, place, agent_dial: context.agent_dial };
+    let facts = Facts::new(incident, place, context.agent_dial);
     let tasks = incident::tasks(incident).into_iter().filter_map(|(action, _)| {
         let (dial, read) = facts.task(action);
         Some(api::IncidentTask { task: action.task()?, dial, read })
@@ -70,7 +70,7 @@ pub(super) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) ->
         verified: incident.verified,
         silent: incident.silent,
         safe: incident::is_safe(incident),
-        name: incident.caller.as_ref().map_or(String::new(), |it| it.value.name.0.clone()),
+        name: facts.caller().map_or(String::new(), |caller| caller.name.0.clone()),
         rider_id: match incident.party {
             Some(Party::Rider(rider)) => Some(rider),
             Some(Party::Driver(_)) | None => None,
@@ -81,6 +81,7 @@ pub(super) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) ->
         },
         agent: decision.map(|decision| decision.agent.clone()),
         position: incident.fix.as_ref().map(position),
+        unverified_position: incident.unverified_fix.as_ref().map(position),
         tasks: tasks.collect(),
         address,
     }
@@ -131,13 +132,16 @@ pub(super) fn details(
                 taps,
                 reason,
             }),
-            EntryKind::Position(_) | EntryKind::Safe | EntryKind::Identified { .. } => {}
+            EntryKind::Position(_)
+            | EntryKind::Safe
+            | EntryKind::Identified { .. }
+            | EntryKind::Records { .. } => {}
         }
     }
     notes.retain(|note| !note.text.is_empty());
     api::IncidentDetails {
         incident: row(id, incident, context),
-        caller: incident.caller.as_ref().map(|it| caller(&it.value)),
+        caller: incident::caller(incident).as_ref().map(caller),
         battery_pct: incident.battery_pct.as_ref().map(|it| it.value),
         notes: last(notes),
         deliveries: last(deliveries),
@@ -177,6 +181,7 @@ pub(super) fn point(entry: &Entry) -> Option<api::IncidentPoint> {
         EntryKind::Note { .. }
         | EntryKind::Safe
         | EntryKind::Identified { .. }
+        | EntryKind::Records { .. }
         | EntryKind::Delivery(_)
         | EntryKind::Acknowledged { .. }
         | EntryKind::Closed { .. } => None,

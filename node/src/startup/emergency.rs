@@ -5,7 +5,7 @@ use super::{PriorityThreads, StartError, Storage};
 use crate::auth::Verifier;
 use crate::config::Config;
 use crate::http::server::ClientListener;
-use crate::http::sos::{CONNECTIONS_MAX, SosApp, SosParts, listener};
+use crate::http::sos::{CONNECTIONS_MAX, SosApp, SosParts, SosRates, listener};
 use crate::net::{Listener, Net};
 use crate::sos::{self, Sos, SosDeps};
 use crate::startup::listeners::{address, bind};
@@ -62,10 +62,12 @@ impl Emergency {
         let app = SosParts {
             clock: Arc::clone(&deps.clock),
             mint: Arc::clone(&deps.mint),
+            rates: SosRates::new(&deps.clock),
             sos: Sos::start(deps, &threads.handle(), journal, incidents)?,
             verifier,
             local_only: config.auth_keys.is_none() && !config.insecure_dev_auth,
             web_origins: config.web_origins.clone(),
+            proxies: config.trusted_proxies.clone(),
         };
         let sos = Arc::clone(&app.sos);
         let app = SosApp::new(app);

@@ -223,6 +223,9 @@ async fn join_here(
     );
     // Incidents are copied before the ledger is open.
     router.attach_incidents(Arc::clone(&sos) as Arc<dyn Incidents>);
+    sos.attach_records(
+        Arc::downgrade(&router) as std::sync::Weak<dyn actors::runtime::deps::Router>
+    );
     sos.attach_peers(&membership, Arc::clone(&pool));
     let addresses = Addresses::new(membership.watch(), last_seen);
     let following = Arc::clone(&addresses).follow(Arc::clone(&pool));

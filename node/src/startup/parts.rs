@@ -27,7 +27,9 @@ use crate::startup::join::PriorityThreads;
 use crate::traces::Traces;
 use actors::runtime::{Runtime, RuntimeDeps};
 use ledger::{Partitions, Replicated, TaskMonitor};
+use membership::ClusterKey;
 use membership::Membership;
+use membership::seal::Purpose;
 use proto::units::Clock;
 use roads::Roads;
 use std::sync::{Arc, OnceLock};
@@ -121,7 +123,7 @@ impl NodeParts {
             may_have_left: Arc::new(move |city| {
                 documents.current().may_have_left(city, clock.wall())
             }),
-            figures: Arc::new(move || figures(&ledger, &discovery, &metrics, &config.data_dir)),
+            figures: Arc::new(move || figures(&ledger, &discovery, &metrics, &config)),
             faults: self.config.faults,
         });
         // The node takes its share of the ring last. Positions that arrive before would be refused,
@@ -167,6 +169,20 @@ impl NodeParts {
         };
         let clock = Arc::clone(&self.clock);
         Live::new(self.facts(), clock, Box::new(lag_ms), self.config.faults)
+    }
+
+    /// Returns the key that seals quotes. Without a cluster key, it would follow from a public
+    /// secret, and riders could write their own prices. So a node that has real clients draws one,
+    /// and its quotes hold at this node until it stops.
+    pub(in crate::startup) fn quote_key(&self) -> ClusterKey {
+        let config = &self.config;
+        let own = (config.key_is_public && config.auth_keys.is_some()).then(|| {
+            let secret =
+                format!("{:032x}{:032x}", self.mint.random_u128(), self.mint.random_u128());
+            ClusterKey::derive(&config.cluster, &secret, Purpose::Quote)
+                .expect("64 digits are enough")
+        });
+        own.unwrap_or_else(|| config.quote_key.clone())
     }
 
     /// Returns what this node knows of its cluster.

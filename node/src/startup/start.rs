@@ -279,6 +279,7 @@ fn assemble(
         clock: Arc::clone(&clock),
         metrics: Arc::clone(&metrics),
     }));
+    emergencies.sos.attach_documents(documents.clone());
     if config.channels.is_some() {
         let receipts = Receipts::target(Arc::clone(&notifier));
         sinks.attach_receipts(receipts, Arc::clone(channels));
@@ -348,6 +349,9 @@ fn log_serving(Node { http, edge, peer, emergency, parts, .. }: &Node, generatio
     );
     if config.key_is_public {
         tracing::warn!("no cluster key: every process on this machine can join this cluster");
+    }
+    for lack in config.lacks() {
+        tracing::warn!("this node runs without {lack}");
     }
     if config.auth_keys.is_none() {
         tracing::warn!(
@@ -472,11 +476,7 @@ impl NodeParts {
             eta: Arc::clone(&self.eta),
             roads: self.roads.clone(),
             live: self.live(),
-            quotes: QuoteSeal::new(
-                &self.config.cluster,
-                &self.config.quote_key,
-                Arc::clone(&self.mint),
-            ),
+            quotes: QuoteSeal::new(&self.config.cluster, &self.quote_key(), Arc::clone(&self.mint)),
             markets: Markets::new(Arc::clone(&self.router), Arc::clone(&self.clock)),
             router: Arc::clone(&self.router),
             membership: self.membership.clone(),

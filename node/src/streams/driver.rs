@@ -391,6 +391,7 @@ impl DriverStream {
             | EventKind::BookingPromised { .. }
             | EventKind::PromiseEnded { .. }
             | EventKind::PaymentChanged { .. }
+            | EventKind::PaymentCorrected { .. }
             | EventKind::PaymentRefunded { .. }
             | EventKind::OfferClosed { .. }
             | EventKind::SearchWidened { .. }

@@ -58,6 +58,7 @@ pub(crate) fn booking(state: BookingState) -> Booking {
         replacements: 0,
         passed_over: Vec::new(),
         attempts: Vec::new(),
+        card: None,
     }
 }
 
@@ -83,6 +84,8 @@ pub(crate) fn offer(booking: &Booking) -> Offer {
 /// Returns a driver who is on duty, without an offer or a trip.
 pub(in crate::streams) fn driver(id: DriverId) -> Driver {
     Driver {
+        holds: Vec::new(),
+        adjustments: 0,
         id,
         external_id: None,
         name: "dee".into(),
@@ -137,5 +140,7 @@ pub(crate) fn trip(offer: &Offer) -> Trip {
         bill: None,
         method: Method::External,
         replaced_by: None,
+        top_speed_kmh: 150,
+        was_away: false,
     }
 }

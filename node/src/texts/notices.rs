@@ -1,11 +1,14 @@
 //! The texts of notices. English and Hindi are built in. An entry `notice.NAME.title` or
 //! `notice.NAME.text` of a document replaces one of them, or adds it in another language.
 
-use super::{BUILT_IN, Table, Texts, spelled};
+use super::{BUILT_IN, Table, Texts};
+use crate::language::Language;
+use crate::links;
 use actors::notice::Message;
 use std::collections::BTreeMap;
-use std::iter::successors;
 
+/// The languages of the texts in the program.
+const BUILT_IN_TAGS: [&str; 2] = [BUILT_IN, "hi"];
 /// The first part of the keys in documents.
 const PREFIX: &str = "notice.";
 
@@ -95,6 +98,10 @@ const fn english(message: Message) -> [&'static str; 2] {
             "Hello {rider},\n\nyou cancelled after the driver was on the way. The fee is {total}.\n\n\
              Ride: {trip}\n",
         ],
+        Message::Emergency => [
+            "Emergency",
+            "{name} has pressed the emergency button during a ride. Place: {place}. Car: {car}.",
+        ],
         Message::Refund => [
             "Refund: {amount}",
             "Hello {rider},\n\nyour card gets back {amount} of the {total} that it has paid.\n\n\
@@ -160,6 +167,9 @@ const fn hindi(message: Message) -> [&'static str; 2] {
             "नमस्ते {rider},\n\nआपने ड्राइवर के निकलने के बाद राइड रद्द की। शुल्क {total} है।\n\n\
              राइड: {trip}\n",
         ],
+        Message::Emergency => {
+            ["आपात स्थिति", "{name} ने राइड के दौरान इमरजेंसी बटन दबाया है। जगह: {place}। गाड़ी: {car}।"]
+        }
         Message::Refund => [
             "रिफ़ंड: {amount}",
             "नमस्ते {rider},\n\nआपके कार्ड से दिए गए {total} में से {amount} वापस किए जा रहे हैं।\n\n\
@@ -196,48 +206,53 @@ fn places(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Texts {
-    /// Returns a notice in the language of its recipient, such as `hi-IN`. Entries that this
-    /// language does not have come from `hi`, then from `en`.
+    /// Returns a notice in the first of some languages that has it: that of the recipient, then the
+    /// default of the city. English comes last.
     pub(crate) fn notice(
         &self,
-        locale: Option<&str>,
+        locales: &[&str],
         message: Message,
         values: &BTreeMap<&'static str, String>,
     ) -> Wording {
-        let spelled = spelled(locale.unwrap_or(BUILT_IN));
+        let locales = locales.iter().copied().chain([BUILT_IN]);
+        let wanted: Vec<Language> = locales.filter_map(Language::parse).collect();
         let [title, text] = PARTS.map(|(end, place)| {
             let key = format!("{PREFIX}{}.{end}", message.name());
-            let (language, template) = self.entry(&spelled, &key, |language| {
-                built_in(language, message).map(|parts| parts[place])
-            });
+            let built_in = |language: &str| built_in(language, message).map(|parts| parts[place]);
+            let found = wanted.iter().find_map(|wanted| self.entry(wanted, &key, built_in));
+            let (language, template) = found.unwrap_or((BUILT_IN, "")); // each text is built in
             (language.to_owned(), fill(template, values))
         });
         Wording { language: text.0, title: title.1, text: text.1 }
     }
 
-    /// Returns an entry in the first language that has it, with the tag of that language.
-    fn entry<'t>(
-        &'t self,
-        spelled: &'t str,
+    /// Returns the closest entry for a language, with its tag. A document wins over a built-in text
+    /// that is as close.
+    fn entry(
+        &self,
+        wanted: &Language,
         key: &str,
         built_in: impl Fn(&str) -> Option<&'static str>,
-    ) -> (&'t str, &'t str) {
-        let tags = successors(Some(spelled), |tag| Some(tag.rsplit_once('-')?.0));
-        let mut found = tags.chain([BUILT_IN]).filter_map(|tag| {
-            let own = self.0.get(tag).and_then(|table| table.get(key)).map(String::as_str);
-            Some((tag, own.or_else(|| built_in(tag))?))
+    ) -> Option<(&str, &str)> {
+        let own = self
+            .closest(wanted)
+            .into_iter()
+            .filter_map(|(distance, tag, table)| Some((distance, tag, table.get(key)?.as_str())));
+        let others = BUILT_IN_TAGS.into_iter().filter_map(|tag| {
+            Some((wanted.distance(&Language::parse(tag)?)?, tag, built_in(tag)?))
         });
-        found.next().unwrap_or((BUILT_IN, "")) // each text is built in
+        own.chain(others).min_by_key(|(distance, ..)| *distance).map(|(_, tag, text)| (tag, text))
     }
 }
 
-/// Puts the values in their places. A value may be empty, so double spaces disappear.
+/// Puts the values in their places. A value may be empty, so double spaces disappear. Clients
+/// have chosen most values, so links in them are broken up.
 fn fill(template: &str, values: &BTreeMap<&'static str, String>) -> String {
     let mut parts = template.split('{');
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let (name, rest) = part.split_once('}').unwrap_or(("", part));
-        filled += values.get(name).map_or("", String::as_str);
+        filled += &links::defanged(values.get(name).map_or("", String::as_str));
         filled += rest;
     }
     let words =
@@ -272,8 +287,9 @@ mod tests {
         texts.set("hi-IN", super::super::check(table).unwrap());
         texts.set("de", super::super::check(json!({ "notice.arrived.text": "Da!" })).unwrap());
         let values = BTreeMap::from([("driver", "Dee".to_owned()), ("plate", "KA 1".to_owned())]);
-        let said = |locale| {
-            let Wording { language, title, text } = texts.notice(locale, Message::Arrived, &values);
+        let said = |locale: Option<&str>| {
+            let Wording { language, title, text } =
+                texts.notice(locale.as_slice(), Message::Arrived, &values);
             (language, title, text)
         };
         let english = "Dee waits at the pickup. Look for KA 1.";

@@ -104,10 +104,14 @@ fn what_is_printed_says_what_is_used() {
         assert!(shown.lines().any(|l| l == line), "no `{line}` in\n{shown}");
     }
     let flags = "--single --auth-keys /k.json,https://a.b/c --auth-role-claim realm_access.roles";
+    assert!(config(flags).unwrap_err().to_string().contains("--auth-issuer"));
+    let flags = &format!("{flags} --auth-issuer https://a.b");
     let shown = config(flags).unwrap().to_string();
     for line in [
         "auth-keys = /k.json,https://a.b/c",
         "auth-audience = hansom",
+        "auth-issuer = https://a.b",
+        "auth-roles = rider,driver",
         "auth-role-claim = realm_access.roles",
         "auth-role-default = (none: refused)",
         "auth-subject-claim = sub",

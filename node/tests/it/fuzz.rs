@@ -315,6 +315,12 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
     add("POST", format!("/v1/sos/{incident}"), &r, json!({ "entries": entries }));
     add("POST", format!("/v1/sos/{incident}/notes"), &r, json!({ "text": "on the way" }));
     add("POST", format!("/v1/sos/{incident}/close"), &r, json!({ "taps": 1, "reason": "safe" }));
+    add(
+        "POST",
+        "/v1/sos/anonymous/close".into(),
+        &r,
+        json!({ "reason": "a flood", "older_than_s": 5 }),
+    );
     for (party, by) in [(format!("riders/{rider}"), &r), (format!("drivers/{driver}"), &d)] {
         let people = json!([{ "name": "dan", "phone": "+49 30 555 0142" }]);
         let contact = json!({ "mail": "eve@example.com", "emergency_contacts": people });

@@ -5,6 +5,7 @@
 mod backup;
 mod bad_input;
 mod browsers;
+mod cheats;
 mod cities;
 mod cluster;
 mod config;
@@ -12,6 +13,7 @@ mod console;
 mod disk;
 mod failures;
 mod fuzz;
+mod inputs;
 mod late_commits;
 mod live;
 mod market;

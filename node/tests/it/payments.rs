@@ -11,7 +11,7 @@ use node::payments::provider::{
     Intent, IntentRef, IntentState, NewIntent, NewRefund, Payer, Provider, ProviderError, Setup,
     StatementPage, StatementQuery,
 };
-use proto::record::payment::{Card, Failure, RefundState};
+use proto::record::payment::{Card, Failure, RefundState, Returned};
 use proto::units::Clock;
 use proto::{PaymentId, RiderId};
 use serde_json::{Value, json};
@@ -135,6 +135,13 @@ impl Provider for Bank {
         let is_known = self.accounts().refunds.iter().any(|(known, _)| *known == number);
         now(Ok(is_known.then_some(RefundState::Refunded)))
     }
+    fn returned(&self, _: IntentRef) -> Reply<'_, Returned> {
+        let refunded_minor = self.accounts().refunds.iter().map(|(_, minor)| minor).sum();
+        now(Ok(Returned { refunded_minor, disputed_minor: 0 }))
+    }
+    fn payment_of(&self, _: IntentRef) -> Reply<'_, Option<PaymentId>> {
+        now(Ok(None))
+    }
     fn start_setup(&self, _: RiderId, card: Option<Card>) -> Reply<'_, Setup> {
         if self.accounts().refuses {
             return now(Err(ProviderError::Refused("no cards".to_owned())));
@@ -177,7 +184,9 @@ impl City {
         let bank = Arc::new(Bank::default());
         let node = solo_with(Arc::clone(&bank) as Arc<dyn Provider>).await;
         let at = node.http();
-        let set = json!({ "version": 0, "set": { "payment_methods": ["CARD", "CASH"] } });
+        // Rides end as soon as they begin, which staff would have to review.
+        let set = json!({ "payment_methods": ["CARD", "CASH"], "top_speed_kmh": 0 });
+        let set = json!({ "version": 0, "set": set });
         assert_eq!(insist(at, "PATCH", "/v1/policy", &[], set).await.0, 200);
         let ada = rider(at, "ada").await;
         let dee = driver(at, "dee", HERE.0, HERE.1).await;
@@ -521,7 +530,7 @@ async fn a_rider_who_does_not_pay_in_cash_pays_by_card_before_the_next_booking()
     city.save_card().await;
     let trip = city.ride_in_cash().await;
     let (status, unpaid) = city.reports(&trip, false).await;
-    assert_eq!((status, &unpaid["payment_method"]), (200, &json!("CARD")), "{unpaid}");
+    assert_eq!((status, &unpaid["payment_method"]), (200, &json!("CASH")), "{unpaid}");
     let (payment, failed) = city.payment(&unpaid, "FAILED").await;
     assert_eq!(failed["reason"], "CASH_NOT_PAID");
     let (status, problem) = city.book_in_cash().await;
@@ -555,4 +564,65 @@ async fn a_driver_who_reports_no_cash_loses_number_and_address_of_the_rider_afte
     clock.wall_by_ms.store(24 * 60 * 60 * 1_000, Ordering::Relaxed);
     assert_eq!(shown().await, (Value::Null, json!(40.75)));
     node.stop().await;
+}
+
+#[tokio::test]
+async fn cash_that_a_driver_denies_is_held_until_staff_decide() {
+    let city = City::start().await;
+    let trip = city.ride_in_cash().await;
+    assert_eq!(city.reports(&trip, false).await.0, 200);
+    let driver = format!("/v1/drivers/{}", city.dee);
+    let money = || async { city.get(&driver).await["balances"][0].clone() };
+    until("the earnings are held", || async { money().await["held_minor"].as_u64() > Some(0) })
+        .await;
+    let held = money().await["held_minor"].clone();
+    assert_eq!(money().await["balance_minor"], 0);
+    let holds = complete(city.at, "GET", "/v1/holds", Value::Null).await;
+    let hold = &holds["holds"][0];
+    assert_eq!(
+        (&hold["trip_id"], &hold["collected"]),
+        (&trip["trip_id"], &json!(false)),
+        "{holds}"
+    );
+    let unpaid = complete(city.at, "GET", "/v1/payments", Value::Null).await;
+    assert_eq!(unpaid["payments"][0]["trip_id"], trip["trip_id"], "{unpaid}");
+    let past = &city.get(&format!("{driver}/bookings")).await["bookings"][0];
+    assert_eq!(
+        (&past["payment_method"], &past["cash_paid"]),
+        (&json!("CASH"), &json!(false)),
+        "{past}"
+    );
+
+    let adjustments = format!("{driver}/adjustments");
+    let adjust = async |key: &str, body: &Value| {
+        let key = [("idempotency-key", key)];
+        let (status, response) = insist(city.at, "POST", &adjustments, &key, body.clone()).await;
+        (status, response["code"].clone())
+    };
+    let payout = json!({ "kind": "PAYOUT", "amount_minor": held, "currency": "EUR" });
+    let release = json!({ "kind": "RELEASE", "trip_id": trip["trip_id"], "reason": "on camera" });
+    assert_eq!(adjust("1", &payout).await, (409, json!("PAYOUT_TOO_LARGE")));
+    assert_eq!(adjust("2", &release).await.0, 201);
+    assert_eq!(adjust("3", &release).await.1, "HOLD_NOT_FOUND");
+    assert_eq!(adjust("4", &payout).await.0, 201);
+    let listed = city.get(&adjustments).await;
+    let kinds: Vec<_> =
+        listed["adjustments"].as_array().unwrap().iter().map(|it| &it["kind"]).collect();
+    assert_eq!(kinds, ["PAYOUT", "RELEASE"], "{listed}");
+    city.node.stop().await;
+}
+
+#[tokio::test]
+async fn the_card_of_the_booking_pays_although_the_rider_has_removed_it() {
+    let city = City::start().await;
+    city.save_card().await;
+    assert_eq!(city.book().await.0, 201);
+    let card = format!("/v1/riders/{}/card", city.ada);
+    assert_eq!(city.asks("DELETE", &card, Value::Null).await.0, 200);
+    let trip = city.drive().await;
+    city.payment(&trip, "PAID").await;
+    assert_eq!(city.bank.accounts().charges, [trip["fare"]["total_minor"].as_u64().unwrap()]);
+    let paid = complete(city.at, "GET", "/v1/bookings?state=PAID", Value::Null).await;
+    assert_eq!(paid["bookings"][0]["booking_id"], trip["booking_id"], "{paid}");
+    city.node.stop().await;
 }

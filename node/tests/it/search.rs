@@ -55,10 +55,9 @@ async fn an_operator_finds_people_by_what_they_know_of_them() {
     }
 
     for (text, part) in [
-        ("142", "4 to 256"),
-        ("  142  ", "4 to 256"),
-        ("王", "4 to 256"),
-        (&*"1".repeat(257), "4 to 256"),
+        ("1", "2 to 256"),
+        ("  1  ", "2 to 256"),
+        (&*"1".repeat(257), "2 to 256"),
         ("rdr_142", "13 digits"),
         ("trp_142", "26 digits"),
     ] {

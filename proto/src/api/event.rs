@@ -6,7 +6,7 @@
 use super::booking::AttemptError;
 use super::party::Actor;
 use super::payment::PaymentFailure;
-use super::place::Place;
+use super::place::LatLng;
 use super::schema::{Capability, api_enum};
 use super::text;
 use super::trip::Fare;
@@ -73,10 +73,10 @@ pub struct BookingCreated {
     /// The rider.
     #[serde(with = "text")]
     pub rider_id: RiderId,
-    /// The pickup.
-    pub pickup: Place,
-    /// The destination.
-    pub destination: Place,
+    /// The pickup. Its address is left out, because riders write names and door codes there.
+    pub pickup: LatLng,
+    /// The destination, without its address.
+    pub destination: LatLng,
     /// The requested vehicle type.
     #[serde(with = "text")]
     pub vehicle_type: VehicleType,
@@ -302,8 +302,9 @@ api_enum! {
     }
 }
 
-/// The content of `payment.processing`, `payment.failed`, `payment.paid`, `payment.written_off` and
-/// `payment.refunded`.
+/// The content of `payment.processing`, `payment.failed`, `payment.paid`, `payment.written_off`,
+/// `payment.refunded` and `payment.corrected`. The last one says that the payment service has other
+/// sums than the cluster had: a refund has failed, one was made there, or a dispute began or ended.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PaymentStepped {
     /// The payment.
@@ -325,9 +326,12 @@ pub struct PaymentStepped {
     /// The number of the refund, from 1. Refunds have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refund: Option<u16>,
-    /// The sum of all refunds so far. Refunds have it.
+    /// The sum of all refunds so far. Refunds and corrections have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refunded_minor: Option<u64>,
+    /// The sum of the open and lost disputes. Corrections have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disputed_minor: Option<u64>,
 }
 
 /// A sink: another system that receives the messages. Each partition sends on its own.

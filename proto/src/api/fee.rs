@@ -25,5 +25,7 @@ api_enum! {
         InTime,
         /// Only riders pay a fee.
         NotByRider,
+        /// The driver is over five minutes late for the pickup, or can't start the trip.
+        DriverLate,
     }
 }

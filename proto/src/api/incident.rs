@@ -282,10 +282,33 @@ pub struct Incident {
     pub agent: Option<String>,
     /// The last position.
     pub position: Option<LastPosition>,
+    /// The last position from a sender without the caller's token. It may be the caller's phone, or
+    /// somebody who has learned the id of the incident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unverified_position: Option<LastPosition>,
     /// The address of the last position.
     pub address: Option<IncidentAddress>,
     /// What agents must do by phone, the most urgent first.
     pub tasks: Vec<IncidentTask>,
+}
+
+/// The request to close the anonymous emergencies that no agent has taken over.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AnonymousClosing {
+    /// Why. Each of the incidents gets it.
+    pub reason: String,
+    /// Only those that this node has known for so many seconds, so that none is closed unseen; 10 by
+    /// default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub older_than_s: Option<u32>,
+}
+
+/// The result of closing anonymous emergencies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AnonymousClosed {
+    /// How many were closed.
+    pub closed: u32,
 }
 
 /// A call that an agent must make.

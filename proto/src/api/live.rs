@@ -189,6 +189,8 @@ api_enum! {
         Overloaded,
         /// The nodes support different feature levels.
         BuildsDiffer,
+        /// A node runs without emergency settings or seal keys.
+        NotConfigured,
         /// A kind that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,

@@ -39,6 +39,25 @@ pub struct Offer {
     /// The currency of the estimated fare.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub currency: Option<String>,
+    /// The driver's part of the estimated fare, in minor units. This and the next five fields are
+    /// absent if the fare is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub estimated_driver_minor: Option<u64>,
+    /// The estimated length of the ride, from pickup to destination, in metres.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ride_distance_m: Option<u32>,
+    /// The estimated duration of the ride, in seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ride_duration_sec: Option<u32>,
+    /// How the rider pays: `CASH`, `CARD` or `EXTERNAL`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payment_method: Option<String>,
+    /// The address of the pickup, if the booking has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pickup_address: Option<String>,
+    /// The address of the destination, if the booking has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination_address: Option<String>,
     /// When the offer was made, in milliseconds since 1970.
     pub created_at_ms: u64,
     /// Time left to answer, in milliseconds.

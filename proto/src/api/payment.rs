@@ -46,6 +46,9 @@ pub struct Payment {
     pub total_minor: u64,
     /// What was refunded so far.
     pub refunded_minor: u64,
+    /// What the rider's bank has taken back, in disputes that are open or lost.
+    #[serde(default)]
+    pub disputed_minor: u64,
     /// The currency (ISO 4217).
     pub currency: String,
     /// The card of the last attempt. `null` if the rider had none, or has paid in cash.
@@ -158,8 +161,81 @@ api_enum! {
 pub struct Balance {
     /// The currency (ISO 4217).
     pub currency: String,
-    /// The amount. Below 0, the driver owes it.
+    /// What the driver can be paid out. Below 0, the driver owes it.
     pub balance_minor: i64,
+    /// Further earnings, which wait for the rider's payment or for staff.
+    #[serde(default)]
+    pub held_minor: u64,
+}
+
+/// The earnings of one trip, while its driver can't be paid them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Hold {
+    /// The driver.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// The driver's name.
+    pub driver_name: String,
+    /// The trip.
+    #[serde(with = "text")]
+    pub trip_id: TripId,
+    /// The driver's part of the fare, in minor units.
+    pub amount_minor: u64,
+    /// The currency (ISO 4217).
+    pub currency: String,
+    /// True if the rider has paid.
+    pub collected: bool,
+    /// Why staff must decide. Without a doubt, the hold ends when the rider pays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<Doubt>,
+    /// When the trip ended, in milliseconds since 1970.
+    pub since_ms: u64,
+}
+
+/// A page of a list of held earnings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct HoldList {
+    /// The holds, of at most as many drivers as requested.
+    pub holds: Vec<Hold>,
+    /// The `cursor` of the next page. `null` on the last one.
+    pub next_cursor: Option<String>,
+    /// True if a part of the cluster did not answer, so that holds may be missing.
+    pub partial: bool,
+}
+
+/// A page of a list of unpaid payments.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PaymentList {
+    /// The payments, at most as many as requested.
+    pub payments: Vec<Payment>,
+    /// The `cursor` of the next page. `null` on the last one.
+    pub next_cursor: Option<String>,
+    /// True if a part of the cluster did not answer, so that payments may be missing.
+    pub partial: bool,
+}
+
+api_enum! {
+    /// Why staff should look at a ride before its driver is paid.
+    #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+    pub enum Doubt {
+        /// The distance needs a mean speed above the policy's `top_speed_kmh`.
+        TooFast,
+        /// The car was more than 500 m from the pickup when the ride was started.
+        StartedAway,
+        /// The uploaded trail is much longer than the quote and than the live positions.
+        Contradicted,
+        /// The phone sent too few positions to measure the distance.
+        Unmeasured,
+        /// The way is less than a quarter of the quoted one.
+        TooShort,
+        /// The way is more than 1.5 times the quoted one and a kilometre.
+        TooLong,
+        /// The ride took more than twice the quoted time and half an hour.
+        TooSlow,
+        /// A reason that this version does not know.
+        #[serde(other, skip_serializing)]
+        Unknown,
+    }
 }
 
 /// The request to change a driver's balance.
@@ -168,26 +244,72 @@ pub struct Balance {
 pub struct NewAdjustment {
     /// What the adjustment is.
     pub kind: AdjustmentKind,
-    /// The amount, at least 1.
-    pub amount_minor: u64,
-    /// The currency (ISO 4217).
-    pub currency: String,
-    /// Why, for the log.
+    /// The amount, at least 1. All kinds but `RELEASE` and `WITHHOLD` need it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub amount_minor: Option<u64>,
+    /// The currency of the amount (ISO 4217).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub currency: Option<String>,
+    /// The trip whose earnings are held. `RELEASE` and `WITHHOLD` need it.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub trip_id: Option<TripId>,
+    /// True records a `PAYOUT` that is more than the balance, such as an advance.
+    #[serde(default)]
+    pub force: bool,
+    /// Why. The list of adjustments shows it, also to the driver.
     #[serde(default)]
     pub reason: String,
 }
 
 api_enum! {
-    /// What an adjustment of a driver's balance is.
+    /// What an adjustment of a driver's balance is. The balance is what you owe the driver.
     #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
     pub enum AdjustmentKind {
-        /// The platform gives the driver money: the balance rises.
+        /// You owe the driver more, such as a bonus: the balance rises. No money has moved.
         Credit,
-        /// The driver gives the platform money: the balance falls.
+        /// You owe the driver less, such as for a fine: the balance falls. No money has moved.
         Debit,
-        /// The driver has received money from a bank or in cash: the balance falls.
+        /// You have paid the driver, by bank or in cash: the balance falls.
         Payout,
+        /// The driver has paid you, such as your share of rides in cash: the balance rises.
+        Deposit,
+        /// The driver gets the held earnings of a trip: the balance rises.
+        Release,
+        /// The driver does not get the held earnings of a trip: the balance stays.
+        Withhold,
     }
+}
+
+/// An adjustment of a driver's balance that staff have made.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Adjustment {
+    /// Its number among those of the driver, from 1.
+    pub number: u32,
+    /// What it was.
+    pub kind: AdjustmentKind,
+    /// The amount, in minor units.
+    pub amount_minor: u64,
+    /// The currency (ISO 4217).
+    pub currency: String,
+    /// The trip, for `RELEASE` and `WITHHOLD`.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub trip_id: Option<TripId>,
+    /// When it was made, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// Who made it: the subject of their token. Drivers do not get it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+    /// Why; may be empty.
+    pub reason: String,
+}
+
+/// A page of a driver's adjustments, newest first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdjustmentsPage {
+    /// The adjustments, at most as many as requested.
+    pub adjustments: Vec<Adjustment>,
+    /// The `cursor` of the next page. `null` on the last one.
+    pub next_cursor: Option<String>,
 }
 
 /// A driver's balance after an adjustment.
@@ -222,7 +344,7 @@ pub struct PartitionBooks {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AccountSum {
     /// The account: `receivable`, `transfers`, `revenue`, `tax`, `drivers`, `provider`, `losses`,
-    /// `corrections` or `payouts`.
+    /// `corrections`, `payouts` or `held`.
     pub account: String,
     /// The currency (ISO 4217).
     pub currency: String,

@@ -54,6 +54,9 @@ pub struct RideQuote {
     pub vehicle_type: VehicleType,
     /// Seats for riders.
     pub seats: u8,
+    /// The price if the ride takes the estimated way and time, tax included, in minor units.
+    #[serde(default)]
+    pub expected_minor: u64,
     /// The lowest price to expect, tax included, in minor units of the currency.
     pub low_minor: u64,
     /// The highest price to expect.

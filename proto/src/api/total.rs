@@ -28,4 +28,7 @@ pub struct CurrencyTotal {
     pub rides: u32,
     /// What the rider owed for them, or the driver earned with them, in minor units.
     pub total_minor: u64,
+    /// What the rider has got back of that amount. It is 0 for drivers.
+    #[serde(default)]
+    pub refunded_minor: u64,
 }

@@ -185,6 +185,7 @@ pub struct Trip {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eta_sec: Option<u32>,
     /// Distance with the rider aboard so far, in metres, from the uploaded trail or live positions.
+    /// The distance that is billed is in `trip_summary`.
     pub distance_m: u32,
     /// The length of the trip by the odometer, as the driver reported it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -263,9 +264,11 @@ pub struct TripSummary {
     pub avg_speed_kmh: Option<f64>,
     /// True if the odometer differs from the trail by more than a fifth of the trail and 500 m.
     pub odometer_doubted: bool,
-    /// True if the uploaded trail is more than 1.3 times as long as the quote, and the live
-    /// positions do not confirm it.
+    /// True if the driver's earnings wait until staff have looked at the ride.
     pub for_review: bool,
+    /// Why they do. Present if `for_review` is true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<super::payment::Doubt>,
 }
 
 api_enum! {
@@ -320,6 +323,9 @@ pub struct Receipt {
     pub cancellation_fee_minor: Option<u64>,
     /// The amount that the rider pays, in minor units.
     pub total_minor: u64,
+    /// What the rider has got back of that amount, in minor units. Drivers get 0.
+    #[serde(default)]
+    pub refunded_minor: u64,
     /// The platform's share, in minor units. Riders do not see it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub platform_fee_minor: Option<u64>,
@@ -354,6 +360,12 @@ pub struct PastTrip {
     pub pickup: LatLng,
     /// The destination.
     pub destination: LatLng,
+    /// The address of the pickup. Present for a day after the trip, if the booking had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pickup_address: Option<String>,
+    /// The address of the destination, in the same way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination_address: Option<String>,
     /// When the trip ended, in milliseconds since 1970.
     pub ended_at_ms: u64,
     /// The amount that the rider pays, tax included, in minor units. Absent if the trip was
@@ -363,9 +375,12 @@ pub struct PastTrip {
     /// The driver's share, in minor units.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub driver_minor: Option<u64>,
-    /// How the rider paid: in `CASH`, so that the driver has the total, or by `CARD`.
+    /// How the ride was to be paid: in `CASH` or by `CARD`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_method: Option<String>,
+    /// For `CASH`: true if the driver got the total, false if the rider did not pay them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cash_paid: Option<bool>,
     /// The currency.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub currency: Option<String>,

@@ -21,7 +21,7 @@ use super::explain::Explanation;
 use super::list::{ListPage, ListQuery};
 use super::market::Market;
 use super::party::Party;
-use super::payment::{Adjustment, Books, Card, DayTotal, Refunds};
+use super::payment::{BalanceChange, Books, Card, DayTotal, PastAdjustment, Refunds, Signature};
 use super::people::{FoundPeople, SearchText};
 use super::rider::OwedRating;
 use super::trail::TrailPiece;
@@ -678,6 +678,9 @@ table::asks! {
     LookUpPayment {
         /// The payment.
         payment: PaymentId,
+        /// Whether to read the refunds and disputes of a paid payment too. That takes two more
+        /// requests to the provider.
+        audit: bool,
     } -> PaymentReply, |ask| Route::Slot(ask.payment.slot());
     /// Cancels the payment intent and gives up the amount.
     WriteOff {
@@ -700,7 +703,9 @@ table::asks! {
         /// The driver.
         driver: DriverId,
         /// The change.
-        adjustment: Adjustment,
+        change: BalanceChange,
+        /// Who decides it, and why.
+        signature: Signature,
         /// The operator's idempotency key.
         idempotency: Option<Idempotency>,
     } -> Driver, |ask| Route::Slot(ask.driver.slot());
@@ -888,4 +893,27 @@ table::asks! {
         /// The trips, at most as many as a page has entries.
         trips: Vec<TripId>,
     } -> Vec<(TripId, u64)>, |ask| Route::Slot(ask.slot);
+
+    // Held earnings.
+    /// Reports that the rider of a trip has paid, after the release of its driver.
+    Collected {
+        /// The driver.
+        driver: DriverId,
+        /// The trip.
+        trip: TripId,
+    } -> (), |ask| Route::Slot(ask.driver.slot());
+    /// Returns the adjustments of a driver's balance, newest first.
+    DriverAdjustments {
+        /// The driver.
+        driver: DriverId,
+        /// Only return adjustments with a lower number.
+        before: Option<u32>,
+        /// The most adjustments to return.
+        max: u16,
+    } -> Vec<PastAdjustment>, |ask| Route::Slot(ask.driver.slot());
+    /// Returns what a trip's cancellation by its rider would cost now, in minor units.
+    GetCancellationFee {
+        /// The trip.
+        trip: TripId,
+    } -> u64, |ask| Route::Slot(ask.trip.slot());
 }

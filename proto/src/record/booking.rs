@@ -1,7 +1,7 @@
 //! A booking and the offers made for it.
 
 use super::fare::Quote;
-use super::payment::{Method, PaymentTerms};
+use super::payment::{Card, Method, PaymentTerms};
 use super::{Actor, Attempt, CityId, Place};
 use crate::ids::{BookingId, DriverId, OfferId, RiderId, TripId};
 use crate::record::vehicle::{Capabilities, VehicleType, VehicleTypes};
@@ -207,4 +207,7 @@ pub struct Booking {
     pub passed_over: Vec<DriverId>,
     /// The attempts, oldest first, at most [`ATTEMPTS_MAX`](super::attempt::ATTEMPTS_MAX).
     pub attempts: Vec<Attempt>,
+    /// The card that the rider had saved when they booked. It is charged even if they remove or
+    /// replace it during the ride.
+    pub card: Option<Card>,
 }

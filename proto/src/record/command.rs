@@ -19,7 +19,7 @@ use super::contact::ContactsChange;
 use super::driver::Kyc;
 use super::market::Market;
 use super::party::Party;
-use super::payment::{Adjustment, Card, Charge};
+use super::payment::{BalanceChange, Card, Charge, Refunds, Returned, Signature};
 use super::queue::QueueStep;
 use super::rider::OwedRating;
 use super::sink::CursorMove;
@@ -30,6 +30,7 @@ use crate::code::Code;
 use crate::ids::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId};
 use crate::record::vehicle::Vehicle;
 use crate::slot::Slot;
+use crate::units::Point;
 use serde::{Deserialize, Serialize};
 
 /// A command and the client's idempotency key, as proposed to the ledger.
@@ -121,6 +122,8 @@ pub enum Command {
         card: DriverCard,
         /// Which code starts the trip.
         code: CodeRule,
+        /// The highest mean speed of the ride, in km/h; 0 for no limit.
+        top_speed_kmh: u32,
     },
     /// Changes the state of a trip.
     StepTrip {
@@ -136,6 +139,8 @@ pub enum Command {
         rider: Option<RiderId>,
         /// The id of the booking that replaces this one if the driver cancels.
         rebook: Option<BookingId>,
+        /// Where the car is. The leader looks it up only to cancel a trip after the arrival.
+        car: Option<Point>,
         /// The region of this cluster.
         region: RegionId,
     },
@@ -432,7 +437,9 @@ pub enum Command {
         /// The driver.
         driver: DriverId,
         /// The change.
-        adjustment: Adjustment,
+        change: BalanceChange,
+        /// Who decides it, and why.
+        signature: Signature,
     },
     /// Changes how a party is reached.
     ChangeContacts {
@@ -494,5 +501,27 @@ pub enum Command {
         trip: TripId,
         /// Why.
         sign: super::safety::Sign,
+    },
+    /// Records that the rider of a trip has paid, so that the held earnings of its driver move to
+    /// the balance. Belongs to the driver's partition, and follows the driver's release.
+    Collected {
+        /// The driver.
+        driver: DriverId,
+        /// The trip.
+        trip: TripId,
+    },
+    /// Removes a trip from the rider's outbox, because the driver's partition has `Collected`.
+    CollectedSent {
+        /// The rider.
+        rider: RiderId,
+        /// The trip.
+        trip: TripId,
+    },
+    /// Makes the refunds and disputes of a paid payment equal to those of the provider.
+    CorrectRefunds {
+        /// What the cluster had before it asked the provider. The record may be in the archive.
+        known: Refunds,
+        /// What the provider has.
+        returned: Returned,
     },
 }

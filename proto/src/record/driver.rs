@@ -4,6 +4,7 @@ use super::CityId;
 use super::booking::Offer;
 use super::fare::Currency;
 use super::party::{Ban, Profile, Rating};
+use super::payment::Hold;
 use super::trip::DriverCard;
 use crate::ids::{DriverId, OfferId, TripId};
 use crate::record::vehicle::{Capabilities, Vehicle, VehicleType};
@@ -114,9 +115,13 @@ pub struct Driver {
     /// Refused offers, expired offers and cancelled trips that have not been made up for by
     /// completed trips.
     pub strikes: u8,
-    /// What the driver has earned and not received yet, by currency, in minor units. Below 0, the
-    /// driver owes it.
+    /// What the driver can be paid out, by currency, in minor units. Below 0, the driver owes it.
     pub balances: BTreeMap<Currency, i64>,
+    /// Earnings that are not in `balances` yet, oldest first. With
+    /// [`HOLDS_MAX`](super::payment::HOLDS_MAX) of them, the driver is banned.
+    pub holds: Vec<Hold>,
+    /// How many adjustments staff have made.
+    pub adjustments: u32,
 }
 
 /// The verification of a driver.
@@ -310,6 +315,8 @@ mod tests {
 
     fn dee() -> Driver {
         Driver {
+            holds: Vec::new(),
+            adjustments: 0,
             id: DriverId::from_raw(1),
             external_id: None,
             name: "dee".into(),

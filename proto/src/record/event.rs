@@ -179,6 +179,13 @@ pub enum EventKind {
         /// Why.
         sign: Sign,
     },
+    /// The provider has other refunds or disputes of a payment than the cluster had.
+    PaymentCorrected {
+        /// The sum of all refunds of the payment now, in minor units.
+        refunded_minor: u64,
+        /// The sum of its open and lost disputes now, in minor units.
+        disputed_minor: u64,
+    },
 }
 
 /// Why an offer ended without a trip.

@@ -158,6 +158,25 @@ pub enum Measure {
     Quote,
 }
 
+/// Why staff should look at a ride before its driver is paid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Doubt {
+    /// No car can drive the distance in the time between start and end.
+    TooFast,
+    /// The car was far from the pickup when the ride was started.
+    StartedAway,
+    /// The uploaded trail is much longer than the quote and than the live positions.
+    Contradicted,
+    /// The phone sent too few positions to measure the distance.
+    Unmeasured,
+    /// The way is a small part of the quoted one.
+    TooShort,
+    /// The way is much longer than the quoted one.
+    TooLong,
+    /// The ride took much longer than quoted.
+    TooSlow,
+}
+
 /// The charge for a trip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Bill {
@@ -175,9 +194,8 @@ pub enum Bill {
         paused_ms: u64,
         /// Whether the driver's odometer disagrees with the trail.
         odometer_doubted: bool,
-        /// Whether the uploaded trail is much longer than the quote, and live positions do not
-        /// confirm it.
-        for_review: bool,
+        /// Why the driver's earnings wait for staff. `None` if nothing speaks against the ride.
+        doubt: Option<Doubt>,
     },
     /// The rider cancelled after the free period.
     Cancellation {
@@ -192,6 +210,13 @@ impl Bill {
         match self {
             Self::Ride { fare, .. } => fare.total_minor,
             Self::Cancellation { fee_minor } => *fee_minor,
+        }
+    }
+    /// Returns why the driver's earnings wait for staff, if they do.
+    pub const fn doubt(&self) -> Option<Doubt> {
+        match self {
+            Self::Ride { doubt, .. } => *doubt,
+            Self::Cancellation { .. } => None,
         }
     }
     /// Returns what the driver receives: the fare before tax minus the platform's share, or the

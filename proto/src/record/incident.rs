@@ -17,6 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The source of the entries that the phone has numbered. Nodes draw theirs at random.
 pub const PHONE: u64 = 0;
+/// The source of entries that somebody else has numbered, after a token had named the caller. They
+/// may come from the caller's phone without its token, or from a stranger who has learned the id.
+pub const UNVERIFIED: u64 = 1;
 /// The longest text of an entry, in bytes. The rest is cut off.
 pub const TEXT_MAX: usize = 1_024;
 /// The longest name, plate or other detail, in bytes. The rest is cut off.
@@ -106,6 +109,13 @@ pub enum EntryKind {
         reason: String,
         /// The number of taps that the agent has seen.
         taps: u32,
+    },
+    /// A node has read the cluster's records of the caller and their trip.
+    Records {
+        /// The number of taps before that. A later tap may belong to another trip.
+        taps: u32,
+        /// What the records say. Its texts are empty if there are none.
+        caller: Box<Caller>,
     },
 }
 
@@ -307,8 +317,14 @@ pub struct Incident {
     pub safe: Option<Numbered<()>>,
     /// The last charge of the battery, in percent.
     pub battery_pct: Option<Numbered<u8>>,
-    /// The last details of the caller.
+    /// The last details of the caller, as their phone has sent them.
     pub caller: Option<Numbered<Caller>>,
+    /// The last details from the cluster's records. Their number is that of the taps before them.
+    pub records: Option<Numbered<Caller>>,
+    /// The last position from the source [`UNVERIFIED`].
+    pub unverified_fix: Option<Numbered<Fix>>,
+    /// The size of the caller's taps and texts, in bytes.
+    pub bytes: u64,
     /// The last position.
     pub fix: Option<Numbered<Fix>>,
     /// The last acknowledgement.

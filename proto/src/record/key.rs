@@ -49,6 +49,8 @@ pub enum Key {
     Contacts(Party),
     /// The cursors of a partition's sinks, under the first slot of the partition.
     Cursors(Slot),
+    /// An adjustment of a driver's balance, by its number. Sorts oldest first.
+    Adjustment(DriverId, u32),
 }
 
 impl Key {
@@ -62,7 +64,7 @@ impl Key {
             Self::RiderAnswer(id, _) => id.slot(),
             Self::DriverAnswer(id, _) => id.slot(),
             Self::RiderBooking(id, _) => id.slot(),
-            Self::DriverTrip(id, ..) => id.slot(),
+            Self::DriverTrip(id, ..) | Self::Adjustment(id, _) => id.slot(),
             Self::OldRiderAnswer(id, _) => id.slot(),
             Self::OldDriverAnswer(id, _) => id.slot(),
             Self::TripTrail(id, _) => id.slot(),
@@ -107,6 +109,7 @@ impl Key {
                 (DRIVER_CONTACTS, id.to_raw().to_be_bytes().into())
             }
             Self::Cursors(slot) => (17, slot.0.to_be_bytes().into()),
+            Self::Adjustment(id, number) => (ADJUSTMENT, pair(id.to_raw(), number.into())),
         };
         [vec![kind], id].concat()
     }
@@ -143,6 +146,9 @@ impl Key {
             17 => Self::Cursors(Slot(short(id)?)),
             RIDER_CONTACTS => Self::Contacts(Party::Rider(RiderId::from_raw(narrow(id)?))),
             DRIVER_CONTACTS => Self::Contacts(Party::Driver(DriverId::from_raw(narrow(id)?))),
+            ADJUSTMENT => {
+                Self::Adjustment(DriverId::from_raw(narrow(id)?), narrow(id)?.try_into().ok()?)
+            }
             _ => return None,
         };
         Some(key)
@@ -163,6 +169,10 @@ impl Key {
     pub fn of_driver(driver: DriverId) -> Vec<u8> {
         [&[DRIVER_TRIP], &driver.to_raw().to_be_bytes()[..]].concat()
     }
+    /// Returns the prefix of the keys of all adjustments of a driver.
+    pub fn of_adjustments(driver: DriverId) -> Vec<u8> {
+        [&[ADJUSTMENT], &driver.to_raw().to_be_bytes()[..]].concat()
+    }
     /// Returns the prefix of the keys of all surge tables of a city.
     pub fn of_city(city: CityId) -> Vec<u8> {
         [&[MARKET], &city.0.to_be_bytes()[..]].concat()
@@ -181,6 +191,7 @@ const MARKET: u8 = 13;
 const BOOKS: u8 = 16;
 const RIDER_CONTACTS: u8 = 18;
 const DRIVER_CONTACTS: u8 = 19;
+const ADJUSTMENT: u8 = 20;
 
 fn pair(id: u64, key: u64) -> Vec<u8> {
     (u128::from(id) << 64 | u128::from(key)).to_be_bytes().into()
@@ -219,6 +230,7 @@ impl fmt::Debug for Key {
             Self::Books(slot) => write!(f, "books.{}", slot.0),
             Self::Contacts(party) => write!(f, "{party}/contacts"),
             Self::Cursors(slot) => write!(f, "cursors.{}", slot.0),
+            Self::Adjustment(id, number) => write!(f, "{id}/adjustment.{number}"),
         }
     }
 }
@@ -251,6 +263,7 @@ mod tests {
                 Key::Contacts(Party::Rider(RiderId::from_raw(small))),
                 Key::Contacts(Party::Driver(DriverId::from_raw(small))),
                 Key::Cursors(Slot(7)),
+                Key::Adjustment(DriverId::from_raw(small), 7),
             ] {
                 prop_assert_eq!(Key::from_bytes(&key.to_bytes()), Ok(key));
             }

@@ -1,6 +1,7 @@
 //! Lists of live records, for operators. Each partition returns the rows of its own records. A row
 //! has what a table shows, and the record has the rest.
 
+use super::payment::{Hold, Payment};
 use super::{BookingState, CityId, DriverStatus, Place, TripState, VehicleType};
 use crate::ids::{BookingId, DriverId, OfferId, RiderId, TripId};
 use crate::slot::Slot;
@@ -49,6 +50,10 @@ pub enum Listed {
     Trips(Vec<TripState>),
     /// Drivers.
     Drivers(Vec<DriverStatus>),
+    /// Drivers with held earnings.
+    Holds,
+    /// Payments that are neither paid nor written off. They have no city.
+    Payments,
 }
 
 /// Which records of a partition to list.
@@ -86,6 +91,21 @@ pub enum ListRow {
     Trip(TripRow),
     /// A driver.
     Driver(DriverRow),
+    /// The held earnings of a driver.
+    Holds(HoldsRow),
+    /// An unpaid payment.
+    Payment(Payment),
+}
+
+/// The held earnings of one driver in a list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HoldsRow {
+    /// The driver.
+    pub driver: DriverId,
+    /// The driver's name.
+    pub name: String,
+    /// The holds that are old enough for the query; never empty.
+    pub holds: Vec<Hold>,
 }
 
 /// A booking in a list.

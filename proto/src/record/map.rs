@@ -283,6 +283,8 @@ pub struct NodeFigures {
     pub takeovers: Vec<NewLeader>,
     /// The addresses of nodes of other clusters that call this node, or are among its seeds.
     pub foreign: Vec<String>,
+    /// The flags without which the node can't keep a promise, each with what follows from that.
+    pub lacks: Vec<String>,
 }
 
 /// The state of a replica.

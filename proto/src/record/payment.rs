@@ -1,16 +1,18 @@
 //! Payments by card and in cash, refunds, and accounts. Amounts are in minor units of their
 //! currency.
 
-use super::fare::Currency;
-use crate::ids::{PaymentId, RiderId};
+use super::fare::{Currency, Doubt};
+use crate::ids::{DriverId, PaymentId, RiderId, TripId};
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The payment methods that a booking can name, as clients see them.
-pub const METHODS: [&str; 4] = ["CASH", "CARD", "WALLET", "EXTERNAL"];
+pub const METHODS: [&str; 3] = ["CASH", "CARD", "EXTERNAL"];
 /// The most unpaid payments of a rider. A rider with this many cannot book.
 pub const UNPAID_MAX: usize = 8;
+/// The most held earnings of a driver: 13 KB, and about two weeks of rides.
+pub const HOLDS_MAX: usize = 256;
 /// The longest reference of a provider, in bytes.
 pub const REFERENCE_MAX: usize = 64;
 
@@ -102,6 +104,8 @@ pub struct Payment {
     pub id: PaymentId,
     /// The rider who pays.
     pub payer: RiderId,
+    /// The driver whose earnings wait for this payment.
+    pub payee: DriverId,
     /// The total of the bill, tax included.
     pub total_minor: u64,
     /// The currency.
@@ -158,7 +162,8 @@ pub enum RefundState {
     Refused,
 }
 
-/// The refunds of a paid payment, in the partition of its payer. At most one is under way.
+/// What has gone back to the payer of a paid payment, in their partition: refunds and disputes. At
+/// most one refund is under way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refunds {
     /// The payment.
@@ -171,12 +176,41 @@ pub struct Refunds {
     pub currency: Currency,
     /// The sum of the confirmed refunds.
     pub refunded_minor: u64,
-    /// The number of the last refund, from 1.
+    /// What the payer's bank has taken back in disputes.
+    pub disputed_minor: u64,
+    /// The number of the last refund, from 1. It is 0 if the cluster has made none.
     pub number: u16,
     /// The amount of the last refund.
     pub minor: u64,
     /// The state of the last refund.
     pub state: RefundState,
+}
+
+/// What has gone back to a payer according to the provider, whoever caused it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Returned {
+    /// The sum of the refunds that have succeeded, and have not failed since.
+    pub refunded_minor: u64,
+    /// The sum of the disputes that are open or lost.
+    pub disputed_minor: u64,
+}
+
+/// The earnings of one trip, while the driver can't be paid them. They move to the driver's balance
+/// when the fare is collected and there is no doubt, or when staff release them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hold {
+    /// The trip.
+    pub trip: TripId,
+    /// The driver's part of the fare.
+    pub minor: u64,
+    /// The currency.
+    pub currency: Currency,
+    /// Whether the rider has paid.
+    pub is_collected: bool,
+    /// Why staff must decide, even after the rider has paid.
+    pub doubt: Option<Doubt>,
+    /// When the driver was released from the trip.
+    pub since: WallMs,
 }
 
 /// An account. Each posting debits one and credits another.
@@ -190,16 +224,18 @@ pub enum Account {
     Revenue,
     /// Taxes.
     Tax,
-    /// What drivers have earned and not received yet.
+    /// What drivers can be paid out.
     Drivers,
     /// What the providers have collected.
     Provider,
-    /// What riders never paid.
+    /// What riders never paid, and what their banks took back.
     Losses,
     /// Refunds, and adjustments of drivers' balances.
     Corrections,
     /// What drivers have received.
     Payouts,
+    /// What drivers have earned, and can't be paid yet.
+    Held,
 }
 
 impl Account {
@@ -215,6 +251,7 @@ impl Account {
             Self::Losses => "losses",
             Self::Corrections => "corrections",
             Self::Payouts => "payouts",
+            Self::Held => "held",
         }
     }
 }
@@ -230,15 +267,21 @@ pub struct Books {
 /// What an adjustment of a driver's balance is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AdjustmentKind {
-    /// The platform gives the driver money.
+    /// The platform owes the driver more.
     Credit,
-    /// The driver gives the platform money.
+    /// The platform owes the driver less.
     Debit,
     /// The driver has received money.
     Payout,
+    /// The platform has received money from the driver.
+    Deposit,
+    /// Held earnings have moved to the balance.
+    Release,
+    /// Held earnings are never paid.
+    Withhold,
 }
 
-/// A change of a driver's balance.
+/// An amount that staff post for a driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Adjustment {
     /// What it is.
@@ -247,6 +290,46 @@ pub struct Adjustment {
     pub minor: u64,
     /// The currency.
     pub currency: Currency,
+}
+
+/// What staff decide about a driver's money.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BalanceChange {
+    /// Posts a credit, debit, payout or deposit.
+    Post {
+        /// The amount and its kind.
+        adjustment: Adjustment,
+        /// Whether a payout may be more than the balance.
+        force: bool,
+    },
+    /// Moves the held earnings of this trip to the balance.
+    Release(TripId),
+    /// Drops the held earnings of this trip.
+    Withhold(TripId),
+}
+
+/// Who has made an adjustment, and why.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Signature {
+    /// The subject of their token.
+    pub by: String,
+    /// Their reason; may be empty.
+    pub reason: String,
+}
+
+/// An adjustment in the history of its driver, in the archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PastAdjustment {
+    /// Its number among those of the driver, from 1.
+    pub number: u32,
+    /// When it was made.
+    pub at: WallMs,
+    /// The amount and its kind.
+    pub adjustment: Adjustment,
+    /// The trip, if the adjustment decided about held earnings.
+    pub trip: Option<TripId>,
+    /// Who made it, and why.
+    pub signature: Signature,
 }
 
 /// Rides of one day, in one currency.
@@ -260,6 +343,8 @@ pub struct DayTotal {
     pub rides: u32,
     /// What the rider paid or the driver earned.
     pub minor: u64,
+    /// What the rider got back for these rides; 0 for a driver.
+    pub refunded_minor: u64,
 }
 
 #[cfg(test)]

@@ -34,6 +34,9 @@ pub struct Rider {
     pub card: Option<Card>,
     /// The unpaid payments, oldest first, at most [`UNPAID_MAX`](super::payment::UNPAID_MAX).
     pub unpaid: Vec<Unpaid>,
+    /// An outbox: the trips that the rider has paid by card, and whose drivers' partitions have not
+    /// acknowledged that yet. An entry stays for a moment, or as long as that partition is down.
+    pub collected: Vec<(TripId, DriverId)>,
 }
 
 /// A rider's last completed trip, and who has rated it.

@@ -1,6 +1,6 @@
 //! A trip, from assignment to its end.
 
-use super::fare::{Bill, Currency, Quote};
+use super::fare::{Bill, Currency, Doubt, Quote};
 use super::party::{Phone, Pin};
 use super::payment::Method;
 use super::trail::Meter;
@@ -90,9 +90,11 @@ pub struct Earned {
     pub total_minor: u64,
     /// What the driver receives.
     pub driver_minor: u64,
-    /// Who collects the fare. If it is the cluster, the driver's balance rises. If the driver got
-    /// cash, it falls by what belongs to others.
+    /// Who collects the fare. If it is the cluster, the driver's part is held until the rider has
+    /// paid. If the driver got cash, their balance falls by what belongs to others.
     pub method: Method,
+    /// Why the driver's part also waits for staff, if it does.
+    pub doubt: Option<Doubt>,
 }
 
 /// How a trip ended, as sent to its driver's partition.
@@ -185,6 +187,12 @@ pub struct Trip {
     pub method: Method,
     /// The booking that searches for another driver, because this driver cancelled.
     pub replaced_by: Option<BookingId>,
+    /// The highest mean speed of the ride, in km/h, from the policy at its assignment. With 0, the
+    /// driver's steps are not compared with time and positions.
+    pub top_speed_kmh: u32,
+    /// Whether the car was not at the pickup when its driver said so: at the start of the ride, or
+    /// when the trip was cancelled after the arrival.
+    pub was_away: bool,
 }
 
 /// What the driver reports when they end a trip.

@@ -297,6 +297,7 @@ impl World {
                     rider,
                     rebook,
                     region: RegionId::FIRST,
+                    car: None,
                 },
             ));
             if trip.release_due {
@@ -442,7 +443,7 @@ fn assign(booking: BookingId, offer: OfferId, driver: DriverId, trip: TripId) ->
     let phone = None;
     let kind = VehicleType::Sedan;
     let card = DriverCard { name, phone, vehicle: vehicle(kind) };
-    Command::Assign { booking, offer, driver, trip, card, code: CodeRule::None }
+    Command::Assign { booking, offer, driver, trip, card, code: CodeRule::None, top_speed_kmh: 0 }
 }
 
 /// The offer of this booking to this driver in this attempt. It always has the same id.

@@ -3,7 +3,7 @@
 
 use crate::history::Read;
 use crate::money::{Money, Sums};
-use crate::provider::Account;
+use crate::provider::{Account, DisputeStatus};
 use proto::api::{Books, PartitionBooks, Payment};
 use proto::units::WallMs;
 use proto::{DriverId, PaymentId, TripId};
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 pub struct Earnings {
     /// The sums of the driver's parts of all past trips, less the cash that they got.
     pub earned: Sums,
-    /// The balances.
+    /// The balances, with what is held.
     pub balances: Sums,
 }
 
@@ -51,6 +51,10 @@ pub struct Statement {
     pub charges: Vec<ChargeLine>,
     /// The refunds.
     pub refunds: Vec<RefundLine>,
+    /// The refunds that have failed after they had succeeded.
+    pub failed_refunds: Vec<RefundLine>,
+    /// What banks have taken back, in disputes that are open or lost.
+    pub disputed: BTreeMap<PaymentId, Money>,
     /// Number of declined attempts.
     pub declines: u64,
 }
@@ -79,20 +83,33 @@ impl Statement {
             });
         }
         for refund in account.refunds() {
-            statement.refunds.push(RefundLine {
+            let list = if refund.has_failed {
+                &mut statement.failed_refunds
+            } else {
+                &mut statement.refunds
+            };
+            list.push(RefundLine {
                 payment: payment(refund.metadata.get("payment")),
                 number: refund.metadata.get("refund").and_then(|number| number.parse().ok()),
                 money: money(refund.amount, &refund.currency),
             });
         }
+        let withdrawn = account.disputes().filter(|dispute| dispute.status != DisputeStatus::Won);
+        for intent in withdrawn.filter_map(|dispute| account.intent(&dispute.intent).ok()) {
+            let amount = money(intent.amount, &intent.currency);
+            statement
+                .disputed
+                .extend(payment(intent.metadata.get("payment")).map(|id| (id, amount)));
+        }
         statement
     }
 
-    /// Returns the charges less the refunds.
+    /// Returns the charges less the refunds and disputes.
     pub fn balance(&self) -> Sums {
         let mut sums = Sums::default();
         self.charges.iter().for_each(|line| sums.credit(&line.money));
         self.refunds.iter().for_each(|line| sums.debit(&line.money));
+        self.disputed.values().for_each(|money| sums.debit(money));
         sums
     }
 

@@ -24,8 +24,8 @@ mod server;
 mod webhook;
 
 pub use account::{
-    Account, Charge, Customer, Intent, IntentStatus, Metadata, NewIntent, Refund, SavedCard, Setup,
-    SetupStatus,
+    Account, Charge, Customer, Dispute, DisputeStatus, Intent, IntentStatus, Metadata, NewIntent,
+    Refund, SavedCard, Setup, SetupStatus,
 };
 pub use api::Request;
 pub use card::TestCard;

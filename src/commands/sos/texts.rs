@@ -198,6 +198,7 @@ mod tests {
             position: None,
             address: None,
             tasks: vec![call],
+            unverified_position: None,
         };
         let text = brief(&incident, " --node b:1", WallMs(6_000));
         for part in [

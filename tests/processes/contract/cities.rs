@@ -66,6 +66,20 @@ impl Contract {
         .await;
         self.refuses("POST /v1/bookings", "PRICE_CHANGED", |ask| ask.rider(&rider).json(&here))
             .await;
+        for is_off in [true, false] {
+            let switch = self.cluster.ask(1, "PUT /v1/documents/off.bookings.1");
+            switch.json(&json!({ "body": is_off })).send().await.expect(200);
+            for node in 1..=3 {
+                eventually("a node knows the switch", async || {
+                    let ask = self.cluster.ask(node, "POST /v1/quotes").rider(&rider).json(&here);
+                    ((ask.send().await.status == 422) == is_off).then_some(())
+                })
+                .await;
+            }
+            for what in ["POST /v1/quotes", "POST /v1/bookings"].into_iter().filter(|_| is_off) {
+                self.refuses(what, "CITY_CLOSED", |ask| ask.rider(&rider).json(&here)).await;
+            }
+        }
         let set = json!({ "version": 0, "body": city });
         self.cluster.ask(1, "PUT /v1/documents/city.1").json(&set).send().await.expect(200);
         eventually("all nodes have the city", async || {

@@ -7,8 +7,9 @@ use crate::nodes::eventually;
 use crate::people::{By, booking_body, unknown};
 use serde_json::json;
 
-/// Codes that need months, a slow provider or a second region. Other tests reach them.
-pub(super) const ELSEWHERE: [&str; 3] = ["REFUND_TOO_LATE", "REFUND_PROCESSING", "WRONG_REGION"];
+/// Codes that need months, a slow provider, another currency or a second region. Other tests reach them.
+pub(super) const ELSEWHERE: [&str; 4] =
+    ["AMOUNT_NOT_ROUND", "REFUND_TOO_LATE", "REFUND_PROCESSING", "WRONG_REGION"];
 
 impl Contract {
     /// The errors without a payment service.
@@ -37,8 +38,15 @@ impl Contract {
         let credit = json!({ "kind": "CREDIT", "amount_minor": 5, "currency": "EUR" });
         let adjust = format!("POST /v1/drivers/{no_driver}/adjustments");
         self.refuses(&adjust, "DRIVER_NOT_FOUND", |ask| ask.key("gift").json(&credit)).await;
+        self.refuses(&adjust.replace("POST", "GET"), "DRIVER_NOT_FOUND", |ask| ask).await;
         let driver = self.cluster.driver_at(2, "cole").await;
         let adjust = format!("POST /v1/drivers/{driver}/adjustments");
+        for (code, body) in [
+            ("PAYOUT_TOO_LARGE", json!({ "kind": "PAYOUT", "amount_minor": 5, "currency": "EUR" })),
+            ("HOLD_NOT_FOUND", json!({ "kind": "RELEASE", "trip_id": unknown(7).trip })),
+        ] {
+            self.refuses(&adjust, code, |ask| ask.key(code).json(&body)).await;
+        }
         self.refuses_reuse(&adjust, credit, json!({ "amount_minor": 6 }), |ask| ask).await;
 
         let payment = unknown(7).trip.replace("trp_", "pay_");

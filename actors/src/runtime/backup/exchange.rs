@@ -164,7 +164,7 @@ impl<'a> Exchange<'a> {
         let value = values.find(|(sent, _)| sent == key);
         let opened = value.and_then(|(_, sealed)| vault.open(self.driver, key, sealed));
         opened.ok_or_else(|| {
-            vault.count_check(self.app, Checked::Unreadable);
+            vault.count_check(self.driver, self.app, Checked::Unreadable);
             vault.count_restoration(Restoration::Unreadable);
             unreadable(key)
         })

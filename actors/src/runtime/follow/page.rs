@@ -94,6 +94,7 @@ impl Page {
                 | Key::DriverAnswer(..)
                 | Key::RiderBooking(..)
                 | Key::DriverTrip(..)
+                | Key::Adjustment(..)
                 | Key::OldRiderAnswer(..)
                 | Key::OldDriverAnswer(..)
                 | Key::TripTrail(..)

@@ -13,7 +13,7 @@ use proto::code::{Code, Refusal};
 use proto::record::Payment;
 use proto::record::command::{Command, Idempotency};
 use proto::record::payment::{Card, Charge, Failure, PaymentState};
-use tracing::{debug, error};
+use tracing::{debug, error, warn};
 
 /// The first pauses between looks at a payment without a result, in milliseconds.
 const FIRST_PAUSES_MS: [u64; 3] = [1_000, 2_000, 4_000];
@@ -123,6 +123,7 @@ impl State {
     pub(super) fn note(&mut self, payment: &Payment, error: ProviderError) -> Result<u64, String> {
         match error {
             ProviderError::Refused(why) => return Err(why),
+            ProviderError::TooSmall => return Err(error.to_string()),
             ProviderError::Missing if !self.is_reported => {
                 self.is_reported = true;
                 let provider = payment.card.as_ref().map(|card| card.provider.as_str());
@@ -152,6 +153,13 @@ impl Shell {
             Err(Stop::Ledger(refusal)) => return Err(refusal),
             Err(Stop::Provider(error)) => error,
         };
+        if error == ProviderError::TooSmall && payment.intent.is_none() {
+            // The rider has done nothing wrong, and no card could ever pay it.
+            let minor = payment.total_minor;
+            warn!(payment = %self.id, minor, "an amount below the provider's minimum is written off");
+            let command = Command::WriteOff { payment: self.id, intent: None };
+            return self.runtime.propose_payment(self.id, None, command).await.map(Progress::done);
+        }
         debug!(payment = %self.id, %error, "a payment has no result yet");
         match state.note(&payment, error) {
             Ok(pause_ms) => Ok(Progress { payment, client_secret: None, pause: Some(pause_ms) }),
@@ -244,7 +252,11 @@ impl Shell {
 
     async fn settle(&self, result: Charge) -> Result<Payment, Refusal> {
         let command = Command::SettlePayment { payment: self.id, result };
-        self.runtime.propose_payment(self.id, None, command).await
+        let payment = self.runtime.propose_payment(self.id, None, command).await?;
+        if payment.state == PaymentState::Paid {
+            self.runtime.send_outbox(payment.payer);
+        }
+        Ok(payment)
     }
 
     /// Calls the provider, once one of the places for calls is free.

@@ -4,16 +4,16 @@
 use super::collect::{Stop, intent_of};
 use super::{ANSWER_WITHIN, Pause, Shell, State};
 use crate::fault::Fault;
-use crate::payment::settle_refund;
+use crate::payment::{corrected, no_refunds, settle_refund};
 use crate::runtime::driver::Reply;
-use crate::runtime::provider::NewRefund;
+use crate::runtime::provider::{NewRefund, ProviderError};
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
-use proto::record::payment::RefundState;
+use proto::record::payment::{PaymentState, RefundState};
 use proto::record::{Payment, Refunds};
 use std::pin::pin;
 use tokio::time::timeout;
-use tracing::error;
+use tracing::{error, warn};
 
 impl Shell {
     /// Refunds an amount, and sends the result to the caller. If the provider takes long, the
@@ -79,6 +79,27 @@ impl Shell {
         // does not have was refused.
         settle_refund(&mut own, number, known == Some(RefundState::Refunded));
         Ok(own)
+    }
+
+    /// Compares what has gone back to the payer of a paid payment with the provider's records, and
+    /// takes over its sums. A refund can fail days after it has succeeded, people can refund in the
+    /// provider's console, and the payer's bank can take the money back.
+    pub(super) async fn audit(&self, payment: &Payment) -> Result<(), Refusal> {
+        let intent = intent_of(payment).filter(|_| payment.state == PaymentState::Paid);
+        let Some(intent) = intent else { return Ok(()) };
+        let known = self.runtime.refunds(self.id).await?.unwrap_or_else(|| no_refunds(payment));
+        let returned = match self.call(|provider| provider.returned(intent)).await {
+            Ok(returned) => returned,
+            // The account is closed, so nothing changes there any more.
+            Err(ProviderError::Refused(_)) => return Ok(()),
+            Err(error) => return Err(Stop::Provider(error).into()),
+        };
+        if corrected(known, &known, returned) != known {
+            warn!(payment = %self.id, ?returned, "the provider has other refunds or disputes");
+            let command = Command::CorrectRefunds { known, returned };
+            self.runtime.propose_refund(self.id, None, command).await?;
+        }
+        Ok(())
     }
 
     /// Continues a refund under way, as far as that is possible now.

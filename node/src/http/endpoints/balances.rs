@@ -1,17 +1,20 @@
 //! Accounts: the books of all partitions, and the balances of drivers.
 
+use crate::auth::Identity;
 use crate::http::answer::{Reply, show};
+use crate::http::endpoints::history::PageIn;
 use crate::http::endpoints::payments::required;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::{App, openapi, requests, views};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures_util::future::join_all;
-use proto::api::{Books, DriverBalances, NewAdjustment};
+use proto::api::{AdjustmentsPage, Books, DriverBalances, NewAdjustment};
 use proto::code::{Code, Refusal};
-use proto::record::ask::{AdjustBalance, GetBooks};
+use proto::record::ask::{AdjustBalance, DriverAdjustments, GetBooks};
+use proto::record::payment::{BalanceChange, PastAdjustment, Signature};
 use proto::{DriverId, GroupId};
 
 /// Number of partitions that are asked at the same time.
@@ -50,8 +53,8 @@ pub(in crate::http) async fn books(State(app): State<App>, call: RequestContext)
 
 /// Changes what a driver is owed.
 ///
-/// For operators: a credit, a debit, or a payout that the driver has received. The
-/// `Idempotency-Key` is required.
+/// For accountants and operators: a credit, a debit, or money that was paid out or paid in. Support may `RELEASE`
+/// and `WITHHOLD` the earnings in `GET /v1/holds`. The `Idempotency-Key` is required.
 #[utoipa::path(
     post,
     path = "/v1/drivers/{id}/adjustments",
@@ -72,9 +75,46 @@ pub(in crate::http) async fn adjust(
 ) -> Reply {
     call.identity().operates()?;
     let idempotency = Some(required(call.idempotency(&sent))?);
-    let (adjustment, reason) = requests::adjustment(sent.value)?;
-    let by = call.author();
-    tracing::info!(%driver, ?adjustment, reason, by, "an operator changes a driver's balance");
-    let ask = AdjustBalance { driver, adjustment, idempotency };
+    let (change, reason) = requests::adjustment(sent.value)?;
+    if let BalanceChange::Post { .. } = change {
+        call.identity().settles()?;
+    }
+    let signature = Signature { by: call.author().to_owned(), reason };
+    let ask = AdjustBalance { driver, change, signature, idempotency };
     show(StatusCode::CREATED, app.router.served(ask, call.context()).await, views::balances)
+}
+
+/// Lists the adjustments of a driver's balance, newest first.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}/adjustments",
+    operation_id = "list_adjustments",
+    tag = "payments",
+    params(("id" = DriverId, Path), PageIn, openapi::ByDriver),
+    responses((status = 200, description = "A page", body = AdjustmentsPage), openapi::ReadDriver),
+)]
+pub(in crate::http) async fn adjustments(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    QueryParams(page): QueryParams<PageIn>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let max = page.limit()?;
+    let ask = DriverAdjustments { driver, before: page.cursor()?, max };
+    let for_staff = call.acts_as() != Identity::Driver(driver);
+    show(
+        StatusCode::OK,
+        app.router.served(ask, call.context()).await,
+        |found: Vec<PastAdjustment>| {
+            let last = found.last().filter(|_| found.len() == usize::from(max));
+            AdjustmentsPage {
+                next_cursor: last.map(|past| past.number.to_string()),
+                adjustments: found
+                    .into_iter()
+                    .map(|past| views::adjustment(past, for_staff))
+                    .collect(),
+            }
+        },
+    )
 }

@@ -12,7 +12,11 @@ use crate::http::{App, fares, openapi};
 use axum::extract::State;
 use axum::http::StatusCode;
 use proto::api::{Booking, BookingCancellation, NewBooking, NewOffer};
-use proto::record::ask::{CancelBooking, CreateBooking, GetBooking, GetDriver, OfferTo};
+use proto::code::Refusal;
+use proto::record::ask::{
+    CancelBooking, CreateBooking, GetBooking, GetDriver, OfferTo, OperatorStep, RiderStep,
+};
+use proto::record::command::{Idempotency, TripStep};
 use proto::record::{self, Key};
 use proto::{BookingId, Code};
 use std::slice;
@@ -45,18 +49,19 @@ pub(in crate::http) async fn create(
     let Wish { pickup, destination, payment_method, .. } = wish;
     let way = (pickup.point, destination.point);
     // The partition stores the code of a refusal, so that a repeated request gets its first answer.
-    // It does not store `RETRY`, because the city can come back to this region.
-    let is_elsewhere = |problem: &Problem| problem.refusal.code == Code::WrongRegion;
+    // It does not store `RETRY`, because the city can open again, or come back to this region.
+    let is_temporary =
+        |problem: &Problem| matches!(problem.refusal.code, Code::WrongRegion | Code::CityClosed);
     let terms = agreed
         .as_ref()
         .cloned()
-        .map_err(|problem| if is_elsewhere(problem) { Code::Retry } else { problem.refusal.code });
+        .map_err(|problem| if is_temporary(problem) { Code::Retry } else { problem.refusal.code });
     let ask = CreateBooking { rider, pickup, destination, payment_method, terms, idempotency };
     let served = app.router.book(ask, call.context()).await;
     show(StatusCode::CREATED, served, views::booking).map_err(|problem| match agreed {
         // The partition has no earlier answer, and maybe does not even know the rider.
         Err(own)
-            if is_elsewhere(&own)
+            if is_temporary(&own)
                 && matches!(problem.refusal.code, Code::Retry | Code::RiderNotFound) =>
         {
             own
@@ -119,10 +124,10 @@ pub(in crate::http) async fn booking(
             BookingOrOffer::Booking(Box::new(views::booking_for(call.acts_as(), *booking)))
         }
         Shown::Offer(made) => {
-            let (offer, quote) = &*made;
+            let (offer, booking) = &*made;
             let mut offer = views::offer(offer);
-            fares::set_fare(&mut offer, quote);
-            BookingOrOffer::Offer(offer)
+            fares::set_ride(&mut offer, booking);
+            BookingOrOffer::Offer(Box::new(offer))
         }
     })
 }
@@ -131,12 +136,13 @@ pub(in crate::http) async fn booking(
 /// drivers with offers.
 const CANCEL_WITHIN_MS: u32 = 2_600;
 
-/// Cancels a booking that has no trip yet.
+/// Cancels a booking, in any state before its ride has started.
 ///
-/// This is free of charge. After the reply, no driver is shown an offer for it. If the booking has
-/// a `trip_id`, cancel the trip instead.
+/// Without a driver, this is free of charge. After the reply, no driver is shown an offer for it.
+/// With a driver, it cancels the trip, as `POST /v1/trips/{id}/cancel` does. That may cost a fee:
+/// `GET /v1/policies/cancellation-fee?trip_id=` tells it before.
 ///
-/// Operators use their own token and do not send `X-User-ID`. Then the rider gets no strike.
+/// Staff use their own token and do not send `X-User-ID`. Then the rider gets no strike.
 #[utoipa::path(
     post,
     path = "/v1/bookings/{id}/cancel",
@@ -158,12 +164,41 @@ pub(in crate::http) async fn cancel(
         // Other callers get the error that the rider is missing.
         Err(missing) => return Err(missing),
     };
-    call.log_change();
     let idempotency = call.idempotency(&sent);
-    let ask =
-        CancelBooking { booking, rider, reason: requests::reason(sent.value.reason)?, idempotency };
+    let reason = requests::own_reason(sent.value.reason)?;
     let context = call.context().within_ms(CANCEL_WITHIN_MS);
-    show(StatusCode::OK, app.router.served(ask, context).await, views::booking)
+    let ask = CancelBooking { booking, rider, reason: reason.clone(), idempotency };
+    let served = app.router.served(ask, context).await;
+    if !served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BookingAssigned) {
+        return show(StatusCode::OK, served, views::booking);
+    }
+    // The first refusal is stored under the client's key, so a repeat also gets here. The step has
+    // a key of its own, and its repeat gets the first result.
+    let read = || app.router.served(GetBooking { booking }, context);
+    let trip = read().await.value()?.trip.ok_or_else(|| Refusal::from(Code::Retry))?;
+    let step = TripStep::Cancel { reason };
+    let idempotency = idempotency.map(|asked| Idempotency { key: asked.key ^ 2, ..asked });
+    let cancelled = match rider {
+        Some(rider) => {
+            app.router.served(RiderStep { trip, rider, step, idempotency }, context).await
+        }
+        None => app.router.served(OperatorStep { trip, step, idempotency }, context).await,
+    };
+    match cancelled.value() {
+        Ok(_) => show(StatusCode::OK, read().await, views::booking),
+        // The driver or the rider was faster.
+        Err(problem)
+            if matches!(problem.refusal.code, Code::TripCancelled | Code::TripAlreadyCompleted) =>
+        {
+            let is_over = read().await.value()?.state.is_over();
+            let changed = "the booking has another driver now; cancel it again with a new key";
+            Err(match is_over {
+                true => Refusal::from(Code::BookingEnded).into(),
+                false => Refusal::new(Code::BookingAssigned, changed).into(),
+            })
+        }
+        Err(problem) => Err(problem),
+    }
 }
 
 /// Timeout of an operator's offer, in milliseconds. It covers the claim, two commits, and the
@@ -194,7 +229,6 @@ pub(in crate::http) async fn offer(
     sent: JsonBody<NewOffer>,
 ) -> Reply {
     call.identity().operates()?;
-    call.log_change();
     let idempotency = call.idempotency(&sent);
     let ask = OfferTo { booking, driver: sent.value.driver_id, idempotency };
     let context = call.context().within_ms(OFFER_WITHIN_MS);

@@ -21,7 +21,7 @@ fn problem(rider: RiderId, error: ProviderError) -> Problem {
     let detail = format!("{error}; no card was changed");
     match error {
         ProviderError::Missing => Refusal::from(Code::ProviderNotFound).into(),
-        ProviderError::Refused(_) => {
+        ProviderError::Refused(_) | ProviderError::TooSmall => {
             tracing::warn!(%rider, %error, "the provider refuses to save a card");
             Refusal::new(Code::CardNotReady, detail).into()
         }
@@ -49,6 +49,7 @@ pub(in crate::http) async fn set_up_card(
     Id(rider): Id<RiderId>,
 ) -> Reply {
     call.acts_as().owns_rider(rider)?;
+    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
     let known = app.router.served(GetRider { rider }, call.context()).await.result?;
     let started = app.provider.start_setup(rider, known.card).await;
     let started = started.map_err(|error| problem(rider, error))?;
@@ -73,6 +74,7 @@ pub(in crate::http) async fn use_card(
     sent: JsonBody<SavedCard>,
 ) -> Reply {
     call.acts_as().owns_rider(rider)?;
+    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
     let idempotency = call.idempotency(&sent);
     app.router.served(GetRider { rider }, call.context()).await.result?;
     let card = app.provider.finish_setup(rider, sent.value.setup).await;

@@ -141,7 +141,6 @@ async fn set_rider(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     call.identity().operates()?;
-    call.log_change();
     let ask = BanRider { rider, ban, idempotency };
     show(StatusCode::OK, app.router.served(ask, call.context()).await, views::rider)
 }
@@ -196,7 +195,6 @@ async fn set_driver(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     call.identity().operates()?;
-    call.log_change();
     let ask = BanDriver { driver, ban, idempotency };
     show(StatusCode::OK, app.router.served(ask, call.context()).await, views::driver)
 }

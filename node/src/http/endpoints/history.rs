@@ -13,6 +13,7 @@ use crate::http::views::{booking_for, past_trip};
 use crate::http::{App, fares, openapi};
 use axum::extract::State;
 use axum::http::StatusCode;
+use futures_util::future::join_all;
 use proto::api::{self, BookingsPage, TripsPage};
 use proto::record::Booking;
 use proto::record::ask::{DriverTrips, RiderBookings};
@@ -131,22 +132,20 @@ pub(in crate::http) async fn driven(
     let max = page.limit()?;
     let before = before.map(|DrivenBefore(at, trip)| (at, trip));
     let ask = DriverTrips { driver, before, max };
-    let reader = match call.acts_as() {
-        Identity::Driver(_) => Reader::Driver,
-        Identity::Believed
-        | Identity::Rider(_)
-        | Identity::Gateway
-        | Identity::Operator
-        | Identity::Support
-        | Identity::Service => Reader::Office,
-    };
+    let is_driver = call.acts_as() == Identity::Driver(driver);
+    let reader = if is_driver { Reader::Driver } else { Reader::Office };
     let now = app.clock.wall();
     let view = |driven| past_trip(privacy::driven(reader, driven, now));
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, |found: Vec<PastTrip>| {
-        let last = found.last().filter(|_| found.len() == usize::from(max));
-        TripsPage {
-            next_cursor: last.map(|driven| format!("{}.{}", driven.at.0, driven.trip)),
-            bookings: found.into_iter().map(view).collect(),
-        }
-    })
+    let mut served =
+        app.router.served(ask, call.context()).await.and_then(|found: Vec<PastTrip>| {
+            let last = found.last().filter(|_| found.len() == usize::from(max));
+            Ok(TripsPage {
+                next_cursor: last.map(|driven| format!("{}.{}", driven.at.0, driven.trip)),
+                bookings: found.into_iter().map(view).collect(),
+            })
+        });
+    let trips = served.result.iter_mut().flat_map(|page| &mut page.bookings);
+    let recent = trips.filter(|past| !privacy::is_past(WallMs(past.ended_at_ms), now));
+    join_all(recent.map(|past| fares::add_addresses(&app, call.context(), past))).await;
+    show(StatusCode::OK, served, |page| page)
 }

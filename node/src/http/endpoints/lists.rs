@@ -5,12 +5,17 @@ use crate::http::answer::Reply;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::problem::Problem;
 use crate::http::requests::{booking_phase, driver_statuses, trip_state};
-use crate::http::views::{listed_bookings, listed_drivers, listed_trips};
+use crate::http::views::{
+    listed_bookings, listed_drivers, listed_holds, listed_payments, listed_trips,
+};
 use crate::http::{App, openapi};
 use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
-use proto::api::{BookingList, BookingStatus, DriverList, DriverStatus, TripList, TripStatus};
+use proto::api::{
+    BookingList, BookingStatus, DriverList, DriverStatus, HoldList, PaymentList, TripList,
+    TripStatus,
+};
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::record::ask::ListRecords;
@@ -194,4 +199,50 @@ lists! {
     drivers "/v1/drivers" "list_drivers" "drivers"
         DriversIn "Only drivers with this status." DriverStatus
         of_drivers => DriverList drivers listed_drivers;
+}
+
+/// Lists the earnings that drivers can't be paid yet.
+///
+/// For support and operators. A hold without a `doubt` ends by itself when the rider pays, which
+/// takes a second for most cards: `older_than_s=60` leaves these out. End the others with a
+/// `RELEASE` or `WITHHOLD` at `POST /v1/drivers/{id}/adjustments`. `limit` counts drivers.
+#[utoipa::path(
+    get,
+    path = "/v1/holds",
+    operation_id = "list_holds",
+    tag = "payments",
+    params(ListIn),
+    responses((status = 200, description = "A page", body = HoldList), openapi::Operations),
+)]
+pub(in crate::http) async fn holds(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(wanted): QueryParams<ListIn>,
+) -> Reply {
+    let Page { rows, next_cursor, partial } = page(&app, &call, &wanted, Listed::Holds).await?;
+    Ok(Json(HoldList { holds: listed_holds(rows), next_cursor, partial }).into_response())
+}
+
+/// Lists the payments that are neither paid nor written off, of any age.
+///
+/// For support and operators. These are the unpaid rides. Payments have no city, so `city` is
+/// refused.
+#[utoipa::path(
+    get,
+    path = "/v1/payments",
+    operation_id = "list_unpaid_payments",
+    tag = "payments",
+    params(ListIn),
+    responses((status = 200, description = "A page", body = PaymentList), openapi::Operations),
+)]
+pub(in crate::http) async fn payments(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(wanted): QueryParams<ListIn>,
+) -> Reply {
+    if wanted.city.is_some() {
+        return Err(Problem::bad("city", "payments have no city; leave it out"));
+    }
+    let Page { rows, next_cursor, partial } = page(&app, &call, &wanted, Listed::Payments).await?;
+    Ok(Json(PaymentList { payments: listed_payments(rows), next_cursor, partial }).into_response())
 }

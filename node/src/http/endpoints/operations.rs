@@ -79,7 +79,7 @@ pub(in crate::http) async fn metrics(State(app): State<App>, headers: HeaderMap)
         let detail = "the metrics are at another address, see --metrics";
         return Err(Refusal::new(Code::NoSuchPath, detail).into());
     }
-    identify(&app, &headers).await?.identity.oversees()?;
+    identify(&app, &headers).await?.identity.scrapes()?;
     Ok(exposed(&app))
 }
 
@@ -168,7 +168,6 @@ pub(in crate::http) async fn drain(
     Id(node): Id<NodeNumber>,
 ) -> Reply {
     call.identity().operates()?;
-    call.log_change();
     app.facts.stand(node.0, true).await?;
     Ok(Json(app.facts.partitions()).into_response())
 }
@@ -189,7 +188,6 @@ pub(in crate::http) async fn activate(
     Id(node): Id<NodeNumber>,
 ) -> Reply {
     call.identity().operates()?;
-    call.log_change();
     app.facts.stand(node.0, false).await?;
     Ok(Json(app.facts.partitions()).into_response())
 }
@@ -211,7 +209,6 @@ pub(in crate::http) async fn remove_node(
     Id(node): Id<NodeNumber>,
 ) -> Reply {
     call.identity().operates()?;
-    call.log_change();
     app.facts.remove(node.0, &app.live.cluster_state().await).await?;
     Ok(Json(app.facts.partitions()).into_response())
 }
@@ -230,7 +227,6 @@ pub(in crate::http) async fn acknowledge_loss(
     call: RequestContext,
 ) -> Reply {
     call.identity().operates()?;
-    call.log_change();
     app.facts.acknowledge_loss().await?;
     Ok(Json(app.facts.partitions()).into_response())
 }

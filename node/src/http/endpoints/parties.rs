@@ -342,7 +342,7 @@ pub(in crate::http) async fn offers(
     let mut served = served.and_then(|driver| Ok(views::offers(&driver)));
     if let Ok(Offers { offers }) = &mut served.result {
         for offer in offers {
-            fares::add_fare(&app, call.context(), offer).await;
+            fares::add_ride(&app, call.context(), offer).await;
         }
     }
     show(StatusCode::OK, served, |offers| offers)

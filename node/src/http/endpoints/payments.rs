@@ -86,6 +86,7 @@ pub(in crate::http) async fn pay(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
+    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
     let ask = PayAgain { payment, rider: call.rider()?, idempotency: call.idempotency(&sent) };
     let context = call.context().within_ms(PROVIDER_WITHIN_MS);
     show(StatusCode::OK, app.router.served(ask, context).await, shown(&call))
@@ -93,7 +94,8 @@ pub(in crate::http) async fn pay(
 
 /// Asks the payment service for the state of a payment.
 ///
-/// Nodes also do this by themselves, but less often.
+/// Nodes also do this by themselves, but less often. For staff, it also takes over the refunds and
+/// disputes that the service has for a paid payment.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/look-up",
@@ -109,8 +111,10 @@ pub(in crate::http) async fn look_up(
 ) -> Reply {
     call.acts_as().books()?;
     read(&app, &call, payment).await.value()?;
+    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
     let context = call.context().within_ms(PROVIDER_WITHIN_MS);
-    show(StatusCode::OK, app.router.served(LookUpPayment { payment }, context).await, shown(&call))
+    let ask = LookUpPayment { payment, audit: call.acts_as().operates().is_ok() };
+    show(StatusCode::OK, app.router.served(ask, context).await, shown(&call))
 }
 
 /// Refunds a payment, or a part of it.
@@ -135,7 +139,7 @@ pub(in crate::http) async fn refund(
     call.identity().operates()?;
     let idempotency = Some(required(call.idempotency(&sent))?);
     let (minor, reason) = requests::refund(sent.value)?;
-    tracing::info!(%payment, minor, reason, by = call.author(), "an operator refunds a payment");
+    tracing::info!(%payment, minor, reason, by = call.author(), "staff refund a payment");
     let ask = RefundPayment { payment, minor, idempotency };
     let context = call.context().within_ms(PROVIDER_WITHIN_MS);
     show(StatusCode::CREATED, app.router.served(ask, context).await, views::refund)
@@ -159,26 +163,31 @@ pub(in crate::http) async fn write_off(
     sent: JsonBody<Empty>,
 ) -> Reply {
     call.identity().operates()?;
-    tracing::info!(%payment, by = call.author(), "an operator writes off a payment");
     let ask = WriteOff { payment, idempotency: call.idempotency(&sent) };
     let context = call.context().within_ms(PROVIDER_WITHIN_MS);
     show(StatusCode::OK, app.router.served(ask, context).await, shown(&call))
 }
 
-/// Returns the current status of a trip's payment. `None` if the cluster does not charge the rider,
+/// Returns the current status of a trip's payment, and what was refunded of it. `None` if the cluster does not charge the rider,
 /// or if the payment can't be read now.
 pub(super) async fn status_of(
     app: &App,
     call: &RequestContext,
     trip: Option<&Trip>,
-) -> Option<PaymentStatus> {
+) -> Option<(PaymentStatus, u64)> {
     let payment = PaymentId::of(trip.filter(|trip| is_charged(trip))?.id);
     let ask = GetPayments { slot: payment.slot(), payments: vec![payment] };
     let found = app.router.served(ask, call.context()).await.result.ok()?;
-    let state = found.first()?.payment.state;
-    // The driver is paid in any case, and need not know about declined cards.
-    let is_private = matches!(call.acts_as(), Identity::Driver(_)) && state != PaymentState::Paid;
-    Some(if is_private { PaymentStatus::Processing } else { views::payment_status(state) })
+    let PaymentReply { payment, refunds, .. } = found.first()?;
+    let status = views::payment_status(payment.state);
+    // A driver sees that the fare is not collected yet, but not why, and no refunds.
+    if let Identity::Driver(_) = call.acts_as() {
+        return Some((
+            if status == PaymentStatus::Paid { status } else { PaymentStatus::Processing },
+            0,
+        ));
+    }
+    Some((status, refunds.map_or(0, |refunds| refunds.refunded_minor)))
 }
 
 /// Marks the completed bookings of one rider that are paid. If their payments can't be read now,

@@ -12,7 +12,9 @@ use actors::{fare, trip};
 use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
+use proto::TripId;
 use proto::api::{self, CancellationFee, CancellationFeeReason, Fare, TripStatus};
+use proto::record::ask::{GetCancellationFee, GetTrip};
 use proto::record::command::TripStep;
 use proto::record::fare::{ONE_BP, Tariff};
 use proto::record::{Actor, CityId, VehicleType};
@@ -69,13 +71,16 @@ pub(in crate::http) async fn calculate_fare(
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(in crate::http) struct Cancellation {
+    /// The trip that its rider may want to cancel. With it, the other parameters are not needed.
+    #[serde(default, deserialize_with = "api::text::maybe::deserialize")]
+    trip_id: Option<TripId>,
     /// The status of the trip before the cancellation.
-    status: TripStatus,
+    status: Option<TripStatus>,
     /// The party that cancels.
-    cancelled_by: api::Actor,
+    cancelled_by: Option<api::Actor>,
     /// Time since the driver was assigned, in seconds. The first of the trip's `transitions` has
     /// that time.
-    time_since_assigned: u32,
+    time_since_assigned: Option<u32>,
     /// `SEDAN` by default.
     #[serde(default, deserialize_with = "api::text::maybe::deserialize")]
     vehicle_type: Option<VehicleType>,
@@ -83,24 +88,34 @@ pub(in crate::http) struct Cancellation {
     city_id: Option<u16>,
 }
 
-/// Returns what the cancellation of a trip costs the rider at the current prices.
+/// Returns what the cancellation of a trip costs the rider.
 ///
-/// The trip itself keeps the prices of its booking. It has no fee if the driver is over five
-/// minutes late for the pickup.
+/// With `trip_id`, it is the fee of that trip at this moment: it has the prices of its booking, and
+/// no fee if the driver is over five minutes late for the pickup. Without one, it is the fee at the
+/// current prices for `status`, `cancelled_by` and `time_since_assigned`.
 #[utoipa::path(
     get,
     path = "/v1/policies/cancellation-fee",
     tag = "trips",
-    params(Cancellation),
-    responses((status = 200, description = "The fee", body = CancellationFee), openapi::Operations),
+    params(Cancellation, openapi::ByEither),
+    responses((status = 200, description = "The fee", body = CancellationFee), openapi::CancellationFee),
 )]
 pub(in crate::http) async fn cancellation_fee(
     State(app): State<App>,
-    _call: RequestContext,
+    call: RequestContext,
     QueryParams(cancellation): QueryParams<Cancellation>,
 ) -> Reply {
-    let Cancellation { status, cancelled_by, time_since_assigned, vehicle_type, city_id } =
+    let Cancellation { trip_id, status, cancelled_by, time_since_assigned, vehicle_type, city_id } =
         cancellation;
+    if let Some(trip) = trip_id {
+        return fee_of_trip(&app, &call, trip).await;
+    }
+    let (Some(status), Some(cancelled_by), Some(time_since_assigned)) =
+        (status, cancelled_by, time_since_assigned)
+    else {
+        let needed = "needs trip_id, or status, cancelled_by and time_since_assigned";
+        return Err(Problem::bad("query", needed));
+    };
     let cancel = TripStep::Cancel { reason: String::new() };
     if let Err(code) = trip::next(trip_state(status), &cancel) {
         return Err(Problem::bad("status", code.meaning().trim()));
@@ -116,6 +131,22 @@ pub(in crate::http) async fn cancellation_fee(
         Actor::Rider if fee_minor > 0 => CancellationFeeReason::Late,
         Actor::Rider => CancellationFeeReason::InTime,
         Actor::Driver | Actor::System => CancellationFeeReason::NotByRider,
+    };
+    let currency = tariff.currency.to_string();
+    Ok(Json(CancellationFee { fee_minor, currency, reason }).into_response())
+}
+
+async fn fee_of_trip(app: &App, call: &RequestContext, id: TripId) -> Reply {
+    let trip = app.router.served(GetTrip { trip: id }, call.context()).await.value()?;
+    call.acts_as().concerns(trip.rider, [trip.driver].into_iter())?;
+    let fee_minor =
+        app.router.served(GetCancellationFee { trip: id }, call.context()).await.value()?;
+    let tariff = trip.quote.tariff;
+    let since_ms = trip.transitions.first().map_or(0, |first| app.clock.wall().since(first.at));
+    let reason = match (fee_minor, fare::cancellation_fee(&tariff, Actor::Rider, since_ms)) {
+        (0, 0) => CancellationFeeReason::InTime,
+        (0, _) => CancellationFeeReason::DriverLate,
+        _ => CancellationFeeReason::Late,
     };
     let currency = tariff.currency.to_string();
     Ok(Json(CancellationFee { fee_minor, currency, reason }).into_response())

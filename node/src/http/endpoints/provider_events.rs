@@ -6,6 +6,7 @@ use crate::http::endpoints::payments::PROVIDER_WITHIN_MS;
 use crate::http::extractors::{Id, Trace, read_body};
 use crate::http::{App, openapi};
 use actors::runtime::deps::Context;
+use actors::runtime::provider::IntentRef;
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::response::IntoResponse;
@@ -13,7 +14,11 @@ use proto::api::Empty;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
 use proto::record::ask::LookUpPayment;
+use proto::record::payment::is_reference;
 use serde_json::Value;
+
+/// How the types of events begin that are about money going back to a payer.
+const RETURNS: [&str; 3] = ["refund.", "charge.refund", "charge.dispute."];
 
 /// Takes an event of a payment service.
 ///
@@ -46,12 +51,22 @@ pub(in crate::http) async fn event(
         None => return Err(Refusal::from(Code::ProviderNotFound).into()),
     }
     let event: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let payment = event.pointer("/data/object/metadata/payment").and_then(Value::as_str);
+    let text = |pointer| event.pointer(pointer).and_then(Value::as_str);
+    let kind = text("/type").unwrap_or_default();
+    let audit = RETURNS.iter().any(|prefix| kind.starts_with(prefix));
+    let mut payment = text("/data/object/metadata/payment").and_then(|id| id.parse().ok());
+    // A dispute, and a refund from the service's own console, name only the payment intent.
+    let intent = text("/data/object/payment_intent").filter(|intent| is_reference(intent));
+    if let Some(intent) = intent.filter(|_| audit && payment.is_none()) {
+        let intent = IntentRef { provider: name, intent: intent.to_owned() };
+        let unknown = |error| Refusal::new(Code::Retry, format!("{error}; send the event again"));
+        payment = app.provider.payment_of(intent).await.map_err(unknown)?;
+    }
     // Other objects of the same account concern nobody here.
-    if let Some(payment) = payment.and_then(|payment| payment.parse().ok()) {
+    if let Some(payment) = payment {
         let deadline_ms = PROVIDER_WITHIN_MS;
         let context = Context { trace, subject: Subject::Anonymous, deadline_ms };
-        match app.router.served(LookUpPayment { payment }, context).await.result {
+        match app.router.served(LookUpPayment { payment, audit }, context).await.result {
             Err(refusal) if refusal.code != Code::PaymentNotFound => return Err(refusal.into()),
             Ok(_) | Err(_) => {}
         }

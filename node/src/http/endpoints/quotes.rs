@@ -94,7 +94,7 @@ pub(in crate::http) async fn quote(
     // The order is that of all rides from here, so rules for single vehicle types do not matter.
     let here = Subject { tier, pickup: Some(from), ..book.subject_at(Some(city), now) };
     match book.for_subject(&here).ride_order {
-        RideOrder::Cheapest => rides.sort_by_key(|ride| ride.low_minor),
+        RideOrder::Cheapest => rides.sort_by_key(|ride| ride.expected_minor),
         RideOrder::Soonest => rides.sort_by_key(|ride| ride.pickup_s.unwrap_or(u32::MAX)),
     }
     Ok(Json(Quotes {
@@ -179,8 +179,10 @@ fn open_city(
 pub(super) fn is_open(app: &App, city: CityId) -> Result<(), Refusal> {
     app.documents.current().serves_city(city)?;
     if app.documents.current().is_off(&format!("bookings.{}", city.0)) {
-        let closed = "the city takes no new bookings now; try later, with a new key";
-        return Err(Refusal::new(Code::NotServed, closed));
+        return Err(Refusal::new(
+            Code::CityClosed,
+            "the city takes no new bookings now; try later",
+        ));
     }
     Ok(())
 }
@@ -251,11 +253,17 @@ fn sealed(rider: Option<RiderId>, terms: &Terms, way: (Point, Point), now: WallM
 
 fn shown(app: &App, policy: &Policy, terms: &Terms, sealed: &Sealed) -> RideQuote {
     let Terms { need, quote, .. } = terms;
-    let part = quote.total_minor * u64::from(policy.quote_range_pct) / 100;
+    // The range stands for a way and a time that differ from the estimate. A fixed price has none.
+    let Tariff { per_km_minor, per_minute_minor, .. } = quote.tariff;
+    let range_pct =
+        if per_km_minor == 0 && per_minute_minor == 0 { 0 } else { policy.quote_range_pct };
+    let part = quote.total_minor * u64::from(range_pct) / 100;
+    let least = actors::fare::fare(&quote.tariff, quote.surge_bp, 0, 0, 0).total_minor;
     RideQuote {
         vehicle_type: need.kind,
         seats: policy.seats,
-        low_minor: quote.total_minor - part,
+        expected_minor: quote.total_minor,
+        low_minor: least.max(quote.total_minor - part),
         high_minor: quote.total_minor + part,
         surge: f64::from(quote.surge_bp) / f64::from(ONE_BP),
         pickup_s: None,

@@ -27,8 +27,8 @@ use proto::{DriverId, GroupId, RiderId};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// The fewest characters of the text, as [`length`] counts them, and the most.
-const TEXT_MIN: usize = 4;
+/// The fewest characters of the text, and the most. Whole names such as Li have two.
+const TEXT_MIN: usize = 2;
 const TEXT_MAX: usize = 256;
 /// Timeout for one node, in milliseconds. A node copies its records, and then scans them for up to
 /// a second.
@@ -36,9 +36,9 @@ const NODE_WITHIN_MS: u32 = 1_600;
 
 /// Searches for riders, drivers, bookings and trips.
 ///
-/// For operators. The text is an id, an external id, a phone number or its last digits, a number
-/// plate, or the beginning of any word of a name. Upper and lower case count as equal, except in
-/// external ids. `partial` is true if a part of the cluster did not answer, or if more results
+/// For staff. The text is an id, an external id, a phone number or its last digits, a number
+/// plate, or the beginning of any word of a name. Fewer than four letters must be a whole word.
+/// Accents and upper case do not matter, except in external ids. `partial` is true if a part of the cluster did not answer, or if more results
 /// exist. `OVERLOADED` means that other searches are in progress.
 #[utoipa::path(
     post,
@@ -64,25 +64,11 @@ pub(in crate::http) async fn search(
 /// Returns the text without the spaces around it. The error does not repeat the text.
 fn checked(NewSearch { text }: &NewSearch) -> Result<&str, Problem> {
     let trimmed = text.trim();
-    if length(trimmed) < TEXT_MIN || text.chars().count() > TEXT_MAX {
-        let detail = format!(
-            "must have {TEXT_MIN} to {TEXT_MAX} characters; two are enough in Chinese, Japanese \
-             and Korean"
-        );
+    if trimmed.chars().count() < TEXT_MIN || text.chars().count() > TEXT_MAX {
+        let detail = format!("must have {TEXT_MIN} to {TEXT_MAX} characters");
         return Err(Problem::bad("text", detail));
     }
     Ok(trimmed)
-}
-
-/// Returns the number of characters. Chinese, Japanese and Korean ones count twice: each is a
-/// syllable or a word, and whole names have two or three.
-fn length(text: &str) -> usize {
-    let count = |c: char| match c {
-        '\u{3040}'..='\u{30ff}' | '\u{ac00}'..='\u{d7a3}' => 2, // Kana, Hangul
-        '\u{3400}'..='\u{9fff}' | '\u{f900}'..='\u{faff}' | '\u{20000}'..='\u{3ffff}' => 2, // Han
-        _ => 1,
-    };
-    text.chars().map(count).sum()
 }
 
 /// Returns the record with this id. `None` if the text does not begin like an id.

@@ -132,8 +132,8 @@ pub(in crate::http) async fn start(
 
 /// Completes a trip, which sets its fare.
 ///
-/// The rider cannot book before that. If the driver's phone is dead, an operator can end the trip,
-/// with `X-Driver-ID`.
+/// The rider cannot book before that. If the driver's phone is dead, a dispatcher or an operator can end
+/// the trip, with `X-Driver-ID`.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/end",
@@ -156,8 +156,9 @@ pub(in crate::http) async fn end(
 /// Reports whether the rider has paid in cash.
 ///
 /// After a ride with the `payment_method` `CASH`, the driver collects the fare and reports it.
-/// Before that, they get no other ride. If the rider did not pay, the driver is paid all the same,
-/// and the rider can't book before they have paid by card. An operator can report it too.
+/// Before that, they get no other ride. If the rider did not pay, the driver's earnings are held,
+/// and the rider can't book before they have paid by card. A dispatcher or an operator can report it
+/// too.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/cash",
@@ -243,7 +244,6 @@ async fn operator_step(
     step: TripStep,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    call.log_change();
     let ask = OperatorStep { trip, step, idempotency };
     show(StatusCode::OK, app.router.served(ask, call.context()).await, views::trip)
 }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use utoipa::{Modify, OpenApi};
 
 /// Each topic, with the type of its content. `None` if its messages have no more than all others.
-const TOPICS: [(&str, Option<&str>); 19] = [
+const TOPICS: [(&str, Option<&str>); 20] = [
     ("booking.created", Some("BookingCreated")),
     ("booking.cancelled", Some("BookingCancelled")),
     ("booking.expired", None),
@@ -27,6 +27,7 @@ const TOPICS: [(&str, Option<&str>); 19] = [
     ("payment.paid", Some("PaymentStepped")),
     ("payment.written_off", Some("PaymentStepped")),
     ("payment.refunded", Some("PaymentStepped")),
+    ("payment.corrected", Some("PaymentStepped")),
 ];
 
 /// The types of the messages. No endpoint names the contents.

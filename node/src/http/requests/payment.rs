@@ -3,8 +3,7 @@
 use super::text;
 use crate::http::problem::Problem;
 use proto::api::{self, NewAdjustment, NewRefund};
-use proto::record::fare::Currency;
-use proto::record::payment::{Adjustment, AdjustmentKind};
+use proto::record::payment::{Adjustment, AdjustmentKind, BalanceChange};
 
 /// The largest amount, in minor units. A larger one is a mistake.
 const AMOUNT_MAX: u64 = 1_000_000_000_000;
@@ -24,14 +23,33 @@ pub(in crate::http) fn refund(new: NewRefund) -> Result<(Option<u64>, String), P
 }
 
 /// Checks an adjustment. Returns it with the reason.
-pub(in crate::http) fn adjustment(new: NewAdjustment) -> Result<(Adjustment, String), Problem> {
-    let NewAdjustment { kind, amount_minor, currency, reason } = new;
-    let kind = match kind {
-        api::AdjustmentKind::Credit => AdjustmentKind::Credit,
-        api::AdjustmentKind::Debit => AdjustmentKind::Debit,
-        api::AdjustmentKind::Payout => AdjustmentKind::Payout,
+pub(in crate::http) fn adjustment(new: NewAdjustment) -> Result<(BalanceChange, String), Problem> {
+    let NewAdjustment { kind, amount_minor, currency, trip_id, force, reason } = new;
+    let post = |kind| {
+        if trip_id.is_some() {
+            return Err(Problem::bad("trip_id", "belongs to RELEASE and WITHHOLD only"));
+        }
+        let minor = amount(amount_minor.ok_or_else(|| missing("amount_minor"))?)?;
+        let currency = currency.as_deref().ok_or_else(|| missing("currency"))?;
+        let currency =
+            actors::city::currency(currency).map_err(|why| Problem::bad("currency", why))?;
+        Ok(BalanceChange::Post { adjustment: Adjustment { kind, minor, currency }, force })
     };
-    let currency: Currency = currency.parse().map_err(|error| Problem::bad("currency", error))?;
-    let adjustment = Adjustment { kind, minor: amount(amount_minor)?, currency };
-    Ok((adjustment, text::line("reason", Some(reason))?))
+    let trip = || match amount_minor {
+        None => trip_id.ok_or_else(|| missing("trip_id")),
+        Some(_) => Err(Problem::bad("amount_minor", "must be left out: a hold ends as a whole")),
+    };
+    let change = match kind {
+        api::AdjustmentKind::Credit => post(AdjustmentKind::Credit)?,
+        api::AdjustmentKind::Debit => post(AdjustmentKind::Debit)?,
+        api::AdjustmentKind::Payout => post(AdjustmentKind::Payout)?,
+        api::AdjustmentKind::Deposit => post(AdjustmentKind::Deposit)?,
+        api::AdjustmentKind::Release => BalanceChange::Release(trip()?),
+        api::AdjustmentKind::Withhold => BalanceChange::Withhold(trip()?),
+    };
+    Ok((change, text::line("reason", Some(reason))?))
+}
+
+fn missing(field: &str) -> Problem {
+    Problem::bad(field, "is missing")
 }

@@ -4,6 +4,8 @@
 use crate::card_numbers;
 use crate::characters::{is_dash, is_invisible, turns_text};
 use crate::http::problem::Problem;
+use crate::language::Language;
+use crate::links;
 use proto::digits::to_ascii;
 use proto::record::Phone;
 use proto::record::party::Pin;
@@ -27,6 +29,9 @@ pub(super) fn name(text: String) -> Result<String, Problem> {
     if card_numbers::is_in(&text) {
         return Err(card_number("name"));
     }
+    if links::is_in(&text) {
+        return Err(Problem::bad("name", "must not contain a link"));
+    }
     Ok(text)
 }
 
@@ -47,15 +52,11 @@ pub(super) fn external_id(given: Option<String>) -> Result<Option<String>, Probl
     Ok(Some(text))
 }
 
-/// Checks the tag of a language (RFC 5646).
+/// Normalises the locale of a phone to the tag of a language (RFC 5646).
 pub(super) fn locale(given: Option<String>) -> Result<Option<String>, Problem> {
     let Some(text) = given else { return Ok(None) };
-    let letters = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    if letters && (2..=35).contains(&text.len()) {
-        Ok(Some(text))
-    } else {
-        Err(Problem::bad("locale", "must be the tag of a language, such as pt-BR"))
-    }
+    let wrong = || Problem::bad("locale", "must be the tag of a language, such as pt-BR");
+    Ok(Some(Language::parse(&text).ok_or_else(wrong)?.to_string()))
 }
 
 /// Normalises an address, reason or plate to one line of at most [`TEXT_MAX`] characters. A missing
@@ -95,7 +96,8 @@ pub(super) fn phone(given: Option<String>) -> Result<Option<Phone>, Problem> {
         let what = format!("must be 1 to {PHONE_MAX} digits, spaces and +-().");
         return Err(Problem::bad("phone", what));
     }
-    if card_numbers::is_in(number) {
+    // The prefix of a call abroad begins with 0, and no card's number does.
+    if !number.starts_with('0') && card_numbers::is_in(number) {
         return Err(card_number("phone"));
     }
     Ok(Some(Phone(number.to_owned())))
@@ -146,7 +148,9 @@ mod tests {
     fn a_name_is_counted_in_characters_and_has_one_line() {
         assert!(name("न".repeat(128)).is_ok());
         assert_eq!(name("Dee\u{202e}".to_owned()).unwrap(), "Dee");
-        for bad in ["", "\u{202e}", &"n".repeat(129), "two\nlines"].map(str::to_owned) {
+        for bad in ["", "\u{202e}", &"n".repeat(129), "two\nlines", "https://evil.example"]
+            .map(str::to_owned)
+        {
             assert!(name(bad.clone()).is_err(), "{bad:?}");
         }
     }

@@ -66,7 +66,12 @@ pub(in crate::http) fn cancel_reason(
     if cancellation.cancelled_by.is_some_and(|named| named != actor(by)) {
         return Err(Problem::bad("cancelled_by", "must be the party that sends the request"));
     }
-    let reason = reason(cancellation.reason)?;
+    own_reason(cancellation.reason)
+}
+
+/// Normalises the reason that a party gives for a cancellation.
+pub(in crate::http) fn own_reason(given: Option<String>) -> Result<String, Problem> {
+    let reason = reason(given)?;
     Ok(if OWN_REASONS.contains(&reason.as_str()) { reason.to_lowercase() } else { reason })
 }
 

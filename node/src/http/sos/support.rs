@@ -12,8 +12,8 @@ use axum::extract::{Path, Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::response::IntoResponse;
 use proto::api::{
-    Incident, IncidentClosing, IncidentDetails, IncidentList, IncidentNote, IncidentState,
-    IncidentTrail, NewIncidentNote,
+    AnonymousClosed, AnonymousClosing, Incident, IncidentClosing, IncidentDetails, IncidentList,
+    IncidentNote, IncidentState, IncidentTrail, NewIncidentNote,
 };
 use proto::{IncidentId, WallMs};
 use serde::Deserialize;
@@ -22,6 +22,8 @@ use utoipa::IntoParams;
 /// The default and the highest number of incidents in a page.
 const PAGE: usize = 100;
 const PAGE_MAX: usize = 500;
+/// An agent has not seen incidents that are younger than this, in seconds.
+const SEEN_WITHIN_S: u32 = 10;
 /// The positions in a page.
 const TRAIL_PAGE: usize = 1_000;
 
@@ -239,4 +241,28 @@ pub(in crate::http) async fn close(
     let reason = reason.unwrap_or_default();
     let incident = app.sos.close(incident, &agent.name, taps, &reason).await?;
     Ok((StatusCode::CREATED, Json(incident)).into_response())
+}
+
+/// Closes all anonymous emergencies that no agent has taken over.
+///
+/// For support and operators, after a stranger has raised many. Take over those that may be real
+/// before. Emergencies with a valid token stay open, and so do the cluster's own alarms.
+#[utoipa::path(
+    post,
+    path = "/v1/sos/anonymous/close",
+    operation_id = "close_anonymous_incidents",
+    tag = "emergencies",
+    request_body = AnonymousClosing,
+    responses((status = 200, description = "The result", body = AnonymousClosed), openapi::Operations),
+)]
+pub(in crate::http) async fn close_anonymous(
+    State(app): State<SosApp>,
+    agent: Agent,
+    request: Request,
+) -> Reply {
+    let AnonymousClosing { reason, older_than_s } = json(request).await?;
+    let older_than_ms = u64::from(older_than_s.unwrap_or(SEEN_WITHIN_S)) * 1_000;
+    let closed = app.sos.close_anonymous(&agent.name, &reason, older_than_ms).await;
+    tracing::info!(by = &*agent.name, closed, "an agent has closed the anonymous emergencies");
+    Ok(Json(AnonymousClosed { closed }).into_response())
 }

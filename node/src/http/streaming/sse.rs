@@ -286,6 +286,7 @@ fn happened(
         | EventKind::BookingCreated
         | EventKind::BookingExpired
         | EventKind::PaymentChanged { .. }
+        | EventKind::PaymentCorrected { .. }
         | EventKind::PaymentRefunded { .. }
         | EventKind::SearchWidened { .. }
         | EventKind::BookingCompleted => told,
@@ -325,6 +326,7 @@ const fn name(what: &EventKind) -> Option<EventName> {
         | EventKind::NextPut { .. }
         | EventKind::NextEnded { .. }
         | EventKind::PaymentChanged { .. }
+        | EventKind::PaymentCorrected { .. }
         | EventKind::PaymentRefunded { .. } => return None,
     })
 }

@@ -302,7 +302,7 @@ impl Held {
         if let DriverMessage::Offer { offer, .. } | DriverMessage::NextOffer { offer, .. } =
             &mut message
         {
-            fares::add_fare(&self.app, self.context, offer).await;
+            fares::add_ride(&self.app, self.context, offer).await;
         }
         say(socket, &message).await
     }

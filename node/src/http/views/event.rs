@@ -2,7 +2,7 @@
 //! fields that never change later, so a repeat has the same content.
 
 use super::trip::fare_lines;
-use super::{actor, dispatch, names, payment, place};
+use super::{actor, dispatch, names, payment};
 use ledger::{LoggedEvent, Refused};
 use proto::codec::CodecError;
 use proto::record::booking::OfferState;
@@ -93,7 +93,19 @@ pub(crate) fn message(
         }
         EventKind::PaymentChanged { state } => source.payment(state)?,
         EventKind::PaymentRefunded { number, minor, refunded_minor } => {
-            source.refund(number, minor, refunded_minor)?
+            source.returned("payment.refunded", |stepped| api::PaymentStepped {
+                amount_minor: minor,
+                refund: Some(number),
+                refunded_minor: Some(refunded_minor),
+                ..stepped
+            })?
+        }
+        EventKind::PaymentCorrected { refunded_minor, disputed_minor } => {
+            source.returned("payment.corrected", |stepped| api::PaymentStepped {
+                refunded_minor: Some(refunded_minor),
+                disputed_minor: Some(disputed_minor),
+                ..stepped
+            })?
         }
         EventKind::Registered
         | EventKind::Standing(_)
@@ -218,29 +230,31 @@ impl Source<'_> {
             reason,
             refund: None,
             refunded_minor: None,
+            disputed_minor: None,
         });
         Ok((self.find(Key::Booking(trip.booking))?, topic, content))
     }
 
-    fn refund(
+    /// Returns a message about money that has gone back to a payer. `complete` adds the amounts.
+    fn returned(
         &self,
-        number: u16,
-        minor: u64,
-        refunded_minor: u64,
+        topic: &'static str,
+        complete: impl FnOnce(api::PaymentStepped) -> api::PaymentStepped,
     ) -> Result<(Booking, &'static str, BTreeMap<String, Value>), BadEvent> {
         let refunds: Refunds = self.find(self.subject)?;
         let trip: Trip = self.find(Key::Trip(refunds.payment.trip()))?;
-        let content = members(&api::PaymentStepped {
+        let content = members(&complete(api::PaymentStepped {
             payment_id: refunds.payment,
             trip_id: trip.id,
             rider_id: trip.rider,
-            amount_minor: minor,
+            amount_minor: refunds.paid_minor,
             currency: refunds.currency.to_string(),
             reason: None,
-            refund: Some(number),
-            refunded_minor: Some(refunded_minor),
-        });
-        Ok((self.find(Key::Booking(trip.booking))?, "payment.refunded", content))
+            refund: None,
+            refunded_minor: None,
+            disputed_minor: None,
+        }));
+        Ok((self.find(Key::Booking(trip.booking))?, topic, content))
     }
 }
 
@@ -256,8 +270,8 @@ fn created(booking: &Booking) -> api::BookingCreated {
     let quote = &booking.quote;
     api::BookingCreated {
         rider_id: booking.rider,
-        pickup: place(booking.pickup.clone()),
-        destination: place(booking.destination.clone()),
+        pickup: booking.pickup.point.into(),
+        destination: booking.destination.point.into(),
         vehicle_type: booking.need.kind,
         seats: booking.need.seats,
         capabilities: names(booking.need.capabilities),

@@ -1,8 +1,9 @@
 //! Converts the rows of operators' lists. Each function leaves out rows of other kinds.
 
-use super::{booking_status, driver_status, place, trip_status};
+use super::{booking_status, driver_status, payment, place, trip_status};
 use proto::api;
-use proto::record::list::{BookingRow, DriverRow, ListRow, TripRow};
+use proto::record::ask::PaymentReply;
+use proto::record::list::{BookingRow, DriverRow, HoldsRow, ListRow, TripRow};
 
 pub(in crate::http) fn listed_bookings(rows: Vec<ListRow>) -> Vec<api::ListedBooking> {
     let booking = |row: BookingRow| api::ListedBooking {
@@ -18,10 +19,7 @@ pub(in crate::http) fn listed_bookings(rows: Vec<ListRow>) -> Vec<api::ListedBoo
         pickup: place(row.pickup),
         destination: place(row.destination),
     };
-    let of_kind = |row: ListRow| match row {
-        ListRow::Booking(row) => Some(booking(row)),
-        ListRow::Trip(_) | ListRow::Driver(_) => None,
-    };
+    let of_kind = |row| if let ListRow::Booking(row) = row { Some(booking(row)) } else { None };
     rows.into_iter().filter_map(of_kind).collect()
 }
 
@@ -39,10 +37,7 @@ pub(in crate::http) fn listed_trips(rows: Vec<ListRow>) -> Vec<api::ListedTrip> 
         pickup: place(row.pickup),
         destination: place(row.destination),
     };
-    let of_kind = |row: ListRow| match row {
-        ListRow::Trip(row) => Some(trip(row)),
-        ListRow::Booking(_) | ListRow::Driver(_) => None,
-    };
+    let of_kind = |row| if let ListRow::Trip(row) = row { Some(trip(row)) } else { None };
     rows.into_iter().filter_map(of_kind).collect()
 }
 
@@ -58,9 +53,30 @@ pub(in crate::http) fn listed_drivers(rows: Vec<ListRow>) -> Vec<api::ListedDriv
         booking_id: row.booking,
         trip_id: row.trip,
     };
-    let of_kind = |row: ListRow| match row {
-        ListRow::Driver(row) => Some(driver(row)),
-        ListRow::Booking(_) | ListRow::Trip(_) => None,
+    let of_kind = |row| if let ListRow::Driver(row) = row { Some(driver(row)) } else { None };
+    rows.into_iter().filter_map(of_kind).collect()
+}
+
+pub(in crate::http) fn listed_holds(rows: Vec<ListRow>) -> Vec<api::Hold> {
+    let holds = |HoldsRow { driver, name, holds }| {
+        holds.into_iter().map(move |hold| api::Hold {
+            driver_id: driver,
+            driver_name: name.clone(),
+            trip_id: hold.trip,
+            amount_minor: hold.minor,
+            currency: hold.currency.to_string(),
+            collected: hold.is_collected,
+            doubt: hold.doubt.map(payment::doubt),
+            since_ms: hold.since.0,
+        })
     };
+    let of_kind = |row| if let ListRow::Holds(row) = row { Some(holds(row)) } else { None };
+    rows.into_iter().filter_map(of_kind).flatten().collect()
+}
+
+pub(in crate::http) fn listed_payments(rows: Vec<ListRow>) -> Vec<api::Payment> {
+    let unpaid =
+        |unpaid| payment(PaymentReply { payment: unpaid, refunds: None, client_secret: None });
+    let of_kind = |row| if let ListRow::Payment(row) = row { Some(unpaid(row)) } else { None };
     rows.into_iter().filter_map(of_kind).collect()
 }

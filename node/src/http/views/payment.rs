@@ -1,7 +1,11 @@
 //! Converts payments, accounts and totals.
 
 use proto::record::ask::PaymentReply;
-use proto::record::payment::{Books, Card, DayTotal, Failure, PaymentState, RefundState, Refunds};
+use proto::record::fare::Doubt;
+use proto::record::payment::{
+    AdjustmentKind, Books, Card, DayTotal, Failure, PastAdjustment, PaymentState, RefundState,
+    Refunds,
+};
 use proto::record::{Driver, Payment};
 use proto::{GroupId, api};
 
@@ -15,6 +19,7 @@ pub(in crate::http) fn payment(reply: PaymentReply) -> api::Payment {
         reason: if let PaymentState::Failed(why) = state { Some(failure(why)) } else { None },
         total_minor,
         refunded_minor: refunds.map_or(0, |refunds| refunds.refunded_minor),
+        disputed_minor: refunds.map_or(0, |refunds| refunds.disputed_minor),
         currency: currency.to_string(),
         card: payment.card.map(card),
         provider_reference: payment.intent,
@@ -62,11 +67,47 @@ pub(in crate::http) fn refund(refunds: Refunds) -> api::Refund {
 }
 
 pub(super) fn balances_of(driver: &Driver) -> Vec<api::Balance> {
+    let held = |currency| driver.holds.iter().filter(move |hold| hold.currency == currency);
     let balances = driver.balances.iter().map(|(currency, minor)| api::Balance {
         currency: currency.to_string(),
         balance_minor: *minor,
+        held_minor: held(*currency).map(|hold| hold.minor).sum(),
     });
     balances.collect()
+}
+
+pub(super) const fn doubt(doubt: Doubt) -> api::Doubt {
+    match doubt {
+        Doubt::TooFast => api::Doubt::TooFast,
+        Doubt::StartedAway => api::Doubt::StartedAway,
+        Doubt::Contradicted => api::Doubt::Contradicted,
+        Doubt::Unmeasured => api::Doubt::Unmeasured,
+        Doubt::TooShort => api::Doubt::TooShort,
+        Doubt::TooLong => api::Doubt::TooLong,
+        Doubt::TooSlow => api::Doubt::TooSlow,
+    }
+}
+
+/// Converts an adjustment. Only staff see who has made it.
+pub(in crate::http) fn adjustment(past: PastAdjustment, for_staff: bool) -> api::Adjustment {
+    let PastAdjustment { number, at, adjustment, trip, signature } = past;
+    api::Adjustment {
+        number,
+        kind: match adjustment.kind {
+            AdjustmentKind::Credit => api::AdjustmentKind::Credit,
+            AdjustmentKind::Debit => api::AdjustmentKind::Debit,
+            AdjustmentKind::Payout => api::AdjustmentKind::Payout,
+            AdjustmentKind::Deposit => api::AdjustmentKind::Deposit,
+            AdjustmentKind::Release => api::AdjustmentKind::Release,
+            AdjustmentKind::Withhold => api::AdjustmentKind::Withhold,
+        },
+        amount_minor: adjustment.minor,
+        currency: adjustment.currency.to_string(),
+        trip_id: trip,
+        at_ms: at.0,
+        by: for_staff.then_some(signature.by),
+        reason: signature.reason,
+    }
 }
 
 pub(in crate::http) fn balances(driver: Driver) -> api::DriverBalances {
@@ -90,6 +131,7 @@ pub(in crate::http) fn day_totals(dates: Vec<String>, rows: &[DayTotal]) -> api:
             currency: row.currency.to_string(),
             rides: row.rides,
             total_minor: row.minor,
+            refunded_minor: row.refunded_minor,
         };
         api::DayTotal { date, totals: own.map(total).collect() }
     };

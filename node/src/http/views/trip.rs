@@ -53,8 +53,11 @@ pub(in crate::http) fn trip_at(at: Option<(LastPosition, u32)>, trip: api::Trip)
 }
 
 /// Adds the current status of the payment, if it is known.
-pub(in crate::http) fn trip_paid(paid: Option<api::PaymentStatus>, trip: api::Trip) -> api::Trip {
-    api::Trip { payment_status: paid.or(trip.payment_status), ..trip }
+pub(in crate::http) fn trip_paid(
+    paid: Option<(api::PaymentStatus, u64)>,
+    trip: api::Trip,
+) -> api::Trip {
+    api::Trip { payment_status: paid.map(|(status, _)| status).or(trip.payment_status), ..trip }
 }
 
 /// Returns the payment of a trip that has just ended, with its status. There is no payment if the
@@ -75,8 +78,8 @@ fn payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentId>) {
 fn payment_method(method: Method) -> Option<String> {
     let name = match method {
         Method::External => return None,
-        Method::Card | Method::CashNotPaid => "CARD",
-        Method::Cash | Method::CashPaid => "CASH",
+        Method::Card => "CARD",
+        Method::Cash | Method::CashPaid | Method::CashNotPaid => "CASH",
     };
     Some(name.to_owned())
 }
@@ -115,7 +118,7 @@ pub(in crate::http) fn trip(trip: Trip) -> api::Trip {
         current_location: None,
         eta_sec: None,
         distance_m: actors::fare::metres(
-            actors::meter::so_far(&trip.meter).max(trip.live.settled_mm),
+            actors::meter::so_far(&trip.meter, trip.top_speed_kmh).max(trip.live.settled_mm),
         ),
         odometer_km: trip.ending.and_then(|it| it.odometer_m).map(km),
         dropoff: trip.ending.and_then(|it| it.dropoff).map(Into::into),
@@ -158,9 +161,8 @@ pub(in crate::http) fn fare_lines(fare: &Fare, surge_bp: u32, currency: Currency
 }
 
 fn summary(bill: &Bill) -> Option<api::TripSummary> {
-    let Bill::Ride {
-        distance_m, measure, moving_ms, paused_ms, odometer_doubted, for_review, ..
-    } = *bill
+    let Bill::Ride { distance_m, measure, moving_ms, paused_ms, odometer_doubted, doubt, .. } =
+        *bill
     else {
         return None;
     };
@@ -175,16 +177,17 @@ fn summary(bill: &Bill) -> Option<api::TripSummary> {
         paused_sec: paused_ms / 1_000,
         avg_speed_kmh: seconds.map(|seconds| f64::from(distance_m) * 3.6 / f64::from(seconds)),
         odometer_doubted,
-        for_review,
+        for_review: doubt.is_some(),
+        doubt: doubt.map(super::payment::doubt),
     })
 }
 
 /// Returns the receipt of a trip. `None` if the trip has not ended. `paid` is the current status of
-/// its payment, if that is known.
+/// its payment and what was refunded of it, if that is known.
 pub(in crate::http) fn receipt(
     trip: Trip,
     for_rider: bool,
-    paid: Option<api::PaymentStatus>,
+    paid: Option<(api::PaymentStatus, u64)>,
 ) -> Option<api::Receipt> {
     if !trip.state.is_over() {
         return None;
@@ -196,6 +199,7 @@ pub(in crate::http) fn receipt(
     });
     let total_minor = trip.bill.map_or(0, |bill| bill.total_minor());
     let (payment_status, payment_id) = payment(&trip);
+    let (payment_status, refunded_minor) = paid.unwrap_or((payment_status, 0));
     Some(api::Receipt {
         trip_id: trip.id,
         booking_id: trip.booking,
@@ -206,11 +210,12 @@ pub(in crate::http) fn receipt(
         fare: fare(&trip),
         cancellation_fee_minor: (trip.state == TripState::Cancelled).then_some(total_minor),
         total_minor,
+        refunded_minor,
         platform_fee_minor: platform.filter(|_| !for_rider),
         driver_minor: trip.bill.map(|bill| bill.driver_minor()).filter(|_| !for_rider),
         currency: trip.quote.tariff.currency.to_string(),
         payment_method: payment_method(trip.method),
-        payment_status: paid.unwrap_or(payment_status),
+        payment_status,
         payment_id,
         rider: trip.rider_card.name,
         driver: trip.driver_card.name,
@@ -228,7 +233,14 @@ pub(in crate::http) fn past_trip(driven: PastTrip) -> api::PastTrip {
         status: trip_status(ended),
         pickup: pickup.into(),
         destination: destination.into(),
+        pickup_address: None,
+        destination_address: None,
         ended_at_ms: at.0,
+        cash_paid: earned.and_then(|earned| match earned.method {
+            Method::CashPaid => Some(true),
+            Method::CashNotPaid => Some(false),
+            Method::External | Method::Card | Method::Cash => None,
+        }),
         total_minor: earned.map(|earned| earned.total_minor),
         driver_minor: earned.map(|earned| earned.driver_minor),
         payment_method: earned.and_then(|earned| payment_method(earned.method)),

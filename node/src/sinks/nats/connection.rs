@@ -1,8 +1,9 @@
 //! One connection to a NATS server.
 
-use super::Server;
+use super::Servers;
 use crate::net::{self, BoxStream};
 use crate::sinks::target::{SinkError, failed};
+use rustls::pki_types::ServerName;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::io;
@@ -55,26 +56,29 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn open(server: &Server) -> Result<Self, SinkError> {
-        let stream = net::dial(&server.address).await.map_err(failed)?;
+    pub(super) async fn open(
+        servers: &Servers,
+        (address, name): &(String, ServerName<'static>),
+    ) -> Result<Self, SinkError> {
+        let stream = net::dial(address).await.map_err(failed)?;
         let mut stream = BufReader::new(stream);
         let line = read_line(&mut stream).await.map_err(failed)?;
         let info = line.strip_prefix("INFO ").ok_or_else(|| failed("this is no NATS server"))?;
         let info: Info = serde_json::from_str(info).map_err(failed)?;
-        if server.encrypted || info.tls_required {
-            let connector = TlsConnector::from(server.tls.clone());
-            let encrypted = connector.connect(server.name.clone(), stream.into_inner()).await;
+        if servers.encrypted || info.tls_required {
+            let connector = TlsConnector::from(servers.tls.clone());
+            let encrypted = connector.connect(name.clone(), stream.into_inner()).await;
             let encrypted: BoxStream = Box::new(encrypted.map_err(failed)?);
             stream = BufReader::new(encrypted);
         }
         let inbox = format!("{INBOX}.{}.{}", info.server_id, info.client_id);
         let mut connection = Self { stream, inbox };
-        connection.hello(server, &info.nonce).await?;
+        connection.hello(servers, &info.nonce).await?;
         Ok(connection)
     }
 
-    async fn hello(&mut self, server: &Server, nonce: &str) -> Result<(), SinkError> {
-        let mut fields = server.credentials.fields(nonce);
+    async fn hello(&mut self, servers: &Servers, nonce: &str) -> Result<(), SinkError> {
+        let mut fields = servers.credentials.fields(nonce);
         let about = json!({
             "verbose": false, "pedantic": false, "headers": true, "no_responders": true,
             "protocol": 1, "name": "hansom", "lang": "rust", "version": env!("CARGO_PKG_VERSION"),

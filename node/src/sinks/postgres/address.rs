@@ -1,7 +1,7 @@
 //! The address of a database: a URL, as PostgreSQL's own programs have it.
 
 use crate::config::Secret;
-use crate::http_client::cause;
+use crate::outside::cause;
 use std::time::Duration;
 use tokio_postgres::Config;
 use tokio_postgres::config::{LoadBalanceHosts, SslMode, TargetSessionAttrs};

@@ -148,7 +148,7 @@ impl IncidentStore {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{DAY_MS, nobody, start};
+    use super::super::tests::{DAY_MS, nobody, sender, start};
     use super::*;
     use ledger::{MemoryDisk, Store as _};
     use proto::Point;
@@ -171,8 +171,8 @@ mod tests {
         let disks = [MemoryDisk::default(), MemoryDisk::default()];
         let here = start(&disks[0], 7, 0);
         let away = start(&disks[1], 8, 0);
-        here.accept(id, entries.clone(), None, nobody()).await.unwrap();
-        away.accept(id, entries[..3].to_vec(), None, nobody()).await.unwrap();
+        here.accept(id, entries.clone(), sender(None), nobody()).await.unwrap();
+        away.accept(id, entries[..3].to_vec(), sender(None), nobody()).await.unwrap();
         // The other node stops before the closing.
         away.stop().await;
         let closed =

@@ -3,22 +3,34 @@
 //! * A token may be stolen, so each rider or driver has a limit. The caller who comes after it may
 //!   be the honest one: their emergency is accepted as one without a valid token, and an agent
 //!   checks it.
+//! * Anybody can raise an anonymous emergency, so each address has a few places. Many phones share
+//!   an address, so its limit never refuses a caller with a valid token. Nothing refuses an alarm of
+//!   the cluster itself.
 //! * Strangers could fill the disk, which ends the node. What has no room is dropped, and the phone
 //!   still gets an answer. There is room for a further tap when there is none for other entries.
 
-use super::{SosCaller, Table};
-use actors::incident::{self, State};
+use super::super::table::Beginner;
+use super::{Origin, Sender, SosCaller, Table};
+use actors::fault::{Fault, Faults};
+use actors::incident::{self, State, retention};
 use proto::code::{Code, Refusal};
-use proto::record::incident::{Entry, EntryKind, Incident, Numbers, PHONE};
+use proto::record::incident::{Entry, EntryKind, Incident, Numbers, PHONE, UNVERIFIED};
 use proto::record::party::Party;
 
 /// The most open incidents of one rider or driver that count as verified. It limits the harm of a
 /// stolen token.
 const OPEN_MAX: usize = 8;
-/// The most open incidents that nobody has verified.
-const UNVERIFIED_MAX: usize = 1_000;
+/// The most open incidents that are anonymous.
+const ANONYMOUS_MAX: usize = 1_000;
 /// The same for callers with a valid token. Strangers cannot take these further places.
-const UNVERIFIED_WITH_TOKEN_MAX: usize = 2 * UNVERIFIED_MAX;
+const ANONYMOUS_WITH_TOKEN_MAX: usize = 2 * ANONYMOUS_MAX;
+/// The most of them that one address, or one token beyond its limit, can begin at one node.
+const OF_BEGINNER_MAX: usize = 16;
+/// With so many open ones, each address gets a single place. It then takes over 500 addresses to
+/// fill the rest.
+const CROWDED: usize = ANONYMOUS_MAX / 2;
+/// The most entries of senders who are not the caller: positions for a quarter of an hour.
+const UNVERIFIED_ENTRIES_MAX: u32 = 2_000;
 
 /// The most entries of a phone besides positions, and the most entries of one node: one a minute
 /// for a week.
@@ -36,17 +48,20 @@ struct Room {
     /// Sources: each start of a node, and each text without a valid number. The summary lists them,
     /// and every write has the summary.
     sources: usize,
+    /// The size of taps and texts.
+    bytes: u64,
 }
 
 /// With a valid token: positions for one hour at two a second, then for 4.8 days at one in 5 s.
-const VERIFIED: Room = Room { positions: 90_000, others: OTHERS_MAX, sources: 500 };
-/// Without one: positions for one hour. It is 1 MB at most: 7,200 positions of 60 bytes, 120 other
-/// entries of 4 KiB, and 100 texts of 1 KiB. So the open ones have 1 GB, or 2 GB with those of
-/// callers who are beyond their limit.
-const UNVERIFIED: Room = Room { positions: 7_200, others: 100, sources: 100 };
+const WITH_TOKEN: Room =
+    Room { positions: 90_000, others: OTHERS_MAX, sources: 500, bytes: 256 << 10 };
+/// Without one: positions for one hour. It is 530 KB at most: 7,200 positions of 60 bytes, and the
+/// texts with one more request. So the open ones have 0.5 GB, or 1 GB with those of callers who are
+/// beyond their limit.
+const WITHOUT_TOKEN: Room = Room { positions: 7_200, others: 100, sources: 100, bytes: 32 << 10 };
 
 const fn room(incident: &Incident) -> &'static Room {
-    if incident.verified { &VERIFIED } else { &UNVERIFIED }
+    if incident.verified { &WITH_TOKEN } else { &WITHOUT_TOKEN }
 }
 
 /// Returns the number of entries of the phone besides positions.
@@ -55,12 +70,28 @@ fn others(incident: &Incident) -> u32 {
     all.saturating_sub(incident.positions)
 }
 
-/// Returns true if an incident has room for an entry from its phone.
-pub(super) fn has_room(incident: &Incident, entry: &Entry) -> bool {
+/// Returns what is stored of an entry from a phone. If the texts of the incident are too long, a tap
+/// loses its details, and a text is dropped.
+pub(super) fn fitted(incident: &Incident, entry: Entry) -> Option<Entry> {
+    let has_text = matches!(entry.kind, EntryKind::Raised(_) | EntryKind::Note { .. });
+    let is_too_long =
+        has_text && entry.key.source != UNVERIFIED && incident.bytes >= room(incident).bytes;
+    let entry = if is_too_long { retention::without_details(&entry)? } else { entry };
+    has_room(incident, &entry).then_some(entry)
+}
+
+/// Returns true if an incident has room for an entry from a phone.
+fn has_room(incident: &Incident, entry: &Entry) -> bool {
     let is_tap = matches!(entry.kind, EntryKind::Raised(_));
     // A tap after the closing is a new emergency.
     if is_tap && incident::state(incident) == State::Closed {
         return true;
+    }
+    if entry.key.source == UNVERIFIED {
+        let is_few = |known: &Numbers| {
+            known.count() < UNVERIFIED_ENTRIES_MAX && known.ranges().len() < GAPS_MAX as usize
+        };
+        return incident.known.get(&UNVERIFIED).is_none_or(is_few);
     }
     let room = room(incident);
     let Some(known) = incident.known.get(&entry.key.source) else {
@@ -85,19 +116,33 @@ pub(super) fn has_room(incident: &Incident, entry: &Entry) -> bool {
 /// again what is missing.
 pub(in crate::sos) fn is_full(incident: &Incident) -> bool {
     let room = room(incident);
-    incident.positions >= room.positions || others(incident) >= room.others
+    incident.positions >= room.positions
+        || others(incident) >= room.others
+        || incident.bytes >= room.bytes
 }
 
-/// Refuses a new incident if too many are open.
-pub(super) fn admit(table: &Table, caller: Option<SosCaller>) -> Result<(), Refusal> {
-    let max = match caller {
-        Some(SosCaller { party }) if has_place(table, party) => return Ok(()),
-        Some(_) => UNVERIFIED_WITH_TOKEN_MAX,
-        None => UNVERIFIED_MAX,
+/// Refuses a new incident if its sender has too many open ones. Returns whom it counts against, if
+/// it is anonymous.
+pub(super) fn admit(
+    table: &Table,
+    sender: &Sender,
+    faults: Faults,
+) -> Result<Option<Beginner>, Refusal> {
+    let Origin::Address(address) = sender.origin else { return Ok(None) };
+    let address = Beginner::Address(address);
+    let caller = sender.caller.filter(|_| !faults.make(Fault::SosOneLimit));
+    let (own, max) = match caller {
+        Some(SosCaller { party }) if has_place(table, party) => return Ok(None),
+        Some(SosCaller { party }) => (party.map(Beginner::Party), ANONYMOUS_WITH_TOKEN_MAX),
+        None => (None, ANONYMOUS_MAX),
     };
-    match table.open_of(None) < max {
-        true => Ok(()),
-        false => {
+    let open = table.anonymous();
+    let places = if open < CROWDED { OF_BEGINNER_MAX } else { 1 };
+    // The thief of a token may have used up its places, but not those of the owner's address.
+    let mut beginners = own.into_iter().chain([address]);
+    match beginners.find(|beginner| open < max && table.anonymous_of(*beginner) < places) {
+        Some(beginner) => Ok(Some(beginner)),
+        None => {
             let detail = "too many incidents are open; call the emergency number yourself";
             Err(Refusal::new(Code::RateLimited, detail))
         }
@@ -107,7 +152,7 @@ pub(super) fn admit(table: &Table, caller: Option<SosCaller>) -> Result<(), Refu
 /// Returns true if one more open incident of a party may count as verified. A gateway that names
 /// nobody has no limit.
 fn has_place(table: &Table, party: Option<Party>) -> bool {
-    party.is_none() || table.open_of(party) < OPEN_MAX
+    party.is_none_or(|party| table.open_of(party) < OPEN_MAX)
 }
 
 /// Returns true if a valid token says more about an incident than is known, and may do so. An
@@ -124,6 +169,14 @@ pub(super) fn may_identify(
     says_more && has_place(table, party) && is_open_with(known, entries)
 }
 
+/// Returns true if entries begin an incident, or open an anonymous one again.
+pub(super) fn begins(known: Option<&Incident>, entries: &[Entry]) -> bool {
+    known.is_none_or(|incident| {
+        let is_closed = incident::state(incident) == State::Closed;
+        is_closed && incident::is_anonymous(incident) && is_open_with(known, entries)
+    })
+}
+
 /// Returns true if an incident is open once it has these entries.
 fn is_open_with(known: Option<&Incident>, entries: &[Entry]) -> bool {
     let mut incident = known.cloned().unwrap_or_default();
@@ -135,12 +188,13 @@ fn is_open_with(known: Option<&Incident>, entries: &[Entry]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{nobody, start};
+    use super::super::tests::{nobody, sender, start};
     use super::*;
     use ledger::MemoryDisk;
     use proto::record::contact::Private;
-    use proto::record::incident::{EntryKey, Fix};
+    use proto::record::incident::{EntryKey, Fix, Raised};
     use proto::{IncidentId, MonoMs, Point, RiderId, WallMs};
+    use std::net::IpAddr;
 
     fn ada() -> Option<Party> {
         Some(Party::Rider(RiderId::from_raw(1)))
@@ -169,7 +223,7 @@ mod tests {
         let by_ada = Some(SosCaller { party: ada() });
         let press = async |id, n, caller| {
             let tap = vec![entry(id, PHONE, n, tap())];
-            store.accept(IncidentId::from_raw(id), tap, caller, nobody()).await.unwrap();
+            store.accept(IncidentId::from_raw(id), tap, sender(caller), nobody()).await.unwrap();
         };
         let close = async |id| {
             let id = IncidentId::from_raw(id);
@@ -195,22 +249,56 @@ mod tests {
         store.stop().await;
     }
 
+    /// Lets a sender begin incidents until they are refused. Returns how many they have begun.
+    fn flood(table: &mut Table, sender: &Sender) -> usize {
+        let mut begun = 0;
+        while let Ok(Some(beginner)) = admit(table, sender, Faults::default()) {
+            let tap = entry(table.iter().count() as u128, PHONE, 0, tap());
+            table.add(&tap, true, MonoMs(0));
+            table.begun_by(tap.key.incident, beginner);
+            begun += 1;
+        }
+        begun
+    }
+
     #[test]
-    fn strangers_take_no_place_of_a_caller_with_a_token() {
-        let by_ada = Some(SosCaller { party: ada() });
-        let unverified = |count: u128| (0..count).map(|id| (id, Incident::default()));
+    fn strangers_take_no_place_of_other_addresses_of_callers_with_a_token_or_of_alarms() {
         let of_ada = Incident { verified: true, party: ada(), ..Incident::default() };
-        let of_ada = (10_000..10_008).map(|id| (id, of_ada.clone()));
-        let table = |count| {
-            let all = unverified(count).chain(of_ada.clone());
-            Table::new(all.map(|(id, it)| (IncidentId::from_raw(id), it)).collect(), MonoMs(0))
+        let of_ada = (10_000..10_008).map(|id| (IncidentId::from_raw(id), of_ada.clone()));
+        let mut table = Table::new(of_ada.collect(), MonoMs(0));
+        let from = |address: u32, party: Option<Party>| Sender {
+            caller: party.map(|party| SosCaller { party: Some(party) }),
+            origin: Origin::Address(IpAddr::from(address.to_be_bytes()).into()),
         };
-        assert!(admit(&table(999), None).is_ok());
-        assert!(admit(&table(1_000), None).is_err());
-        assert!(admit(&table(1_000), by_ada).is_ok(), "an agent checks the ninth one");
-        assert!(admit(&table(2_000), by_ada).is_err());
-        let by_bob = Some(SosCaller { party: Some(Party::Rider(RiderId::from_raw(2))) });
-        assert!(admit(&table(2_000), by_bob).is_ok());
+        assert_eq!(flood(&mut table, &from(0, None)), 16);
+        assert_eq!(flood(&mut table, &from(0, ada())), 16, "an agent checks the ninth one");
+        assert_eq!(flood(&mut table, &from(1, ada())), 16, "the thief has another address");
+        let floods = (2..).take_while(|address| flood(&mut table, &from(*address, None)) > 0);
+        assert!(floods.count() > 500, "addresses that it takes to fill all places");
+
+        let is_admitted = |sender| admit(&table, &sender, Faults::default()).is_ok();
+        assert!(is_admitted(from(0, Some(Party::Rider(RiderId::from_raw(2))))));
+        assert!(is_admitted(Sender { caller: None, origin: Origin::Cluster(Box::default()) }));
+    }
+
+    #[test]
+    fn the_texts_of_an_incident_have_a_size_and_a_tap_beyond_it_loses_its_details() {
+        let text = Private("x".repeat(1_000));
+        let long = |n| {
+            entry(
+                1,
+                PHONE,
+                n,
+                EntryKind::Raised(Box::new(Raised { text: text.clone(), ..Raised::default() })),
+            )
+        };
+        let mut known = Incident { verified: true, ..Incident::default() };
+        for n in 0..3_000 {
+            let stored = fitted(&known, long(n)).unwrap();
+            incident::add(&mut known, &stored);
+        }
+        assert!(known.taps == 3_000 && known.bytes < 300_000, "{}", known.bytes);
+        assert_eq!(fitted(&known, entry(1, PHONE, 3_000, note())), None);
     }
 
     #[tokio::test]
@@ -218,8 +306,9 @@ mod tests {
         let store = start(&MemoryDisk::default(), 7, 0);
         let id = IncidentId::from_raw(1);
         let notes = |first: u32| (first..first + 100).map(|n| entry(1, PHONE, n, note()));
-        let send =
-            async |entries: Vec<Entry>| store.accept(id, entries, None, nobody()).await.unwrap();
+        let send = async |entries: Vec<Entry>| {
+            store.accept(id, entries, sender(None), nobody()).await.unwrap()
+        };
         assert_eq!(send(notes(0).collect()).await.len(), 100);
         assert!(is_full(&store.table().get(id).unwrap().incident));
         assert_eq!(send(notes(100).collect()).await, []);
@@ -246,7 +335,7 @@ mod tests {
         for verified in [false, true] {
             let mut known = Incident { verified, ..Incident::default() };
             let sources = room(&known).sources;
-            for source in (PHONE + 1..).take(sources) {
+            for source in (UNVERIFIED + 1..).take(sources) {
                 let text = entry(1, source, 0, note());
                 assert!(has_room(&known, &text));
                 assert!(incident::add(&mut known, &text));
@@ -257,7 +346,7 @@ mod tests {
             assert!(!has_room(&known, &again), "it is open, so support knows");
             assert!(has_room(&known, &entry(1, PHONE, 0, note())));
 
-            assert!(incident::add(&mut known, &entry(1, PHONE + 1, 1, closed())));
+            assert!(incident::add(&mut known, &entry(1, UNVERIFIED + 1, 1, closed())));
             assert!(has_room(&known, &again));
             assert!(!has_room(&known, &entry(1, next, 0, note())));
         }

@@ -17,6 +17,7 @@ impl Command {
             | Self::ChangeRider { rider, .. }
             | Self::Rate { rider, .. }
             | Self::RatingSent { rider, .. }
+            | Self::CollectedSent { rider, .. }
             | Self::SetCard { rider, .. }
             | Self::ChangeContacts { party: Party::Rider(rider), .. }
             | Self::Penalise { party: Party::Rider(rider), .. } => Key::Rider(*rider),
@@ -54,6 +55,7 @@ impl Command {
             | Self::ChangeContacts { party: Party::Driver(driver), .. }
             | Self::ReleaseWithStrike { driver, .. }
             | Self::EndSilentDuty { driver }
+            | Self::Collected { driver, .. }
             | Self::AdjustBalance { driver, .. } => Key::Driver(*driver),
             Self::MoveQueue { zone, .. } => Key::Queue(*zone),
             Self::SetMarket { market } => Key::Market(market.city, market.minute),
@@ -64,6 +66,7 @@ impl Command {
             // The payment has left the state, so the answer is stored with its payer.
             Self::StartRefund { payment, .. } => Key::Rider(payment.payer),
             Self::SettleRefund { payment, .. } => Key::Refunds(*payment),
+            Self::CorrectRefunds { known, .. } => Key::Refunds(known.payment),
             Self::MoveCursors { slot, .. } | Self::RemoveCursor { slot, .. } => Key::Cursors(*slot),
             Self::Readmit { driver, .. } => Key::Driver(driver.id),
             Self::Restore { copy, .. } => Key::Rider(copy.rider.id),

@@ -3,11 +3,12 @@
 
 use crate::world::libc_overrides;
 use ledger::BoxFuture;
+use node::outside::Response;
 use node::payments::provider::{
     Intent, IntentRef, IntentState, NewIntent, NewRefund, Payer, Provider, ProviderError, Setup,
     StatementPage, StatementQuery,
 };
-use proto::record::payment::{Card, Failure, RefundState};
+use proto::record::payment::{Card, Failure, RefundState, Returned};
 use proto::{PaymentId, RiderId, WallMs};
 use serde_json::Value;
 use sim_harness::payment_records::Statement;
@@ -55,6 +56,7 @@ impl SimulatedProvider {
     /// Returns the charges and refunds so far, with times in milliseconds of the run.
     pub fn statement(&self) -> Statement {
         let began = u64::try_from(libc_overrides::EPOCH.as_millis()).unwrap_or(u64::MAX);
+        self.emulator().advance(now());
         Statement::of(self.emulator().account(), |at| at.0.saturating_sub(began), |_| true)
     }
 
@@ -106,10 +108,11 @@ impl SimulatedProvider {
             }
             Reply::Answer { status, body, after_ms, .. } => {
                 sleep(Duration::from_millis(after_ms)).await;
-                match status {
-                    500.. => Err(ProviderError::Failed(body)),
-                    429 => Err(ProviderError::Limited(body)),
-                    _ => Ok((status, serde_json::from_str(&body).unwrap_or_default())),
+                // The code that nodes ship decides what the response means.
+                let response = Response::new(status, body.as_bytes());
+                match node::payments::judge(&response) {
+                    Ok(()) | Err(ProviderError::Refused(_)) => Ok((status, response.json)),
+                    Err(error) => Err(error),
                 }
             }
         }
@@ -222,9 +225,31 @@ impl Provider for SimulatedProvider {
             let (_, refunds) = self.send("GET", "refunds", form, None).await?;
             let number = number.to_string();
             let mut made = refunds["data"].as_array().into_iter().flatten();
-            let known = made.any(|refund| refund["metadata"]["refund"] == number.as_str());
-            Ok(known.then_some(RefundState::Refunded))
+            let known = made.find(|refund| refund["metadata"]["refund"] == number.as_str());
+            let has_failed = known.map(|refund| refund["status"] == "failed");
+            Ok(has_failed.map(|it| if it { RefundState::Refused } else { RefundState::Refunded }))
         })
+    }
+
+    fn returned(&self, intent: IntentRef) -> BoxFuture<'_, Answer<Returned>> {
+        Box::pin(async move {
+            let sum = async |list, left_out: &str| -> Answer<u64> {
+                let form = format!("payment_intent={}&limit=100", intent.intent);
+                let (_, all) = self.send("GET", list, form, None).await?;
+                let all = all["data"].as_array().into_iter().flatten();
+                Ok(all
+                    .filter(|it| it["status"] != left_out)
+                    .filter_map(|it| it["amount"].as_u64())
+                    .sum())
+            };
+            let refunded_minor = sum("refunds", "failed").await?;
+            Ok(Returned { refunded_minor, disputed_minor: sum("disputes", "won").await? })
+        })
+    }
+
+    /// Only webhooks need it, and a simulation has none.
+    fn payment_of(&self, _intent: IntentRef) -> BoxFuture<'_, Answer<Option<PaymentId>>> {
+        Box::pin(async { Ok(None) })
     }
 
     fn start_setup(&self, rider: RiderId, card: Option<Card>) -> BoxFuture<'_, Answer<Setup>> {

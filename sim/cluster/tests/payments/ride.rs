@@ -63,6 +63,7 @@ pub(crate) fn ride() -> Vec<Command> {
             rider: None,
             rebook: None,
             region: RegionId::FIRST,
+            car: None,
         }
     };
     let id = offer.id;
@@ -108,6 +109,7 @@ pub(crate) fn ride() -> Vec<Command> {
             trip: trip(),
             card: driver_card,
             code: CodeRule::None,
+            top_speed_kmh: 0,
         },
         Command::Confirm { driver, offer: id, trip: trip() },
         step(TripStep::Start { pin: None }),

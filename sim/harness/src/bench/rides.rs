@@ -148,6 +148,8 @@ fn positive(text: &str) -> Result<f64, String> {
 /// Speed of the cars in metres a second. A ride keeps a car busy for some ten seconds, because
 /// drives are short.
 const SPEED_MPS: f64 = 30.0;
+/// The nodes' top speed. These cars are five times as fast as those in a city, and so is the limit.
+const TOP_SPEED_KMH: u32 = 5 * 150;
 /// The part of each ride in the invented town that is driven.
 const DRIVEN: f64 = 0.1;
 /// Number of different rides that riders request.
@@ -357,6 +359,7 @@ async fn once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, BenchE
     let program = program.map_err(|source| system("find this program", source))?;
     let mut flags: Vec<String> = args.node_flags.split_whitespace().map(str::to_owned).collect();
     flags.extend(["--replace-after-ms".to_owned(), REPLACE_AFTER_MS.to_string()]);
+    flags.push(format!("--top-speed-kmh={TOP_SPEED_KMH}"));
     let mut sinks = None;
     if let Some(program) = &args.sink_servers {
         sinks = Some(start_sinks(program, directory.path()).await?);

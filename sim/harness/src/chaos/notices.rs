@@ -95,7 +95,7 @@ impl State {
         let fate = self.fates.next(now);
         let is_delivered = match fate {
             Fate::Fine | Fate::Slow | Fate::AnswerLost { .. } => true,
-            Fate::Error { executed } => executed,
+            Fate::Error { executed } | Fate::Proxy { executed, .. } => executed,
             Fate::RequestLost { .. } | Fate::TooMany => false,
         };
         if is_delivered {
@@ -107,6 +107,10 @@ impl State {
             Fate::Error { .. } => {
                 figures.failed += 1;
                 answer(500, "")
+            }
+            Fate::Proxy { status, .. } => {
+                figures.failed += 1;
+                answer(status, "<html>No upstream</html>")
             }
             Fate::TooMany => {
                 figures.failed += 1;

@@ -10,7 +10,7 @@
 //! 4. **Refunded.** The provider has made exactly the refunds that the cluster confirmed.
 //! 5. **Balanced.** The accounts of each partition sum to zero in every answer. At the end nothing
 //!    is on its way to a driver, and `provider` is what the provider says.
-//! 6. **Earned.** A driver's balance is the sum of their parts of all trips, less the cash that
+//! 6. **Earned.** A driver's balance and held earnings are the sum of their parts of all trips, less the cash that
 //!    they got.
 //! 7. **Blocked.** After a failed payment, the rider's next booking is refused until the card is
 //!    charged.
@@ -195,7 +195,11 @@ fn refunds_are_those_confirmed(seen: &[Seen], at_end: &PaymentsAtEnd, found: &mu
             }
             PaymentSeen::Refunded { payment, number, minor } => {
                 confirmed.insert((*payment, *number));
-                let line = made.get(&(*payment, *number));
+                let is_it = |line: &&RefundLine| {
+                    (line.payment, line.number) == (Some(*payment), Some(*number))
+                };
+                let failed_later = || at_end.statement.failed_refunds.iter().find(is_it);
+                let line = made.get(&(*payment, *number)).copied().or_else(failed_later);
                 let has = line.map(|line| line.money.minor);
                 if has != Some(*minor) {
                     let has = has.map_or("nothing".to_owned(), |has| has.to_string());

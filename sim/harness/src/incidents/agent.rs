@@ -205,6 +205,7 @@ mod tests {
             position: None,
             address: None,
             tasks: tasks.iter().map(task).collect(),
+            unverified_position: None,
         }
     }
 

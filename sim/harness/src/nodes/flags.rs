@@ -30,6 +30,8 @@ const SOON_MS: u64 = 5_000;
 const SOON_MARGIN_MS: u64 = 30_000;
 /// Backup requests that each driver's phone may send in a minute of city time: the nodes' default.
 const BACKUPS_PER_MINUTE: f64 = 6.0;
+/// The highest speed that nodes believe, in km/h of city time: their default.
+const TOP_SPEED_KMH: f64 = 150.0;
 /// Priority of a booking that no free driver could reach in time, in city milliseconds.
 const STRANDED_MS: u64 = 300_000;
 
@@ -140,6 +142,7 @@ fn usual(habits: &Habits, roads: Assumption) -> Pairs {
             "--speed-cms",
             saturating_u32(f64::from(roads.speed_cms) * habits.speed).max(1).to_string(),
         ),
+        ("--top-speed-kmh", saturating_u32(TOP_SPEED_KMH * habits.speed).max(1).to_string()),
         ("--detour-pct", roads.detour_pct.max(100).to_string()),
     ])
 }
@@ -166,7 +169,8 @@ mod tests {
             text,
             "--attempt-ms 667 --backups-per-minute 180 --booking-ttl-ms 10000 --claim-window-ms 10 \
              --detour-pct 140 --offer-shown-ms 3333 --offer-ttl-ms 3500 --pickup-cap-ms 10000 \
-             --soon-margin-ms 1000 --soon-ms 167 --speed-cms 13500 --stranded-ms 10000"
+             --soon-margin-ms 1000 --soon-ms 167 --speed-cms 13500 --stranded-ms 10000 \
+             --top-speed-kmh 4500"
         );
     }
 

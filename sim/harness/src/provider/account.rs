@@ -4,7 +4,7 @@
 use super::card::TestCard;
 use super::refusal::{Decline, Refusal};
 use proto::units::WallMs;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Texts that the merchant attaches to an object.
 pub type Metadata = BTreeMap<String, String>;
@@ -13,6 +13,9 @@ pub type Metadata = BTreeMap<String, String>;
 const OBJECTS_MAX: u64 = 2_000_000;
 /// The largest amount of a payment, in minor units.
 const AMOUNT_MAX: u64 = 99_999_999;
+
+/// How long the refund of [`TestCard::RefundFails`] seems to have succeeded, in milliseconds.
+pub(super) const REFUND_FAILS_AFTER_MS: u64 = 2_000;
 
 /// A customer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -155,6 +158,32 @@ pub struct Refund {
     pub metadata: Metadata,
     /// When it was made.
     pub created: WallMs,
+    /// Whether it has failed after it had succeeded. The merchant then has the amount again.
+    pub has_failed: bool,
+}
+
+/// The status of a [`Dispute`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DisputeStatus {
+    /// The bank has taken the amount, and the merchant may send evidence.
+    NeedsResponse,
+    /// The bank keeps the amount.
+    Lost,
+    /// The merchant has the amount again.
+    Won,
+}
+
+/// A cardholder's dispute of a whole charge.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Dispute {
+    /// The id (`dp_...`).
+    pub id: String,
+    /// The payment intent.
+    pub intent: String,
+    /// The status.
+    pub status: DisputeStatus,
+    /// When it began.
+    pub created: WallMs,
 }
 
 /// The values of a new payment intent.
@@ -185,6 +214,9 @@ pub struct Account {
     /// The payment intent of each charge.
     charges: BTreeMap<String, String>,
     refunds: BTreeMap<String, Refund>,
+    /// The refunds that will fail, and when, oldest first.
+    failing: VecDeque<(WallMs, String)>,
+    disputes: BTreeMap<String, Dispute>,
 }
 
 /// Returns an object, or refuses its id.
@@ -204,6 +236,8 @@ impl Account {
             intents: BTreeMap::new(),
             charges: BTreeMap::new(),
             refunds: BTreeMap::new(),
+            failing: VecDeque::new(),
+            disputes: BTreeMap::new(),
         }
     }
 
@@ -281,6 +315,8 @@ impl Account {
                     TestCard::Pays
                     | TestCard::DeclinedAtFirst
                     | TestCard::Declined
+                    | TestCard::RefundFails
+                    | TestCard::Disputed
                     | TestCard::Unsaved => SetupStatus::Succeeded,
                 };
                 (Some(id), status)
@@ -387,7 +423,7 @@ impl Account {
         let first = intent.declines == 0;
         let card = known(&self.cards, intent.card.as_deref().unwrap_or_default())?.card;
         match card {
-            TestCard::Pays => self.charge(id, now),
+            TestCard::Pays | TestCard::RefundFails | TestCard::Disputed => self.charge(id, now),
             TestCard::DeclinedAtFirst if first => self.decline(id, Decline::InsufficientFunds),
             TestCard::DeclinedAtFirst => self.charge(id, now),
             TestCard::Declined | TestCard::Unsaved => self.decline(id, Decline::Generic),
@@ -425,6 +461,12 @@ impl Account {
     }
 
     fn charge(&mut self, id: &str, now: WallMs) -> Result<&Intent, Refusal> {
+        if self.charged_card(id) == Some(TestCard::Disputed) {
+            let status = DisputeStatus::NeedsResponse;
+            let dispute =
+                Dispute { id: self.id("dp")?, intent: id.to_owned(), status, created: now };
+            self.disputes.insert(dispute.id.clone(), dispute);
+        }
         let charge = Charge { id: self.id("ch")?, at: now };
         let intent = self.intents.get_mut(id).ok_or(Refusal::Internal)?;
         self.charges.insert(charge.id.clone(), id.to_owned());
@@ -480,8 +522,55 @@ impl Account {
         let charged = self.intents.get_mut(intent).ok_or(Refusal::Internal)?;
         charged.refunded += amount;
         let intent = intent.to_owned();
-        let refund = Refund { id: id.clone(), intent, amount, currency, metadata, created: now };
+        if self.fails_refunds(&intent) {
+            self.failing.push_back((now.plus_ms(REFUND_FAILS_AFTER_MS), id.clone()));
+        }
+        let refund = Refund {
+            id: id.clone(),
+            intent,
+            amount,
+            currency,
+            metadata,
+            created: now,
+            has_failed: false,
+        };
         Ok(self.refunds.entry(id).or_insert(refund))
+    }
+
+    /// Returns the card that an intent has charged.
+    fn charged_card(&self, intent: &str) -> Option<TestCard> {
+        Some(self.cards.get(self.intents.get(intent)?.card.as_ref()?)?.card)
+    }
+
+    /// Returns true if the refunds of an intent fail after a while.
+    pub(super) fn fails_refunds(&self, intent: &str) -> bool {
+        self.charged_card(intent) == Some(TestCard::RefundFails)
+    }
+
+    /// Lets the refunds fail whose time has come.
+    pub(super) fn advance(&mut self, now: WallMs) {
+        while let Some((_, id)) = self.failing.pop_front_if(|(at, _)| *at <= now) {
+            let Some(refund) = self.refunds.get_mut(&id) else { continue };
+            refund.has_failed = true;
+            if let Some(intent) = self.intents.get_mut(&refund.intent) {
+                intent.refunded -= refund.amount;
+            }
+        }
+    }
+
+    /// Ends an open dispute.
+    pub fn end_dispute(&mut self, id: &str, status: DisputeStatus) -> Result<Dispute, Refusal> {
+        if known(&self.disputes, id)?.status != DisputeStatus::NeedsResponse {
+            return Err(Refusal::Invalid { name: "dispute", why: "it is closed" });
+        }
+        let dispute = self.disputes.get_mut(id).ok_or(Refusal::Internal)?;
+        dispute.status = status;
+        Ok(dispute.clone())
+    }
+
+    /// Returns all disputes, newest first.
+    pub fn disputes(&self) -> impl Iterator<Item = &Dispute> {
+        self.disputes.values().rev()
     }
 
     /// Returns a setup intent.

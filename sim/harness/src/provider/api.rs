@@ -1,8 +1,8 @@
 //! Stripe's requests and objects: which path does what, and the JSON of each object.
 
 use super::account::{
-    Account, Charge, Customer, Intent, IntentStatus, NewIntent, Refund, SavedCard, Setup,
-    SetupStatus,
+    Account, Charge, Customer, Dispute, DisputeStatus, Intent, IntentStatus, NewIntent, Refund,
+    SavedCard, Setup, SetupStatus,
 };
 use super::card::TestCard;
 use super::form::Form;
@@ -162,6 +162,24 @@ pub(super) fn execute(
             Ok((page.list(&request.path, refunds), None))
         }
         ("GET", ["refunds", id]) => Ok((of_refund(account.refunded(id)?), None)),
+        ("GET", ["disputes"]) => {
+            let page = Page::of(&mut form)?;
+            let intent = form.text("payment_intent");
+            let is_expanded = form.text("expand[]").is_some();
+            form.end(&["expand"])?;
+            let of_it = |dispute: &&Dispute| intent.as_ref().is_none_or(|it| *it == dispute.intent);
+            let disputes = account.disputes().filter(of_it);
+            let disputes =
+                disputes.map(|it| (&*it.id, it.created, of_dispute(account, it, is_expanded)));
+            Ok((page.list(&request.path, disputes), None))
+        }
+        ("POST", ["disputes", id, rest @ ..]) => {
+            let evidence = form.text("evidence[uncategorized_text]");
+            let is_won = rest.is_empty() && evidence.as_deref() == Some("winning_evidence");
+            let status = if is_won { DisputeStatus::Won } else { DisputeStatus::Lost };
+            let dispute = account.end_dispute(id, status)?;
+            Ok((of_dispute(account, &dispute, false), Some("charge.dispute.closed")))
+        }
         (method, _) => {
             let path = request.path.clone();
             Err(Refusal::NoPath { method: method.to_owned(), path })
@@ -320,10 +338,27 @@ fn of_charge(charge: &Charge, intent: &Intent) -> Value {
 }
 
 fn of_refund(refund: &Refund) -> Value {
-    let Refund { id, intent, amount, currency, metadata, created } = refund;
+    let Refund { id, intent, amount, currency, metadata, created, has_failed } = refund;
+    let status = if *has_failed { "failed" } else { "succeeded" };
     json!({
         "id": id, "object": "refund", "payment_intent": intent, "amount": amount,
-        "currency": currency, "status": "succeeded", "metadata": metadata,
+        "currency": currency, "status": status, "metadata": metadata,
         "created": seconds(*created),
+    })
+}
+
+/// A dispute does not have the metadata of its payment intent, unless the request expands that.
+pub(super) fn of_dispute(account: &Account, dispute: &Dispute, is_expanded: bool) -> Value {
+    let Dispute { id, intent, status, created } = dispute;
+    let charged = account.intent(intent).map(of_intent).unwrap_or_default();
+    let status = match status {
+        DisputeStatus::NeedsResponse => "needs_response",
+        DisputeStatus::Lost => "lost",
+        DisputeStatus::Won => "won",
+    };
+    json!({
+        "id": id, "object": "dispute", "amount": charged["amount"], "currency": charged["currency"],
+        "status": status, "metadata": {}, "created": seconds(*created),
+        "payment_intent": if is_expanded { charged } else { json!(intent) },
     })
 }

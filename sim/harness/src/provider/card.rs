@@ -14,12 +14,23 @@ pub enum TestCard {
     Authenticated,
     /// The card cannot be saved.
     Unsaved,
+    /// Every payment succeeds. A refund succeeds at first, and fails two seconds later.
+    RefundFails,
+    /// Every payment succeeds, and the cardholder disputes it at once.
+    Disputed,
 }
 
 impl TestCard {
     /// All test cards.
-    pub const ALL: [Self; 5] =
-        [Self::Pays, Self::DeclinedAtFirst, Self::Declined, Self::Authenticated, Self::Unsaved];
+    pub const ALL: [Self; 7] = [
+        Self::Pays,
+        Self::DeclinedAtFirst,
+        Self::Declined,
+        Self::Authenticated,
+        Self::Unsaved,
+        Self::RefundFails,
+        Self::Disputed,
+    ];
 
     /// The sixteen digits.
     pub const fn number(self) -> &'static str {
@@ -29,6 +40,8 @@ impl TestCard {
             Self::Declined => "4000000000000341",
             Self::Authenticated => "4000002760003184",
             Self::Unsaved => "4000000000000002",
+            Self::RefundFails => "4000000000005126",
+            Self::Disputed => "4000000000000259",
         }
     }
 
@@ -50,6 +63,8 @@ impl TestCard {
             "pm_card_chargeDeclinedInsufficientFunds" => Some(Self::DeclinedAtFirst),
             "pm_card_chargeCustomerFail" | "pm_card_chargeDeclined" => Some(Self::Declined),
             "pm_card_authenticationRequired" => Some(Self::Authenticated),
+            "pm_card_refundFail" => Some(Self::RefundFails),
+            "pm_card_createDispute" => Some(Self::Disputed),
             _ => None,
         }
     }

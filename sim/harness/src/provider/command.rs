@@ -33,7 +33,7 @@ pub struct EmulateArgs {
     #[arg(long, default_value_t = 100, value_name = "MS", value_parser = clap::value_parser!(u64).range(0..=60_000))]
     pub answer_ms: u64,
 
-    /// Lose requests, answers and webhooks, fail, forget idempotency keys, and stop answering for
+    /// Lose requests, answers and webhooks, fail, let a proxy answer, forget idempotency keys, and stop answering for
     /// half a minute now and then. Nodes must charge each payment once all the same.
     #[arg(long)]
     pub faults: bool,
@@ -50,6 +50,11 @@ Cards that apps can save:
   4000 0000 0000 0341  pm_card_chargeDeclined                   declined
   4000 0027 6000 3184  pm_card_authenticationRequired           needs the cardholder in the app
   4000 0000 0000 0002                                           cannot be saved
+  4000 0000 0000 5126  pm_card_refundFail                       pays; refunds fail after 2 s
+  4000 0000 0000 0259  pm_card_createDispute                    pays, and is disputed at once
+
+A dispute ends with POST /v1/disputes/ID/close, which loses it, or with
+POST /v1/disputes/ID and evidence[uncategorized_text]=winning_evidence.
 
 Example, with jq: a node, and a rider with a card
   hansom payments emulate > payments.json & sleep 1

@@ -1,8 +1,8 @@
 //! The emulator as a plain value: it turns a request into an answer and webhooks. Time and chance
 //! are given, so a seed repeats everything.
 
-use super::account::Account;
-use super::api::{Request, execute, is_for_apps, of_intent, of_refusal};
+use super::account::{Account, REFUND_FAILS_AFTER_MS};
+use super::api::{Request, execute, is_for_apps, of_dispute, of_intent, of_refusal};
 use super::faults::{Fate, Fates, Faults, SLOW_MS};
 use super::refusal::Refusal;
 use super::webhook::{Webhook, deliveries};
@@ -143,8 +143,14 @@ impl Emulator {
         self.disturbed.contains(payment)
     }
 
+    /// Lets happen what is due without a request. Each request does it too.
+    pub fn advance(&mut self, now: WallMs) {
+        self.account.advance(now);
+    }
+
     /// Handles a request. Only those of nodes meet faults, not those of apps.
     pub fn handle(&mut self, request: &Request, now: WallMs) -> Handled {
+        self.advance(now);
         if is_for_apps(request) && request.api_key.is_none() {
             let (status, body, webhooks) = self.run(request, now);
             let reply = Reply::Answer { status, body, replayed: false, after_ms: 0 };
@@ -165,6 +171,13 @@ impl Emulator {
                 lost(silent, webhooks)
             }
             Fate::Error { executed } => self.fail(request, executed, now),
+            Fate::Proxy { status, executed } => {
+                let webhooks = if executed { self.once(request, now).3 } else { Vec::new() };
+                let body = format!("<html><body><h1>{status}</h1></body></html>");
+                let reply =
+                    Reply::Answer { status, body, replayed: false, after_ms: self.answer_ms };
+                Handled { reply, webhooks }
+            }
             Fate::Fine | Fate::Slow => {
                 let (status, body, replayed, webhooks) = self.once(request, now);
                 let after_ms = if fate == Fate::Slow { SLOW_MS } else { self.answer_ms };
@@ -248,10 +261,34 @@ impl Emulator {
             }
         };
         let Some((kind, object)) = event else { return (status, body, Vec::new()) };
+        let mut webhooks = self.report(kind, &object, now);
+        if let Some((after_ms, kind, object)) = self.sequel(kind, object) {
+            let late = self.report(kind, &object, now).into_iter();
+            webhooks
+                .extend(late.map(|hook| Webhook { after_ms: hook.after_ms + after_ms, ..hook }));
+        }
+        (status, body, webhooks)
+    }
+
+    /// Returns the webhooks of an event.
+    fn report(&mut self, kind: &str, object: &Value, now: WallMs) -> Vec<Webhook> {
         self.events += 1;
         let faults = *self.fates.faults();
-        let event = (self.events, kind, &object);
-        (status, body, deliveries(event, &faults, self.fates.dice(), now))
+        deliveries((self.events, kind, object), &faults, self.fates.dice(), now)
+    }
+
+    /// Returns the event that a test card lets follow another, and after how many milliseconds.
+    fn sequel(&self, kind: &str, mut object: Value) -> Option<(u64, &'static str, Value)> {
+        if kind == "refund.created"
+            && self.account.fails_refunds(object["payment_intent"].as_str()?)
+        {
+            object["status"] = json!("failed");
+            return Some((REFUND_FAILS_AFTER_MS, "refund.failed", object));
+        }
+        let newest = self.account.disputes().next();
+        let dispute =
+            newest.filter(|it| kind == "payment_intent.succeeded" && object["id"] == *it.intent)?;
+        Some((0, "charge.dispute.created", of_dispute(&self.account, dispute, false)))
     }
 
     /// The event that reports a declined payment.

@@ -22,6 +22,9 @@ pub struct Faults {
     pub answer_lost: f64,
     /// Probability of a 500. In half of these cases, the request had its effect.
     pub error: f64,
+    /// Probability that a proxy answers with a web page and status 404, 408, 502 or 504. In half of
+    /// these cases, the request had its effect.
+    pub proxy: f64,
     /// Probability that an answer takes 20 s.
     pub slow: f64,
     /// Share of lost requests and answers after which the connection stays open without an answer.
@@ -41,6 +44,7 @@ impl Faults {
         request_lost: 0.0,
         answer_lost: 0.1,
         error: 0.0,
+        proxy: 0.0,
         slow: 0.0,
         silent: 0.0,
         webhooks: false,
@@ -53,6 +57,7 @@ impl Faults {
         request_lost: 0.04,
         answer_lost: 0.06,
         error: 0.05,
+        proxy: 0.04,
         slow: 0.01,
         silent: 0.2,
         webhooks: true,
@@ -72,6 +77,8 @@ pub(crate) enum Fate {
     AnswerLost { silent: bool },
     /// It is answered with a 500.
     Error { executed: bool },
+    /// A proxy answers in the provider's place.
+    Proxy { status: u16, executed: bool },
     /// It is executed, and answered after 20 s.
     Slow,
     /// It is refused with a 429.
@@ -129,7 +136,7 @@ impl Fates {
             }
             self.outage = Some(self.next_outage(to, BETWEEN_OUTAGES_MS));
         }
-        let Faults { request_lost, answer_lost, error, slow, silent, .. } = self.faults;
+        let Faults { request_lost, answer_lost, error, proxy, slow, silent, .. } = self.faults;
         let mut drawn = self.dice.between(0.0, 1.0);
         let mut is = |probability: f64| {
             drawn -= probability;
@@ -141,6 +148,10 @@ impl Fates {
             Fate::AnswerLost { silent: self.dice.chance(silent) }
         } else if is(error) {
             Fate::Error { executed: self.dice.chance(0.5) }
+        } else if is(proxy) {
+            let statuses = if self.dice.chance(0.5) { [404, 408] } else { [502, 504] };
+            let status = statuses[usize::from(self.dice.chance(0.5))];
+            Fate::Proxy { status, executed: self.dice.chance(0.5) }
         } else if is(slow) {
             Fate::Slow
         } else {

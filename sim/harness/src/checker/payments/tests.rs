@@ -104,6 +104,7 @@ fn shown(n: u64, status: PaymentStatus) -> Payment {
         opened_at_ms: 1,
         settled_at_ms: None,
         client_secret: None,
+        disputed_minor: 0,
     }
 }
 
@@ -282,5 +283,13 @@ fn a_statement_is_read_from_the_account_of_the_provider() {
     };
     let refund = RefundLine { payment: Some(payment(1)), number: Some(1), money: euros(400) };
     assert_eq!(statement.balance().to_string(), "600 EUR");
-    assert_eq!(statement, Statement { charges: vec![charge], refunds: vec![refund], declines: 1 });
+    assert_eq!(
+        statement,
+        Statement {
+            charges: vec![charge],
+            refunds: vec![refund],
+            declines: 1,
+            ..Statement::default()
+        }
+    );
 }

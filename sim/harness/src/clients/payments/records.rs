@@ -1,6 +1,6 @@
 //! Reads the records about payments at the end, and the provider's statement.
 
-use super::{AT_END_MS, CASH, LOOK_EVERY, Payments};
+use super::{AT_END_MS, LOOK_EVERY, Payments};
 use crate::clients::past_trips::past_trips;
 use crate::clients::readback::read_all;
 use crate::history::{PaymentSeen, Read};
@@ -69,7 +69,9 @@ pub(crate) async fn read_payments(
     let balances = |driver: DriverId| client.api.driver(driver).read_as::<DriverBalances>();
     let sums = |driver: DriverBalances| {
         let mut sums = Sums::default();
-        driver.balances.iter().for_each(|one| sums.add(&one.currency, one.balance_minor));
+        for one in &driver.balances {
+            sums.add(&one.currency, one.balance_minor.saturating_add_unsigned(one.held_minor));
+        }
         sums
     };
     let drivers = drivers.iter().copied().collect();
@@ -80,7 +82,7 @@ pub(crate) async fn read_payments(
             if let Some(part) = money(trip.driver_minor, trip.currency.as_ref()) {
                 earned.credit(&part);
             }
-            let got_cash = trip.payment_method.as_deref() == Some(CASH);
+            let got_cash = trip.cash_paid == Some(true);
             if let Some(cash) = money(trip.total_minor, trip.currency.as_ref()).filter(|_| got_cash)
             {
                 earned.debit(&cash);

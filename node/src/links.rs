@@ -1,0 +1,44 @@
+//! Links in texts that clients choose. A name or a plate travels in SMS and mails that carry the
+//! operator's name, so a link in it would let a stranger phish at the operator's cost.
+
+use linkify::{LinkFinder, LinkKind};
+
+/// Returns true if a text has what can only be meant as a link: `https://...` or `www....`. Names
+/// such as `R.Kumar` look like a host too, so [`defanged`] deals with the rest.
+pub(crate) fn is_in(text: &str) -> bool {
+    text.contains("://") || text.to_ascii_lowercase().contains("www.")
+}
+
+/// Returns a text in which phones find no link. Each dot in one gets a space after it, which leaves
+/// a name readable: `R. Kumar`.
+pub(crate) fn defanged(text: &str) -> String {
+    let mut finder = LinkFinder::new();
+    finder.url_must_have_scheme(false).kinds(&[LinkKind::Url, LinkKind::Email]);
+    // Phones also take the full stops of other scripts for the dots of a host.
+    let text = text.replace(['\u{3002}', '\u{ff0e}', '\u{ff61}'], ". ").replace("://", ": ");
+    let spans = finder.spans(&text).map(|span| match span.kind() {
+        Some(_) => span.as_str().replace('.', ". "),
+        None => span.as_str().to_owned(),
+    });
+    spans.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_becomes_words_and_other_texts_stay() {
+        for (text, shown) in [
+            ("Pay at https://evil.example/x", "Pay at https: evil. example/x"),
+            ("evil.example", "evil. example"),
+            ("R.Kumar", "R. Kumar"),
+        ] {
+            assert_eq!(defanged(text), shown);
+        }
+        for text in ["Ada Lovelace", "12.50 EUR", "Musterstr. 5", "41.14960,-8.61100", "AB-12-CD"] {
+            assert_eq!(defanged(text), text);
+        }
+        assert!(is_in("WWW.evil.example") && is_in("see http://x") && !is_in("K.S.Rao"));
+    }
+}

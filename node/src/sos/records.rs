@@ -1,0 +1,127 @@
+//! Adds what the cluster knows of a caller to their emergency: name, phone number, trip, car and
+//! emergency contacts. An app in an emergency may send nothing but a position.
+//!
+//! The emergency service works without the ledger, so this follows the acceptance and never delays
+//! it. A node tries each second until the partitions respond, and stores the result as an entry.
+
+use super::Sos;
+use actors::fault::Fault;
+use actors::incident;
+use actors::notice::described;
+use actors::runtime::deps::{Context, Router};
+use proto::code::{Code, Refusal};
+use proto::envelope::Subject;
+use proto::record::ask::{GetBooking, GetDriver, GetReach, GetRider, GetTrip};
+use proto::record::contact::Private;
+use proto::record::incident::{Caller, DETAIL_MAX, EntryKind, cut};
+use proto::record::party::Party;
+use proto::record::{Commitment, Trip};
+use proto::{IncidentId, WallMs};
+use std::sync::{Arc, Weak};
+
+/// How long each read may take, in milliseconds.
+const READ_WITHIN_MS: u32 = 1_000;
+/// A trip that has ended still belongs to an emergency for this long, in milliseconds. A rider may
+/// press the button after they have got out.
+const AFTER_TRIP_MS: u64 = 30 * 60 * 1_000;
+
+impl Sos {
+    /// Gives the service its way to the partitions.
+    pub(crate) fn attach_records(&self, router: Weak<dyn Router>) {
+        let _attached_before = self.records.set(router);
+    }
+
+    /// Returns true if this node has a way to the partitions.
+    pub(super) fn reads_records(&self) -> bool {
+        self.records.get().is_some() && !self.faults.make(Fault::SosWithoutRecords)
+    }
+
+    /// Reads the records of the caller of an incident, and stores them.
+    pub(super) async fn add_records(self: Arc<Self>, id: IncidentId) -> Result<(), Refusal> {
+        let known = self.seen(id)?;
+        let router = self.records.get().and_then(Weak::upgrade).ok_or(Code::NotReady)?;
+        let party = known.party.ok_or(Code::IncidentNotFound)?;
+        let caller = match read(&*router, party, self.clock.wall()).await {
+            Ok(caller) => caller,
+            // A token can be older than the registration.
+            Err(no) if matches!(no.code, Code::RiderNotFound | Code::DriverNotFound) => {
+                Caller::default()
+            }
+            Err(refusal) => return Err(refusal),
+        };
+        let records = EntryKind::Records { taps: incident::taps(&known), caller: Box::new(caller) };
+        self.write(id, |_| Ok(vec![records])).await.map(drop)
+    }
+}
+
+async fn read(router: &dyn Router, party: Party, now: WallMs) -> Result<Caller, Refusal> {
+    let context = Context { trace: 0, subject: Subject::Anonymous, deadline_ms: READ_WITHIN_MS };
+    let (name, vehicle, trip) = match party {
+        Party::Rider(rider) => {
+            let rider = router.ask(GetRider { rider }, context).await?;
+            let current = match rider.active {
+                Some(booking) => router.ask(GetBooking { booking }, context).await?.trip,
+                None => None,
+            };
+            (rider.name, None, current.or(rider.last_trip.map(|last| last.trip)))
+        }
+        Party::Driver(driver) => {
+            let driver = router.ask(GetDriver { driver }, context).await?;
+            let trip = match driver.current {
+                Some(Commitment::Accepted { trip, .. }) => trip,
+                Some(Commitment::Offered { .. }) | None => None,
+            };
+            (driver.name, Some(driver.vehicle), trip)
+        }
+    };
+    let trip = match trip {
+        Some(trip) => match router.ask(GetTrip { trip }, context).await {
+            // Another region may have the trip.
+            Err(refusal) if !refusal.code.retryable() => None,
+            trip => Some(trip?),
+        },
+        None => None,
+    };
+    let is_recent = |trip: &Trip| {
+        let last = trip.transitions.last();
+        !trip.state.is_over() || last.is_some_and(|ended| now.since(ended.at) <= AFTER_TRIP_MS)
+    };
+    let mut caller = trip.filter(is_recent).map(|trip| of_trip(&trip, party)).unwrap_or_default();
+    if let Some(vehicle) = vehicle {
+        caller.vehicle = detail(&described(&vehicle));
+        caller.plate = detail(&vehicle.plate);
+    }
+    let reach = router.ask(GetReach { party }, context).await?;
+    Ok(Caller {
+        name: Private(detail(&name)),
+        phone: reach.phone.unwrap_or_default(),
+        language: reach.locale.unwrap_or_default(),
+        contacts: reach.contacts.contact.emergency,
+        ..caller
+    })
+}
+
+/// Returns what a trip says about one of its parties.
+pub(super) fn of_trip(trip: &Trip, party: Party) -> Caller {
+    let rider = (&trip.rider_card.name, &trip.rider_card.phone);
+    let driver = (&trip.driver_card.name, &trip.driver_card.phone);
+    let ((name, phone), (other_name, _)) = match party {
+        Party::Rider(_) => (rider, driver),
+        Party::Driver(_) => (driver, rider),
+    };
+    let vehicle = &trip.driver_card.vehicle;
+    Caller {
+        name: Private(detail(name)),
+        phone: phone.clone().unwrap_or_default(),
+        other_name: Private(detail(other_name)),
+        trip: trip.id.to_string(),
+        vehicle: detail(&described(vehicle)),
+        plate: detail(&vehicle.plate),
+        destination: Private(detail(&trip.destination.address)),
+        ..Caller::default()
+    }
+}
+
+fn detail(text: &str) -> String {
+    cut(text, DETAIL_MAX).to_owned()
+}

@@ -1,0 +1,219 @@
+//! Turns the border that a city publishes (GeoJSON, RFC 7946) into the `rings` of its document.
+
+use actors::city::{CORNERS_MAX, RINGS_MAX};
+use geo::{
+    Area as _, BooleanOps as _, Centroid as _, Contains as _, Coord, Geometry, GeometryCollection,
+    LineString, MapCoords as _, MultiPolygon, Polygon, Simplify as _,
+};
+use std::fmt;
+
+/// The corners of a polygon as `(lat, lng)` in degrees. GeoJSON has the opposite order.
+pub(super) type Ring = Vec<(f64, f64)>;
+
+/// The length of one degree of latitude, in metres.
+const DEGREE_M: f64 = 111_195.0;
+/// The tolerance grows by this factor until the corners are few enough.
+const TOLERANCE_STEP: f64 = 1.2;
+
+/// Why a file is no border.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BorderError {
+    #[error(transparent)]
+    Syntax(#[from] Box<geojson::Error>),
+    #[error("it has no Polygon or MultiPolygon")]
+    NoPolygon,
+    #[error("its coordinates are not degrees; convert it with `ogr2ogr -t_srs EPSG:4326`")]
+    Projected,
+}
+
+/// A border that fits into a city's document.
+#[derive(Debug)]
+pub(super) struct Border {
+    pub(super) rings: Vec<Ring>,
+    /// The number of corners in the file.
+    corners_before: usize,
+    /// No point of the border has moved farther than this, in metres.
+    tolerance_m: f64,
+    /// The areas of the islands and holes that were left out, in square metres.
+    left_out_m2: Vec<f64>,
+}
+
+/// A map in metres around one place (the equirectangular projection), exact enough for a city.
+#[derive(Clone, Copy)]
+struct Plane(Coord);
+
+impl Plane {
+    fn metres(self, at: Coord) -> Coord {
+        let east = (at.x - self.0.x + 540.0) % 360.0 - 180.0;
+        Coord { x: east * self.east_m(), y: (at.y - self.0.y) * DEGREE_M }
+    }
+
+    /// Returns `(lat, lng)` with six decimals, which is 11 cm.
+    fn degrees(self, at: Coord) -> (f64, f64) {
+        let round = |degrees: f64| (degrees * 1e6).round() / 1e6;
+        let lng = (at.x / self.east_m() + self.0.x + 540.0) % 360.0 - 180.0;
+        (round(at.y / DEGREE_M + self.0.y), round(lng))
+    }
+
+    fn east_m(self) -> f64 {
+        DEGREE_M * self.0.y.to_radians().cos()
+    }
+}
+
+fn polygons(geometry: Geometry) -> Vec<Polygon> {
+    match geometry {
+        Geometry::Polygon(polygon) => vec![polygon],
+        Geometry::MultiPolygon(many) => many.0,
+        Geometry::GeometryCollection(all) => all.into_iter().flat_map(polygons).collect(),
+        Geometry::Point(_)
+        | Geometry::MultiPoint(_)
+        | Geometry::Line(_)
+        | Geometry::LineString(_)
+        | Geometry::MultiLineString(_)
+        | Geometry::Rect(_)
+        | Geometry::Triangle(_) => Vec::new(),
+    }
+}
+
+fn area_m2(ring: &LineString) -> f64 {
+    Polygon::new(ring.clone(), Vec::new()).unsigned_area()
+}
+
+/// Returns the number of corners of closed rings, whose last point repeats the first.
+fn corners(rings: &[LineString]) -> usize {
+    rings.iter().map(|ring| ring.0.len().saturating_sub(1)).sum()
+}
+
+impl Border {
+    /// Joins all polygons of a geometry, feature or feature collection. Keeps the largest rings, and
+    /// simplifies them by the Ramer-Douglas-Peucker algorithm as little as the limits allow.
+    pub(super) fn of_geojson(text: &str) -> Result<Self, BorderError> {
+        let json: geojson::GeoJson =
+            text.trim_start_matches('\u{feff}').parse().map_err(Box::new)?;
+        let all = GeometryCollection::try_from(&json).map_err(Box::new)?;
+        let parts = polygons(Geometry::GeometryCollection(all));
+        let mut outline = parts.iter().flat_map(|part| &part.exterior().0);
+        let plane = Plane(*outline.clone().next().ok_or(BorderError::NoPolygon)?);
+        if outline.any(|at| at.x.abs() > 180.0 || at.y.abs() > 90.0) {
+            return Err(BorderError::Projected);
+        }
+        let parts = parts.iter().map(|part| part.map_coords(|at| plane.metres(at)));
+        let whole = parts.fold(MultiPolygon::empty(), |whole, part| whole.union(&part));
+        let rings =
+            whole.iter().flat_map(|part| [part.exterior()].into_iter().chain(part.interiors()));
+        let mut exact: Vec<LineString> = rings.cloned().collect();
+        let corners_before = corners(&exact);
+        exact.sort_by(|a, b| area_m2(b).total_cmp(&area_m2(a)));
+        let left_out_m2 =
+            exact.drain(RINGS_MAX.min(exact.len())..).map(|it| area_m2(&it)).collect();
+
+        let (mut rings, mut tolerance_m) = (exact.clone(), 0.0);
+        while corners(&rings) > CORNERS_MAX {
+            tolerance_m = f64::max(1.0, tolerance_m * TOLERANCE_STEP);
+            // As a polygon, a ring keeps three corners at any tolerance.
+            let simple =
+                |ring: &LineString| Polygon::new(ring.clone(), Vec::new()).simplify(tolerance_m);
+            rings = exact.iter().map(|ring| simple(ring).into_inner().0).collect();
+        }
+        let open = |ring: &LineString| ring.coords().skip(1).map(|at| plane.degrees(*at)).collect();
+        Ok(Self {
+            rings: rings.iter().map(open).collect(),
+            corners_before,
+            tolerance_m,
+            left_out_m2,
+        })
+    }
+}
+
+impl fmt::Display for Border {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let corners: usize = self.rings.iter().map(Vec::len).sum();
+        let Self { corners_before, tolerance_m, left_out_m2, .. } = self;
+        write!(f, "the border keeps {corners} of {corners_before} corners")?;
+        write!(f, ", and moves by at most {} m", tolerance_m.ceil())?;
+        if !left_out_m2.is_empty() {
+            let km2 = left_out_m2.iter().sum::<f64>() / 1e6;
+            let count = left_out_m2.len();
+            write!(f, "; the smallest islands and holes are left out: {count}, with {km2:.2} km²")?;
+        }
+        Ok(())
+    }
+}
+
+/// Says where a city lies and how large it is, so that swapped coordinates are noticed. Returns
+/// `None` if it has no area.
+pub(super) fn describe(rings: &[Ring]) -> Option<String> {
+    let coord = |&(lat, lng): &(f64, f64)| Coord { x: lng, y: lat };
+    let plane = Plane(coord(rings.first()?.first()?));
+    let flat = |ring: &Ring| ring.iter().map(|at| plane.metres(coord(at))).collect();
+    let mut parts: Vec<Polygon> =
+        rings.iter().map(|it| Polygon::new(flat(it), Vec::new())).collect();
+    parts.sort_by(|a, b| b.unsigned_area().total_cmp(&a.unsigned_area()));
+    let served = parts.iter().fold(MultiPolygon::empty(), |served, part| {
+        if served.contains(part) { served.difference(part) } else { served.union(part) }
+    });
+    let (lat, lng) = plane.degrees(served.centroid()?.0);
+    let km2 = served.unsigned_area() / 1e6;
+    Some(format!(
+        "the city has {km2:.0} km² around latitude {lat:.3}, longitude {lng:.3}; check the place at \
+         https://www.openstreetmap.org/#map=10/{lat:.3}/{lng:.3}"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    /// A ragged circle with a radius of about 10 km around Berlin, in GeoJSON's order.
+    fn outline(corners: u32) -> Vec<[f64; 2]> {
+        let corner = |n: u32| {
+            let angle = f64::from(n % corners) / f64::from(corners) * std::f64::consts::TAU;
+            let radius = 0.09 + 0.002 * (angle * 40.0).sin();
+            [13.4 + radius * angle.cos() / 0.6085, 52.52 + radius * angle.sin()]
+        };
+        (0..=corners).map(corner).collect()
+    }
+
+    #[test]
+    fn a_published_border_is_simplified_and_keeps_its_place_and_size() {
+        let geometry = json!({ "type": "MultiPolygon", "coordinates": [[outline(5_400)]] });
+        let feature = json!({ "type": "Feature", "properties": {}, "geometry": geometry });
+        let border = Border::of_geojson(&feature.to_string()).unwrap();
+        assert!((300..=CORNERS_MAX).contains(&border.rings[0].len()), "{border}");
+        assert!((1.0..30.0).contains(&border.tolerance_m), "{border}");
+        let place = describe(&border.rings).unwrap();
+        assert!(place.contains("315 km² around latitude 52.520, longitude 13.400"), "{place}");
+    }
+
+    #[test]
+    fn districts_are_joined_and_holes_stay() {
+        let square = |west: f64, south: f64, side: f64| {
+            let (east, north) = (west + side, south + side);
+            json!([[west, south], [east, south], [east, north], [west, north], [west, south]])
+        };
+        let parts = [
+            json!([square(0.0, 0.0, 0.1), square(0.02, 0.02, 0.05)]),
+            json!([square(0.1, 0.0, 0.1)]),
+        ];
+        let text = json!({ "type": "MultiPolygon", "coordinates": parts }).to_string();
+        let border = Border::of_geojson(&text).unwrap();
+        assert_eq!((border.rings.len(), border.tolerance_m), (2, 0.0));
+        assert!(describe(&border.rings).unwrap().contains("216 km²"));
+    }
+
+    #[test]
+    fn other_files_are_refused_with_the_reason() {
+        let why = |json: serde_json::Value| {
+            Border::of_geojson(&json.to_string()).unwrap_err().to_string()
+        };
+        assert!(why(json!({ "type": "Point", "coordinates": [1, 2] })).contains("no Polygon"));
+        let metres = [
+            [391_000, 5_820_000],
+            [392_000, 5_820_000],
+            [392_000, 5_821_000],
+            [391_000, 5_820_000],
+        ];
+        assert!(why(json!({ "type": "Polygon", "coordinates": [metres] })).contains("EPSG:4326"));
+    }
+}
