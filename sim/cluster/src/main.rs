@@ -3,7 +3,7 @@
 use clap::Parser;
 use sim_cluster::plan::fault::Kind;
 use sim_cluster::plan::mutants::{ALL, Mutant};
-use sim_cluster::plan::schedule::{FaultWeights, Schedule, of_kinds, usual};
+use sim_cluster::plan::schedule::{FaultWeights, Scenario, Schedule, of_kinds, usual};
 use sim_cluster::run::{Job, Outcome, Run, run};
 use sim_cluster::search::report::Figures;
 use sim_cluster::search::results_file::ResultsFile;
@@ -50,6 +50,9 @@ Examples:
 
   Clusters that start from a seed list, while seeds crash, are cut off and lose their disks:
     cargo sim --bootstrap --seeds 1..500
+
+  Drivers who lie, riders who do not pay, and a stranger who floods the emergency service:
+    cargo sim --adversaries --seeds 1..100
 
   Only lost disks and power cuts, besides crashes, as JSON:
     cargo sim --seeds 1..200 --only wipe,power-loss --json
@@ -102,6 +105,10 @@ struct Args {
     /// clusters.
     #[arg(long, conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities", "regions", "only"])]
     bootstrap: bool,
+
+    /// Simulate cheating drivers and riders, and a flood of fake emergencies, instead of storms.
+    #[arg(long, conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities", "regions", "only", "bootstrap"])]
+    adversaries: bool,
 
     /// Number of regions. With 2, the first one loses all machines and disks, and drivers' phones
     /// bring its trips to the second one.
@@ -204,8 +211,12 @@ impl Args {
         let calls = self.emergencies || planted.is_some_and(|it| it.calls);
         let map = self.map || planted.is_some_and(|it| it.map);
         let regions = self.regions > 1 || planted.is_some_and(|it| it.regions);
-        let job = if self.bootstrap || planted.is_some_and(|it| it.bootstrap) {
-            Job::bootstrap(seed, detail)
+        let asked =
+            [(self.bootstrap, Scenario::Bootstrap), (self.adversaries, Scenario::Adversaries)];
+        let asked = asked.into_iter().find_map(|(is, scenario)| is.then_some(scenario));
+        let scenario = asked.or(planted.map(|it| it.scenario)).unwrap_or(Scenario::City);
+        let job = if scenario != Scenario::City {
+            Job::of(scenario, seed, detail)
         } else if rush {
             Job::rush(seed, Schedule::rush(seed, &self.diet()), detail)
         } else {
@@ -233,7 +244,8 @@ impl Args {
         let manners =
             rush.into_iter().chain(paid).chain(calls).chain(map).chain(cities).chain(regions);
         let bootstrap = self.bootstrap.then(|| vec!["--bootstrap".to_owned()]);
-        manners.chain(bootstrap).chain(only).chain(plant).flatten().collect()
+        let adversaries = self.adversaries.then(|| vec!["--adversaries".to_owned()]);
+        manners.chain(bootstrap).chain(adversaries).chain(only).chain(plant).flatten().collect()
     }
 }
 

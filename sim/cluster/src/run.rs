@@ -1,5 +1,6 @@
 //! Runs one simulation: from a seed to its outcome.
 
+pub mod adversaries;
 pub mod bootstrap;
 
 use crate::clients::retries::Rules;
@@ -12,7 +13,7 @@ use crate::laws::regions;
 use crate::laws::takeover::Takeover;
 use crate::plan::fault::Kind;
 use crate::plan::mutants::UNBOUNDED_RETRIES;
-use crate::plan::schedule::Schedule;
+use crate::plan::schedule::{Scenario, Schedule};
 use crate::world::centre::{SETTINGS, SimulatedCentre};
 use crate::world::libc_overrides;
 use crate::world::links::{CITY, LATENCY};
@@ -96,22 +97,22 @@ pub struct Job {
     pub detail: Detail,
     /// The planted mistake of all nodes, or of all phones.
     pub plant: Option<String>,
-    /// True for a run of [`bootstrap`], which has its own faults and no clients.
-    pub bootstrap: bool,
+    /// Who takes part.
+    pub scenario: Scenario,
 }
 
 impl Job {
     /// A storm.
     pub fn storm(seed: u64, plan: Schedule, detail: Detail) -> Self {
-        Self { seed, plan, manners: Manners::Stormy, detail, plant: None, bootstrap: false }
+        Self { seed, plan, manners: Manners::Stormy, detail, plant: None, scenario: Scenario::City }
     }
     /// A rush hour.
     pub fn rush(seed: u64, plan: Schedule, detail: Detail) -> Self {
-        Self { seed, plan, manners: Manners::Rush, detail, plant: None, bootstrap: false }
+        Self { seed, plan, manners: Manners::Rush, detail, plant: None, scenario: Scenario::City }
     }
-    /// Clusters that start from a seed list, under faults.
-    pub fn bootstrap(seed: u64, detail: Detail) -> Self {
-        Self { detail, bootstrap: true, ..Self::quiet(seed, Schedule::quiet(seed, None)) }
+    /// A run that needs no plan.
+    pub fn of(scenario: Scenario, seed: u64, detail: Detail) -> Self {
+        Self { detail, scenario, ..Self::quiet(seed, Schedule::quiet(seed, None)) }
     }
     /// A quiet city with at most one fault.
     pub fn quiet(seed: u64, plan: Schedule) -> Self {
@@ -121,7 +122,7 @@ impl Job {
             manners: Manners::Quiet,
             detail: Detail::Story,
             plant: None,
-            bootstrap: false,
+            scenario: Scenario::City,
         }
     }
 }
@@ -271,8 +272,12 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     begin(job.seed);
     let _logs =
         tracing::subscriber::set_default(tracing_subscriber::registry().with(trace.clone()));
-    if job.bootstrap {
-        let outcome = bootstrap::simulate(job, network(job.seed, Duration::MAX));
+    let apart = match job.scenario {
+        Scenario::City => None,
+        Scenario::Bootstrap => Some(bootstrap::simulate(job, network(job.seed, Duration::MAX))),
+        Scenario::Adversaries => Some(adversaries::simulate(job, network(job.seed, Duration::MAX))),
+    };
+    if let Some(outcome) = apart {
         let outcome = Outcome { trace: trace.sum(), ..outcome };
         let (told_to, said) = Default::default();
         return Run { trace, plan: job.plan.clone(), told_to, said, outcome };

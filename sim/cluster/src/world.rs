@@ -10,4 +10,5 @@ pub mod nodes;
 pub mod provider;
 pub mod replicas;
 pub mod sink;
+pub mod tokens;
 pub mod trace;

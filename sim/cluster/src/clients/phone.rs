@@ -35,6 +35,8 @@ pub enum Party {
     Driver(String),
     /// A rider, by the text of their id.
     Rider(String),
+    /// The holder of this token.
+    Bearer(String),
 }
 
 /// A final refusal: a retry would get the same answer.
@@ -339,9 +341,19 @@ pub async fn get_once(node: usize, path: &str) -> io::Result<(u16, Value)> {
 pub async fn sos_once(
     node: usize,
     within: Duration,
+    request: (&str, &str, Option<&Value>),
+) -> io::Result<(u16, Value)> {
+    sos_once_as(&Party::Nobody, node, within, request).await
+}
+
+/// The same for a user.
+pub async fn sos_once_as(
+    party: &Party,
+    node: usize,
+    within: Duration,
     (method, path, body): (&str, &str, Option<&Value>),
 ) -> io::Result<(u16, Value)> {
-    let request = Request { method, path, party: &Party::Nobody, key: "", body };
+    let request = Request { method, path, party, key: "", body };
     let answer = timeout(within, exchange_at(sos(node), request)).await;
     let Response { status, body } = answer.map_err(io::Error::other)??;
     Ok((status, body))
@@ -359,6 +371,7 @@ async fn exchange_at(at: SocketAddr, request: Request<'_>) -> io::Result<Respons
         Party::Nobody => {}
         Party::Driver(id) => head += &format!("x-driver-id: {id}\r\n"),
         Party::Rider(id) => head += &format!("x-user-id: {id}\r\n"),
+        Party::Bearer(token) => head += &format!("authorization: Bearer {token}\r\n"),
     }
     if method != "GET" {
         head += &format!("idempotency-key: {key}\r\ncontent-type: application/json\r\n");

@@ -2,7 +2,7 @@
 //! that the laws can find something. Only builds with the feature `plant` can make them.
 
 use crate::plan::fault::Kind;
-use crate::plan::schedule::{FaultWeights, of_kinds, usual};
+use crate::plan::schedule::{FaultWeights, Scenario, of_kinds, usual};
 
 /// The name of the mistake that phones can make.
 pub const UNBOUNDED_RETRIES: &str = "retry-without-budget";
@@ -26,12 +26,12 @@ pub struct Mutant {
     pub regions: bool,
     /// Whether it shows only where an operator opens the live map.
     pub map: bool,
-    /// Whether it shows only in runs that bootstrap clusters.
-    pub bootstrap: bool,
+    /// The kind of run in which it shows.
+    pub scenario: Scenario,
 }
 
 /// All mistakes.
-pub const ALL: [Mutant; 25] = [
+pub const ALL: [Mutant; 29] = [
     mutant("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
     mutant("ack-before-sync", "a write counts as durable before the sync", POWER),
     mutant("vote-not-written", "a vote is sent but not written to disk", POWER),
@@ -70,9 +70,13 @@ pub const ALL: [Mutant; 25] = [
         ..mutant("view-shows-moved", "the live map shows a car in two cells", LATE)
     },
     Mutant {
-        bootstrap: true,
+        scenario: Scenario::Bootstrap,
         ..mutant("bootstrap-with-majority", "a majority of the seeds bootstraps a cluster", &[])
     },
+    exploited("no-top-speed", "a ride is billed whatever speed its distance needs"),
+    exploited("earnings-not-held", "a driver's earnings can be paid out before the rider has paid"),
+    exploited("sos-without-records", "an emergency has only what the phone sends"),
+    exploited("sos-one-limit", "strangers and signed-in callers share the places for emergencies"),
 ];
 
 /// Elections while disks are slow, and power cuts before writes are synced.
@@ -93,7 +97,7 @@ const fn mutant(name: &'static str, what: &'static str, kinds: &'static [Kind]) 
         calls: false,
         regions: false,
         map: false,
-        bootstrap: false,
+        scenario: Scenario::City,
     }
 }
 
@@ -103,6 +107,10 @@ const fn paid(name: &'static str, what: &'static str) -> Mutant {
 
 const fn sos(name: &'static str, what: &'static str, kinds: &'static [Kind]) -> Mutant {
     Mutant { calls: true, ..mutant(name, what, kinds) }
+}
+
+const fn exploited(name: &'static str, what: &'static str) -> Mutant {
+    Mutant { scenario: Scenario::Adversaries, ..mutant(name, what, &[]) }
 }
 
 impl Mutant {
@@ -120,7 +128,8 @@ impl Mutant {
             (self.calls, "--emergencies"),
             (self.regions, "--regions=2"),
             (self.map, "--map"),
-            (self.bootstrap, "--bootstrap"),
+            (self.scenario == Scenario::Bootstrap, "--bootstrap"),
+            (self.scenario == Scenario::Adversaries, "--adversaries"),
         ];
         let manners = manners.into_iter().filter(|(is, _)| *is).map(|(_, flag)| flag.into());
         manners.chain(only).collect()

@@ -5,6 +5,17 @@ use crate::random::SeededRng;
 use std::fmt;
 use std::time::Duration;
 
+/// The kinds of runs. All but the first have their own clients, faults and invariants.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scenario {
+    /// Honest riders and drivers, under the faults of the job's plan.
+    City,
+    /// Clusters that start from a seed list: `run::bootstrap`.
+    Bootstrap,
+    /// Cheats and strangers: `run::adversaries`.
+    Adversaries,
+}
+
 /// Partitions of a simulated cluster: few enough for speed, enough for each node to lead some.
 pub const PARTITIONS: u16 = 8;
 

@@ -90,7 +90,9 @@ fn config(index: usize, region: usize, plan: &Plan, seeds: &[usize]) -> Config {
     // Regions do not trust each other's nodes.
     let key = format!("known to all who read this{}", "!".repeat(region));
     words.extend(["--cluster-key".into(), key, "--region".into(), (region + 1).to_string()]);
-    words.push("--insecure-dev-auth".into());
+    if !plan.flags.iter().any(|flag| flag == "--auth-keys") {
+        words.push("--insecure-dev-auth".into());
+    }
     words.extend(plan.flags.iter().cloned());
     CommandLine::parse_from(words).args.into_config().expect("valid node flags")
 }

@@ -20,8 +20,8 @@ mod surge;
 use sim_cluster::clients::Manners;
 use sim_cluster::clients::rider::RIDES;
 use sim_cluster::plan::fault::{Fault, Loss, Moment, Whom};
-use sim_cluster::plan::schedule::{Schedule, usual};
-use sim_cluster::run::{Job, Run, replay, run};
+use sim_cluster::plan::schedule::{Scenario, Schedule, usual};
+use sim_cluster::run::{Job, Outcome, Run, replay, run};
 use sim_cluster::world::trace::{Detail, Trace};
 use std::path::Path;
 use std::process::Command;
@@ -31,6 +31,8 @@ use std::time::Duration;
 const SEEDS: u64 = 8;
 /// Number of runs of a bootstrap in CI. `cargo sim --bootstrap` runs more.
 const BOOTSTRAPS: u64 = 12;
+/// Number of runs with adversaries in CI. `cargo sim --adversaries` runs more.
+const ADVERSARIES: u64 = 3;
 /// How many of [`FOUND`] are run without `SIM_FULL=1`.
 const FOUND_IN_THE_GATE: usize = 12;
 /// Storms that once found a mistake, and which. Seeds 87, 129, 142, 145 and 221 also found one.
@@ -149,9 +151,19 @@ fn a_machine_whose_disk_comes_back_empty_joins_as_a_new_node_and_costs_nothing_t
 #[test]
 fn one_seed_list_gives_one_cluster_whatever_happens_during_the_bootstrap() {
     for seed in seeds(BOOTSTRAPS) {
-        let run = run(&Job::bootstrap(seed, Detail::Story));
+        let run = run(&Job::of(Scenario::Bootstrap, seed, Detail::Story));
         let broken = &run.outcome.broken;
         assert!(broken.is_empty(), "{broken:#?}\n{}\n{} --bootstrap", run.story(), replay(seed));
+    }
+}
+
+#[test]
+fn cheats_gain_nothing_and_a_flood_silences_no_rider() {
+    for seed in seeds(ADVERSARIES) {
+        let run = run(&Job::of(Scenario::Adversaries, seed, Detail::Story));
+        let Outcome { broken, invalid, .. } = &run.outcome;
+        assert!(broken.is_empty(), "{broken:#?}\n{}\n{} --adversaries", run.story(), replay(seed));
+        assert!(invalid.is_empty(), "seed {seed}: {invalid:?}");
     }
 }
 

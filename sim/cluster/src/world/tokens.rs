@@ -1,0 +1,18 @@
+//! The login of a simulation whose nodes check tokens.
+
+use crate::world::libc_overrides::EPOCH;
+use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use node::auth::{Claims, Role};
+
+/// The file for `--auth-keys`.
+pub const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/auth_keys.json");
+/// The secret in that file.
+const SECRET: &[u8] = b"known to all who read this file!";
+
+/// Returns a token that is valid for the first hour of a run.
+pub fn token(role: Role, subject: &str) -> String {
+    let (aud, sub) = ("hansom".to_owned(), Some(subject.to_owned()));
+    let claims = Claims { aud, role, sub, exp: EPOCH.as_secs() + 3_600, nbf: None };
+    let header = Header { kid: Some("one".to_owned()), ..Header::new(Algorithm::HS256) };
+    jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(SECRET)).expect("a valid key")
+}
