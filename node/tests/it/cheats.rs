@@ -209,3 +209,23 @@ async fn a_rider_pays_for_a_late_cancellation_only_if_the_car_is_there() {
         ride.node.stop().await;
     }
 }
+
+#[tokio::test]
+async fn a_driver_cannot_call_the_rider_long_after_the_ride() {
+    let clock = Arc::new(ClockAhead::default());
+    let node = solo_by(Arc::clone(&clock) as Arc<dyn Clock>).await;
+    let at = node.http();
+    let ada = rider(at, "ada").await;
+    let phone = json!({ "phone": "+12025550100" });
+    assert_eq!(insist(at, "PATCH", &format!("/v1/riders/{ada}"), &[], phone).await.0, 200);
+    let dee = driver(at, "dee", HERE.0, HERE.1).await;
+    let trip = accepted(at, &ada, &dee).await;
+    steps(at, &dee, &trip, &["start", "end"]).await;
+    let (path, by_dee) = (format!("/v1/trips/{trip}"), [("x-driver-id", dee.as_str())]);
+    let shown = async || insist(at, "GET", &path, &by_dee, Value::Null).await.1["rider"].clone();
+    assert_eq!(shown().await["phone"], "+12025550100");
+    clock.wall_by_ms.store(31 * 60_000, Ordering::Relaxed);
+    let later = shown().await;
+    assert_eq!((&later["name"], &later["phone"]), (&json!("ada"), &Value::Null));
+    node.stop().await;
+}

@@ -1,6 +1,6 @@
 //! Input as people, keyboards and phones produce it.
 
-use crate::support::{complete, driver, insist, rider, solo, text, until, wish};
+use crate::support::{ask, complete, driver, insist, rider, solo, text, until, wish};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
@@ -142,5 +142,69 @@ async fn overlapping_rings_are_served_and_a_closed_city_opens_for_the_same_key()
         events += &insist(at, "GET", &path, &[], Value::Null).await.1.to_string();
     }
     assert!(events.contains("booking.created") && !events.contains("Rua Nova"), "{events}");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn an_emergency_keeps_the_good_values_beside_odd_ones_and_has_a_size() {
+    let node = solo().await;
+    let at = node.http();
+    let contacts = json!([{ "phone": 12_025_550_100_u64 }, { "phone": "+12025550101" }]);
+    let caller = json!({ "name": "Ada", "plate": "AB 123", "contacts": contacts });
+    let entries = json!({ "entries": [
+        { "n": 0, "at_ms": 1_798_250_459_780.25, "raised": { "lat": 41.1496, "lng": -8.611, "caller": caller } },
+        { "n": 1, "at_ms": 1_798_250_519_802.906, "position": { "lat": 41.1696, "lng": -8.611 } },
+    ] });
+    assert_eq!(insist(at, "POST", "/v1/sos/1", &[], entries).await.0, 201);
+    let (_, shown) = insist(at, "GET", "/v1/sos/1", &[], Value::Null).await;
+    assert_eq!(
+        (&shown["position"]["lat"], &shown["caller"]["plate"]),
+        (&json!(41.1696), &json!("AB 123"))
+    );
+    assert_eq!(shown["caller"]["contacts"].as_array().unwrap().len(), 2, "{shown}");
+
+    // 1.2 MB of texts, and a release of an app that a stranger has made up.
+    for first in (2..1_202).step_by(40) {
+        let tap = |n| json!({ "n": n, "raised": { "text": "x".repeat(1_000) } });
+        let entries: Vec<Value> = (first..first + 40).map(tap).collect();
+        insist(at, "POST", "/v1/sos/1", &[], json!({ "entries": entries })).await;
+    }
+    ask(at, "GET", "/healthz", &[("x-app-version", "fake/1")], "").await;
+    let (_, shown) = insist(at, "GET", "/v1/sos/1", &[], Value::Null).await;
+    assert!(shown["taps"] == 1_201 && shown.to_string().len() < 400_000, "{}", shown["taps"]);
+    let metrics = ask(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
+    assert!(!metrics.contains("fake/1"));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_phone_number_in_an_address_is_no_card_number_and_a_fixed_price_has_no_range() {
+    let node = solo().await;
+    let at = node.http();
+    let ada = rider(at, "ada").await;
+    let by = [("x-user-id", ada.as_str())];
+    for (address, status) in
+        [("4111.1111.1111.1111", 400), ("Musterstr. 5, Tel. +49 151 07500030", 201)]
+    {
+        let mut ride = wish(52.52, 13.4);
+        ride["pickup"]["address"] = address.into();
+        assert_eq!(insist(at, "POST", "/v1/bookings", &by, ride).await.0, status, "{address}");
+    }
+    let (_, policy) = insist(at, "GET", "/v1/policy", &[], Value::Null).await;
+    let mut tariff = policy["policy"]["tariff"].clone();
+    for (field, minor) in
+        [("base_minor", 2_500), ("per_km_minor", 0), ("per_minute_minor", 0), ("tax_bp", 0)]
+    {
+        tariff[field] = minor.into();
+    }
+    let set = json!({ "version": 0, "set": { "tariff": tariff } });
+    assert_eq!(insist(at, "PATCH", "/v1/policy", &[], set).await.0, 200);
+    until("the quote has one price", || async {
+        let (_, quotes) = insist(at, "POST", "/v1/quotes", &by, wish(52.52, 13.4)).await;
+        ["low_minor", "expected_minor", "high_minor"]
+            .iter()
+            .all(|it| quotes["rides"][0][it] == 2_500)
+    })
+    .await;
     node.stop().await;
 }

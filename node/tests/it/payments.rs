@@ -343,6 +343,9 @@ async fn a_ride_is_charged_once_although_the_answer_is_lost() {
     assert_eq!((status, &problem["code"]), (409, &json!("REFUND_TOO_LARGE")));
     assert_eq!(bank.accounts().refunds, [(1, 100)]);
     assert_eq!(city.get(&payment).await["refunded_minor"], 100);
+    assert_eq!(city.get(&format!("{trip_path}/receipt")).await["refunded_minor"], 100);
+    let days = city.get(&format!("/v1/riders/{ada}/totals?days=2&time_zone=Europe/Berlin")).await;
+    assert_eq!(days["days"][1]["totals"][0]["refunded_minor"], 100, "{days}");
 
     let payout = json!({ "kind": "PAYOUT", "amount_minor": 50, "currency": "EUR" });
     let path = format!("{driver}/adjustments");

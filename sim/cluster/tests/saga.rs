@@ -512,7 +512,7 @@ fn run(seed: u64, steps: u32, faults: Faults) -> Result<Tally, String> {
 #[test]
 fn no_order_of_messages_puts_a_driver_on_two_trips() {
     let mut all = Tally::default();
-    for seed in 0..200 {
+    for seed in 0..350 {
         let Tally { trips, at_once, changes, nexts } = run(seed, 600, Faults::default()).unwrap();
         all.at_once = all.at_once.max(at_once);
         all.trips += trips;

@@ -163,33 +163,19 @@ impl Rider<'_> {
         let path = format!("/v1/bookings/{booking}/cancel");
         match self.phone.post(&path, json!({})).await {
             Ok(_) => self.city.note(What::CancelAcked { booking }),
-            Err(refused) if refused.code == "BOOKING_ALREADY_ASSIGNED" => {
-                self.call_trip_off(booking).await;
-            }
-            Err(refused) => {
-                let fine = ["BOOKING_ENDED", LOST, NO_ANSWER].contains(&refused.code.as_str());
-                assert!(fine, "cancelling was refused: {refused:?}");
-            }
-        }
-    }
-
-    async fn call_trip_off(&mut self, booking: BookingId) {
-        let known = self.phone.get(&format!("/v1/bookings/{booking}")).await;
-        let Some(trip) = known.ok().and_then(|known| maybe_id::<TripId>(&known, "trip_id")) else {
-            return;
-        };
-        match self.phone.post(&format!("/v1/trips/{trip}/cancel"), json!({})).await {
-            Ok(_) => self.city.note(What::CancelAcked { booking }),
             Err(refused) => {
                 const FINE: &[&str] = &[
+                    "BOOKING_ENDED",
                     "CANNOT_CANCEL_IN_PROGRESS",
-                    "TRIP_ALREADY_COMPLETED",
-                    "TRIP_CANCELLED",
+                    // A better driver has just taken the ride over.
+                    "BOOKING_ALREADY_ASSIGNED",
                     LOST,
                     NO_ANSWER,
                 ];
-                let fine = FINE.contains(&refused.code.as_str());
-                assert!(fine, "cancelling a trip was refused: {refused:?}");
+                assert!(
+                    FINE.contains(&refused.code.as_str()),
+                    "cancelling was refused: {refused:?}"
+                );
             }
         }
     }

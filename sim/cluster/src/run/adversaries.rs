@@ -20,6 +20,7 @@ use crate::clients::{settled, until};
 use crate::laws::Broken;
 use crate::laws::covered::{Done, Happened};
 use crate::plan::fault::Kind;
+use crate::plan::schedule::PARTITIONS;
 use crate::random::SeededRng;
 use crate::run::{Job, Outcome};
 use crate::world::hosts::name;
@@ -30,7 +31,7 @@ use crate::world::provider::SimulatedProvider;
 use crate::world::tokens::{KEYS, token};
 use futures_util::future::join_all;
 use node::auth::Role;
-use proto::{DriverId, IncidentId, PaymentId, TripId};
+use proto::{DriverId, GroupId, IncidentId, PaymentId, TripId};
 use serde_json::{Value, json};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -180,6 +181,9 @@ fn with_faults(
             None if now >= CALM_FROM => cluster.calm(),
             None => {
                 let machine = rng.one_of(0..NODES);
+                let replicas = cluster.replicas();
+                let leads = |group: &u16| replicas.leader(GroupId(*group)) == Some(machine);
+                let led = (0..=PARTITIONS).filter(leads).count();
                 let kind = if rng.percent(50) { Kind::Crash } else { Kind::Isolate };
                 if kind == Kind::Crash {
                     cluster.crash(sim, machine, rng.one_of(0..2));
@@ -189,7 +193,7 @@ fn with_faults(
                 let (whom, note) = (name(machine), String::new());
                 tracing::info!(target: "dst", %kind, whom, "fault begins");
                 let at_ms = u64::try_from(now.as_millis()).ok();
-                faults.push(Happened { kind, at_ms, whom, led: 0, aimed: false, note });
+                faults.push(Happened { kind, at_ms, whom, led, aimed: false, note });
                 current = Some((kind, machine));
             }
         }
