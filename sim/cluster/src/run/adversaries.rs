@@ -182,7 +182,9 @@ fn with_faults(
             None => {
                 let machine = rng.one_of(0..NODES);
                 let replicas = cluster.replicas();
-                let leads = |group: &u16| replicas.leader(GroupId(*group)) == Some(machine);
+                let leads = |group: &u16| {
+                    replicas.leader(GroupId(*group)).is_some_and(|(it, _)| it == machine)
+                };
                 let led = (0..=PARTITIONS).filter(leads).count();
                 let kind = if rng.percent(50) { Kind::Crash } else { Kind::Isolate };
                 if kind == Kind::Crash {
