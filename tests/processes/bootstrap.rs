@@ -11,7 +11,8 @@ const WAITING: &str = "--bootstrap-wait-ms=3000";
 const IMPATIENT: &str = "--replace-after-ms=2000";
 
 impl Cluster {
-    /// Waits until a node warns only of the files that these nodes are started without.
+    /// Waits until a node warns only of the files that these nodes are started without, and of
+    /// this machine's disk if that is nearly full.
     async fn is_calm(&self, node: u64) {
         self.ring_says(node, "without --sos-settings").await;
         eventually("the node has no other warning", async || {
@@ -22,7 +23,7 @@ impl Cluster {
             ring["warnings"]
                 .as_array()?
                 .iter()
-                .all(|it| it["kind"] == "NOT_CONFIGURED")
+                .all(|it| it["kind"] == "NOT_CONFIGURED" || it["kind"] == "DISK")
                 .then_some(())
         })
         .await;

@@ -209,7 +209,7 @@ impl Table {
         }
     }
 
-    /// Returns how many open anonymous incidents somebody has begun at this node since its start.
+    /// Returns how many open anonymous incidents a sender has begun at this node since its start.
     pub(super) fn anonymous_of(&self, beginner: Beginner) -> usize {
         let is_theirs = |known: &Known| {
             known.beginner == Some(beginner) && incident::is_anonymous(&known.incident)

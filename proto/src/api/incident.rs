@@ -283,7 +283,7 @@ pub struct Incident {
     /// The last position.
     pub position: Option<LastPosition>,
     /// The last position from a sender without the caller's token. It may be the caller's phone, or
-    /// somebody who has learned the id of the incident.
+    /// a stranger who has learned the id of the incident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unverified_position: Option<LastPosition>,
     /// The address of the last position.

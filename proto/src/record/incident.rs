@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The source of the entries that the phone has numbered. Nodes draw theirs at random.
 pub const PHONE: u64 = 0;
-/// The source of entries that somebody else has numbered, after a token had named the caller. They
+/// The source of entries that another sender has numbered, after a token had named the caller. They
 /// may come from the caller's phone without its token, or from a stranger who has learned the id.
 pub const UNVERIFIED: u64 = 1;
 /// The longest text of an entry, in bytes. The rest is cut off.

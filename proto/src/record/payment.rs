@@ -186,7 +186,7 @@ pub struct Refunds {
     pub state: RefundState,
 }
 
-/// What has gone back to a payer according to the provider, whoever caused it.
+/// What has gone back to a payer according to the provider, also without the cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Returned {
     /// The sum of the refunds that have succeeded, and have not failed since.

@@ -3,7 +3,7 @@
 //! * A token may be stolen, so each rider or driver has a limit. The caller who comes after it may
 //!   be the honest one: their emergency is accepted as one without a valid token, and an agent
 //!   checks it.
-//! * Anybody can raise an anonymous emergency, so each address has a few places. Many phones share
+//! * An anonymous emergency needs no proof, so each address has a few places. Many phones share
 //!   an address, so its limit never refuses a caller with a valid token. Nothing refuses an alarm of
 //!   the cluster itself.
 //! * Strangers could fill the disk, which ends the node. What has no room is dropped, and the phone
