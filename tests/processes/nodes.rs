@@ -147,8 +147,6 @@ impl Node {
 pub(crate) struct Cluster {
     nodes: BTreeMap<u64, Node>,
     flags: Vec<String>,
-    /// The certificate that nodes trust; `None` for those of the machine.
-    certificate: Option<PathBuf>,
     client: reqwest::Client,
     turn: Cell<usize>,
     /// Nodes that ended by themselves, as expected.
@@ -165,23 +163,17 @@ impl Cluster {
 
     /// The same, with headers for all requests that do not set their own.
     pub(crate) async fn start_for(count: u64, flags: &[&str], headers: HeaderMap) -> Self {
-        Self::start_in(Turn::beside(), count, flags, headers, None).await
-    }
-
-    /// The same as `start`, for nodes that trust the certificate of another server.
-    pub(crate) async fn start_trusting(certificate: &Path, count: u64, flags: &[&str]) -> Self {
-        let headers = HeaderMap::new();
-        Self::start_in(Turn::beside(), count, flags, headers, Some(certificate)).await
+        Self::start_in(Turn::beside(), count, flags, headers).await
     }
 
     /// The same with the machine to itself, for tests that measure time.
     pub(crate) async fn start_alone(count: u64, flags: &[&str]) -> Self {
-        Self::start_in(Turn::alone(), count, flags, HeaderMap::new(), None).await
+        Self::start_in(Turn::alone(), count, flags, HeaderMap::new()).await
     }
 
     /// Starts another cluster for a test that has one already.
     pub(crate) async fn start_second(count: u64, flags: &[&str], headers: HeaderMap) -> Self {
-        Self::start_in(Turn::shared(), count, flags, headers, None).await
+        Self::start_in(Turn::shared(), count, flags, headers).await
     }
 
     /// Starts a cluster with all choices of the functions above.
@@ -190,10 +182,8 @@ impl Cluster {
         count: u64,
         flags: &[&str],
         headers: HeaderMap,
-        certificate: Option<&Path>,
     ) -> Self {
         let mut cluster = Self::prepare(turn, count, flags, headers);
-        cluster.certificate = certificate.map(Path::to_owned);
         for id in 1..=count {
             cluster.spawn(id);
         }
@@ -215,7 +205,6 @@ impl Cluster {
         Self {
             nodes: nodes.collect(),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
-            certificate: None,
             client: reqwest::Client::builder()
                 .no_proxy()
                 .default_headers(headers)
@@ -291,7 +280,6 @@ impl Cluster {
             .env("HANSOM_PARTITIONS", PARTITIONS.to_string())
             // No earlier cluster knows the addresses of a test.
             .env("HANSOM_BOOTSTRAP_WAIT_MS", "0")
-            .envs(self.certificate.iter().map(|file| ("SSL_CERT_FILE", file)))
             .stdout(log.try_clone().unwrap())
             .stderr(log)
             .spawn();

@@ -126,14 +126,15 @@ async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
     let credentials = NamedTempFile::new().unwrap();
     fs::write(&credentials, format!("hansom:{PASSWORD}")).unwrap();
     let sinks = NamedTempFile::new().unwrap();
+    let certificate = server.directory.path().join("data/server.crt");
+    let (port, certificate) = (&server.port, certificate.display());
     let sink = json!([{
         "name": "db", "kind": "postgresql", "credentials": credentials.path(), "start": "oldest",
-        "address": format!("postgresql://127.0.0.1:{}/postgres", server.port),
+        "address": format!("postgresql://127.0.0.1:{port}/postgres?sslrootcert={certificate}"),
     }]);
     fs::write(&sinks, sink.to_string()).unwrap();
     let flags = ["--sinks", sinks.path().to_str().unwrap(), "--partitions=3"];
-    let certificate = server.directory.path().join("data/server.crt");
-    let mut cluster = Cluster::start_trusting(&certificate, 3, &flags).await;
+    let mut cluster = Cluster::start(3, &flags).await;
     knows(&cluster, "db").await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     for name in ["ada", "bob"] {

@@ -49,7 +49,7 @@ async fn a_caller_gets_through_idle_connections_and_a_flood_of_fake_emergencies(
     let keys = format!("--auth-keys={}", issuer.keys().display());
     let bearer = format!("Bearer {}", issuer.token("operator", None));
     let headers = [(AUTHORIZATION, bearer.parse().unwrap())].into_iter().collect();
-    let cluster = Cluster::start_in(Turn::alone(), 1, &[&keys], headers, None).await;
+    let cluster = Cluster::start_in(Turn::alone(), 1, &[&keys], headers).await;
     let at = cluster.sos(1);
     let _idle = idle(at, 10_000).await;
 
