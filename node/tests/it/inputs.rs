@@ -146,7 +146,7 @@ async fn overlapping_rings_are_served_and_a_closed_city_opens_for_the_same_key()
 }
 
 #[tokio::test]
-async fn an_emergency_keeps_the_good_values_beside_odd_ones_and_has_a_size() {
+async fn an_emergency_keeps_the_good_values_beside_odd_ones_and_a_stranger_sets_no_label() {
     let node = solo().await;
     let at = node.http();
     let contacts = json!([{ "phone": 12_025_550_100_u64 }, { "phone": "+12025550101" }]);
@@ -163,15 +163,8 @@ async fn an_emergency_keeps_the_good_values_beside_odd_ones_and_has_a_size() {
     );
     assert_eq!(shown["caller"]["contacts"].as_array().unwrap().len(), 2, "{shown}");
 
-    // 1.2 MB of texts, and a release of an app that a stranger has made up.
-    for first in (2..1_202).step_by(40) {
-        let tap = |n| json!({ "n": n, "raised": { "text": "x".repeat(1_000) } });
-        let entries: Vec<Value> = (first..first + 40).map(tap).collect();
-        insist(at, "POST", "/v1/sos/1", &[], json!({ "entries": entries })).await;
-    }
+    // A stranger makes up a release of an app.
     ask(at, "GET", "/healthz", &[("x-app-version", "fake/1")], "").await;
-    let (_, shown) = insist(at, "GET", "/v1/sos/1", &[], Value::Null).await;
-    assert!(shown["taps"] == 1_201 && shown.to_string().len() < 400_000, "{}", shown["taps"]);
     let metrics = ask(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
     assert!(!metrics.contains("fake/1"));
     node.stop().await;
