@@ -89,23 +89,11 @@ impl<K: Hash + Eq + Clone> Limiter<K> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::{MonoMs, WallMs};
-
-    #[derive(Debug, Default)]
-    struct Hands(AtomicU64);
-
-    impl Clock for Hands {
-        fn mono(&self) -> MonoMs {
-            MonoMs(self.0.load(Ordering::Relaxed))
-        }
-        fn wall(&self) -> WallMs {
-            WallMs(0)
-        }
-    }
+    use crate::clock::manual::ManualClock;
 
     #[test]
     fn a_key_that_is_not_seen_for_a_while_leaves_no_entry() {
-        let clock = Arc::new(Hands::default());
+        let clock = Arc::new(ManualClock::default());
         let limiter = Limiter::new(Quota::per_minute(NonZeroU32::MIN), &(clock.clone() as _));
         for key in 1..FORGET_EVERY {
             assert_eq!(limiter.admit_one(&key, ""), Ok(()));

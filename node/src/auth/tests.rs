@@ -1,20 +1,8 @@
 use super::*;
+use crate::clock::manual::ManualClock;
 use jsonwebtoken::{EncodingKey, Header};
-use proto::units::MonoMs;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-#[derive(Debug)]
-struct Hands(AtomicU64);
-
-impl Clock for Hands {
-    fn mono(&self) -> MonoMs {
-        MonoMs(self.0.load(Ordering::Relaxed))
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(self.0.load(Ordering::Relaxed))
-    }
-}
 
 const NOW_S: u64 = 1_800_000_000;
 const OLD: &[u8] = b"an old secret of thirty-two byte";
@@ -40,14 +28,14 @@ fn token(kid: Option<&str>, secret: &[u8], claims: &Claims) -> String {
     jsonwebtoken::encode(&header, claims, &EncodingKey::from_secret(secret)).unwrap()
 }
 
-fn open(path: &Path, clock: Arc<Hands>) -> Result<Verifier, BadKeys> {
+fn open(path: &Path, clock: Arc<ManualClock>) -> Result<Verifier, BadKeys> {
     let sources = KeySources { file: Some(path.to_owned()), url: None };
     Verifier::open(&sources, &TokenRules::own("city", 24), "city", clock)
 }
 
 struct Bench {
     directory: tempfile::TempDir,
-    clock: Arc<Hands>,
+    clock: Arc<ManualClock>,
     verifier: Verifier,
 }
 
@@ -55,7 +43,7 @@ fn bench() -> Bench {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("keys.json");
     write(&path, &[("old", OLD), ("new", NEW)]);
-    let clock = Arc::new(Hands(AtomicU64::new(NOW_S * 1_000)));
+    let clock = Arc::new(ManualClock(AtomicU64::new(NOW_S * 1_000)));
     let verifier = open(&path, Arc::clone(&clock)).unwrap();
     Bench { directory, clock, verifier }
 }
@@ -173,7 +161,7 @@ fn a_set_without_a_usable_key_is_refused_with_the_reason() {
         ("nonsense", "JWK set"),
     ] {
         std::fs::write(&path, text).unwrap();
-        let clock = Arc::new(Hands(AtomicU64::new(0)));
+        let clock = Arc::new(ManualClock(AtomicU64::new(0)));
         let said = open(&path, clock).unwrap_err().to_string();
         assert!(said.contains(why) && said.contains("keys.json"), "{said}");
     }

@@ -275,8 +275,8 @@ fn parse_secret(text: &str) -> Result<Secret, String> {
 impl Args {
     /// Refuses settings with which strangers could act as any user.
     fn check_access(&self) -> Result<(), ConfigError> {
-        let doors = [Some(self.http), self.edge, self.sos];
-        let open = doors.iter().flatten().any(|door| !door.ip().is_loopback());
+        let addresses = [Some(self.http), self.edge, self.sos];
+        let open = addresses.iter().flatten().any(|at| !at.ip().is_loopback());
         if self.auth_keys.is_none() && !self.insecure_dev_auth && open {
             return Err(ConfigError::new(
                 "--auth-keys is missing: clients from other machines need tokens; create keys with \

@@ -169,31 +169,19 @@ fn spread(delay_ms: u32, driver: DriverId) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::manual::ManualClock;
     use proto::RiderId;
-    use proto::units::{MonoMs, WallMs};
-    use std::sync::atomic::{AtomicU64, Ordering};
-
-    #[derive(Debug, Default)]
-    struct Hands(AtomicU64);
-
-    impl Clock for Hands {
-        fn mono(&self) -> MonoMs {
-            MonoMs(self.0.load(Ordering::Relaxed))
-        }
-        fn wall(&self) -> WallMs {
-            WallMs(self.mono().0)
-        }
-    }
+    use std::sync::atomic::Ordering;
 
     /// Returns the limits with six backups a minute.
-    fn rates(clock: &Arc<Hands>) -> Rates {
+    fn rates(clock: &Arc<ManualClock>) -> Rates {
         let six = NonZeroU32::new(6).unwrap();
         Rates::new(NonZeroU32::MIN, six, Arc::clone(clock) as Arc<dyn Clock>)
     }
 
     #[test]
     fn of_one_subject_a_few_requests_are_under_way() {
-        let clock = Arc::new(Hands::default());
+        let clock = Arc::new(ManualClock::default());
         let rates = rates(&clock);
         let ada = RiderId::of_name("ada");
         let bob = RiderId::of_name("bob");
@@ -209,7 +197,7 @@ mod tests {
 
     #[test]
     fn pings_are_counted_one_by_one_and_of_each_driver_for_himself() {
-        let clock = Arc::new(Hands::default());
+        let clock = Arc::new(ManualClock::default());
         let rates = rates(&clock);
         let dee = DriverId::of_name("dee");
         let eve = DriverId::of_name("eve");
@@ -230,7 +218,7 @@ mod tests {
 
     #[test]
     fn a_phone_backs_up_a_whole_trip_at_once_and_then_every_ten_seconds() {
-        let clock = Arc::new(Hands::default());
+        let clock = Arc::new(ManualClock::default());
         let rates = rates(&clock);
         let dee = DriverId::of_name("dee");
         let asks = || rates.admit_backup(dee).map_err(|it| (it.code, it.retry_after_ms));

@@ -278,7 +278,7 @@ impl IncidentStore {
         let place = self.place().await?;
         let mut table = self.table();
         let known = table.get(id).map(|known| &known.incident);
-        let beginner = match limits::begins(known, &entries) {
+        let quota_key = match limits::begins(known, &entries) {
             true => limits::admit(&table, &sender, self.faults)?,
             false => None,
         };
@@ -297,8 +297,8 @@ impl IncidentStore {
         }
         entries.extend((self.next_number(known)..).zip(own).map(|(n, kind)| self.own(id, n, kind)));
         self.commit(&mut table, place, &entries, true, held);
-        if let Some(beginner) = beginner {
-            table.begun_by(id, beginner);
+        if let Some(quota_key) = quota_key {
+            table.count_against(id, quota_key);
         }
         Ok(entries)
     }

@@ -44,13 +44,13 @@ impl Seen {
 pub(super) struct Known {
     pub(super) incident: Incident,
     pub(super) seen: Seen,
-    /// Who has begun it at this node. It is never stored or sent.
-    beginner: Option<Beginner>,
+    /// Whose quota it uses, if it is anonymous and began at this node. It is never stored or sent.
+    quota_key: Option<QuotaKey>,
 }
 
 /// Whom an anonymous incident counts against.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Beginner {
+pub(super) enum QuotaKey {
     /// A rider or driver with a valid token, who has too many open incidents.
     Party(Party),
     /// The address of any other request.
@@ -64,7 +64,7 @@ impl Known {
         let open_before_ms = open_for_ms(&incident);
         let seen =
             Seen { open_at: now, open_before_ms, verified_at, heard_at: now, accepted: false };
-        Self { incident, seen, beginner: None }
+        Self { incident, seen, quota_key: None }
     }
 
     /// Continues from the last message that support got, if another node has sent it later.
@@ -203,16 +203,16 @@ impl Table {
     }
 
     /// Notes who has begun an incident at this node.
-    pub(super) fn begun_by(&mut self, id: IncidentId, beginner: Beginner) {
+    pub(super) fn count_against(&mut self, id: IncidentId, quota_key: QuotaKey) {
         if let Some(known) = self.incidents.get_mut(&id) {
-            known.beginner = Some(beginner);
+            known.quota_key = Some(quota_key);
         }
     }
 
     /// Returns how many open anonymous incidents a sender has begun at this node since its start.
-    pub(super) fn anonymous_of(&self, beginner: Beginner) -> usize {
+    pub(super) fn anonymous_of(&self, quota_key: QuotaKey) -> usize {
         let is_theirs = |known: &Known| {
-            known.beginner == Some(beginner) && incident::is_anonymous(&known.incident)
+            known.quota_key == Some(quota_key) && incident::is_anonymous(&known.incident)
         };
         self.open().filter(|(_, known)| is_theirs(known)).count()
     }

@@ -9,7 +9,7 @@
 //! * Strangers could fill the disk, which ends the node. What has no room is dropped, and the phone
 //!   still gets an answer. There is room for a further tap when there is none for other entries.
 
-use super::super::table::Beginner;
+use super::super::table::QuotaKey;
 use super::{Origin, Sender, SosCaller, Table};
 use actors::fault::{Fault, Faults};
 use actors::incident::{self, State, retention};
@@ -127,21 +127,21 @@ pub(super) fn admit(
     table: &Table,
     sender: &Sender,
     faults: Faults,
-) -> Result<Option<Beginner>, Refusal> {
+) -> Result<Option<QuotaKey>, Refusal> {
     let Origin::Address(address) = sender.origin else { return Ok(None) };
-    let address = Beginner::Address(address);
+    let address = QuotaKey::Address(address);
     let caller = sender.caller.filter(|_| !faults.make(Fault::SosOneLimit));
     let (own, max) = match caller {
         Some(SosCaller { party }) if has_place(table, party) => return Ok(None),
-        Some(SosCaller { party }) => (party.map(Beginner::Party), ANONYMOUS_WITH_TOKEN_MAX),
+        Some(SosCaller { party }) => (party.map(QuotaKey::Party), ANONYMOUS_WITH_TOKEN_MAX),
         None => (None, ANONYMOUS_MAX),
     };
     let open = table.anonymous();
     let places = if open < CROWDED { OF_BEGINNER_MAX } else { 1 };
     // The thief of a token may have used up its places, but not those of the owner's address.
-    let mut beginners = own.into_iter().chain([address]);
-    match beginners.find(|beginner| open < max && table.anonymous_of(*beginner) < places) {
-        Some(beginner) => Ok(Some(beginner)),
+    let mut quota_keys = own.into_iter().chain([address]);
+    match quota_keys.find(|quota_key| open < max && table.anonymous_of(*quota_key) < places) {
+        Some(quota_key) => Ok(Some(quota_key)),
         None => {
             let detail = "too many incidents are open; call the emergency number yourself";
             Err(Refusal::new(Code::RateLimited, detail))
@@ -252,10 +252,10 @@ mod tests {
     /// Lets a sender begin incidents until they are refused. Returns how many they have begun.
     fn flood(table: &mut Table, sender: &Sender) -> usize {
         let mut begun = 0;
-        while let Ok(Some(beginner)) = admit(table, sender, Faults::default()) {
+        while let Ok(Some(quota_key)) = admit(table, sender, Faults::default()) {
             let tap = entry(table.iter().count() as u128, PHONE, 0, tap());
             table.add(&tap, true, MonoMs(0));
-            table.begun_by(tap.key.incident, beginner);
+            table.count_against(tap.key.incident, quota_key);
             begun += 1;
         }
         begun

@@ -209,8 +209,8 @@ impl World {
     }
 
     fn phone(&self, role: Role, subject: &str) -> Phone {
-        let dice = SeededRng::of(self.seed, subject);
-        Phone::new(Party::Bearer(token(role, subject)), dice, Rc::clone(&self.lines))
+        let rng = SeededRng::of(self.seed, subject);
+        Phone::new(Party::Bearer(token(role, subject)), rng, Rc::clone(&self.lines))
     }
 
     async fn live(self: Rc<Self>) -> turmoil::Result {
@@ -240,9 +240,9 @@ impl World {
 
     /// Raises empty emergencies without a token.
     async fn flood(self: Rc<Self>) {
-        let mut dice = SeededRng::of(self.seed, "stranger");
+        let mut rng = SeededRng::of(self.seed, "stranger");
         while libc_overrides::now() < CALM_FROM {
-            let (node, path) = (dice.one_of(0..NODES), format!("/v1/sos/x{}", dice.bits()));
+            let (node, path) = (rng.one_of(0..NODES), format!("/v1/sos/x{}", rng.bits()));
             let world = Rc::clone(&self);
             spawn_local(async move {
                 let response = sos_once(node, SOS_WITHIN, ("POST", &path, None)).await;
