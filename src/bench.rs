@@ -1,11 +1,10 @@
-//! `hansom bench`. [`ledger`], [`forward`] and [`policy`] measure parts of a node in this process.
-//! [`bare`] is an HTTP server without a node behind it, for comparison. The crate `sim-harness`
-//! measures whole nodes through their listeners.
+//! `hansom bench`. [`ledger`] and [`forward`] measure parts of a node in this process. [`bare`] is
+//! an HTTP server without a node behind it, for comparison. The crate `sim-harness` measures whole
+//! nodes through their listeners.
 
 mod bare;
 mod forward;
 mod ledger;
-mod policy;
 
 use node::clock::SystemClock;
 use serde::{Deserialize, Serialize};
@@ -13,7 +12,7 @@ use sim_harness::bench::machine::Usage;
 use sim_harness::bench::output::{Measured, Output, table};
 use sim_harness::bench::progress::Steps;
 use sim_harness::bench::series::{Sample, Series};
-use sim_harness::bench::{BenchError, incidents, ingest, live, nearby, rides};
+use sim_harness::bench::{BenchError, ingest, nearby, rides};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,32 +41,14 @@ pub(crate) enum Bench {
         #[command(flatten)]
         output: Output,
     },
-    /// Measure what an open live map costs the nodes, while cars send positions.
-    Live {
-        /// What is measured.
-        #[command(flatten)]
-        args: live::LiveArgs,
-        /// Number of runs, and how the results are shown.
-        #[command(flatten)]
-        output: Output,
-    },
     /// Measure whole rides at a constant rate: the capacity of a cluster and the cost of a ride.
     /// Also measure the recovery after a burst, a killed node, a lost disk and an overload.
     Rides(rides::RidesArgs),
-    /// Measure whether emergencies slow down ride requests, whether a position of a caller is lost,
-    /// and how soon a restarted node accepts an emergency.
-    Incidents(incidents::IncidentsArgs),
     /// Measure the cost of a request that another node serves, compared with bare tarpc.
     Forward {
         /// Duration of each of the twelve measurements of a run, in seconds.
         #[arg(long, default_value_t = 3, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=600))]
         seconds: u64,
-        /// Number of runs, and how the results are shown.
-        #[command(flatten)]
-        output: Output,
-    },
-    /// Measure how long a node needs to find the policy of a booking among 128 rules.
-    Policy {
         /// Number of runs, and how the results are shown.
         #[command(flatten)]
         output: Output,
@@ -85,11 +66,8 @@ pub(crate) async fn run(bench: Bench) -> ExitCode {
         Bench::Bare(args) => return bare::run(args).await,
         Bench::Ingest { args, output } => sim_harness::bench::ingest(args, output, clock()).await,
         Bench::Nearby { args, output } => sim_harness::bench::nearby(args, output, clock()).await,
-        Bench::Live { args, output } => sim_harness::bench::live(args, output, clock()).await,
         Bench::Rides(args) => sim_harness::bench::rides(args, clock()).await,
-        Bench::Incidents(args) => sim_harness::bench::incidents(args, clock()).await,
         Bench::Forward { seconds, output } => measure_forward(seconds, &output).await,
-        Bench::Policy { output } => measure_policy(&clock(), &output),
     };
     shown.map_or_else(|error| complain(&error), |()| ExitCode::SUCCESS)
 }
@@ -120,13 +98,6 @@ async fn measure_forward(seconds: u64, output: &Output) -> Result<(), BenchError
     measured.show(output, |report: &Forwarded| {
         table(forward::HEADER, report.rows.iter().map(forward::Row::line))
     })
-}
-
-fn measure_policy(clock: &SystemClock, output: &Output) -> Result<(), BenchError> {
-    let runs = (0..output.runs).map(|_| policy::measure(clock));
-    let runs = runs.collect::<Result<Vec<policy::Report>, BenchError>>()?;
-    let measured = Measured { bench: "policy", runs, series: Vec::new(), marks: Vec::new() };
-    measured.show(output, |report: &policy::Report| table(policy::Report::HEADER, [report.line()]))
 }
 
 fn over_time(run: &Forwarded) -> Vec<Series> {

@@ -209,7 +209,6 @@ pub struct Cities(BTreeMap<CityId, Served>);
 /// What riders and apps need to know about a city.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct About<'a> {
-    /// The name.
     pub name: &'a str,
     /// The currency. `None` if there are no city documents: the tariff has one.
     pub currency: Option<Currency>,

@@ -41,7 +41,6 @@ pub const fn patience_ms(policy: &Policy) -> u32 {
 pub struct Claim {
     /// Identifies the waiting caller.
     pub ticket: u64,
-    /// The booking.
     pub booking: BookingId,
     /// Cost minus priority, in milliseconds. The lowest wins.
     pub score_ms: i64,

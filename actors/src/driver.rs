@@ -45,9 +45,7 @@ pub struct Newcomer {
     pub external_id: Option<String>,
     /// The name that riders see.
     pub name: String,
-    /// The city.
     pub city: CityId,
-    /// The vehicle.
     pub vehicle: Vehicle,
     /// The verification, if there is one.
     pub kyc: Option<Kyc>,

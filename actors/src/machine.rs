@@ -120,6 +120,7 @@ impl Machine {
 
     /// Returns the party whose table stores the answer. `None` if the command's entity does not
     /// exist.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "clients change no other records")]
     fn party(&self, command: &Command) -> Option<Party> {
         match command.subject() {
             Key::Rider(id) => Some(Party::Rider(id)),
@@ -127,20 +128,7 @@ impl Machine {
             Key::Booking(id) => self.bookings.get(&id).map(|booking| Party::Rider(booking.rider)),
             Key::Trip(id) => self.trips.get(&id).map(|trip| Party::Rider(trip.rider)),
             Key::Payment(id) => self.payments.get(&id).map(|payment| Party::Rider(payment.payer)),
-            Key::RiderAnswer(..)
-            | Key::DriverAnswer(..)
-            | Key::RiderBooking(..)
-            | Key::DriverTrip(..)
-            | Key::Adjustment(..)
-            | Key::OldRiderAnswer(..)
-            | Key::OldDriverAnswer(..)
-            | Key::TripTrail(..)
-            | Key::Queue(_)
-            | Key::Market(..)
-            | Key::Refunds(_)
-            | Key::Books(_)
-            | Key::Contacts(_)
-            | Key::Cursors(_) => None,
+            _ => None,
         }
     }
 
@@ -221,6 +209,7 @@ impl Machine {
     }
 
     /// Returns true if the leader must act for an entity.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other records have no open work")]
     fn is_open(&self, key: Key) -> bool {
         match key {
             Key::Booking(id) => self.bookings.get(&id).is_some_and(|booking| {
@@ -256,22 +245,12 @@ impl Machine {
                 let refunds = self.refunds.get(&id);
                 refunds.is_some_and(|refunds| refunds.state == RefundState::Processing)
             }
-            Key::RiderAnswer(..)
-            | Key::DriverAnswer(..)
-            | Key::RiderBooking(..)
-            | Key::DriverTrip(..)
-            | Key::Adjustment(..)
-            | Key::OldRiderAnswer(..)
-            | Key::OldDriverAnswer(..)
-            | Key::TripTrail(..)
-            | Key::Market(..)
-            | Key::Books(_)
-            | Key::Contacts(_)
-            | Key::Cursors(_) => false,
+            _ => false,
         }
     }
 
     /// Updates what follows from an entity: `open`, `refunds_by_age`, and `ended` for its booking.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only bookings and trips end")]
     fn note(&mut self, key: Key) {
         match self.is_open(key) {
             true => self.open.insert(key),
@@ -285,23 +264,7 @@ impl Machine {
         let booking = match key {
             Key::Booking(id) => self.bookings.get(&id),
             Key::Trip(id) => self.trips.get(&id).and_then(|trip| self.bookings.get(&trip.booking)),
-            Key::Rider(_)
-            | Key::Driver(_)
-            | Key::RiderAnswer(..)
-            | Key::DriverAnswer(..)
-            | Key::RiderBooking(..)
-            | Key::DriverTrip(..)
-            | Key::Adjustment(..)
-            | Key::OldRiderAnswer(..)
-            | Key::OldDriverAnswer(..)
-            | Key::TripTrail(..)
-            | Key::Queue(_)
-            | Key::Market(..)
-            | Key::Payment(_)
-            | Key::Refunds(_)
-            | Key::Books(_)
-            | Key::Contacts(_)
-            | Key::Cursors(_) => None,
+            _ => None,
         };
         if let Some(booking) = booking
             && history::has_ended(booking, |id| self.trips.get(&id))

@@ -47,9 +47,7 @@ const ADDRESS_MAX: usize = 100;
 pub enum Way {
     /// A push to each device.
     Push,
-    /// An SMS.
     Sms,
-    /// A mail.
     Mail,
 }
 
@@ -136,9 +134,7 @@ messages! {
 pub enum Source {
     /// None.
     Nothing,
-    /// A booking.
     Booking(BookingId),
-    /// A trip.
     Trip(TripId),
     /// A payment and its trip.
     Payment(PaymentId),
@@ -149,9 +145,7 @@ pub enum Source {
 pub enum Records {
     /// None.
     Nothing,
-    /// A booking.
     Booking(Box<Booking>),
-    /// A trip.
     Trip(Box<Trip>),
     /// A trip and its payment.
     Payment(Box<(Trip, Payment)>),

@@ -245,25 +245,16 @@ pub fn settle_refund(refunds: &mut Refunds, number: u16, refunded: bool) -> bool
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::record::payment::Card;
 
     #[test]
     fn a_refund_of_dinars_is_a_multiple_of_ten() {
-        let text = String::new;
-        let card = Card {
-            provider: text(),
-            customer: text(),
-            method: text(),
-            brand: text(),
-            last4: text(),
-        };
         let paid = Payment {
             id: PaymentId::of(proto::TripId::from_raw(1)),
             payer: proto::RiderId::from_raw(1),
             payee: proto::DriverId::from_raw(2),
             total_minor: 2_600,
             currency: "KWD".parse().unwrap(),
-            card: Some(card),
+            card: Some(samples::card()),
             intent: None,
             attempt: 1,
             state: PaymentState::Paid,

@@ -143,12 +143,9 @@ fn name(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::record::party::Rating;
-    use proto::record::vehicle::{Capabilities, Vehicle};
-    use proto::record::{CityId, Duty, Profile, VehicleType};
-    use proto::{BookingId, DriverId, RiderId, WallMs};
+    use proto::record::{Profile, Vehicle};
+    use proto::{BookingId, DriverId, RiderId};
     use std::cell::Cell;
-    use std::collections::{BTreeMap, VecDeque};
 
     fn matcher(text: &str) -> PersonMatcher {
         PersonMatcher::new(&SearchText(text.to_owned()))
@@ -160,58 +157,12 @@ mod tests {
     }
 
     fn rider(id: u64, name: &str, phone: &str) -> Rider {
-        Rider {
-            id: RiderId::from_raw(id),
-            external_id: None,
-            name: name.to_owned(),
-            active: None,
-            profile: profile(phone),
-            ban: None,
-            tier: 0,
-            rating: Rating::default(),
-            strikes: 0,
-            last_trip: None,
-            owed: None,
-            card: None,
-            unpaid: Vec::new(),
-            collected: Vec::new(),
-        }
+        Rider { profile: profile(phone), ..samples::rider(RiderId::from_raw(id), name) }
     }
 
     fn driver(id: u64, name: &str, phone: &str, plate: &str) -> Driver {
-        let vehicle = Vehicle {
-            kind: VehicleType::Sedan,
-            seats: 4,
-            capabilities: Capabilities::default(),
-            plate: plate.to_owned(),
-            make: String::new(),
-            model: String::new(),
-            color: String::new(),
-        };
-        Driver {
-            holds: Vec::new(),
-            adjustments: 0,
-            id: DriverId::from_raw(id),
-            external_id: None,
-            name: name.to_owned(),
-            city: CityId(1),
-            vehicle,
-            kyc: None,
-            duty: Duty::Offline,
-            current: None,
-            next: None,
-            outcomes: VecDeque::new(),
-            version: 1,
-            profile: profile(phone),
-            ban: None,
-            driven: (0, 0),
-            refused: 0,
-            idle_since: WallMs(0),
-            rating: Rating::default(),
-            rated: VecDeque::new(),
-            strikes: 0,
-            balances: BTreeMap::new(),
-        }
+        let vehicle = Vehicle { plate: plate.to_owned(), ..samples::vehicle() };
+        Driver { vehicle, profile: profile(phone), ..samples::driver(DriverId::from_raw(id), name) }
     }
 
     #[test]

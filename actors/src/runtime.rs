@@ -71,14 +71,15 @@ use ledger::{Leadership, Partitions, TaskMonitor, restarted};
 use membership::Membership;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
-use proto::record::ask::{Ask, Request};
+use proto::record::ask::{ActorRequest, Ask};
 use proto::record::map::NodeFigures;
 use proto::record::{CityId, Key, Trip};
 use proto::units::Clock;
 use proto::{BookingId, GroupId, NodeId, OfferId, RegionId, Slot, TripId, WallMs};
 use provider::Provider;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
@@ -108,7 +109,6 @@ const TAKE_OVERS_MAX: usize = 16;
 /// What the runtime gets from outside: settings, and handles to the other parts of the node.
 #[derive(Clone)]
 pub struct RuntimeDeps {
-    /// The id of this node.
     pub node: NodeId,
     /// The region of this cluster.
     pub region: RegionId,
@@ -132,7 +132,6 @@ pub struct RuntimeDeps {
     pub vault: Arc<dyn Vault>,
     /// Measures the stages of dispatches.
     pub stages: Arc<dyn stages::Stages>,
-    /// The clock.
     pub clock: Arc<dyn Clock>,
     /// Estimates driving times.
     pub eta: Arc<dyn eta::Eta>,
@@ -269,7 +268,7 @@ impl Runtime {
             tasks: Mutex::new(JoinSet::new()),
         }));
         let verifying = runtime.clone().verify(questions);
-        runtime.tasks().spawn(runtime.world().monitor.must_run("availability", verifying));
+        runtime.0.tasks.lock().spawn(runtime.world().monitor.must_run("availability", verifying));
         runtime.keep("takeovers", Self::follow_leadership);
         runtime.keep("leaders", Self::follow_leaders);
         runtime.keep("open work", Self::sweep);
@@ -283,7 +282,7 @@ impl Runtime {
             runtime.keep("copies of cells", Self::mirror);
         }
         let measuring = runtime.world().monitor.must_run("overload", runtime.clone().feel_lag());
-        runtime.tasks().spawn_on(measuring, &runtime.world().urgent);
+        runtime.0.tasks.lock().spawn_on(measuring, &runtime.world().urgent);
         runtime
     }
 
@@ -293,7 +292,7 @@ impl Runtime {
         F: Future<Output = ()> + Send + 'static,
     {
         let runtime = self.clone();
-        self.tasks().spawn(restarted(name, move || task(runtime.clone())));
+        self.0.tasks.lock().spawn(restarted(name, move || task(runtime.clone())));
     }
 
     /// Serves a request that this node owns. Returns `OVERLOADED` at once if too many are in
@@ -301,8 +300,8 @@ impl Runtime {
     ///
     /// A request that has started runs to its end even if the caller disconnects, so no state
     /// change is left half done. A request that is still queued is dropped with its caller.
-    pub async fn serve(&self, request: Request, context: Context) -> Result<Vec<u8>, Refusal> {
-        if let Request::CreateBooking(ask) = &request {
+    pub async fn serve(&self, request: ActorRequest, context: Context) -> Result<Vec<u8>, Refusal> {
+        if let ActorRequest::CreateBooking(ask) = &request {
             // A refusal must not wait for a thread, behind the work that overloads the node.
             self.may_book(ask)?;
         }
@@ -364,21 +363,13 @@ impl Runtime {
 
     /// Stops every shell. No durable state depends on them.
     pub fn stop(&self) {
-        self.tasks().abort_all();
+        self.0.tasks.lock().abort_all();
         self.0.drivers.stop();
         self.0.bookings.stop();
         self.0.trips.stop();
         self.0.cells.stop();
         self.0.queues.stop();
         self.0.payments.stop();
-    }
-
-    fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
-        self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn led(&self) -> MutexGuard<'_, Led> {
-        self.0.led.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn world(&self) -> &RuntimeDeps {
@@ -424,8 +415,8 @@ impl Runtime {
         let mut leadership = self.world().partitions.ledger().leadership();
         loop {
             let now = leadership.borrow_and_update().clone();
-            self.led().look(&now, |lost| self.stop_lost_groups(lost));
-            let recovered = self.led().recovered.clone();
+            self.0.led.lock().look(&now, |lost| self.stop_lost_groups(lost));
+            let recovered = self.0.led.lock().recovered.clone();
             let gained = now.iter().filter(|(group, term)| recovered.get(group) != Some(term));
             let gained: Vec<_> = gained.map(|(group, term)| (*group, *term)).collect();
             let mut takeovers = stream::iter(gained)
@@ -434,9 +425,9 @@ impl Runtime {
                 })
                 .buffer_unordered(TAKE_OVERS_MAX);
             while let Some(taken) = takeovers.next().await {
-                self.led().recovered.extend(taken);
+                self.0.led.lock().recovered.extend(taken);
             }
-            let all = self.led().recovered.len() == now.len();
+            let all = self.0.led.lock().recovered.len() == now.len();
             let changed = leadership.changed();
             let changed = match all {
                 true => Ok(changed.await),
@@ -488,20 +479,7 @@ impl Runtime {
             Ok(Key::Queue(id)) => self.tell_queue(id, queue::Message::Look),
             Ok(Key::Rider(id)) => self.send_outbox(id),
             Ok(Key::Payment(id) | Key::Refunds(id)) => self.work_on_payment(id),
-            Ok(
-                Key::RiderAnswer(..)
-                | Key::DriverAnswer(..)
-                | Key::RiderBooking(..)
-                | Key::DriverTrip(..)
-                | Key::Adjustment(..)
-                | Key::OldRiderAnswer(..)
-                | Key::OldDriverAnswer(..)
-                | Key::TripTrail(..)
-                | Key::Market(..)
-                | Key::Books(_)
-                | Key::Contacts(_)
-                | Key::Cursors(_),
-            ) => {}
+            Ok(_) => {}
             Err(error) => warn!(%group, %error, "open work has an invalid key"),
         }
     }

@@ -42,11 +42,9 @@ pub const OWN_REASONS: [&str; 4] = [REASSIGNED, RESTORED, OUTDATED, SETTLED];
 /// The parties of a new trip.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parties {
-    /// The rider.
     pub rider: RiderCard,
     /// The rider's own start code.
     pub pin: Option<Pin>,
-    /// The driver.
     pub driver: DriverCard,
     /// The rule for the code that starts the trip.
     pub code: CodeRule,

@@ -4,94 +4,19 @@
 
 use actors::history::{ENDED_MAX, STAY_MS};
 use actors::machine::{Machine, system};
-use actors::policy::Policy;
 use proto::machine::{Applied, Level, StateMachine};
-use proto::record::booking::Need;
-use proto::record::booking::Terms;
 use proto::record::command::{
-    Answer, CodeRule, Command, Entity, Idempotency, OfferFate, Outcome, Proposal, TripStep,
+    Answer, Command, Entity, Idempotency, OfferFate, Outcome, Proposal, TripStep,
 };
-use proto::record::driver::Kyc;
-use proto::record::payment::PaymentTerms;
-use proto::record::trip::{DriverCard, Ended, Ending, PastTrip};
-use proto::record::vehicle::{Capabilities, Vehicle, VehicleType};
-use proto::record::{
-    Actor, Booking, BookingState, CityId, Key, Offer, Place, Profile, Trip, TripState,
-};
-use proto::{
-    BookingId, Code, DriverId, OfferId, PaymentId, Point, RegionId, RiderId, Slot, TripId, WallMs,
-    codec,
-};
+use proto::record::trip::{Ended, Ending, PastTrip};
+use proto::record::{Actor, Booking, BookingState, CityId, Key, Offer, Trip, TripState};
+use proto::{Code, DriverId, PaymentId, RegionId, WallMs, codec};
+use samples::{ada, assign, booking_id, dee, nth_offer, release, trip_id};
 use std::collections::BTreeMap;
-
-const SLOT: Slot = Slot(1);
-
-fn rider() -> RiderId {
-    RiderId::of_name("ada")
-}
-fn driver() -> DriverId {
-    DriverId::of_name("dee")
-}
-fn booking(n: u64) -> BookingId {
-    BookingId::mint(SLOT, WallMs(n), n)
-}
-fn trip(n: u64) -> TripId {
-    TripId::mint(SLOT, WallMs(n), n)
-}
-fn offer(n: u64) -> Offer {
-    let point = Point::from_e7(407_580_000, -739_855_000).unwrap();
-    Offer {
-        id: OfferId::mint(SLOT, WallMs(n), n),
-        booking: booking(n),
-        driver: driver(),
-        attempt: 1,
-        rank: 1,
-        distance_m: 100,
-        eta_s: 20,
-        cost_ms: 20_000,
-        pickup: point,
-        destination: point,
-        created_at: WallMs(n),
-        ttl_ms: 15_000,
-        shown_ms: 10_000,
-    }
-}
 
 /// Returns the command for a rider's new booking.
 fn new(n: u64) -> Command {
-    let point = offer(n).pickup;
-    let place = || Place { point, address: String::new() };
-    Command::CreateBooking {
-        booking: booking(n),
-        rider: rider(),
-        pickup: place(),
-        destination: place(),
-        payment_method: String::new(),
-        terms: Ok(Terms {
-            need: Need::seat(VehicleType::Sedan),
-            quote: Policy::default().quote(point, point),
-            tier: 0,
-            payment: PaymentTerms::default(),
-        }),
-    }
-}
-
-fn vehicle() -> Vehicle {
-    Vehicle {
-        kind: VehicleType::Sedan,
-        seats: 4,
-        capabilities: Capabilities(0),
-        plate: String::new(),
-        make: String::new(),
-        model: String::new(),
-        color: String::new(),
-    }
-}
-
-/// Returns the command that assigns the driver.
-fn assign(booking: BookingId, offer: OfferId, driver: DriverId, trip: TripId) -> Command {
-    let card = DriverCard { name: "dee".into(), phone: None, vehicle: vehicle() };
-    Command::Assign { booking, offer, driver, trip, card, code: CodeRule::None, top_speed_kmh: 0 }
+    samples::create_booking(booking_id(n), ada(), samples::terms())
 }
 
 /// A partition with its rider and driver, and the archive that the ledger would keep.
@@ -104,29 +29,9 @@ struct Partition {
 impl Partition {
     fn new() -> Self {
         let mut partition = Self { machine: Machine::default(), archive: BTreeMap::new(), now: 0 };
-        let name = "dee".into();
-        let city = CityId(1);
-        let kyc = Some(Kyc { until: WallMs(u64::MAX), by: "test".into() });
-        let profile = Profile::default;
-        partition.does(Command::RegisterRider {
-            rider: rider(),
-            external_id: None,
-            name: "ada".into(),
-            profile: profile(),
-        });
-        let driver_id = driver();
-        let profile = profile();
-        let register = Command::RegisterDriver {
-            driver: driver_id,
-            external_id: None,
-            name,
-            city,
-            vehicle: vehicle(),
-            kyc,
-            profile,
-        };
-        partition.does(register);
-        partition.does(Command::SetDuty { driver: driver(), online: true });
+        for command in samples::register(ada(), dee()) {
+            partition.does(command);
+        }
         partition
     }
 
@@ -169,44 +74,30 @@ impl Partition {
     fn cancel(&mut self, n: u64) {
         let by = Actor::Rider;
         let reason = "changed my mind".into();
-        self.does(Command::CancelBooking { booking: booking(n), by, reason, attempts: Vec::new() });
+        self.does(Command::CancelBooking {
+            booking: booking_id(n),
+            by,
+            reason,
+            attempts: Vec::new(),
+        });
     }
 
     /// Runs a ride from the booking to the release of the driver. One command is sent twice.
     fn ride(&mut self, n: u64) {
         self.create(n);
-        let id = offer(n).id;
-        let offer = offer(n);
-        let booking = booking(n);
-        let driver = driver();
-        let trip = trip(n);
-        self.does(Command::OfferStart { offer: offer.clone(), attempts: Vec::new() });
-        self.does(Command::Hold { offer });
-        self.does(Command::Accept { driver, offer: id, key: None });
-        self.does(assign(booking, id, driver, trip));
-        self.does(Command::Confirm { driver, offer: id, trip });
-        for step in [TripStep::Start { pin: None }, TripStep::End(Ending::default())] {
-            let by = Actor::Driver;
-            let driver = Some(driver);
-            self.does(Command::StepTrip {
-                trip,
-                step,
-                by,
-                driver,
-                rider: None,
-                rebook: None,
-                region: RegionId::FIRST,
-                car: None,
-            });
+        let offer = nth_offer(n);
+        let trip = trip_id(n);
+        for command in samples::ride(&offer, trip) {
+            self.does(command);
         }
         let ended = Some(Ended { trip, state: TripState::Completed, earned: None });
-        self.does(Command::Release { driver, offer: id, ended });
-        self.does(Command::Release { driver, offer: id, ended });
+        self.does(release(dee(), offer.id, ended));
+        self.does(release(dee(), offer.id, ended));
         self.does(Command::Released { trip });
     }
 
     fn holds(&self, n: u64) -> bool {
-        self.machine.read(&Key::Booking(booking(n)).to_bytes()).is_some()
+        self.machine.read(&Key::Booking(booking_id(n)).to_bytes()).is_some()
     }
 }
 
@@ -222,18 +113,20 @@ fn the_last_few_bookings_stay_and_the_older_ones_leave_whole() {
     for n in 1..=40 {
         assert!(!partition.holds(n));
         let record = |key: Key| partition.archive[&key.to_bytes()].clone();
-        let left: Booking = codec::decode(&record(Key::Booking(booking(n)))).unwrap();
-        let driven: Trip = codec::decode(&record(Key::Trip(trip(n)))).unwrap();
-        assert_eq!((left.trip, driven.state), (Some(trip(n)), TripState::Completed));
-        assert!(partition.archive.contains_key(&Key::RiderBooking(rider(), booking(n)).to_bytes()));
+        let left: Booking = codec::decode(&record(Key::Booking(booking_id(n)))).unwrap();
+        let driven: Trip = codec::decode(&record(Key::Trip(trip_id(n)))).unwrap();
+        assert_eq!((left.trip, driven.state), (Some(trip_id(n)), TripState::Completed));
+        assert!(
+            partition.archive.contains_key(&Key::RiderBooking(ada(), booking_id(n)).to_bytes())
+        );
     }
     // The driver's part of the archive has each trip once, in order of the release.
-    let of_driver = Key::of_driver(driver());
+    let of_driver = Key::of_driver(dee());
     let driven = partition.archive.iter().filter(|(key, _)| key.starts_with(&of_driver));
     let driven: Vec<PastTrip> = driven.map(|(_, value)| codec::decode(value).unwrap()).collect();
     assert_eq!(
         driven.iter().map(|it| it.trip).collect::<Vec<_>>(),
-        (1..=rides).map(trip).collect::<Vec<_>>()
+        (1..=rides).map(trip_id).collect::<Vec<_>>()
     );
 }
 
@@ -244,10 +137,10 @@ fn a_few_ended_bookings_leave_after_a_while_and_a_running_one_never() {
     partition.cancel(1);
     partition.create(2);
     partition.now += STAY_MS - 10;
-    partition.does(Command::SetDuty { driver: driver(), online: true });
+    partition.does(Command::SetDuty { driver: dee(), online: true });
     assert!(partition.holds(1));
     partition.now += 20;
-    partition.does(Command::SetDuty { driver: driver(), online: true });
+    partition.does(Command::SetDuty { driver: dee(), online: true });
     assert!(!partition.holds(1) && partition.holds(2));
     assert_eq!(partition.archive.len(), 2, "the booking and its rider's entry");
 }
@@ -286,7 +179,7 @@ fn a_key_is_answered_as_before_long_after_what_it_was_about_has_left() {
     let mut partition = Partition::new();
     partition.create(1);
     let idempotency = Some(Idempotency { key: 7, body: 1 });
-    let booking = booking(1);
+    let booking = booking_id(1);
     let by = Actor::Rider;
     let reason = String::new();
     let command = Command::CancelBooking { booking, by, reason, attempts: Vec::new() };
@@ -300,20 +193,20 @@ fn a_key_is_answered_as_before_long_after_what_it_was_about_has_left() {
     // The machine cannot look up the archived booking's rider. The actor can, and reads the stored
     // answer.
     assert_eq!(partition.propose(&proposal), Err(Code::BookingNotFound));
-    let kept = Key::RiderAnswer(rider(), 7);
+    let kept = Key::RiderAnswer(ada(), 7);
     let answer = partition.machine.read(&kept.to_bytes()).unwrap();
     assert_eq!(codec::decode::<Answer>(&answer).unwrap().outcome, None);
-    let old = &partition.archive[&Key::OldRiderAnswer(rider(), 7).to_bytes()];
+    let old = &partition.archive[&Key::OldRiderAnswer(ada(), 7).to_bytes()];
     assert_eq!(codec::decode::<Outcome>(old).unwrap(), first);
     // If the command names the rider, the outcome has the key of the archived answer.
     partition.now += STAY_MS + 10;
-    partition.does(Command::SetDuty { driver: driver(), online: true });
+    partition.does(Command::SetDuty { driver: dee(), online: true });
     let again = partition.propose(&codec::encode(&create));
-    assert_eq!(again, Ok(Entity::Kept(Key::OldRiderAnswer(rider(), 8))));
+    assert_eq!(again, Ok(Entity::Kept(Key::OldRiderAnswer(ada(), 8))));
     // Nobody needs them after a day, but the booking stays.
     let temporary = partition.archive.keys().filter(|key| partition.machine.is_temporary(key));
     let temporary: Vec<Key> = temporary.map(|key| Key::from_bytes(key).unwrap()).collect();
-    assert_eq!(temporary, [7, 8].map(|key| Key::OldRiderAnswer(rider(), key)));
+    assert_eq!(temporary, [7, 8].map(|key| Key::OldRiderAnswer(ada(), key)));
 }
 
 /// The ledger deletes temporary records after a day, and keeps all others.
@@ -321,15 +214,15 @@ fn a_key_is_answered_as_before_long_after_what_it_was_about_has_left() {
 fn of_the_archive_only_answers_are_temporary() {
     let machine = Machine::default();
     let is_temporary = |key: &Key| machine.is_temporary(&key.to_bytes());
-    let payment = PaymentId::of(trip(1));
+    let payment = PaymentId::of(trip_id(1));
     let at = WallMs(1);
-    let answers = [Key::OldRiderAnswer(rider(), 7), Key::OldDriverAnswer(driver(), 7)];
+    let answers = [Key::OldRiderAnswer(ada(), 7), Key::OldDriverAnswer(dee(), 7)];
     let others = [
-        Key::Booking(booking(1)),
-        Key::RiderBooking(rider(), booking(1)),
-        Key::Trip(trip(1)),
-        Key::DriverTrip(driver(), at, trip(1)),
-        Key::TripTrail(trip(1), at),
+        Key::Booking(booking_id(1)),
+        Key::RiderBooking(ada(), booking_id(1)),
+        Key::Trip(trip_id(1)),
+        Key::DriverTrip(dee(), at, trip_id(1)),
+        Key::TripTrail(trip_id(1), at),
         Key::Payment(payment),
         Key::Refunds(payment),
         Key::Market(CityId(1), 5),
@@ -345,24 +238,12 @@ fn nobody_can_tell_from_an_answer_whether_a_booking_has_left() {
     partition.create(2);
     partition.cancel(2);
     let words = |n: u64| {
-        let booking = booking(n);
-        let trip = trip(n);
-        let driver = driver();
-        let id = offer(n).id;
+        let booking = booking_id(n);
+        let trip = trip_id(n);
+        let driver = dee();
+        let offer = nth_offer(n);
         let step = |step, driver| {
-            let by = Actor::Driver;
-            let rider = None;
-            let new = BookingId::mint(SLOT, WallMs(9), 9);
-            Command::StepTrip {
-                trip,
-                step,
-                by,
-                driver,
-                rider,
-                rebook: Some(new),
-                region: RegionId::FIRST,
-                car: None,
-            }
+            samples::step_trip_with(trip, driver, step, Some(booking_id(9)), RegionId::FIRST)
         };
         vec![
             Command::CancelBooking {
@@ -372,21 +253,21 @@ fn nobody_can_tell_from_an_answer_whether_a_booking_has_left() {
                 attempts: Vec::new(),
             },
             Command::ExpireBooking { booking, attempts: Vec::new() },
-            Command::OfferStart { offer: offer(n), attempts: Vec::new() },
-            Command::OfferEnd { booking, offer: id, fate: OfferFate::Expired },
-            assign(booking, id, driver, TripId::mint(SLOT, WallMs(9), 9)),
-            assign(booking, offer(77).id, driver, trip),
-            step(TripStep::Arrive, Some(driver)),
-            step(TripStep::End(Ending { odometer_m: Some(7), ..Ending::default() }), Some(driver)),
-            step(TripStep::Cancel { reason: String::new() }, Some(driver)),
-            step(TripStep::End(Ending::default()), Some(DriverId::of_name("another"))),
+            samples::start_offer(&offer),
+            Command::OfferEnd { booking, offer: offer.id, fate: OfferFate::Expired },
+            assign(&offer, trip_id(9)),
+            assign(&Offer { id: nth_offer(77).id, ..offer }, trip),
+            step(TripStep::Arrive, driver),
+            step(TripStep::End(Ending { odometer_m: Some(7), ..Ending::default() }), driver),
+            step(TripStep::Cancel { reason: String::new() }, driver),
+            step(TripStep::End(Ending::default()), DriverId::of_name("another")),
             Command::Released { trip },
         ]
     };
     for n in [1, 2] {
         let read = |key: Key| partition.machine.read(&key.to_bytes());
-        let left: Booking = codec::decode(&read(Key::Booking(booking(n))).unwrap()).unwrap();
-        let trip: Option<Trip> = read(Key::Trip(trip(n))).map(|it| codec::decode(&it).unwrap());
+        let left: Booking = codec::decode(&read(Key::Booking(booking_id(n))).unwrap()).unwrap();
+        let trip: Option<Trip> = read(Key::Trip(trip_id(n))).map(|it| codec::decode(&it).unwrap());
         for command in words(n) {
             if trip.is_none() && matches!(command.subject(), Key::Trip(_)) {
                 continue;
@@ -410,21 +291,12 @@ fn a_command_that_came_before_its_trip_is_sent_again() {
     let mut partition = Partition::new();
     partition.ride(1);
     let read = |key: Key| partition.machine.read(&key.to_bytes()).unwrap();
-    let mut left: Booking = codec::decode(&read(Key::Booking(booking(1)))).unwrap();
-    let mut back: Trip = codec::decode(&read(Key::Trip(trip(1)))).unwrap();
+    let mut left: Booking = codec::decode(&read(Key::Booking(booking_id(1)))).unwrap();
+    let mut back: Trip = codec::decode(&read(Key::Trip(trip_id(1)))).unwrap();
     let Trip { id: trip, offer, driver, .. } = back;
     left.state = BookingState::Assigned { offer, driver, trip };
     (back.state, back.release_due) = (TripState::InProgress, false);
-    let command = Command::StepTrip {
-        trip,
-        step: TripStep::End(Ending::default()),
-        by: Actor::Driver,
-        driver: Some(driver),
-        rider: None,
-        rebook: None,
-        region: RegionId::FIRST,
-        car: None,
-    };
+    let command = samples::step_trip(trip, driver, TripStep::End(Ending::default()));
     let outcome = Machine::answer_from_history(WallMs(1_000), left, vec![back], command);
     assert_eq!(outcome, Err(Code::Retry));
 }

@@ -3,68 +3,20 @@
 
 use actors::listing::{READ_MAX, first_key, page};
 use actors::machine::{Machine, system};
-use actors::policy::Policy;
 use proto::machine::{Level, StateMachine};
-use proto::record::booking::{Need, Terms};
-use proto::record::command::{CodeRule, Command, Outcome};
-use proto::record::driver::Kyc;
+use proto::record::booking::{BookingDetails, Need, Terms};
+use proto::record::command::{Command, Outcome};
 use proto::record::list::{BookingPhase, ListPage, ListQuery, ListRow, Listed};
-use proto::record::payment::PaymentTerms;
-use proto::record::trip::DriverCard;
-use proto::record::vehicle::{Capabilities, Vehicle, VehicleType};
-use proto::record::{CityId, DriverStatus, Key, Offer, Place, Profile, TripState};
-use proto::{BookingId, DriverId, OfferId, Point, RiderId, Slot, TripId, WallMs, codec};
+use proto::record::{CityId, DriverStatus, Key, TripState, VehicleType};
+use proto::{BookingId, RiderId, TripId, WallMs, codec};
+use samples::{SLOT, booking_id, nth_offer, place};
 use std::collections::{BTreeMap, BTreeSet};
-
-const SLOT: Slot = Slot(1);
 
 /// A partition whose records are read as the ledger stores them.
 #[derive(Default)]
 struct Partition {
     machine: Machine,
     records: BTreeMap<Vec<u8>, Vec<u8>>,
-}
-
-fn point() -> Point {
-    Point::from_e7(407_580_000, -739_855_000).unwrap()
-}
-
-fn place(address: &str) -> Place {
-    Place { point: point(), address: address.into() }
-}
-
-fn vehicle() -> Vehicle {
-    Vehicle {
-        kind: VehicleType::Sedan,
-        seats: 4,
-        capabilities: Capabilities(0),
-        plate: String::new(),
-        make: String::new(),
-        model: String::new(),
-        color: String::new(),
-    }
-}
-
-fn offer(n: u64) -> Offer {
-    Offer {
-        id: OfferId::mint(SLOT, WallMs(n), n),
-        booking: booking(n),
-        driver: DriverId::of_name("dee"),
-        attempt: 1,
-        rank: 1,
-        distance_m: 100,
-        eta_s: 20,
-        cost_ms: 20_000,
-        pickup: point(),
-        destination: point(),
-        created_at: WallMs(n),
-        ttl_ms: 15_000,
-        shown_ms: 10_000,
-    }
-}
-
-fn booking(n: u64) -> BookingId {
-    BookingId::mint(SLOT, WallMs(n), n)
 }
 
 fn query(of: Listed) -> ListQuery {
@@ -86,33 +38,24 @@ impl Partition {
 
     /// Creates rider `n` with a booking in a city.
     fn books(&mut self, n: u64, city: u16) {
-        let rider = RiderId::of_name(&format!("rider {n}"));
         let name = format!("rider {n}");
-        let profile = Profile::default();
-        self.does(n, Command::RegisterRider { rider, external_id: None, name, profile });
+        let rider = RiderId::of_name(&name);
+        self.does(n, samples::register_rider(samples::rider(rider, &name)));
         let need = Need { city: CityId(city), ..Need::seat(VehicleType::Sedan) };
-        let quote = Policy::default().quote(point(), point());
-        let create = Command::CreateBooking {
-            booking: booking(n),
-            rider,
+        let terms = Ok(Terms { need, ..samples::terms() });
+        let details = BookingDetails {
             pickup: place("here"),
             destination: place("there"),
-            payment_method: String::new(),
-            terms: Ok(Terms { need, quote, tier: 0, payment: PaymentTerms::default() }),
+            ..samples::details()
         };
+        let create = Command::CreateBooking { booking: booking_id(n), rider, details, terms };
         self.does(n, create);
     }
 
     fn assigns(&mut self, n: u64) -> TripId {
         let trip = TripId::mint(SLOT, WallMs(n + 5), n);
-        let Offer { id, booking, driver, .. } = offer(n);
-        self.does(n + 4, Command::OfferStart { offer: offer(n), attempts: Vec::new() });
-        let card = DriverCard { name: "dee".into(), phone: None, vehicle: vehicle() };
-        let code = CodeRule::None;
-        self.does(
-            n + 5,
-            Command::Assign { booking, offer: id, driver, trip, card, code, top_speed_kmh: 0 },
-        );
+        self.does(n + 4, samples::start_offer(&nth_offer(n)));
+        self.does(n + 5, samples::assign(&nth_offer(n), trip));
         trip
     }
 
@@ -143,16 +86,16 @@ fn each_filter_leaves_out_what_it_names() {
     partition.books(30, 1);
     let trip = partition.assigns(30);
     let all = query(Listed::Bookings(Vec::new()));
-    assert_eq!(partition.bookings(100, &all), [booking(10), booking(20), booking(30)]);
+    assert_eq!(partition.bookings(100, &all), [booking_id(10), booking_id(20), booking_id(30)]);
     let searching = query(Listed::Bookings(vec![BookingPhase::Searching]));
-    assert_eq!(partition.bookings(100, &searching), [booking(10), booking(20)]);
+    assert_eq!(partition.bookings(100, &searching), [booking_id(10), booking_id(20)]);
     let in_two = ListQuery { city: Some(CityId(2)), ..all.clone() };
-    assert_eq!(partition.bookings(100, &in_two), [booking(20)]);
+    assert_eq!(partition.bookings(100, &in_two), [booking_id(20)]);
     let old = ListQuery { older_than_ms: 80, ..all.clone() };
-    assert_eq!(partition.bookings(99, &old), [booking(10)]);
-    assert_eq!(partition.bookings(100, &old), [booking(10), booking(20)]);
+    assert_eq!(partition.bookings(99, &old), [booking_id(10)]);
+    assert_eq!(partition.bookings(100, &old), [booking_id(10), booking_id(20)]);
     // The third booking changed its state when it got its driver.
-    assert_eq!(partition.bookings(114, &old), [booking(10), booking(20)]);
+    assert_eq!(partition.bookings(114, &old), [booking_id(10), booking_id(20)]);
     assert_eq!(partition.bookings(115, &old).len(), 3);
 
     let page = partition.page(100, &in_two);
@@ -163,7 +106,7 @@ fn each_filter_leaves_out_what_it_names() {
     let on_the_way = query(Listed::Trips(vec![TripState::Assigned]));
     let page = partition.page(100, &on_the_way);
     let [ListRow::Trip(row)] = &page.rows[..] else { panic!("{page:?}") };
-    assert_eq!((row.id, row.booking, row.city), (trip, booking(30), CityId(1)));
+    assert_eq!((row.id, row.booking, row.city), (trip, booking_id(30), CityId(1)));
     assert_eq!((row.rider_name.as_str(), row.driver_name.as_str()), ("rider 30", "dee"));
     let elsewhere = ListQuery { city: Some(CityId(2)), ..on_the_way };
     assert_eq!(partition.page(100, &elsewhere), ListPage::default());
@@ -172,17 +115,8 @@ fn each_filter_leaves_out_what_it_names() {
 #[test]
 fn a_driver_off_duty_has_no_time() {
     let mut partition = Partition::default();
-    let driver = DriverId::of_name("dee");
-    let register = Command::RegisterDriver {
-        driver,
-        external_id: None,
-        name: "dee".into(),
-        city: CityId(1),
-        vehicle: vehicle(),
-        kyc: Some(Kyc { until: WallMs(u64::MAX), by: "test".into() }),
-        profile: Profile::default(),
-    };
-    partition.does(1, register);
+    let driver = samples::dee();
+    partition.does(1, samples::register_driver(samples::driver(driver, "dee")));
     let row = |partition: &Partition, query: &ListQuery| match &partition.page(100, query).rows[..]
     {
         [ListRow::Driver(row)] => Some((row.status, row.since, row.offer)),
@@ -194,8 +128,8 @@ fn a_driver_off_duty_has_no_time() {
     assert_eq!(row(&partition, &old), None);
     partition.does(7, Command::SetDuty { driver, online: true });
     assert_eq!(row(&partition, &old), Some((DriverStatus::Free, Some(WallMs(7)), None)));
-    partition.does(8, Command::Hold { offer: offer(8) });
-    let held = Some((DriverStatus::Offered, Some(WallMs(7)), Some(offer(8).id)));
+    partition.does(8, Command::Hold { offer: nth_offer(8) });
+    let held = Some((DriverStatus::Offered, Some(WallMs(7)), Some(nth_offer(8).id)));
     assert_eq!(row(&partition, &old), held);
     let free = query(Listed::Drivers(vec![DriverStatus::Free]));
     assert_eq!(row(&partition, &free), None);
@@ -205,7 +139,7 @@ fn a_driver_off_duty_has_no_time() {
 fn pages_have_each_booking_once_while_others_are_created() {
     for max in [1, 7, 40] {
         let mut partition = Partition::default();
-        let stay: BTreeSet<BookingId> = (1..=40).map(|n| booking(n * 1_000)).collect();
+        let stay: BTreeSet<BookingId> = (1..=40).map(|n| booking_id(n * 1_000)).collect();
         for n in 1..=40 {
             partition.books(n * 1_000, 1);
         }
@@ -239,11 +173,11 @@ fn a_page_that_finds_nothing_ends_after_a_bounded_number_of_records() {
     partition.records.remove(&key);
     let count = u64::try_from(READ_MAX).unwrap();
     for n in 0..=count {
-        partition.records.insert(Key::Booking(booking(n)).to_bytes(), value.clone());
+        partition.records.insert(Key::Booking(booking_id(n)).to_bytes(), value.clone());
     }
     let nowhere = ListQuery { city: Some(CityId(9)), ..query(Listed::Bookings(Vec::new())) };
     let page = partition.page(100, &nowhere);
-    assert_eq!((page.rows.len(), page.next), (0, Some(booking(count - 1).to_raw() + 1)));
+    assert_eq!((page.rows.len(), page.next), (0, Some(booking_id(count - 1).to_raw() + 1)));
     let rest = ListQuery { from: page.next.unwrap(), ..nowhere };
     assert_eq!(partition.page(100, &rest), ListPage::default());
 }

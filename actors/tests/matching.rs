@@ -225,22 +225,11 @@ impl Town {
 }
 
 fn offer(n: usize, candidate: Ranked, attempt: u16) -> Offer {
-    let point = Point::from_e7(0, 0).unwrap();
-    Offer {
-        id: OfferId::mint(Slot(0), WallMs(n as u64), candidate.driver.to_raw()),
-        booking: BookingId::mint(Slot(0), WallMs(0), n as u64),
-        driver: candidate.driver,
-        attempt,
-        rank: candidate.rank,
-        distance_m: candidate.distance_m,
-        eta_s: candidate.eta_s,
-        cost_ms: candidate.cost_ms,
-        pickup: point,
-        destination: point,
-        created_at: WallMs(0),
-        ttl_ms: 15_000,
-        shown_ms: 10_000,
-    }
+    let id = OfferId::mint(Slot(0), WallMs(n as u64), candidate.driver.to_raw());
+    let booking = BookingId::mint(Slot(0), WallMs(0), n as u64);
+    let Ranked { driver, rank, distance_m, eta_s, cost_ms, .. } = candidate;
+    let offer = samples::offer(id, booking, driver);
+    Offer { attempt, rank, distance_m, eta_s, cost_ms, created_at: WallMs(0), ..offer }
 }
 
 /// Generates points within a few kilometres.

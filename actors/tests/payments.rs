@@ -8,29 +8,22 @@ use actors::books::{merge, of_release};
 use actors::fault::Faults;
 use actors::machine::{Machine, system};
 use actors::payment::awaits_cash;
-use actors::policy::Policy;
 use proptest::prelude::*;
 use proto::machine::{Level, StateMachine};
-use proto::record::booking::{Need, Terms};
-use proto::record::command::{CodeRule, Command, Entity, Outcome, TripStep};
-use proto::record::driver::Kyc;
+use proto::record::command::{Command, Entity, Outcome, TripStep};
 use proto::record::fare::Currency;
 use proto::record::payment::{
-    Account, Books, Card, Charge, Failure, Method, Payment, PaymentState, PaymentTerms, RefundState,
+    Account, Books, Card, Charge, Failure, Method, Payment, PaymentState, RefundState,
 };
-use proto::record::trip::{DriverCard, Ended, Ending, PastTrip};
-use proto::record::vehicle::{Capabilities, Vehicle, VehicleType};
-use proto::record::{Actor, CityId, Driver, Key, Offer, Place, Profile, Trip};
-use proto::{
-    BookingId, Code, DriverId, OfferId, PaymentId, Point, RegionId, RiderId, Slot, TripId, WallMs,
-    codec,
-};
+use proto::record::trip::{Ended, Ending, PastTrip};
+use proto::record::{Driver, Key, Trip};
+use proto::{Code, PaymentId, WallMs, codec};
+use samples::{ada, card, dee, nth_offer, terms_paid_by, trip_id};
 use std::collections::BTreeMap;
 
 const RIDES: u64 = 4;
 /// The steps of a ride in their order: see [`World::step`].
 const IN_ORDER: [u8; 11] = [0, 1, 2, 3, 4, 5, 6, 7, 16, 8, 9];
-const SLOT: Slot = Slot(1);
 
 struct World {
     machine: Machine,
@@ -42,63 +35,13 @@ struct World {
     earned_minor: i64,
 }
 
-fn rider() -> RiderId {
-    RiderId::of_name("ada")
-}
-fn driver() -> DriverId {
-    DriverId::of_name("dee")
-}
-fn trip(n: u64) -> TripId {
-    TripId::mint(SLOT, WallMs(n), n)
-}
 fn payment(n: u64) -> PaymentId {
-    PaymentId::of(trip(n))
+    PaymentId::of(trip_id(n))
 }
 
 /// Half of the rides are paid in cash.
 fn method(n: u64) -> Method {
     if n.is_multiple_of(2) { Method::Cash } else { Method::Card }
-}
-
-fn offer(n: u64) -> Offer {
-    let point = Point::from_e7(407_580_000, -739_855_000).unwrap();
-    Offer {
-        id: OfferId::mint(SLOT, WallMs(n), n),
-        booking: BookingId::mint(SLOT, WallMs(n), n),
-        driver: driver(),
-        attempt: 1,
-        rank: 1,
-        distance_m: 100,
-        eta_s: 20,
-        cost_ms: 20_000,
-        pickup: point,
-        destination: point,
-        created_at: WallMs(n),
-        ttl_ms: 15_000,
-        shown_ms: 10_000,
-    }
-}
-
-fn vehicle() -> Vehicle {
-    Vehicle {
-        kind: VehicleType::Sedan,
-        seats: 4,
-        capabilities: Capabilities(0),
-        plate: String::new(),
-        make: String::new(),
-        model: String::new(),
-        color: String::new(),
-    }
-}
-
-fn card() -> Card {
-    Card {
-        provider: "stripe".into(),
-        customer: "cus_1".into(),
-        method: "pm_1".into(),
-        brand: "visa".into(),
-        last4: "4242".into(),
-    }
 }
 
 impl World {
@@ -110,26 +53,8 @@ impl World {
             refunded_minor: 0,
             earned_minor: 0,
         };
-        let kyc = Some(Kyc { until: WallMs(u64::MAX), by: "test".into() });
-        for command in [
-            Command::RegisterRider {
-                rider: rider(),
-                external_id: None,
-                name: "ada".into(),
-                profile: Profile::default(),
-            },
-            Command::RegisterDriver {
-                driver: driver(),
-                external_id: None,
-                name: "dee".into(),
-                city: CityId(1),
-                vehicle: vehicle(),
-                kyc,
-                profile: Profile::default(),
-            },
-            Command::SetDuty { driver: driver(), online: true },
-            Command::SetCard { rider: rider(), card: Some(card()) },
-        ] {
+        let set_card = Command::SetCard { rider: ada(), card: Some(card()) };
+        for command in samples::register(ada(), dee()).into_iter().chain([set_card]) {
             world.does(command).unwrap();
         }
         world
@@ -157,66 +82,30 @@ impl World {
 
     /// Takes one of the steps of a ride or its payment. Most of them are refused at most times.
     fn step(&mut self, n: u64, kind: u8, number: u16) {
-        let Offer { id, booking, .. } = offer(n);
-        let place = || Place { point: offer(n).pickup, address: String::new() };
-        let step = |step| {
-            let by = Actor::Driver;
-            let driver = Some(driver());
-            Command::StepTrip {
-                trip: trip(n),
-                step,
-                by,
-                driver,
-                rider: None,
-                rebook: None,
-                region: RegionId::FIRST,
-                car: None,
-            }
-        };
+        let offer = nth_offer(n);
+        let id = offer.id;
+        let step = |step| samples::step_trip(trip_id(n), dee(), step);
         let payment_id = payment(n);
         let command = match kind {
-            0 => Command::CreateBooking {
-                booking,
-                rider: rider(),
-                pickup: place(),
-                destination: place(),
-                payment_method: String::new(),
-                terms: Ok(Terms {
-                    need: Need::seat(VehicleType::Sedan),
-                    quote: Policy::default().quote(offer(n).pickup, offer(n).pickup),
-                    tier: 0,
-                    payment: PaymentTerms { method: method(n), grace_ms: 1_000 },
-                }),
-            },
-            1 => Command::OfferStart { offer: offer(n), attempts: Vec::new() },
-            2 => Command::Hold { offer: offer(n) },
-            3 => Command::Accept { driver: driver(), offer: id, key: None },
-            4 => {
-                let card = DriverCard { name: "dee".into(), phone: None, vehicle: vehicle() };
-                let driver = driver();
-                let code = CodeRule::None;
-                Command::Assign {
-                    booking,
-                    offer: id,
-                    driver,
-                    trip: trip(n),
-                    card,
-                    code,
-                    top_speed_kmh: 0,
-                }
-            }
-            5 => Command::Confirm { driver: driver(), offer: id, trip: trip(n) },
+            0 => samples::create_booking(offer.booking, ada(), terms_paid_by(method(n), 1_000)),
+            1 => samples::start_offer(&offer),
+            2 => Command::Hold { offer },
+            3 => Command::Accept { driver: dee(), offer: id, key: None },
+            4 => samples::assign(&offer, trip_id(n)),
+            5 => Command::Confirm { driver: dee(), offer: id, trip: trip_id(n) },
             6 => step(TripStep::Start { pin: None }),
             7 => step(TripStep::End(Ending::default())),
             8 => {
-                let Some(bytes) = self.machine.read(&Key::Trip(trip(n)).to_bytes()) else { return };
+                let Some(bytes) = self.machine.read(&Key::Trip(trip_id(n)).to_bytes()) else {
+                    return;
+                };
                 let trip: Trip = codec::decode(&bytes).unwrap();
                 if !trip.state.is_over() || awaits_cash(&trip) {
                     return;
                 }
                 let earned = actors::trip::earned(&trip);
                 let ended = Some(Ended { trip: trip.id, state: trip.state, earned });
-                Command::Release { driver: driver(), offer: id, ended }
+                samples::release(dee(), id, ended)
             }
             9 => {
                 let key = Key::Payment(payment_id).to_bytes();
@@ -241,7 +130,7 @@ impl World {
             14 => Command::SettleRefund { payment: payment_id, number, refunded: true },
             15 => {
                 let card = (number > 1).then(card);
-                Command::SetCard { rider: rider(), card }
+                Command::SetCard { rider: ada(), card }
             }
             _ => step(TripStep::Cash { paid: number < 3 }),
         };
@@ -262,7 +151,7 @@ impl World {
 
     /// Returns the driver's balance with their held earnings.
     fn balance(&self) -> i64 {
-        let bytes = self.machine.read(&Key::Driver(driver()).to_bytes()).unwrap();
+        let bytes = self.machine.read(&Key::Driver(dee()).to_bytes()).unwrap();
         let dee: Driver = codec::decode(&bytes).unwrap();
         let held = dee.holds.iter().map(|hold| hold.minor.cast_signed());
         dee.balances.values().copied().chain(held).sum()
@@ -319,8 +208,8 @@ fn a_card_of_a_new_customer_is_charged_by_a_new_intent() {
     for command in [
         Command::SetIntent { payment: id, intent: "pi_1".into(), replaces: None },
         Command::SettlePayment { payment: id, result },
-        Command::SetCard { rider: rider(), card: None },
-        Command::SetCard { rider: rider(), card: Some(new.clone()) },
+        Command::SetCard { rider: ada(), card: None },
+        Command::SetCard { rider: ada(), card: Some(new.clone()) },
     ] {
         world.does(command).unwrap();
     }

@@ -77,7 +77,7 @@ use settings::PROPOSE_WITHIN;
 use state::Stamped;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -87,11 +87,11 @@ pub struct Replicated(Arc<Shared>);
 
 impl Replicated {
     fn here(&self, group: GroupId) -> Option<Arc<LocalReplica>> {
-        self.0.here.read().unwrap_or_else(PoisonError::into_inner).get(&group).cloned()
+        self.0.here.read().get(&group).cloned()
     }
 
     fn local_replicas(&self) -> Vec<Arc<LocalReplica>> {
-        self.0.here.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.0.here.read().values().cloned().collect()
     }
 
     /// Returns a watch on the cluster's nodes, plan, split cells and versions of documents, as this

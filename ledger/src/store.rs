@@ -61,7 +61,6 @@ pub enum StoreError {
     Corrupt {
         /// The kind of value.
         what: &'static str,
-        /// The key.
         key: Vec<u8>,
     },
     /// The pages were closed, because the node is stopping.
@@ -77,7 +76,7 @@ impl StoreError {
     pub(crate) fn undecoded(what: &'static str, key: &[u8], error: CodecError) -> Self {
         match error {
             CodecError::Version(version) => Self::Version { what, version },
-            CodecError::Empty | CodecError::Malformed(_) | CodecError::Trailing(_) => {
+            CodecError::Empty | CodecError::UnknownFields(_) | CodecError::Malformed(_) | CodecError::Trailing(_) => {
                 Self::Corrupt { what, key: key.to_vec() }
             }
         }

@@ -9,7 +9,8 @@ use crate::split::SplitTable;
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::{NodeId, Point};
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
+use parking_lot::RwLock;
 
 /// The largest radius, in metres. A larger one is reduced to it. It limits the disk to 7 rings, 169
 /// r6 cells.
@@ -18,9 +19,7 @@ pub const RADIUS_MAX_M: u32 = 25_000;
 /// A ring key near a place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyNear {
-    /// The ring key.
     pub ring_key: u64,
-    /// Its owner.
     pub owner: NodeId,
     /// A lower bound of the distance to any place of the key, in metres over the globe. 0 if a
     /// place may be here.
@@ -138,13 +137,13 @@ impl Surroundings {
         table: &SplitTable,
         owner: impl Fn(u64) -> Option<NodeId>,
     ) -> Arc<[Spot]> {
-        let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let kept = self.0.read();
         if let Some(spots) = kept.around.get(&middle) {
             return Arc::clone(spots);
         }
         drop(kept);
         let spots = look_around(middle, KEPT_RINGS, table, owner);
-        let mut kept = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.0.write();
         if kept.keys + spots.len() > KEPT_MAX {
             *kept = Kept::default(); // cells in use are cached again at 30 us each
         }

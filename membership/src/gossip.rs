@@ -22,7 +22,8 @@ use rand::CryptoRng;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 
 /// How often a member gossips with three others, and how often it checks which members are alive.
@@ -46,7 +47,6 @@ const RECEIVE_PAUSE: Duration = Duration::from_millis(10);
 /// Counters of datagrams since the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct GossipCounts {
-    /// Sent.
     pub sent: u64,
     /// Not sent, because the socket returned an error.
     pub send_failed: u64,
@@ -60,7 +60,6 @@ pub struct GossipCounts {
     pub garbled: u64,
     /// Dropped: already received before this member's last start, or sent by this member.
     pub late: u64,
-    /// Failed receives.
     pub receive_failed: u64,
 }
 
@@ -84,7 +83,7 @@ fn count(counter: &AtomicU64) {
 
 impl Counters {
     pub(crate) fn unsealed_from(&self) -> MutexGuard<'_, Option<SocketAddr>> {
-        self.unsealed_from.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unsealed_from.lock()
     }
 
     pub(crate) fn read(&self) -> GossipCounts {
@@ -161,7 +160,7 @@ struct Prepared(Mutex<Option<SealedSocket>>);
 #[async_trait]
 impl Transport for Prepared {
     async fn open(&self, _listen_addr: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
-        let socket = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let socket = self.0.lock().take();
         match socket {
             Some(socket) => Ok(Box::new(socket)),
             None => Err(anyhow::anyhow!("the socket is already open")),

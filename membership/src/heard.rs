@@ -13,7 +13,8 @@ use proto::NodeId;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+use parking_lot::Mutex;
 use std::time::Duration;
 
 const FILE: &str = "heard";
@@ -76,10 +77,6 @@ impl Heard {
         heard
     }
 
-    fn newest(&self) -> MutexGuard<'_, Places> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records a datagram. Returns false if this member received it, or a later one, before its
     /// last start, or if this member sent it. A newer generation is another process with the same
     /// id, which this member must detect.
@@ -91,7 +88,7 @@ impl Heard {
         if self.before.get(&sender).is_some_and(|known| place <= *known) {
             return false;
         }
-        let mut newest = self.newest();
+        let mut newest = self.newest.lock();
         let known = newest.entry(sender).or_insert(place);
         *known = place.max(*known);
         true
@@ -103,7 +100,7 @@ async fn keep(heard: Weak<Heard>, directory: PathBuf) {
     let mut written = Places::new();
     loop {
         tokio::time::sleep(EVERY).await;
-        let Some(newest) = heard.upgrade().map(|heard| heard.newest().clone()) else { return };
+        let Some(newest) = heard.upgrade().map(|heard| heard.newest.lock().clone()) else { return };
         if newest == written {
             continue;
         }

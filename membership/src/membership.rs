@@ -18,7 +18,8 @@ use rand::CryptoRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -89,14 +90,10 @@ impl Shared {
         Arc::new(Self { current, splits, weight, peer, seeds, changes, counters })
     }
 
-    fn splits(&self) -> MutexGuard<'_, Arc<SplitTable>> {
-        self.splits.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Publishes a view with the newest split table, if it differs from the last view. Returns both
     /// views.
     fn publish(&self, parts: impl FnOnce(&View) -> Parts) -> Option<(Arc<View>, Arc<View>)> {
-        let splits = self.splits();
+        let splits = self.splits.lock();
         let last = self.current.load_full();
         let parts = Parts { splits: Arc::clone(&splits), ..parts(&last) };
         let next = Arc::new(View::reusing(parts, Some(&last)));
@@ -169,7 +166,7 @@ impl Membership {
     /// Replaces this member's split table. The other members receive its version with the next
     /// gossip.
     pub fn set_splits(&self, table: SplitTable) {
-        *self.shared.splits() = Arc::new(table);
+        *self.shared.splits.lock() = Arc::new(table);
         self.shared.publish(View::to_parts);
     }
 
@@ -219,7 +216,7 @@ impl Membership {
     /// 0.3 s. The last view remains and is not ready.
     pub async fn stop(&self) {
         self.running.stop.send_replace(true);
-        let task = self.running.task.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let task = self.running.task.lock().take();
         if let Some(task) = task
             && let Err(error) = task.await
         {
@@ -336,7 +333,7 @@ impl Observer {
 
     /// Gossips the version of the split table if it is new.
     async fn say_splits(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
-        let newest = Arc::clone(&shared.splits());
+        let newest = Arc::clone(&shared.splits.lock());
         if newest.version() != self.splits.version() {
             self.roster.set_split_version(newest.version());
             let version = newest.version().to_string();

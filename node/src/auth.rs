@@ -47,7 +47,8 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
+use parking_lot::{Mutex, RwLock};
 
 /// The most tokens in the cache of verified ones. When it is full, it is cleared, and tokens are
 /// verified again.
@@ -328,16 +329,16 @@ impl Verifier {
             let from = path.display().to_string();
             self.replace(Origin::File, key_set::usable(&read_keys(path)?, Origin::File, &from)?);
         }
-        Ok(self.keys.read().unwrap_or_else(PoisonError::into_inner).len())
+        Ok(self.keys.read().len())
     }
 
     /// Replaces the keys of one origin.
     fn replace(&self, origin: Origin, new: Vec<Key>) {
-        let mut keys = self.keys.write().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.keys.write();
         keys.retain(|key| key.origin != origin);
         keys.extend(new);
         // The write lock prevents that a token is verified with the old keys at the same time.
-        self.verified.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.verified.lock().clear();
         drop(keys);
     }
 
@@ -349,7 +350,7 @@ impl Verifier {
     /// Returns true if a key is still in the set. Connections end when the key of their token is
     /// removed.
     pub fn has(&self, key: KeyMark) -> bool {
-        let keys = self.keys.read().unwrap_or_else(PoisonError::into_inner);
+        let keys = self.keys.read();
         keys.iter().any(|known| known.mark == key)
     }
 
@@ -387,14 +388,14 @@ impl Verifier {
     fn held(&self, token: &str) -> Result<Held, BadToken> {
         let now = self.clock.wall();
         let known =
-            self.verified.lock().unwrap_or_else(PoisonError::into_inner).get(token).cloned();
+            self.verified.lock().get(token).cloned();
         if let Some(known) = known {
             return Ok(known);
         }
         // The lock is held until the result is cached, so that no key is removed in between.
-        let keys = self.keys.read().unwrap_or_else(PoisonError::into_inner);
+        let keys = self.keys.read();
         let verified = self.verify(&keys, token, now)?;
-        let mut cache = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.verified.lock();
         if cache.len() >= CACHED_MAX {
             cache.clear();
         }

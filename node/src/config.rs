@@ -56,9 +56,7 @@ impl Secret {
 /// A file with a secret, and the secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecretFile {
-    /// The file.
     pub path: PathBuf,
-    /// The secret.
     pub secret: Secret,
 }
 

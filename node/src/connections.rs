@@ -9,7 +9,8 @@ use ipnet::IpNet;
 use proto::record::party::Party;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 /// The most connections of a port for peers or gateways whose handshake is under way. Each has a
@@ -116,10 +117,6 @@ impl Connections {
         Arc::new(Self { max, table: Mutex::default(), freed: Notify::new() })
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Gives a new connection a place. Waits only if all others have proof.
     pub(crate) async fn enter(self: &Arc<Self>, peer: IpAddr) -> (Place, Replaced) {
         loop {
@@ -131,7 +128,7 @@ impl Connections {
     }
 
     fn try_enter(self: &Arc<Self>, peer: IpAddr) -> Option<(Place, Replaced)> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         if table.open >= self.max {
             let (_, source) = *table.crowded.last()?;
             table.change(source, BTreeMap::pop_first);
@@ -150,7 +147,7 @@ impl Place {
     /// Notes that the client has shown a valid token, so that no new connection replaces this one.
     /// `party` is `None` for staff and gateways.
     pub(crate) fn prove(&self, party: Option<Party>) {
-        let mut table = self.of.table();
+        let mut table = self.of.table.lock();
         let count = party.and_then(|party| table.of_parties.get(&party).copied()).unwrap_or(0);
         if table.proven.contains_key(&self.number) || count >= OF_PARTY_MAX {
             return;
@@ -164,7 +161,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut table = self.of.table();
+        let mut table = self.of.table.lock();
         if let Some((party, _)) = table.proven.remove(&self.number) {
             let count = party.and_then(|party| table.of_parties.remove(&party)).unwrap_or(0);
             table.of_parties.extend(party.filter(|_| count > 1).map(|party| (party, count - 1)));
@@ -200,7 +197,7 @@ mod tests {
         let open: Vec<usize> = (0..100).filter(|n| !is_replaced(&mut flood[*n])).collect();
         assert_eq!(open, [97, 98, 99]);
         drop((caller, flood));
-        let table = all.table();
+        let table = all.table.lock();
         assert_eq!((table.open, table.unproven.len(), table.crowded.len()), (0, 0, 0));
     }
 
@@ -218,7 +215,7 @@ mod tests {
         assert!(is_replaced(&mut of_ada[OF_PARTY_MAX]) && !is_replaced(&mut of_ada[0]));
         assert!(enter(None).is_none(), "all others have proof");
         drop((of_ada, gateway));
-        assert!(all.table().of_parties.is_empty() && enter(None).is_some());
+        assert!(all.table.lock().of_parties.is_empty() && enter(None).is_some());
     }
 
     #[test]

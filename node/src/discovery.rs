@@ -28,7 +28,8 @@ use proto::NodeId;
 use proto::units::{Clock, MonoMs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -116,13 +117,9 @@ impl Discovery {
         Arc::new(Self { config, net, clock, rng, identity, state, ledger })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets what is on the disk. Must be called just before probes are served.
     pub(crate) fn listen_as(&self, origin: Origin) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.origin = Some(origin);
         state.listens_since = self.clock.mono();
     }
@@ -134,7 +131,7 @@ impl Discovery {
 
     /// Returns what keeps this node from its cluster, as sentences for the operator.
     pub(crate) fn problems(&self) -> Vec<String> {
-        let state = self.state();
+        let state = self.state.lock();
         let bad = state.bad_seeds.iter().map(|(seed, problem)| format!("seed {seed} {problem}"));
         state.waits_for.iter().cloned().chain(bad).collect()
     }
@@ -142,7 +139,7 @@ impl Discovery {
     /// Returns the nodes of other clusters that have called this one lately, or are its seeds.
     pub(crate) fn foreign(&self) -> Vec<Address> {
         let now = self.clock.mono();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.foreign.retain(|_, met| now.since(*met) < FOREIGN_MS);
         state.foreign.keys().cloned().collect()
     }
@@ -159,11 +156,11 @@ impl Discovery {
                 "met a node of another cluster, and exchanges nothing with it; check --seeds"
             );
         }
-        self.state().foreign.insert(at.clone(), self.clock.mono());
+        self.state.lock().foreign.insert(at.clone(), self.clock.mono());
     }
 
     fn note_member(&self, at: SocketAddr) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.members_met.len() < CALLERS_MAX {
             state.members_met.insert(at);
         }
@@ -178,7 +175,7 @@ impl Discovery {
     }
 
     fn status(&self) -> SeedStatus {
-        let state = self.state();
+        let state = self.state.lock();
         let origin = state.origin.as_ref();
         if let Some((_, member)) = origin.and_then(|origin| origin.member.as_ref()) {
             let initial = member.initial.clone();

@@ -103,7 +103,6 @@ pub struct App(Arc<Parts>);
 
 /// The contents of an [`App`].
 pub struct Parts {
-    /// This node.
     pub node: NodeId,
     /// Cluster state: readiness, nodes and owners.
     pub facts: Facts,
@@ -129,7 +128,6 @@ pub struct Parts {
     pub sockets: Arc<SocketRegistry>,
     /// The event streams of riders and drivers at this node.
     pub streams: Arc<Streams>,
-    /// Wall clock and monotonic clock.
     pub clock: Arc<dyn Clock>,
     /// The source of random numbers.
     pub mint: Arc<dyn RandomSource>,

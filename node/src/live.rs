@@ -33,7 +33,8 @@ use proto::{MonoMs, NodeId};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::spawn_blocking;
@@ -173,17 +174,11 @@ impl Live {
         Arc::new(Self { facts, clock, lag_ms, faults, places, feeds, extent })
     }
 
-    fn feeds(&self) -> MutexGuard<'_, BTreeMap<Option<MapBox>, Arc<Feed>>> {
-        // Each critical section leaves the map consistent, so the data behind a poisoned lock is
-        // valid.
-        self.feeds.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Opens a tab. Without a box it only shows the state of the cluster. Returns `None` if
     /// [`TABS_MAX`] tabs are open.
     pub(crate) fn open(self: &Arc<Self>, within: Option<MapBox>, layers: Layers) -> Option<Tab> {
         let place = Arc::clone(&self.places).try_acquire_owned().ok()?;
-        let mut feeds = self.feeds();
+        let mut feeds = self.feeds.lock();
         let mut feed = |shows: Option<MapBox>| {
             let feed = feeds.entry(shows).or_insert_with(|| {
                 let feed = Arc::new(Feed::default());
@@ -286,7 +281,7 @@ impl Live {
 
     /// Removes a feed that no tab uses. A new tab then starts another task.
     fn closes(&self, shows: Option<MapBox>, feed: &Feed) -> bool {
-        let mut feeds = self.feeds();
+        let mut feeds = self.feeds.lock();
         let unused = feed.is_unused();
         if unused {
             feeds.remove(&shows);

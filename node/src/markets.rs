@@ -19,7 +19,8 @@ use proto::units::Clock;
 use proto::{MonoMs, Point};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -90,7 +91,7 @@ impl Markets {
     /// table may be old, so callers check its minute. `city` must exist.
     pub(crate) async fn newest(&self, city: CityId) -> Option<Arc<Market>> {
         let known = {
-            let mut all = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = self.known.lock();
             Arc::clone(all.entry(city).or_default())
         };
         let minute = self.clock.wall().0 / MINUTE_MS;

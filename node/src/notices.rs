@@ -26,7 +26,8 @@ use delivery::{Undelivered, deliver};
 use futures_util::future::join_all;
 use ledger::{Cursor, Ledger, Replicated};
 use proto::code::{Code, Refusal};
-use proto::record::ask::{Ask, ChangeContacts, GetBooking, GetPayments, GetReach, GetTrip};
+use proto::record::ask::{Ask, GetBooking, GetPayments, GetReach, GetTrip, Submit};
+use proto::record::command::Command;
 use proto::record::contact::{ContactsChange, Device, Reach};
 use proto::record::event::Event;
 use proto::record::party::Party;
@@ -34,7 +35,8 @@ use proto::units::Clock;
 use proto::{GroupId, WallMs, codec};
 use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -58,11 +60,11 @@ const PLACES: usize = 64;
 const PAUSES_MS: [u64; 3] = [50, 300, 1_000];
 
 /// A command by its group and its index in the log.
-type Command = (GroupId, u64);
+type LogPosition = (GroupId, u64);
 
 /// The commands whose events are not read yet.
 pub(crate) struct NoticeQueue {
-    commands: mpsc::Sender<Command>,
+    commands: mpsc::Sender<LogPosition>,
     channels: Arc<Channels>,
     off: Arc<ArcSwap<BTreeSet<String>>>,
     metrics: Arc<Metrics>,
@@ -74,7 +76,7 @@ impl NoticeQueue {
         channels: Arc<Channels>,
         off: Arc<ArcSwap<BTreeSet<String>>>,
         metrics: Arc<Metrics>,
-    ) -> (Arc<Self>, mpsc::Receiver<Command>) {
+    ) -> (Arc<Self>, mpsc::Receiver<LogPosition>) {
         let (commands, waiting) = mpsc::channel(QUEUE_MAX);
         (Arc::new(Self { commands, channels, off, metrics }), waiting)
     }
@@ -142,7 +144,7 @@ impl Notifier {
     }
 
     /// Sends notices for as long as the queue is open.
-    pub(crate) async fn run(self: Arc<Self>, mut commands: mpsc::Receiver<Command>) {
+    pub(crate) async fn run(self: Arc<Self>, mut commands: mpsc::Receiver<LogPosition>) {
         let reads = Arc::new(Semaphore::new(READS_MAX));
         let mut under_way = JoinSet::new();
         while let Some(command) = commands.recv().await {
@@ -153,7 +155,7 @@ impl Notifier {
     }
 
     /// Sends the notices of a command. `read` is free again once its records are read.
-    async fn notify(self: Arc<Self>, command: Command, read: OwnedSemaphorePermit) {
+    async fn notify(self: Arc<Self>, command: LogPosition, read: OwnedSemaphorePermit) {
         let (_, index) = command;
         let all = self.read(command).await;
         drop(read);
@@ -161,7 +163,7 @@ impl Notifier {
     }
 
     /// Returns the notices of a command, without mails.
-    async fn read(&self, (group, index): Command) -> Vec<Addressed> {
+    async fn read(&self, (group, index): LogPosition) -> Vec<Addressed> {
         let lost = |refusal: Refusal| {
             tracing::debug!(%group, index, %refusal, "notices are lost, their records are unread");
             self.metrics.notice("none", "dropped");
@@ -277,7 +279,7 @@ impl Notifier {
             let turn = self.topics.begin(topic, index);
             match deliver(&*self.channels, &*self.clock, key, notice, &turn).await {
                 Ok(()) => {
-                    self.failing().remove(service);
+                    self.failing.lock().remove(service);
                     "sent"
                 }
                 Err(Undelivered::Late) => "late",
@@ -289,7 +291,7 @@ impl Notifier {
                 }
                 Err(Undelivered::Failed(error)) => {
                     let service = *service;
-                    if self.failing().insert(service) {
+                    if self.failing.lock().insert(service) {
                         tracing::warn!(service = service.name(), %error, "notices do not arrive");
                     }
                     "failed"
@@ -299,15 +301,12 @@ impl Notifier {
         self.metrics.notice(service.name(), outcome);
     }
 
-    fn failing(&self) -> MutexGuard<'_, BTreeSet<Service>> {
-        self.failing.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Removes a device whose token no longer works. If the app has a new token by now, it stays.
     async fn forget(&self, party: Party, device: &Device) {
         let Device { id, token, .. } = device.clone();
-        let change = ContactsChange::RemoveDevice { id, token: Some(token) };
-        let removed = self.ask(ChangeContacts { party, change, idempotency: None }).await;
+        let change = Box::new(ContactsChange::RemoveDevice { id, token: Some(token) });
+        let command = Box::new(Command::ChangeContacts { party, change });
+        let removed = self.ask(Submit { command, idempotency: None }).await;
         if let Err(refusal) = removed {
             // The next notice tries it again.
             tracing::debug!(%party, %refusal, "a device without a valid token stays");

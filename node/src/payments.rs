@@ -26,7 +26,8 @@ use provider::{
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use stripe::Stripe;
 pub use stripe::judge;
 
@@ -89,11 +90,7 @@ impl Providers {
 
     /// Returns true if calls to a service are stopped, because it fails.
     pub(crate) fn is_stopped(&self) -> bool {
-        self.breakers().values().any(Breaker::is_open)
-    }
-
-    fn breakers(&self) -> MutexGuard<'_, BTreeMap<String, Breaker>> {
-        self.breakers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.breakers.lock().values().any(Breaker::is_open)
     }
 
     /// Calls the service with this name, or the first one that is not closed, unless the circuit
@@ -114,7 +111,7 @@ impl Providers {
         let known = service.as_ref().map(|service| service.settings.name.clone());
         let name = known.or_else(|| name.map(str::to_owned)).ok_or(ProviderError::Missing)?;
         let now = self.clock.mono();
-        let is_admitted = self.breakers().entry(name.clone()).or_default().admits(now);
+        let is_admitted = self.breakers.lock().entry(name.clone()).or_default().admits(now);
         let result = match service {
             Some(service) if is_admitted => request(service).await,
             Some(_) => {
@@ -140,7 +137,7 @@ impl Providers {
             ) => Some(error),
         };
         let now = self.clock.mono();
-        let opened = self.breakers().entry(name.clone()).or_default().ended(now, failed.is_none());
+        let opened = self.breakers.lock().entry(name.clone()).or_default().ended(now, failed.is_none());
         if let Some(error) = failed.filter(|_| opened) {
             tracing::error!(provider = name, %error, "calls to a payment provider are stopped");
         }

@@ -18,7 +18,8 @@ use proto::NodeId;
 pub use proto::record::cell::PingFate;
 use proto::record::cell::{Ping, PingCounts};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -82,7 +83,7 @@ impl Ingest {
     }
 
     fn outbox(&self, node: NodeId) -> Arc<Outbox> {
-        let mut outboxes = self.outboxes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut outboxes = self.outboxes.lock();
         let Outboxes { of, senders } = &mut *outboxes;
         let outbox = of.entry(node).or_insert_with(|| {
             let outbox = Outbox::new(node, Arc::clone(&self.metrics));

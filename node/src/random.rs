@@ -4,7 +4,7 @@
 use actors::runtime::deps::RandomSource;
 use rand::rngs::{ChaCha8Rng, SysError, SysRng};
 use rand::{Rng, SeedableRng, TryRng as _};
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// A ChaCha8 generator behind a lock. Each number takes about ten nanoseconds.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ impl SeededRandom {
     }
     /// Fills `bytes` with random bits.
     pub fn fill(&self, bytes: &mut [u8]) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).fill_bytes(bytes);
+        self.0.lock().fill_bytes(bytes);
     }
     /// Fills `bytes` with a secret. Outside simulations it comes from the operating system, so that
     /// a later copy of this process's memory does not reveal it.
@@ -52,7 +52,7 @@ impl SeededRandom {
 
 impl RandomSource for SeededRandom {
     fn random(&self) -> u64 {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).next_u64()
+        self.0.lock().next_u64()
     }
 }
 

@@ -41,7 +41,8 @@ use proto::record::ask::DrillCounts;
 use proto::units::Clock;
 use proto::{RegionId, WallMs};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use store::RegionStore;
 use tokio::sync::Semaphore;
@@ -180,10 +181,6 @@ impl RegionService {
     /// Returns true if this node leads group 0.
     fn leads(&self) -> bool {
         self.ledger.leadership().borrow().contains_key(&CLUSTER_GROUP)
-    }
-
-    fn phones(&self) -> MutexGuard<'_, Phones> {
-        self.phones.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the context of a request that no client causes.

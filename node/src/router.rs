@@ -6,34 +6,34 @@
 //! request is forwarded at most twice. A node that only relays it reads the envelope's header and
 //! not the payload.
 
+mod attached;
 mod bookings;
 mod decide;
 mod detour;
 mod frames;
-mod incidents;
+mod services;
 
 pub use decide::{Decision, Owner, decide};
-pub use incidents::Incidents;
+pub use services::{Actors, Service, Services};
 
 use crate::metrics::{AskLabels, HopsLabels, Metrics, OutcomeLabels, outcome};
 use crate::peer::pool::Pool;
 use crate::peer::service::Serve;
 use actors::runtime::deps::{Context, Router};
-use actors::runtime::{NearbyQuery, NearbyResult, Runtime};
-use arc_swap::ArcSwapOption;
+use actors::runtime::{NearbyQuery, NearbyResult};
 use bookings::OverloadedNodes;
-use frames::Frames;
 use futures_util::future::BoxFuture;
-use incidents::IncidentDoor;
-use ledger::{Partitions, Receive};
+use ledger::Partitions;
 use membership::Membership;
 use proto::code::{Code, Refusal};
 use proto::envelope::{Envelope, HOPS_MAX, Reply, Route, Subject, VERSION, decode_answer};
-use proto::record::ask::{Ask, Request};
+use proto::record::ask::{Ask, Request, Submit};
+use proto::record::command::{Command, Entity, Idempotency};
 use proto::units::Clock;
 use proto::{MonoMs, NodeId, codec};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// The longest time that a request may wait for its answer, in milliseconds, whatever its sender
@@ -46,24 +46,6 @@ const HOP_MS: u32 = 1;
 /// node compares its incidents every 2 s.
 const UNREACHED_MS: u64 = 10_000;
 
-/// The actors of this node. A returned future may be dropped at any await, when the caller has
-/// disconnected. Work that must not be interrupted continues without it.
-pub trait Local: Send + Sync + 'static {
-    /// Serves a request that this node owns. Refuses it if too many are in progress.
-    fn serve(&self, request: Request, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>>;
-    /// Searches for drivers within a circle, at all owners of its cells.
-    fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult>;
-}
-
-impl Local for Runtime {
-    fn serve(&self, request: Request, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
-        Box::pin(Self::serve(self, request, context))
-    }
-    fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult> {
-        Box::pin(Self::nearby(self, wanted))
-    }
-}
-
 /// The router of a node. It refuses all requests with NOT_READY until it knows the partitions, and
 /// requests that this node owns until the actors have started.
 #[derive(Debug)]
@@ -74,20 +56,10 @@ pub struct NodeRouter {
     clock: Arc<dyn Clock>,
     metrics: Arc<Metrics>,
     partitions: OnceLock<Partitions>,
-    local: ArcSwapOption<LocalActors>,
-    frames: Frames,
-    incidents: IncidentDoor,
+    services: Services,
     overloaded: Mutex<OverloadedNodes>,
     /// When another node last sent a request, or this node was last seen to be alone.
     reached_at: AtomicU64,
-}
-
-struct LocalActors(Arc<dyn Local>);
-
-impl std::fmt::Debug for LocalActors {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("LocalActors")
-    }
 }
 
 /// An answer, the node that gave it, and the number of forwards.
@@ -126,9 +98,7 @@ impl NodeRouter {
             clock,
             metrics,
             partitions: OnceLock::new(),
-            local: ArcSwapOption::empty(),
-            frames: Frames::new(me),
-            incidents: IncidentDoor::default(),
+            services: Services::new(me),
             overloaded: Mutex::default(),
             reached_at,
         })
@@ -141,29 +111,14 @@ impl NodeRouter {
     pub fn partitions(&self) -> Option<&Partitions> {
         self.partitions.get()
     }
-    /// Sets the actors of this node.
-    pub fn attach(&self, local: Arc<dyn Local>) {
-        self.local.store(Some(Arc::new(LocalActors(local))));
-    }
-    /// Sets the ledger that receives the frames of other nodes' ledgers. These frames need neither
-    /// partitions nor actors.
-    pub fn attach_ledger(&self, ledger: Arc<dyn Receive>) {
-        self.frames.attach(ledger);
-    }
-    /// Sets the emergency service that receives the requests of other nodes' services.
-    pub fn attach_incidents(&self, service: Arc<dyn Incidents>) {
-        self.incidents.attach(service);
-    }
-    /// Refuses all further requests to this node's actors, ledger and emergency service.
-    pub fn detach(&self) {
-        self.local.store(None);
-        self.frames.detach();
-        self.incidents.detach();
+    /// Returns the services that get the requests which this node owns.
+    pub const fn services(&self) -> &Services {
+        &self.services
     }
 
     /// Returns true if the partitions are known and the actors have started.
     pub fn serves(&self) -> bool {
-        self.partitions.get().is_some() && self.local.load().is_some()
+        self.partitions.get().is_some() && self.services.actors.get().is_ok()
     }
     /// Returns false if live nodes send nothing to this one, as if a firewall blocked its port for
     /// them. They may still have its gossip.
@@ -177,13 +132,24 @@ impl NodeRouter {
     }
     /// Returns the drivers near a place, from all owners of its cells.
     pub async fn nearby(&self, wanted: NearbyQuery) -> Result<NearbyResult, Refusal> {
-        Ok(self.local()?.0.nearby(wanted).await)
+        Ok(self.services.actors.get()?.nearby(wanted).await)
     }
 
     /// Sends a request to its owner. Returns the typed answer, the node that gave it, and the
     /// number of forwards.
     pub async fn served<A: Ask>(&self, ask: A, context: Context) -> Served<A::Answer> {
         self.answer(ask.wrap(), context).await.and_then(|bytes| decode_answer(&bytes))
+    }
+
+    /// Has a command applied by the partition of its subject. Returns the record that it has changed.
+    pub async fn submit<T: TryFrom<Entity, Error = Refusal>>(
+        &self,
+        command: Command,
+        idempotency: Option<Idempotency>,
+        context: Context,
+    ) -> Served<T> {
+        let request = Submit { command: Box::new(command), idempotency };
+        self.served(request, context).await.and_then(T::try_from)
     }
 
     /// Returns the context of a request that no client causes.
@@ -271,19 +237,6 @@ impl NodeRouter {
             subject: envelope.subject,
             deadline_ms: envelope.deadline_ms.min(DEADLINE_MAX_MS),
         };
-        if let Request::Consensus(frame) = request {
-            let result = in_time(context, self.frames.take(frame)).await;
-            let labels = AskLabels { ask: "Consensus", outcome: outcome(&result) };
-            self.metrics.asks.get_or_create(&labels).inc();
-            return result;
-        }
-        if IncidentDoor::is_for(&request) {
-            let ask = request.name();
-            let result = in_time(context, self.incidents.serve(request)).await;
-            let labels = AskLabels { ask, outcome: outcome(&result) };
-            self.metrics.asks.get_or_create(&labels).inc();
-            return result;
-        }
         self.serve_here(request, context, envelope.hops).await
     }
 
@@ -318,20 +271,15 @@ impl NodeRouter {
         hops: u8,
     ) -> Result<Vec<u8>, Refusal> {
         let ask = request.name();
-        let result = self.try_serve(request, context).await;
+        // These are always sent directly, and would hide how often requests are forwarded.
+        let is_direct = matches!(request, Request::Ledger(_) | Request::Sos(_));
+        let result = in_time(context, self.services.serve(request, context)).await;
         let labels = AskLabels { ask, outcome: outcome(&result) };
         self.metrics.asks.get_or_create(&labels).inc();
-        self.metrics.hops.get_or_create(&HopsLabels { hops }).inc();
+        if !is_direct {
+            self.metrics.hops.get_or_create(&HopsLabels { hops }).inc();
+        }
         result
-    }
-
-    async fn try_serve(&self, request: Request, context: Context) -> Result<Vec<u8>, Refusal> {
-        in_time(context, self.local()?.0.serve(request, context)).await
-    }
-
-    fn local(&self) -> Result<Arc<LocalActors>, Refusal> {
-        let refusal = || Refusal::new(Code::NotReady, "this node is starting or stopping");
-        self.local.load_full().ok_or_else(refusal)
     }
 
     fn count_refusal(&self, refusal: &Refusal) {

@@ -9,7 +9,8 @@ use proto::record::ask::{Push, Session};
 use proto::{DriverId, NodeId, OfferId, WallMs};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 /// The most messages that wait for one phone. A driver has at most one offer and one trip, each
@@ -95,33 +96,30 @@ impl SocketRegistry {
         let queue = Queue { waiting, writing: None, ended: VecDeque::new() };
         let connection = self.last.fetch_add(1, Ordering::Relaxed) + 1;
         let session = Session { epoch: epoch.0, node, connection };
-        self.table().insert(connection, Open { driver, session, queue: sender });
+        self.open.lock().insert(connection, Open { driver, session, queue: sender });
         Connection { session, queue, registry: Arc::clone(self) }
     }
     /// Returns the drivers and sessions of all open sockets, in the order of their numbers.
     pub fn sessions(&self) -> Vec<(DriverId, Session)> {
-        self.table().values().map(|open| (open.driver, open.session)).collect()
+        self.open.lock().values().map(|open| (open.driver, open.session)).collect()
     }
     /// Returns the number of open sockets.
     pub fn count(&self) -> usize {
-        self.table().len()
+        self.open.lock().len()
     }
     /// Ends the queues of all sockets, so that each is closed with a reason.
     pub fn close(&self) {
-        self.table().clear();
+        self.open.lock().clear();
     }
     /// Returns how many messages found no socket or a full queue.
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
-    fn table(&self) -> MutexGuard<'_, BTreeMap<u64, Open>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl SocketRegistry {
     fn queue(&self, session: Session, waiting: Waiting) -> bool {
-        let table = self.table();
+        let table = self.open.lock();
         // The sender may address a socket that this node had before its last restart.
         let open = table.get(&session.connection).filter(|open| open.session == session);
         let sent = open.is_some_and(|open| open.queue.try_send(waiting).is_ok());
@@ -139,7 +137,7 @@ impl Sockets for SocketRegistry {
     }
 
     fn has(&self, session: Session) -> bool {
-        self.table().get(&session.connection).is_some_and(|open| open.session == session)
+        self.open.lock().get(&session.connection).is_some_and(|open| open.session == session)
     }
 
     fn show(&self, session: Session, push: Push) -> BoxFuture<'static, bool> {
@@ -155,7 +153,7 @@ impl Sockets for SocketRegistry {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.registry.table().remove(&self.session.connection);
+        self.registry.open.lock().remove(&self.session.connection);
     }
 }
 

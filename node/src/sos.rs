@@ -64,7 +64,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
+use parking_lot::Mutex;
 use std::time::Duration;
 use store::{Held, IncidentStore};
 use texts::Facts;
@@ -289,10 +290,6 @@ impl Sos {
     /// Returns true if the node can send messages by this service.
     fn has(&self, service: Service) -> bool {
         self.simulated.is_some() || self.channels.has(service)
-    }
-
-    fn attempts(&self) -> MutexGuard<'_, Attempts> {
-        self.attempts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Tells streams and `deliver` about changes.

@@ -11,8 +11,6 @@
 
 mod booking;
 mod driver;
-#[cfg(test)]
-pub(crate) mod samples;
 mod table;
 
 use crate::router::NodeRouter;
@@ -32,7 +30,8 @@ use proto::record::ask::{Ask, Follow, Following, LastPosition, Mark, Push};
 use proto::{DriverId, NodeId, Point};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use table::{StreamId, StreamState, Table};
 use tokio::sync::{Notify, mpsc};
@@ -81,14 +80,8 @@ impl<S: StreamState> Kind<S> {
         Self { table: Mutex::new(Table::new(max)), hurried: Notify::new() }
     }
 
-    fn table(&self) -> MutexGuard<'_, Table<S>> {
-        // Each critical section leaves the table in a consistent state, so a poisoned lock is still
-        // usable.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn open(&self, story: S) -> Option<(StreamId, mpsc::Receiver<S::Down>)> {
-        let opened = self.table().open(story);
+        let opened = self.table.lock().open(story);
         self.hurried.notify_one();
         opened
     }
@@ -123,7 +116,7 @@ impl DriverStreamHandle {
     /// driver's log at once.
     pub(crate) fn pushed(&self, push: Push) {
         let drivers = &self.streams.drivers;
-        let mut table = drivers.table();
+        let mut table = drivers.table.lock();
         table.tell(self.id, |shift| shift.pushed(push));
         table.hurry(self.id);
         drop(table);
@@ -133,7 +126,7 @@ impl DriverStreamHandle {
     /// Sends the current position in the log, if no event is waiting.
     pub(crate) fn still(&self) {
         let say = |shift: &mut DriverStream| shift.still().into_iter().collect();
-        self.streams.drivers.table().tell(self.id, say);
+        self.streams.drivers.table.lock().tell(self.id, say);
     }
 }
 
@@ -167,7 +160,7 @@ impl Streams {
 
     /// Returns the numbers of open streams of riders and of drivers.
     pub(crate) fn counts(&self) -> (usize, usize) {
-        (self.riders.table().count(), self.drivers.table().count())
+        (self.riders.table.lock().count(), self.drivers.table.lock().count())
     }
 
     /// Sends events to the streams until dropped.
@@ -213,7 +206,7 @@ impl Streams {
     /// leader, its streams wait. Without a turn, only streams that can't wait are polled.
     async fn tell_news<S: StreamState>(&self, kind: &Kind<S>, turn: Option<u64>) {
         let Some(partitions) = self.means.router.partitions() else { return };
-        let questions = kind.table().questions(turn);
+        let questions = kind.table.lock().questions(turn);
         let mut by_leader: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
         for (id, question) in questions {
             if let Some(leader) = partitions.leader(question.of.slot()) {
@@ -235,7 +228,7 @@ impl Streams {
     ) {
         let follows = batch.iter().map(|(_, question)| *question).collect();
         let Some(answers) = self.ask(Follow { node, follows }).await else { return };
-        let mut table = kind.table();
+        let mut table = kind.table.lock();
         let mut due = false;
         for ((id, question), answer) in batch.iter().zip(answers) {
             if let Some(answer) = answer {
@@ -251,13 +244,13 @@ impl Streams {
     /// Gets the positions of drivers who are on their way, and sends them to the riders.
     async fn tell_positions(&self) {
         let ways: BTreeSet<Way> =
-            self.riders.table().stories().filter_map(BookingStream::way).collect();
+            self.riders.table.lock().stories().filter_map(BookingStream::way).collect();
         if ways.is_empty() {
             return;
         }
         let fixes = self.fixes(ways.iter().map(|(driver, _)| *driver).collect()).await;
         let estimates = estimates(ways, &fixes, |from, to| self.eta_s(from, to)).await;
-        self.riders.table().tell_all(|story| {
+        self.riders.table.lock().tell_all(|story| {
             let (fix, eta_s) = estimates.get(&story.way()?)?;
             story.position(*fix, *eta_s)
         });

@@ -113,7 +113,8 @@ pub use backup::{BackedUp, BackupError, Exchange, Files, InMemory, Store, StoreE
 pub use call::{Call, Party};
 pub use error::{Failure, OutcomeUnknown, Reason, Refused, Unreadable};
 pub use follow::{Follow, RideNews, Said};
-pub use http_transport::{BuildError, NoToken, Token};
+pub use http_transport::{BuildError, NoToken, Stream, Token, Transport};
+pub use http::Method;
 pub use key::Key;
 pub use node_selector::{Routing, Seeds};
 pub use observer::{AttemptResult, CallAttempt, CallObserver, NoAnswer};
@@ -132,9 +133,11 @@ use http_transport::{Answered, HttpTransport};
 use node_selector::{Node, NodeSelector};
 use regions::{Heard, Next, RegionSelector, Turn};
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// The first pause before a retry if the answer asks for none.
@@ -165,13 +168,15 @@ pub struct Config {
     /// The token that the client sends, if the cluster requires one. [`Client::set_token`] replaces
     /// it.
     pub token: Option<Token>,
+    /// Carries the requests. `None` opens real connections.
+    pub transport: Option<Arc<dyn Transport>>,
 }
 
 impl Config {
     /// Returns the settings that suit most programs.
     pub fn new(seeds: impl Seeds + 'static, chance: u128) -> Self {
         let patience = RetryPolicy::default();
-        Self { seeds: Box::new(seeds), way: Routing::LastOwner, patience, chance, token: None }
+        Self { seeds: Box::new(seeds), way: Routing::LastOwner, patience, chance, token: None, transport: None }
     }
 }
 
@@ -204,8 +209,8 @@ enum Verdict<T> {
 impl Client {
     /// Creates a client of the cluster with these seeds. It does not connect yet.
     pub fn new(config: Config, clock: Arc<dyn Clock>) -> Result<Self, BuildError> {
-        let Config { seeds, way, patience, chance, token } = config;
-        let carrier = HttpTransport::new(token)?;
+        let Config { seeds, way, patience, chance, token, transport } = config;
+        let carrier = HttpTransport::new(transport, token)?;
         let regions = RegionSelector::new(seeds, way);
         let calls = AtomicU64::new(0);
         let budget = Mutex::default();
@@ -227,6 +232,16 @@ impl Client {
         let Answered { status, body, .. } = sent.unwrap_or(Err(NoAnswer::Timeout))?;
         let body = body.ok_or(NoAnswer::TooLong)?;
         Ok((status, String::from_utf8_lossy(&body).into_owned()))
+    }
+
+    /// Calls any endpoint, for those that have no method here. `path` includes the query. Each
+    /// method but `GET` gets an idempotency key.
+    pub fn request(&self, method: Method, path: &str, body: Option<&Value>) -> Call<'_, Value> {
+        let request = match method {
+            Method::GET => Request::read(path),
+            method => Request { method, ..Request::change(path, body.unwrap_or(&json!({}))) },
+        };
+        self.call(request)
     }
 
     fn call<T: DeserializeOwned + Send>(&self, request: Request) -> Call<'_, T> {
@@ -264,7 +279,7 @@ impl Client {
         // The bounds of a call with its own timeout are that timeout and the pauses, which grow to
         // a second.
         let tries_max = if request.within_ms.is_some() { u32::MAX } else { patience.tries };
-        self.budget().call(began);
+        self.0.budget.lock().call(began);
         let mut last: Option<Arc<Node>> = None;
         let mut turn = Turn::of(request);
         let mut tries: u32 = 0;
@@ -302,7 +317,7 @@ impl Client {
             let (first_ms, asked_ms, why, effect) = match verdict {
                 Verdict::Settled(result) => {
                     if tries > 1 {
-                        self.budget().settled(now);
+                        self.0.budget.lock().settled(now);
                     }
                     return result;
                 }
@@ -338,10 +353,6 @@ impl Client {
         }
     }
 
-    fn budget(&self) -> MutexGuard<'_, RetryBudget> {
-        self.0.budget.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sleeps for the pause before a retry, and again while the budget has no retry left. Returns
     /// false at once if the call's timeout would then leave no time for a try.
     async fn may_retry(&self, mut pause_ms: u64, began: MonoMs, within_ms: u64) -> bool {
@@ -351,7 +362,7 @@ impl Client {
                 return false;
             }
             tokio::time::sleep(Duration::from_millis(pause_ms)).await;
-            if self.budget().retry(self.0.clock.mono()) {
+            if self.0.budget.lock().retry(self.0.clock.mono()) {
                 return true;
             }
             pause_ms = pause_ms.max(NO_BUDGET_PAUSE_MS);

@@ -133,7 +133,6 @@ pub struct Frame<'a> {
     pub kind_byte: u8,
     /// The number that the client chose.
     pub number: u32,
-    /// The body.
     pub body: &'a [u8],
 }
 

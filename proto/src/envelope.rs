@@ -37,9 +37,7 @@ pub enum Route {
 pub enum Subject {
     /// No particular party.
     Anonymous,
-    /// A rider.
     Rider(RiderId),
-    /// A driver.
     Driver(DriverId),
     /// A node, for its own purposes.
     Node(NodeId),

@@ -356,7 +356,6 @@ impl FromStr for NodeId {
 /// Ids of one partition sort by time. The first position of partition 17 is `evt_17_0_0`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EventId {
-    /// The partition.
     pub partition: GroupId,
     /// The log index.
     pub index: u64,

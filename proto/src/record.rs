@@ -1,7 +1,6 @@
 //! Stored data, and the data that nodes send each other. A record is plain data, and only the cores
 //! in `actors` change it. The committed fixtures under `proto/fixtures` fail when its bytes change.
-//! To change a record, add a new module with a conversion from the old one, and a new codec
-//! version.
+//! [`crate::codec`] says how a record gains a field.
 
 pub mod ask;
 pub mod attempt;

@@ -93,12 +93,12 @@ fn fuzz_what_travels_between_nodes() {
     coded::<Explanation>("explanation.hex");
     coded::<record::map::MapView>("map_view.hex");
     each(frozen("envelope.hex"), |bytes| {
-        if let Ok(envelope) = codec::decode::<Envelope>(bytes) {
+        if let Ok(envelope) = codec::plain::decode::<Envelope>(bytes) {
             let _checked = envelope.open().map(|payload| codec::decode::<Request>(payload));
         }
     });
     each(frozen("reply.hex"), |bytes| {
-        if let Ok(reply) = codec::decode::<Reply>(bytes) {
+        if let Ok(reply) = codec::plain::decode::<Reply>(bytes) {
             let _checked = reply.open();
         }
     });

@@ -4,7 +4,7 @@
 
 use crate::network::{Inconsistent, Network};
 use proto::Point;
-use proto::codec::{self, CodecError};
+use proto::codec::{CodecError, plain};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
@@ -28,7 +28,6 @@ pub enum FileError {
     /// The file cannot be opened, read or written.
     #[error("{path}: {source}", path = path.display())]
     Io {
-        /// The file.
         path: PathBuf,
         /// The system's error.
         source: std::io::Error,
@@ -36,13 +35,11 @@ pub enum FileError {
     /// The file has another format.
     #[error("{path} was not written by `hansom roads build`", path = path.display())]
     Foreign {
-        /// The file.
         path: PathBuf,
     },
     /// Another build wrote the file.
     #[error("{path} has version {found}, this build reads {VERSION}: run `hansom roads build` again", path = path.display())]
     Version {
-        /// The file.
         path: PathBuf,
         /// The version in the file.
         found: u32,
@@ -50,7 +47,6 @@ pub enum FileError {
     /// The file is damaged or incomplete.
     #[error("{path} is damaged ({what}): run `hansom roads build` again", path = path.display())]
     Damaged {
-        /// The file.
         path: PathBuf,
         /// What is damaged, and where.
         what: String,
@@ -113,18 +109,18 @@ fn write(network: &Network, out: &mut dyn Write) -> std::io::Result<()> {
         turns: count(head.len()),
         names: count(names.len()),
     };
-    frame(&codec::encode(&counts), out)?;
+    frame(&plain::encode(&counts), out)?;
     values(first_point, out)?;
     values(line, out)?;
     for numbers in [length_cm, edge_street, edge_ms, edge_of, first_out, head, turn_ms, order] {
         values(numbers, out)?;
     }
     values(street_name, out)?;
-    names.chunks(FRAME_NAMES).try_for_each(|some| frame(&codec::encode(&some), out))
+    names.chunks(FRAME_NAMES).try_for_each(|some| frame(&plain::encode(&some), out))
 }
 
 fn values<T: Serialize>(all: &[T], out: &mut dyn Write) -> std::io::Result<()> {
-    all.chunks(FRAME_VALUES).try_for_each(|some| frame(&codec::encode(&some), out))
+    all.chunks(FRAME_VALUES).try_for_each(|some| frame(&plain::encode(&some), out))
 }
 
 fn frame(bytes: &[u8], out: &mut dyn Write) -> std::io::Result<()> {
@@ -209,7 +205,7 @@ impl Frames<'_> {
         if crc32c::crc32c(&bytes) != checksum {
             return Err(self.damaged("a checksum is wrong"));
         }
-        let value = codec::decode(&bytes);
+        let value = plain::decode(&bytes);
         value.map_err(|error: CodecError| self.damaged(&error.to_string()))
     }
 

@@ -19,7 +19,7 @@ use cch::graph::Graph;
 use cch::{Cch, INF_WEIGHT, Metric, PathQuery};
 use proto::Point;
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// No node. It marks the parent of a root.
 const NONE: u32 = u32::MAX;
@@ -204,13 +204,13 @@ impl Hierarchy {
         sources: &[(u32, u32)],
         targets: &[u32],
     ) -> Vec<u32> {
-        let mut scratch = self.scratch().pop().unwrap_or_else(|| Scratch::of(&self.cch));
+        let mut scratch = self.scratch.lock().pop().unwrap_or_else(|| Scratch::of(&self.cch));
         let (out, back) = match direction {
             Direction::Out => (&times.out, &times.back),
             Direction::Into => (&times.back, &times.out),
         };
         let answer = scratch.run(&self.cch, (out, back), sources, targets);
-        let mut kept = self.scratch();
+        let mut kept = self.scratch.lock();
         if kept.len() < SCRATCH_MAX {
             kept.push(scratch);
         }
@@ -222,9 +222,6 @@ impl Hierarchy {
         PathQuery::new(&self.cch.view()).path(&times.metric.view(), from, to)
     }
 
-    fn scratch(&self) -> std::sync::MutexGuard<'_, Vec<Scratch>> {
-        self.scratch.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Scratch {

@@ -32,7 +32,6 @@ pub enum SnapError {
 /// A place on an edge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OnEdge {
-    /// The edge.
     pub(crate) edge: EdgeId,
     /// Position along the edge, in 65,536ths of its length.
     pub(crate) at: u32,

@@ -12,7 +12,6 @@ pub enum SourceError {
     /// The file cannot be opened or read.
     #[error("cannot read {path}: {source}", path = path.display())]
     Read {
-        /// The file.
         path: PathBuf,
         /// The system's error.
         source: std::io::Error,
@@ -20,7 +19,6 @@ pub enum SourceError {
     /// The file starts like PBF, but is damaged or uses an unsupported feature.
     #[error("cannot read {path} as PBF: {source}", path = path.display())]
     Pbf {
-        /// The file.
         path: PathBuf,
         /// The PBF reader's error.
         source: PbfError,
@@ -28,7 +26,6 @@ pub enum SourceError {
     /// The file starts like XML, but is not valid OSM XML.
     #[error("{path}, byte {at}: {problem}", path = path.display())]
     Xml {
-        /// The file.
         path: PathBuf,
         /// Position in the unpacked text, in bytes.
         at: u64,
@@ -38,7 +35,6 @@ pub enum SourceError {
     /// A table cannot be parsed.
     #[error("{path}: {source}", path = path.display())]
     Table {
-        /// The file.
         path: PathBuf,
         /// The parser's error, with its position.
         source: csv::Error,
@@ -46,7 +42,6 @@ pub enum SourceError {
     /// A table lacks a column.
     #[error("{path} has no column {wanted}", path = path.display())]
     NoColumn {
-        /// The file.
         path: PathBuf,
         /// Name of the missing column.
         wanted: String,
@@ -54,7 +49,6 @@ pub enum SourceError {
     /// A field of a table has an invalid value.
     #[error("{path}, line {line}, column {column}: {problem}", path = path.display())]
     Field {
-        /// The file.
         path: PathBuf,
         /// Number of the line, counted from 1 with the header.
         line: u64,
@@ -66,7 +60,6 @@ pub enum SourceError {
     /// A table has a header but no rows.
     #[error("{path} has no rows", path = path.display())]
     Empty {
-        /// The file.
         path: PathBuf,
     },
     /// The given files cannot be used together.

@@ -2,7 +2,7 @@
 //! affects every street, and an additional factor for each edge.
 
 use crate::network::{EdgeId, WHOLE};
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// The factor of an edge that takes the source's own time, in thousandths.
 const AS_BUILT: u16 = 1_000;
@@ -63,16 +63,12 @@ impl Observed {
         Self(Mutex::new(Factors { city: i64::from(AS_BUILT) * FINE, edges }))
     }
 
-    fn factors(&self) -> std::sync::MutexGuard<'_, Factors> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Learns from a drive over these edges, each with the driven part in 65,536ths. The drive took
     /// `took_ms`. By the source it takes `built_ms`.
     pub(crate) fn learn(&self, edges: &[(EdgeId, u32)], built_ms: u64, took_ms: u64) {
         let seen = (took_ms * 1_000 / built_ms.max(1)).clamp(*FACTOR.start(), *FACTOR.end());
         let seen = i64::try_from(seen).unwrap_or(i64::MAX / FINE);
-        let mut factors = self.factors();
+        let mut factors = self.0.lock();
         factors.city += (seen * FINE - factors.city) / CITY_GAIN;
         let beside = seen * FINE * i64::from(AS_BUILT) / factors.city.max(1);
         for (edge, parts) in edges {
@@ -85,7 +81,7 @@ impl Observed {
 
     /// Returns the times of all edges, corrected by the learned factors.
     pub(crate) fn applied(&self, edge_ms: &[u32]) -> Vec<u32> {
-        let factors = self.factors();
+        let factors = self.0.lock();
         let city = u64::try_from(factors.city / FINE).unwrap_or(u64::from(AS_BUILT));
         let times = edge_ms.iter().zip(&factors.edges);
         let scaled = times.map(|(ms, factor)| {

@@ -3,7 +3,7 @@
 
 use crate::client::Answer;
 use crate::nodes::{Cluster, eventually, hansom};
-use crate::people::{By, SQUARE};
+use crate::people::{AssignedRide, By, SQUARE};
 use crate::phone::Phone;
 use proto::api::BackupOrders;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use tempfile::TempDir;
 const REQUESTS_MAX: usize = 8;
 
 /// Creates seal keys. Returns their directory and the flag of the nodes.
-fn seal_keys() -> (TempDir, String) {
+pub(crate) fn seal_keys() -> (TempDir, String) {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("seal.json");
     let mut tool = hansom();
@@ -68,10 +68,7 @@ impl Copies {
 async fn a_ride_goes_on_after_all_nodes_have_lost_their_disks() {
     let (_directory, keys) = seal_keys();
     let mut cluster = Cluster::start(3, &[&keys]).await;
-    let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let ada = cluster.rider_at(2, "ada").await;
-    let booking = cluster.book(&ada, SQUARE).await;
-    let trip = cluster.accept(&dee).await;
+    let AssignedRide { driver: dee, rider: ada, booking, trip } = cluster.assigned_ride(2).await;
     let mut phone = Copies::default();
     for (done, next) in [(1, "arrive"), (2, "start")] {
         phone.back_up(&cluster, &dee).await;
@@ -104,10 +101,7 @@ async fn a_ride_goes_on_after_all_nodes_have_lost_their_disks() {
 async fn a_finished_ride_does_not_come_back() {
     let (_directory, keys) = seal_keys();
     let mut cluster = Cluster::start(3, &[&keys]).await;
-    let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let ada = cluster.rider_at(2, "ada").await;
-    cluster.book(&ada, SQUARE).await;
-    let trip = cluster.accept(&dee).await;
+    let AssignedRide { driver: dee, trip, .. } = cluster.assigned_ride(2).await;
     cluster.step(&dee, &trip, &["start"]).await;
     let mut phone = Copies::default();
     phone.back_up(&cluster, &dee).await;
@@ -131,10 +125,7 @@ async fn a_finished_ride_does_not_come_back() {
 async fn a_socket_that_was_open_before_tells_what_happens_to_a_ride_that_came_back() {
     let (_directory, keys) = seal_keys();
     let mut cluster = Cluster::start(1, &[&keys]).await;
-    let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let ada = cluster.rider_at(1, "ada").await;
-    cluster.book(&ada, SQUARE).await;
-    let trip = cluster.accept(&dee).await;
+    let AssignedRide { driver: dee, rider: ada, trip, .. } = cluster.assigned_ride(1).await;
     let mut copies = Copies::default();
     copies.back_up(&cluster, &dee).await;
 

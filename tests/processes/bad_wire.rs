@@ -17,6 +17,7 @@ use node::random::SeededRandom;
 use proto::envelope::{Envelope, FRAME_MAX, Route, Subject};
 use proto::{Code, DriverId, NodeId, Slot};
 use serde_json::{Value, json};
+use sim_harness::nodes::process::KillOnDrop;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -302,7 +303,7 @@ async fn strangers_to_the_gossip_are_not_heard() {
     command.args(["node", "--http", &http.to_string(), "--peer", &free_address().to_string()]);
     command.args(["--seeds", &cluster.peer(1).to_string()]).arg("--data-dir").arg(directory.path());
     command.env("HANSOM_CLUSTER_KEY", "another secret, as long as it");
-    let mut keyless = command.stderr(std::process::Stdio::null()).spawn().unwrap();
+    let keyless = KillOnDrop(command.stderr(std::process::Stdio::null()).spawn().unwrap());
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let url = format!("http://{http}/v1/riders");
     let refused = eventually("the keyless node answers", async || {
@@ -322,10 +323,9 @@ async fn strangers_to_the_gossip_are_not_heard() {
         sleep(Duration::from_millis(50)).await;
     }
     let ready = client.get(format!("http://{http}/readyz")).send().await.unwrap();
-    keyless.kill().unwrap();
-    keyless.wait().unwrap();
+    drop(keyless);
     assert_eq!((refused, ready.status().as_u16()), (503, 503));
-    let log = std::fs::read_to_string(cluster.log(1)).unwrap();
+    let log = cluster.read_log(1);
     assert_eq!(log.matches("dropping gossip that does not open").count(), 1, "{log}");
     cluster.all_serve_all(&riders).await;
 }

@@ -4,7 +4,7 @@
 use crate::client_cli::Background;
 use crate::nodes::{eventually, hansom};
 use crate::test_lock::Turn;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 fn bench(flags: &[&str]) -> Value {
     let _turn = Turn::beside();
@@ -78,20 +78,14 @@ fn searches_find_the_nearest_also_while_positions_go_in() {
 }
 
 #[test]
-fn the_policy_of_a_booking_is_found_among_the_most_rules() {
-    let found = bench(&["policy"])["median"].clone();
-    assert_eq!(found["rules"], 128);
-    assert!(figure(&found, "sets") > 4.0 && figure(&found, "p99_us") > 0.0, "{found}");
-}
-
-#[test]
 fn a_plot_that_cannot_be_written_costs_no_figures() {
     let _turn = Turn::beside();
     let mut command = hansom();
-    command.args(["bench", "policy", "--runs", "1", "--plot", "/dev/null/below.svg"]);
+    command.args(["bench", "ingest", "--drivers", "10", "--seconds", "1", "--warm", "1"]);
+    command.args(["--rate", "1000", "--runs", "1", "--plot", "/dev/null/below.svg"]);
     let output = command.output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.code() == Some(1) && said.contains("p99 us"), "{said}");
+    assert!(output.status.code() == Some(1) && said.contains("p99 ms"), "{said}");
 }
 
 #[tokio::test]
@@ -105,26 +99,4 @@ async fn an_interrupted_bench_leaves_no_files_on_the_disk() {
     eventually("the bench has created files", async || (files() > 0).then_some(())).await;
     let (status, _, talk) = bench.interrupted().await;
     assert_eq!((status, files()), (1, 0), "{talk}");
-}
-
-#[test]
-fn an_open_map_is_measured_beside_a_closed_one() {
-    let said =
-        bench(&["live", "--drivers", "300", "--nodes", "2", "--seconds", "2", "--turns", "1"]);
-    let report = &said["median"];
-    // A car that moves to another node's cells may be missing for a moment.
-    assert!((290.0..=300.0).contains(&figure(report, "shown")), "{report}");
-    assert!(figure(report, "events_per_s") > 0.0 && figure(report, "kb_per_s") > 0.0, "{report}");
-    assert!(figure(report, "open_pct") > 0.0, "{report}");
-}
-
-#[test]
-fn emergencies_are_measured_beside_ride_requests() {
-    let flags = ["--incidents", "5", "--pairs", "1", "--seconds", "2", "--restarts", "1"];
-    let said = bench(&[&["incidents"], &flags[..]].concat());
-    let report = &said["median"];
-    assert!(figure(report, "with_p99_ms") > 0.0 && figure(report, "ratio") > 0.0, "{report}");
-    assert_eq!((&report["positions"], &report["missing"]), (&json!(20), &json!(0)), "{report}");
-    let accepts = figure(report, "accepts_after_ms");
-    assert!(accepts > 0.0 && accepts < figure(report, "ready_after_ms"), "{report}");
 }

@@ -2,7 +2,7 @@
 
 use crate::configuration::run;
 use crate::nodes::{ALL_PARTITIONS, Cluster, eventually, hansom, note_seen, within};
-use crate::people::SQUARE;
+use crate::people::AssignedRide;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ impl Cluster {
         eventually(&format!("node {node} waits, and says: {words}"), async || {
             let ready = self.ask(node, "GET /readyz").try_send().await?;
             note_seen(&ready.text);
-            let log = std::fs::read_to_string(self.log(node)).unwrap();
+            let log = self.read_log(node);
             (ready.status == 503 && ready.text.contains(words) && log.contains(words)).then_some(())
         })
         .await;
@@ -62,18 +62,14 @@ impl Cluster {
     async fn gauge(&self, name: &str) -> u64 {
         let mut sum = 0;
         for node in self.running() {
-            let metrics = self.get(node, "/metrics").await.expect(200).text;
-            let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-            sum += value.unwrap().parse::<u64>().unwrap();
+            sum += self.metric(node, name).await;
         }
         sum
     }
 
     /// Takes a ride to its end. Returns the path of its trip.
     async fn finished_ride(&self) -> String {
-        let driver = self.free_driver_at(1, "dee", SQUARE).await;
-        self.book(&self.rider_at(1, "ada").await, SQUARE).await;
-        let trip = self.accept(&driver).await;
+        let AssignedRide { driver, trip, .. } = self.assigned_ride(1).await;
         self.step(&driver, &trip, &["arrive", "start", "end"]).await;
         format!("/v1/trips/{trip}")
     }

@@ -119,7 +119,7 @@ async fn a_drivers_web_app_sends_its_token_as_a_subprotocol_and_no_log_has_it() 
     let hello: Value = serde_json::from_str(hello.to_text().unwrap()).unwrap();
     assert_eq!((&hello["type"], &hello["driver_id"]), (&json!("hello"), &json!(driver)));
     for node in cluster.running() {
-        let log = std::fs::read_to_string(cluster.log(node)).unwrap();
+        let log = cluster.read_log(node);
         assert!(log.contains("serving"), "the log of node {node} is empty");
         for token in [&token, &other] {
             assert!(!log.contains(token.as_str()), "node {node} has logged a token");

@@ -108,13 +108,11 @@ async fn with_copies_nobody_is_out_of_sight_while_the_owner_stands_still() {
     }
     rank.cluster.resume(owner);
     assert_eq!(looks, [(CARS, true); 12], "before and after the failure was detected");
-    let mut won = 0.0;
+    let mut won = 0;
     for node in others {
-        let metrics = rank.cluster.get(node, "/metrics").await.expect(200).text;
-        let line = metrics.lines().find(|line| line.starts_with("hansom_hedges_won_total"));
-        won += line.and_then(|line| line.split(' ').nth(1)?.parse::<f64>().ok()).unwrap();
+        won += rank.cluster.metric(node, "hansom_hedges_won_total").await;
     }
-    assert!(won >= 1.0, "{won} were answered by copies");
+    assert!(won >= 1, "{won} were answered by copies");
 }
 
 #[tokio::test]

@@ -2,20 +2,16 @@
 //! report with the verdict GREEN. The speed of takeovers is not checked, since the machine does
 //! other work.
 
-use crate::nodes::{deaf, hansom};
+use crate::nodes::{hansom, hansom_with_timeout};
 use crate::test_lock::Turn;
 use serde_json::Value;
 use std::path::Path;
 
-/// Timeout in seconds, far longer than a run takes. `timeout` then ends the command with SIGTERM,
-/// and its nodes with it.
-const WITHIN_S: &str = "900";
-
 /// Runs `hansom chaos`. Returns its report and its error output.
 fn chaos(flags: &[&str], report: &Path) -> (Value, String) {
     let _turn = Turn::beside();
-    let mut command = deaf(Path::new("timeout"));
-    command.args(["-k", "5", WITHIN_S, env!("CARGO_BIN_EXE_hansom"), "chaos"]);
+    let mut command = hansom_with_timeout();
+    command.arg("chaos");
     command.args("--nodes 3 --partitions 8 --rate 60 --riders 20 --cars 20".split(' '));
     command.args(flags).arg("--report").arg(report);
     let output = command.output().unwrap();

@@ -6,7 +6,8 @@ use crate::nodes::{Cluster, WITHIN, eventually, free_address, hansom, note_seen}
 use crate::tokens::{self, Issuer};
 use proto::{DriverId, RiderId};
 use serde_json::Value;
-use std::process::{Child, Command, Stdio};
+use sim_harness::nodes::process::KillOnDrop;
+use std::process::{Command, Stdio};
 use tempfile::NamedTempFile;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
@@ -52,7 +53,7 @@ async fn fails(cluster: &Cluster, arguments: &str, status: i32) -> String {
 /// A command in the background, which ends with the test. Its output goes to files, so that no full
 /// pipe stops it.
 pub(crate) struct Background {
-    child: Child,
+    child: KillOnDrop,
     out: NamedTempFile,
     talk: NamedTempFile,
 }
@@ -75,7 +76,7 @@ impl Background {
     fn spawn(mut command: Command, out: NamedTempFile, stdout: impl Into<Stdio>) -> Self {
         let talk = NamedTempFile::new().unwrap();
         command.stdout(stdout).stderr(talk.reopen().unwrap());
-        Self { child: command.spawn().unwrap(), out, talk }
+        Self { child: KillOnDrop(command.spawn().unwrap()), out, talk }
     }
 
     /// Waits until the output has all these words, in this order.
@@ -92,8 +93,7 @@ impl Background {
     /// Sends SIGINT and waits for the end. Returns the exit status, the output and the error
     /// output.
     pub(crate) async fn interrupted(&mut self) -> (i32, String, String) {
-        let pid = self.child.id().to_string();
-        crate::nodes::send(pid.parse().unwrap(), rustix::process::Signal::INT);
+        assert!(self.child.signal(rustix::process::Signal::INT));
         self.ended().await
     }
 
@@ -101,13 +101,6 @@ impl Background {
         let status = eventually("the command ends", async || self.child.try_wait().unwrap()).await;
         let text = |file: &NamedTempFile| std::fs::read_to_string(file.path()).unwrap();
         (status.code().unwrap(), text(&self.out), text(&self.talk))
-    }
-}
-
-impl Drop for Background {
-    fn drop(&mut self) {
-        let _ended_already = self.child.kill();
-        let _reaped = self.child.wait();
     }
 }
 

@@ -1,14 +1,9 @@
 //! `hansom demo --regions 2` with few cars: a region loses all disks, and the other one restores
 //! the trips from the drivers' phones.
 
-use crate::nodes::{deaf, hansom};
+use crate::nodes::{hansom, hansom_with_timeout};
 use crate::test_lock::Turn;
 use serde_json::Value;
-use std::path::Path;
-
-/// Timeout in seconds, far longer than the run takes. `timeout` then ends the command with SIGTERM,
-/// and its nodes with it.
-const WITHIN_S: &str = "900";
 
 fn count(figures: &Value, name: &str) -> u64 {
     figures[name].as_u64().unwrap_or_else(|| panic!("no `{name}` in {figures}"))
@@ -20,8 +15,8 @@ fn demo(flags: &str) -> Value {
     let file = directory.path().join("report.json");
     // Six nodes run at once.
     let _turn = Turn::alone();
-    let mut command = deaf(Path::new("timeout"));
-    command.args(["-k", "5", WITHIN_S, env!("CARGO_BIN_EXE_hansom"), "demo", "--regions", "2"]);
+    let mut command = hansom_with_timeout();
+    command.args(["demo", "--regions", "2"]);
     command.args("--speed 40 --no-page --bookings 60 --fleet-size 60".split(' '));
     command.args(flags.split(' '));
     let output = command.arg("--json").arg(&file).output().unwrap();

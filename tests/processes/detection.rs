@@ -2,8 +2,8 @@
 //! loaded machine does not fail the test. The figure in the documents is from a quiet machine:
 //! `HANSOM_KILLS=10 cargo test --release --test processes -- --nocapture sigkill`
 
-use crate::nodes::Cluster;
-use std::time::{Duration, Instant};
+use crate::nodes::{Cluster, now};
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 const NODES: u64 = 5;
@@ -12,11 +12,6 @@ const KILLS: usize = 3;
 const POLL: Duration = Duration::from_millis(10);
 /// Longest time until a kill is detected.
 const WITHIN: Duration = Duration::from_secs(10);
-
-#[expect(clippy::disallowed_methods, reason = "the test measures real time")]
-fn now() -> Instant {
-    Instant::now()
-}
 
 #[tokio::test]
 async fn a_sigkill_is_seen_by_all_others() {

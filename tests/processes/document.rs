@@ -5,7 +5,8 @@ use jsonschema::Validator;
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock};
+use parking_lot::Mutex;
 
 type Validators = BTreeMap<(String, u16), Option<Arc<Validator>>>;
 
@@ -27,7 +28,7 @@ fn template(path: &str) -> Option<&'static str> {
 
 fn validator(template: &str, method: &Method, status: u16) -> Option<Arc<Validator>> {
     let key = (format!("{method} {template}"), status);
-    let mut known = VALIDATORS.lock().unwrap();
+    let mut known = VALIDATORS.lock();
     let made = known.entry(key).or_insert_with(|| {
         let operation = &DOCUMENT["paths"][template][method.as_str().to_lowercase()];
         let content = operation["responses"][status.to_string()]["content"].as_object()?;

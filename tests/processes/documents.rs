@@ -4,11 +4,11 @@
 
 use crate::client::Answer;
 use crate::configuration::run;
-use crate::nodes::{Cluster, eventually, hansom, within};
+use crate::nodes::{Cluster, eventually, hansom, now, within};
 use crate::tokens::{self, Issuer};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The time within which a version must be on all nodes. The target is two seconds. This bound is
 /// loose, so that a loaded machine does not fail the test.
@@ -181,11 +181,6 @@ async fn documents_are_set_from_a_file_and_restored_and_features_are_switched() 
         let (status, _, talk) = tool(&format!("off {wrong}")).await;
         assert!(status == 1 && talk.contains(known), "{talk}");
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "the test measures real time")]
-fn now() -> Instant {
-    Instant::now()
 }
 
 #[expect(clippy::print_stdout, reason = "prints the measurements")]

@@ -3,7 +3,7 @@
 use crate::nodes::{Cluster, eventually, free_address, hansom};
 use reqwest::Client;
 use serde_json::{Value, json};
-use std::process::Child;
+use sim_harness::nodes::process::KillOnDrop;
 use tempfile::NamedTempFile;
 
 /// Returns the number of an object, with which its id ends. The service counts all objects that it
@@ -15,18 +15,11 @@ fn number(id: &Value) -> Option<u32> {
 
 /// A running emulator. Dropping it stops the process.
 pub(crate) struct Emulator {
-    child: Child,
+    _child: KillOnDrop,
     url: String,
     /// The file for `--payments`, which the emulator prints.
     file: NamedTempFile,
     client: Client,
-}
-
-impl Drop for Emulator {
-    fn drop(&mut self) {
-        let _ended = self.child.kill();
-        let _ended = self.child.wait();
-    }
 }
 
 impl Emulator {
@@ -44,9 +37,9 @@ impl Emulator {
         if !nodes.is_empty() {
             command.args(["--node", &nodes.join(",")]);
         }
-        let child = command.stdout(file.reopen().unwrap()).spawn().unwrap();
+        let child = KillOnDrop(command.stdout(file.reopen().unwrap()).spawn().unwrap());
         let client = Client::builder().no_proxy().build().unwrap();
-        let emulator = Self { child, url: format!("http://{address}"), file, client };
+        let emulator = Self { _child: child, url: format!("http://{address}"), file, client };
         eventually("the emulator has printed its settings", async || {
             let text = std::fs::read_to_string(emulator.file()).unwrap();
             serde_json::from_str::<Value>(&text).ok()

@@ -8,7 +8,8 @@ use futures_util::future::join_all;
 use proto::{DriverId, RiderId};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -161,7 +162,7 @@ fn watch(mut phone: Phone, seen: Arc<Mutex<Watch>>) -> JoinHandle<()> {
             let Some(message) = phone.hear_within(Duration::from_secs(120)).await else { return };
             if message["type"] == "offer" {
                 let booking = message["booking_id"].as_str().unwrap().to_owned();
-                let mut seen = seen.lock().unwrap();
+                let mut seen = seen.lock();
                 seen.shown += 1;
                 if seen.called_off.contains(&booking) {
                     seen.late.push(booking);
@@ -214,7 +215,7 @@ async fn after_a_cancel_is_acknowledged_no_phone_is_shown_an_offer_of_the_bookin
         phones_have_read().await;
         if is_in_time {
             in_time += usize::from(!offers.is_empty());
-            seen.lock().unwrap().called_off.insert(booking.clone());
+            seen.lock().called_off.insert(booking.clone());
         }
         let before = async |driver: &String| {
             let path = format!("/v1/drivers/{driver}/offers");
@@ -226,7 +227,7 @@ async fn after_a_cancel_is_acknowledged_no_phone_is_shown_an_offer_of_the_bookin
     }
     sleep(Duration::from_millis(500)).await;
     watchers.iter().for_each(JoinHandle::abort);
-    let seen = seen.lock().unwrap();
+    let seen = seen.lock();
     println!("{out} of {ROUNDS} were cancelled with open offers, {} offers shown", seen.shown);
     println!("{in_time} of these were cancelled before the cluster gave up any push");
     assert!(out > 10 && seen.shown > 10, "{out} rounds with offers, {} shown", seen.shown);

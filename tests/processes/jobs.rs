@@ -64,10 +64,8 @@ async fn a_dispatcher_support_and_an_accountant_need_no_rights_of_an_operator() 
     // The log says who has changed what, under the trace id of the response.
     let is_it =
         |line: &&str| line.contains(paid.header("x-trace-id")) && line.contains("accountant@");
-    eventually("the change is logged", async || {
-        std::fs::read_to_string(cluster.log(1)).unwrap().lines().find(is_it).map(drop)
-    })
-    .await;
+    eventually("the change is logged", async || cluster.read_log(1).lines().find(is_it).map(drop))
+        .await;
 
     let change = json!({ "version": 1, "set": { "offer_ttl_ms": 9_000 } });
     for who in [&dispatcher, &support, &accountant] {

@@ -2,12 +2,12 @@
 //! a restart.
 
 use crate::nodes::Cluster;
-use crate::people::{By, SQUARE, north_of};
+use crate::people::{AssignedRide, By, SQUARE, north_of};
 use crate::phone::Phone;
 use serde_json::{Value, json};
 
 /// Returns the durable part of an answer. The position of a car is not durable.
-fn record(answer: &Value) -> Value {
+pub(crate) fn record(answer: &Value) -> Value {
     let mut answer = answer.clone();
     if let Some(fields) = answer.as_object_mut() {
         fields.retain(|name, _| !["current_location", "eta_sec"].contains(&name.as_str()));
@@ -155,10 +155,7 @@ async fn a_search_goes_on_after_the_node_that_ran_it_has_come_back() {
 #[tokio::test]
 async fn a_cluster_that_lost_all_its_nodes_at_once_comes_back_whole() {
     let mut cluster = Cluster::start(3, &[]).await;
-    let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let rider = cluster.rider_at(2, "ada").await;
-    let booking = cluster.book(&rider, SQUARE).await;
-    let trip = cluster.accept(&driver).await;
+    let AssignedRide { driver, rider, booking, trip } = cluster.assigned_ride(2).await;
     cluster.step(&driver, &trip, &["arrive", "start"]).await;
     let paths = [
         format!("/v1/riders/{rider}"),
@@ -168,14 +165,7 @@ async fn a_cluster_that_lost_all_its_nodes_at_once_comes_back_whole() {
     ];
     let acked = read(&cluster, &paths).await;
     for round in 0..2 {
-        for node in 1..=3 {
-            cluster.kill(node);
-        }
-        for node in 1..=3 {
-            cluster.spawn(node);
-        }
-        cluster.settled().await;
-        cluster.serving().await;
+        cluster.kill_and_restart_all().await;
         assert_eq!(read(&cluster, &paths).await, acked, "in round {round}");
     }
     cluster.step(&driver, &trip, &["end"]).await;
@@ -194,7 +184,7 @@ async fn a_node_that_is_told_to_stop_hands_over_says_goodbye_and_comes_back() {
     cluster.spread().await;
     let led = cluster.leads().await[&2];
     cluster.stop(2).await;
-    let log = std::fs::read_to_string(cluster.log(2)).unwrap();
+    let log = cluster.read_log(2);
     let (_, since_signal) = log.split_once("stopping").unwrap();
     assert_eq!(since_signal.matches("leadership handed over").count(), led, "{log}");
     assert_eq!(phone.closed_with().await.map(|(code, _)| code), Some(1001));

@@ -1,7 +1,7 @@
 //! Operators find rides in lists, and offer a booking to a driver of their choice.
 
 use crate::nodes::{Cluster, eventually};
-use crate::people::{By, SQUARE, north_of};
+use crate::people::{AssignedRide, By, SQUARE, north_of};
 use crate::phone::Phone;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -50,10 +50,7 @@ fn ids(bookings: &[Value]) -> BTreeSet<String> {
 #[tokio::test]
 async fn an_operator_finds_a_ride_and_offers_a_waiting_booking_to_a_driver_far_away() {
     let cluster = Cluster::start(3, &[]).await;
-    let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let ada = cluster.rider_at(2, "ada").await;
-    let ride = cluster.book(&ada, SQUARE).await;
-    let trip = cluster.accept(&driver).await;
+    let AssignedRide { driver, booking: ride, trip, .. } = cluster.assigned_ride(2).await;
     let assigned = all(&cluster, "trips", "state=DRIVER_ASSIGNED").await;
     assert_eq!(assigned.len(), 1, "{assigned:?}");
     let row = &assigned[0];

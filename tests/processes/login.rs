@@ -5,11 +5,11 @@ use crate::client::Answer;
 use crate::nodes::{Cluster, eventually, free_address, hansom};
 use crate::people::now_ms;
 use crate::phone::Phone;
+use crate::tokens::authorization;
 use axum::Router;
 use axum::routing::get;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use proto::RiderId;
-use reqwest::header::AUTHORIZATION;
 use serde_json::json;
 use std::net::SocketAddr;
 use tokio::net::TcpListener;
@@ -92,8 +92,7 @@ async fn people_log_in_at_an_issuer_that_rotates_its_keys_goes_away_and_comes_ba
     let own = format!("--auth-issuer={ISSUER}");
     let roles = "--auth-roles=rider,driver,operator";
     let flags = [&*keys, &*audience, &*own, &*role, roles, "--auth-role-default=rider"];
-    let operator = format!("Bearer {}", FIRST.sign(Some("operator"), "auth0|0"));
-    let headers = [(AUTHORIZATION, operator.parse().unwrap())].into_iter().collect();
+    let headers = authorization(&FIRST.sign(Some("operator"), "auth0|0"));
     let mut cluster = Cluster::start_for(1, &flags, headers).await;
 
     // The id of a rider is the hash of their subject.
@@ -121,10 +120,7 @@ async fn people_log_in_at_an_issuer_that_rotates_its_keys_goes_away_and_comes_ba
         rider(&cluster, ADA, token).await.problem(404, "RIDER_NOT_FOUND");
     }
     eventually("the age of the keys is a metric", async || {
-        let metrics = cluster.get(1, "/metrics").await.expect(200).text;
-        let age =
-            metrics.lines().find_map(|line| line.strip_prefix("hansom_token_keys_age_seconds "));
-        (age.unwrap().parse::<u64>().unwrap() > 0).then_some(())
+        (cluster.metric(1, "hansom_token_keys_age_seconds").await > 0).then_some(())
     })
     .await;
 

@@ -75,6 +75,7 @@ mod skip;
 mod sos;
 mod sos_delivery;
 mod splits;
+mod stored_data;
 mod strangers;
 mod stream_failover;
 mod streams;

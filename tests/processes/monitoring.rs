@@ -1,14 +1,15 @@
 //! The metrics and the dashboard of `docs/monitoring`, with a real Prometheus.
 
 use crate::nodes::{Cluster, eventually, free_address};
-use crate::people::SQUARE;
+use crate::people::AssignedRide;
 use crate::skip::{PROMETHEUS, has};
 use reqwest::Url;
 use reqwest::header::{HeaderName, HeaderValue};
 use serde_json::{Value, json};
+use sim_harness::nodes::process::KillOnDrop;
 use std::io::Write as _;
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -16,7 +17,7 @@ const DASHBOARD: &str = include_str!("../../docs/monitoring/dashboard.json");
 
 /// A Prometheus that reads the nodes once a second.
 struct Prometheus {
-    child: Child,
+    _child: KillOnDrop,
     at: SocketAddr,
     _directory: tempfile::TempDir,
 }
@@ -41,7 +42,7 @@ impl Prometheus {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        Self { child, at, _directory: directory }
+        Self { _child: KillOnDrop(child), at, _directory: directory }
     }
 
     /// Returns the results of a query. `None` if Prometheus does not answer yet.
@@ -52,13 +53,6 @@ impl Prometheus {
         let answer: Value = client.get(url).send().await.ok()?.json().await.ok()?;
         assert_ne!(answer["status"], "error", "{query}: {answer}");
         answer["data"]["result"].as_array().cloned()
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ended_already = self.child.kill();
-        let _reaped = self.child.wait();
     }
 }
 
@@ -89,10 +83,7 @@ async fn prometheus_accepts_the_names_and_every_panel_has_data_after_a_ride() {
     let headers = [(version, HeaderValue::from_static("rider/1.0"))].into_iter().collect();
     let cluster = Cluster::start_for(3, &[], headers).await;
     let prometheus = Prometheus::watch(&cluster);
-    let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let rider = cluster.rider_at(2, "ada").await;
-    cluster.book(&rider, SQUARE).await;
-    let trip = cluster.accept(&driver).await;
+    let AssignedRide { driver, trip, .. } = cluster.assigned_ride(2).await;
     cluster.step(&driver, &trip, &["start", "end"]).await;
 
     let text = cluster.get(1, "/metrics").await.expect(200).text;

@@ -1,5 +1,6 @@
 //! Node processes. Tests start them, kill them with SIGKILL, pause them, and start them again on
-//! the same disk or on an empty one. No process is left behind.
+//! the same disk or on an empty one. No process is left behind. Each node is a [`Node`] of the
+//! harness, as in the demo. This module adds the waits and the checks that only tests need.
 
 use crate::client::{Answer, Ask};
 use crate::replicas::{Partition, compare_at_end};
@@ -7,17 +8,18 @@ use crate::test_lock::Turn;
 use futures_util::FutureExt as _;
 use proto::RiderId;
 use reqwest::header::HeaderMap;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::Value;
+use sim_harness::nodes::ports;
+use sim_harness::nodes::process::{KillOnDrop, Node, Place, Plan, seed_flag};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::OpenOptions;
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::Duration;
+use std::process::{Command, ExitStatus, Stdio};
+use parking_lot::Mutex;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
@@ -32,13 +34,11 @@ pub(crate) const WITHIN: Duration = Duration::from_secs(40);
 
 const HANSOM: &str = env!("CARGO_BIN_EXE_hansom");
 
-/// Where the search for free ports continues. The ports are below the range of outgoing
-/// connections, so that no client takes the port of a node that is down.
-static NEXT_PORT: AtomicU16 = AtomicU16::new(0);
-const FIRST_PORT: u16 = 12_000;
-/// The ports above are for nodes that commands such as `hansom bench` start. They might take the
-/// port of a test's node that is down.
-const PORTS: u16 = 10_000;
+/// The addresses that tests have been given, so that no two get the same.
+static TAKEN: Mutex<Vec<SocketAddr>> = Mutex::new(Vec::new());
+/// Tests use 10,000 ports from here on. The ports above are for nodes that commands such as `hansom
+/// bench` start, which would otherwise take the port of a test's node that is down.
+const FIRST_PORT: u32 = 12_000;
 /// Number of ids that are read to check that all data is served. It is enough to reach partitions
 /// of each node.
 const PROBES: u64 = 12;
@@ -87,22 +87,28 @@ pub(crate) async fn within<T>(
 
 /// Returns a loopback address that was free a moment ago, for TCP and UDP.
 pub(crate) fn free_address() -> SocketAddr {
-    let start = u16::try_from(std::process::id() % u32::from(PORTS)).unwrap();
-    for _ in 0..PORTS {
-        let step = NEXT_PORT.fetch_add(1, Ordering::Relaxed);
-        let offset = (u32::from(start) * 7 + u32::from(step)) % u32::from(PORTS);
-        let port = FIRST_PORT + u16::try_from(offset).unwrap();
-        let address = SocketAddr::from(([127, 0, 0, 1], port));
-        if TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok() {
-            return address;
-        }
-    }
-    panic!("no free port on loopback");
+    let mut taken = TAKEN.lock();
+    let address = ports::free_from(FIRST_PORT, &taken).expect("a free port on loopback");
+    taken.push(address);
+    address
+}
+
+#[expect(clippy::disallowed_methods, reason = "some tests measure real time")]
+pub(crate) fn now() -> Instant {
+    Instant::now()
 }
 
 /// Returns the built binary, without the variables that the developer's shell has set.
 pub(crate) fn hansom() -> Command {
     deaf(Path::new(HANSOM))
+}
+
+/// The same for a command that starts nodes itself. After 900 s, far longer than a run takes,
+/// `timeout` ends the command with SIGTERM, and its nodes with it.
+pub(crate) fn hansom_with_timeout() -> Command {
+    let mut command = deaf(Path::new("timeout"));
+    command.args(["-k", "5", "900", HANSOM]);
+    command
 }
 
 pub(crate) fn deaf(binary: &Path) -> Command {
@@ -114,39 +120,23 @@ pub(crate) fn deaf(binary: &Path) -> Command {
     command
 }
 
-/// Sends a signal to a process that runs.
-pub(crate) fn send(process: u32, signal: Signal) {
-    kill_process(Pid::from_raw(process.try_into().unwrap()).unwrap(), signal).unwrap();
+/// Creates a node on free ports, which is not started yet. Its first id names its files for ever.
+fn new_node(id: u64, directory: &Path) -> Node {
+    let [http, peer, edge, sos] = std::array::from_fn(|_| free_address());
+    let place = Place { http, peer, advertised: None, edge, sos, data: None };
+    Node::at(id.try_into().unwrap(), place, directory)
 }
 
-struct Node {
-    http: SocketAddr,
-    edge: SocketAddr,
-    sos: SocketAddr,
-    peer: SocketAddr,
-    /// Its first id, which names its directory and its log.
-    machine: u64,
-    /// The flags by which it finds the others, and others that only it has.
-    own_flags: Vec<String>,
-    /// The build that it runs.
-    binary: PathBuf,
-    child: Option<Child>,
-}
-
-impl Node {
-    /// Creates a node of this build, which is not started yet.
-    fn new(machine: u64, peer: SocketAddr, own_flags: Vec<String>) -> Self {
-        let http = free_address();
-        let edge = free_address();
-        let sos = free_address();
-        Self { http, edge, sos, peer, machine, own_flags, binary: HANSOM.into(), child: None }
-    }
+fn owned(flags: &[&str]) -> Vec<String> {
+    flags.iter().map(|flag| (*flag).to_owned()).collect()
 }
 
 /// Node processes, by number.
 pub(crate) struct Cluster {
     nodes: BTreeMap<u64, Node>,
-    flags: Vec<String>,
+    plan: Plan,
+    /// The builds of nodes that do not run the plan's program.
+    installed: BTreeMap<u64, PathBuf>,
     client: reqwest::Client,
     turn: Cell<usize>,
     /// Nodes that ended by themselves, as expected.
@@ -197,14 +187,23 @@ impl Cluster {
     }
 
     fn prepare(turn: Turn, count: u64, flags: &[&str], headers: HeaderMap) -> Self {
-        let peers: Vec<SocketAddr> = (0..count).map(|_| free_address()).collect();
-        let seeds: Vec<String> = peers.iter().map(ToString::to_string).collect();
-        let own = vec![format!("--seeds={}", seeds.join(","))];
+        let directory = tempfile::tempdir().unwrap();
+        let mut nodes: Vec<Node> = (1..=count).map(|id| new_node(id, directory.path())).collect();
         // The first nodes get their ids in the order of the list.
-        let nodes = (1..).zip(peers).map(|(id, peer)| (id, Node::new(id, peer, own.clone())));
+        let seeds = seed_flag(&nodes);
+        nodes.iter_mut().for_each(|node| node.own_flags.clone_from(&seeds));
+        let plan = Plan {
+            program: HANSOM.into(),
+            nodes: nodes.len(),
+            directory: directory.path().into(),
+            flags: owned(flags),
+            key: SECRET.into(),
+            edge: true,
+        };
         Self {
-            nodes: nodes.collect(),
-            flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
+            nodes: (1..).zip(nodes).collect(),
+            plan,
+            installed: BTreeMap::new(),
             client: reqwest::Client::builder()
                 .no_proxy()
                 .default_headers(headers)
@@ -213,7 +212,7 @@ impl Cluster {
                 .unwrap(),
             turn: Cell::new(0),
             ended: BTreeSet::new(),
-            directory: tempfile::tempdir().unwrap(),
+            directory,
             _turn: turn,
         }
     }
@@ -225,7 +224,7 @@ impl Cluster {
     /// Prepares one more node with these flags of its own. Returns the id that it gets if it joins.
     pub(crate) fn add(&mut self, own: &[&str]) -> u64 {
         let id = self.next_id();
-        self.nodes.insert(id, Node::new(id, free_address(), Vec::new()));
+        self.nodes.insert(id, new_node(id, self.directory.path()));
         self.set_own_flags(id, own);
         id
     }
@@ -252,50 +251,33 @@ impl Cluster {
 
     /// Replaces the flags that only this node has, such as its seeds, from its next start on.
     pub(crate) fn set_own_flags(&mut self, id: u64, own: &[&str]) {
-        self.nodes.get_mut(&id).unwrap().own_flags =
-            own.iter().map(|it| (*it).to_owned()).collect();
+        self.nodes.get_mut(&id).unwrap().own_flags = owned(own);
     }
 
     /// Gives a node another port for peers, from its next start on.
     pub(crate) fn move_peer(&mut self, id: u64) {
-        self.nodes.get_mut(&id).unwrap().peer = free_address();
+        self.nodes.get_mut(&id).unwrap().place.peer = free_address();
     }
 
     /// Starts a process that is down, without waiting for it.
     pub(crate) fn spawn(&mut self, id: u64) {
-        let log = OpenOptions::new().create(true).append(true).open(self.log(id)).unwrap();
-        let data = self.data(id);
         let node = self.nodes.get_mut(&id).unwrap();
         assert!(node.child.is_none(), "node {id} runs already");
-        let child = deaf(&node.binary)
-            .arg("node")
-            .args(["--http", &node.http.to_string(), "--edge", &node.edge.to_string()])
-            .args(["--peer", &node.peer.to_string(), "--sos", &node.sos.to_string()])
-            .args(&node.own_flags)
-            .arg("--data-dir")
-            .arg(data)
-            .args(&self.flags)
-            .env("HANSOM_CLUSTER_KEY", SECRET)
-            .env("HANSOM_FRESH_MS", FRESH_MS)
-            .env("HANSOM_PARTITIONS", PARTITIONS.to_string())
-            // No earlier cluster knows the addresses of a test.
-            .env("HANSOM_BOOTSTRAP_WAIT_MS", "0")
-            .stdout(log.try_clone().unwrap())
-            .stderr(log)
-            .spawn();
-        node.child = Some(child.unwrap());
+        let mut command = deaf(self.installed.get(&id).unwrap_or(&self.plan.program));
+        command.env("HANSOM_FRESH_MS", FRESH_MS).env("HANSOM_PARTITIONS", PARTITIONS.to_string());
+        node.spawn(command, &self.plan).unwrap();
     }
 
     /// Installs another build on a node, from its next start on.
     pub(crate) fn install(&mut self, id: u64, binary: &Path) {
-        self.nodes.get_mut(&id).unwrap().binary = binary.to_path_buf();
+        self.installed.insert(id, binary.to_path_buf());
     }
 
     /// SIGKILL: the node cannot send anything more.
     pub(crate) fn kill(&mut self, id: u64) {
-        let mut child = self.nodes.get_mut(&id).unwrap().child.take().unwrap();
-        child.kill().unwrap();
-        child.wait().unwrap();
+        let node = self.nodes.get_mut(&id).unwrap();
+        assert!(node.child.is_some(), "node {id} does not run");
+        node.end();
     }
 
     /// SIGSTOP: the node stands still, its connections stay open.
@@ -313,12 +295,17 @@ impl Cluster {
     }
 
     /// The process id of a node that runs.
+    #[cfg(target_os = "linux")]
     pub(crate) fn process(&self, id: u64) -> u32 {
-        self.nodes[&id].child.as_ref().unwrap().id()
+        self.child(id).id()
+    }
+
+    fn child(&self, id: u64) -> &KillOnDrop {
+        self.nodes[&id].child.as_ref().unwrap()
     }
 
     fn signal(&self, id: u64, signal: Signal) {
-        send(self.process(id), signal);
+        assert!(self.child(id).signal(signal), "node {id} did not get {signal:?}");
     }
 
     /// Deletes the disk of a node that is down.
@@ -332,7 +319,7 @@ impl Cluster {
         for id in self.running() {
             self.kill(id);
         }
-        self.flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
+        self.plan.flags = owned(flags);
         let all: Vec<u64> = self.nodes.keys().copied().collect();
         for id in all {
             self.wipe(id);
@@ -343,27 +330,36 @@ impl Cluster {
 
     /// Waits until a node that cannot continue has ended by itself. Returns its status and its log.
     pub(crate) async fn ends(&mut self, id: u64) -> (i32, String) {
-        let child = self.nodes.get_mut(&id).unwrap().child.as_mut().unwrap();
-        let what = format!("node {id} ends");
-        let status = eventually(&what, async || child.try_wait().unwrap()).await.code().unwrap();
-        self.nodes.get_mut(&id).unwrap().child = None;
+        let status = self.exit_status(id).await.code().unwrap();
         self.ended.insert(id);
-        (status, std::fs::read_to_string(self.log(id)).unwrap())
+        (status, self.read_log(id))
     }
 
     /// SIGTERM: the node announces its end to the others, and ends by itself without an error.
     pub(crate) async fn stop(&mut self, id: u64) {
         self.signal(id, Signal::TERM);
-        let child = self.nodes.get_mut(&id).unwrap().child.as_mut().unwrap();
-        let what = format!("node {id} stops");
-        let status = eventually(&what, async || child.try_wait().unwrap()).await;
+        let status = self.exit_status(id).await;
         assert!(status.success(), "node {id} ended with {status}");
-        self.nodes.get_mut(&id).unwrap().child = None;
+    }
+
+    /// Waits until the process of a node has ended.
+    async fn exit_status(&mut self, id: u64) -> ExitStatus {
+        let mut child = self.nodes.get_mut(&id).unwrap().child.take().unwrap();
+        eventually(&format!("node {id} ends"), async || child.try_wait().unwrap()).await
     }
 
     /// Starts a killed node on its old disk, and waits until all agree and all are served.
     pub(crate) async fn restart(&mut self, id: u64) {
         self.spawn(id);
+        self.settled().await;
+        self.serving().await;
+    }
+
+    /// Kills all nodes, and then starts them on their old disks. Waits as [`Self::restart`] does.
+    pub(crate) async fn kill_and_restart_all(&mut self) {
+        let all = self.running();
+        all.iter().for_each(|id| self.kill(*id));
+        all.iter().for_each(|id| self.spawn(*id));
         self.settled().await;
         self.serving().await;
     }
@@ -394,23 +390,24 @@ impl Cluster {
     }
 
     pub(crate) fn http(&self, id: u64) -> SocketAddr {
-        self.nodes[&id].http
+        self.nodes[&id].place.http
     }
     pub(crate) fn edge(&self, id: u64) -> SocketAddr {
-        self.nodes[&id].edge
+        self.nodes[&id].place.edge
     }
     /// The address for emergencies.
     pub(crate) fn sos(&self, id: u64) -> SocketAddr {
-        self.nodes[&id].sos
+        self.nodes[&id].place.sos
     }
     pub(crate) fn peer(&self, id: u64) -> SocketAddr {
-        self.nodes[&id].peer
+        self.nodes[&id].place.peer
     }
     pub(crate) fn data(&self, id: u64) -> PathBuf {
-        self.directory.path().join(format!("n{}", self.nodes[&id].machine))
+        self.nodes[&id].data.clone()
     }
-    pub(crate) fn log(&self, id: u64) -> PathBuf {
-        self.directory.path().join(format!("n{}.log", self.nodes[&id].machine))
+    /// Returns all that a node has logged so far.
+    pub(crate) fn read_log(&self, id: u64) -> String {
+        std::fs::read_to_string(&self.nodes[&id].log).unwrap()
     }
 
     /// Creates a request to a node. `what` is method and path, such as `GET /healthz`.
@@ -423,6 +420,13 @@ impl Cluster {
     }
     pub(crate) async fn get(&self, node: u64, path: &str) -> Answer {
         self.ask(node, &format!("GET {path}")).send().await
+    }
+
+    /// Returns the value of one series of a node's metrics, such as `hansom_members_live`.
+    pub(crate) async fn metric(&self, node: u64, series: &str) -> u64 {
+        let metrics = self.get(node, "/metrics").await.expect(200).text;
+        let value = metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+        value.unwrap_or_else(|| panic!("{series} is not in {metrics}")).parse().unwrap()
     }
 
     /// Returns the members that own cells, as a node lists them; `None` if it does not answer. A
@@ -471,8 +475,8 @@ impl Cluster {
             let ended = node.child.as_mut().and_then(|child| child.try_wait().unwrap());
             assert_eq!(ended, None, "node {id} ended by itself");
         }
-        for id in self.nodes.keys().filter(|id| !self.ended.contains(id)) {
-            let log = std::fs::read_to_string(self.log(*id)).unwrap_or_default();
+        for (id, node) in self.nodes.iter().filter(|(id, _)| !self.ended.contains(id)) {
+            let log = std::fs::read_to_string(&node.log).unwrap_or_default();
             let bad = log.lines().find(|line| line.contains("panicked") || line.contains("ERROR"));
             assert_eq!(bad, None, "in the log of node {id}");
             let told = log.lines().find(|line| line.contains(PHONE));
@@ -483,11 +487,8 @@ impl Cluster {
     #[expect(clippy::print_stderr, reason = "the logs of a failed test")]
     fn show_logs(&self) {
         const LINES: usize = 30;
-        for id in self.nodes.keys() {
-            let log = std::fs::read_to_string(self.log(*id)).unwrap_or_default();
-            let lines: Vec<&str> = log.lines().collect();
-            let tail = lines[lines.len().saturating_sub(LINES)..].join("\n");
-            eprintln!("--- log of node {id}\n{tail}");
+        for (id, node) in &self.nodes {
+            eprintln!("--- log of node {id}\n{}", node.tail(LINES).unwrap_or_default());
         }
     }
 }

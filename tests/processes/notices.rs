@@ -9,12 +9,14 @@ use axum::http::StatusCode;
 use proto::IncidentId;
 use reqwest::Url;
 use serde_json::{Value, json};
+use sim_harness::nodes::process::KillOnDrop;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tempfile::{NamedTempFile, TempDir};
 use tokio::net::TcpListener;
 
@@ -97,12 +99,12 @@ impl Services {
     }
 
     fn take(&self, to: String, what: String) {
-        self.journal.lock().unwrap().push(Taken { to, what });
+        self.journal.lock().push(Taken { to, what });
     }
 
     /// Returns what the services have taken so far, in order of the recipients.
     fn taken(&self) -> Vec<Taken> {
-        let mut taken = self.journal.lock().unwrap().clone();
+        let mut taken = self.journal.lock().clone();
         taken.sort();
         taken
     }
@@ -110,17 +112,10 @@ impl Services {
 
 /// A real mail server, which stores each mail as a file.
 struct MailServer {
-    child: Child,
+    child: KillOnDrop,
     python: &'static str,
     at: SocketAddr,
     directory: TempDir,
-}
-
-impl Drop for MailServer {
-    fn drop(&mut self) {
-        let _ended = self.child.kill();
-        let _ended = self.child.wait();
-    }
 }
 
 impl MailServer {
@@ -145,11 +140,11 @@ impl MailServer {
         Some(server)
     }
 
-    fn spawn(python: &str, at: SocketAddr, directory: &TempDir) -> Child {
+    fn spawn(python: &str, at: SocketAddr, directory: &TempDir) -> KillOnDrop {
         let mut command = Command::new(python);
         command.args(["-m", "aiosmtpd", "-n", "-l", &at.to_string()]);
         command.args(["-c", "aiosmtpd.handlers.Mailbox"]).arg(directory.path().join("mails"));
-        command.stderr(Stdio::null()).spawn().unwrap()
+        KillOnDrop(command.stderr(Stdio::null()).spawn().unwrap())
     }
 
     async fn listens(&self) {

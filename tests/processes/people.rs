@@ -36,6 +36,14 @@ pub(crate) enum By<'a> {
     Driver(&'a str),
 }
 
+/// The ids of a ride that its driver has accepted.
+pub(crate) struct AssignedRide {
+    pub(crate) driver: String,
+    pub(crate) rider: String,
+    pub(crate) booking: String,
+    pub(crate) trip: String,
+}
+
 impl Cluster {
     /// Starts three nodes with a rider on each, to check that every forward works.
     pub(crate) async fn with_riders() -> (Self, Vec<String>) {
@@ -178,6 +186,16 @@ impl Cluster {
         let body = json!({ "offer_id": offer["offer_id"] });
         let trip = self.post("/v1/trips/accept", By::Driver(driver), &body).await;
         trip.expect(201).text("trip_id")
+    }
+
+    /// Registers the driver dee on node 1, and the rider ada on node `home`. Ada books a ride at
+    /// [`SQUARE`], and dee accepts it.
+    pub(crate) async fn assigned_ride(&self, home: u64) -> AssignedRide {
+        let driver = self.free_driver_at(1, "dee", SQUARE).await;
+        let rider = self.rider_at(home, "ada").await;
+        let booking = self.book(&rider, SQUARE).await;
+        let trip = self.accept(&driver).await;
+        AssignedRide { driver, rider, booking, trip }
     }
 
     /// Takes a trip through some of its steps.

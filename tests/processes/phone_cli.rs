@@ -1,5 +1,6 @@
 //! `hansom client drive --phone`: the trip survives on the phone when all nodes lose their disks.
 
+use crate::backup::seal_keys;
 use crate::client_cli::Background;
 use crate::nodes::{Cluster, hansom};
 use crate::people::SQUARE;
@@ -15,12 +16,7 @@ fn names(folder: &Path) -> Vec<String> {
 
 #[tokio::test]
 async fn a_driver_with_a_phone_goes_on_after_all_disks_are_lost() {
-    let files = tempfile::tempdir().unwrap();
-    let keys = files.path().join("seal.json");
-    let mut tool = hansom();
-    tool.args(["token", "new-key", "--kid=one", "--keys"]).arg(&keys);
-    assert!(tool.status().unwrap().success());
-    let keys = format!("--seal-keys={}", keys.display());
+    let (files, keys) = seal_keys();
     let mut cluster = Cluster::start(3, &[&keys]).await;
 
     let phone = files.path().join("phone");

@@ -65,14 +65,7 @@ async fn a_policy_is_set_on_all_nodes_at_once_and_survives_their_restart() {
     let late = cluster.ask(3, "PATCH /v1/policy").json(&late).send().await;
     late.problem(409, "POLICY_CHANGED");
 
-    for node in 1..=3 {
-        cluster.kill(node);
-    }
-    for node in 1..=3 {
-        cluster.spawn(node);
-    }
-    cluster.settled().await;
-    cluster.serving().await;
+    cluster.kill_and_restart_all().await;
     cluster.has_policy(1, "offer_shown_ms", json!(7_000)).await;
 
     // The answer to a change can get lost. The same request then succeeds at every node, also at

@@ -203,14 +203,7 @@ async fn the_order_of_a_queue_is_that_of_arrival_whichever_node_dies_and_the_fir
     airport.first_takes(&riders[3]).await;
 
     // All nodes die at once.
-    for node in 1..=3 {
-        airport.cluster.kill(node);
-    }
-    for node in 1..=3 {
-        airport.cluster.spawn(node);
-    }
-    airport.cluster.settled().await;
-    airport.cluster.serving().await;
+    airport.cluster.kill_and_restart_all().await;
     airport.is_known().await;
     airport.is_in_order().await;
     airport.comes(&drivers[8]).await;

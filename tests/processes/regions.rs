@@ -4,11 +4,10 @@
 use crate::client::{Answer, Ask};
 use crate::configuration::run;
 use crate::nodes::{Cluster, WITHIN, eventually, hansom, within};
-use crate::people::{By, SQUARE, booking_body};
+use crate::people::{AssignedRide, By, SQUARE, booking_body};
 use crate::phone::Phone;
-use crate::tokens::Issuer;
+use crate::tokens::{Issuer, authorization};
 use proto::{BookingId, PaymentId, RegionId, RiderId, TripId, WallMs};
-use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -32,8 +31,7 @@ impl Regions {
         let issuer = Issuer::new();
         let seals = tempfile::NamedTempFile::new().unwrap();
         std::fs::copy(issuer.keys(), seals.path()).unwrap();
-        let bearer = format!("Bearer {}", issuer.token("operator", None));
-        let headers: HeaderMap = [(AUTHORIZATION, bearer.parse().unwrap())].into_iter().collect();
+        let headers = authorization(&issuer.token("operator", None));
         let keys = format!("--auth-keys={}", issuer.keys().display());
         let seal = |file: &Path| format!("--seal-keys={}", file.display());
         let own = seal(&issuer.keys());
@@ -223,21 +221,15 @@ impl Regions {
 
 /// Returns how many bytes about trips a region has `sent` to others, or `received` from them.
 async fn trip_bytes(region: &Cluster, direction: &str) -> u64 {
-    let metrics = region.get(1, "/metrics").await.expect(200).text;
     let labels = format!(r#"path="/v1/regions/trips",direction="{direction}""#);
-    let name = format!("hansom_region_bytes_total{{{labels}}} ");
-    let bytes = metrics.lines().find_map(|line| line.strip_prefix(&*name));
-    bytes.unwrap_or_else(|| panic!("not in {metrics}")).parse().unwrap()
+    region.metric(1, &format!("hansom_region_bytes_total{{{labels}}}")).await
 }
 
 #[tokio::test]
 async fn a_drill_shows_whether_another_region_could_go_on() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let driver = one.free_driver_at(1, "dee", SQUARE).await;
-    let rider = one.rider_at(1, "ada").await;
-    one.book(&rider, SQUARE).await;
-    let trip = one.accept(&driver).await;
+    let AssignedRide { driver, trip, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     assert!(phone.0.keys().all(|key| key.starts_with(&trip)) && phone.0.len() == 1);
@@ -260,7 +252,7 @@ async fn a_drill_shows_whether_another_region_could_go_on() {
     std::fs::copy(other.keys(), regions.seals.path()).unwrap();
     two.hang_up(1);
     eventually("region 2 has taken the keys", async || {
-        let log = std::fs::read_to_string(two.log(1)).unwrap();
+        let log = two.read_log(1);
         log.contains("took the seal keys").then_some(())
     })
     .await;
@@ -287,10 +279,7 @@ async fn a_drill_shows_whether_another_region_could_go_on() {
 async fn a_ride_that_has_ended_does_not_go_on_in_a_region_that_does_not_serve_its_city() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let driver = one.free_driver_at(1, "dee", SQUARE).await;
-    let rider = one.rider_at(1, "ada").await;
-    one.book(&rider, SQUARE).await;
-    let ended = one.accept(&driver).await;
+    let AssignedRide { driver, trip: ended, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     one.step(&driver, &ended, &["start", "end"]).await;
@@ -328,10 +317,7 @@ async fn a_ride_that_has_ended_does_not_go_on_in_a_region_that_does_not_serve_it
 async fn a_driver_who_keeps_the_copy_of_an_ended_ride_is_not_paid_by_a_second_region() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let driver = one.free_driver_at(1, "dee", SQUARE).await;
-    let rider = one.rider_at(1, "ada").await;
-    one.book(&rider, SQUARE).await;
-    let trip = one.accept(&driver).await;
+    let AssignedRide { driver, trip, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     one.step(&driver, &trip, &["start", "end"]).await;
@@ -348,10 +334,7 @@ async fn a_driver_who_keeps_the_copy_of_an_ended_ride_is_not_paid_by_a_second_re
 async fn a_region_that_missed_the_end_of_a_ride_does_not_take_the_next_one_from_another() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let driver = one.free_driver_at(1, "dee", SQUARE).await;
-    let ada = one.rider_at(1, "ada").await;
-    one.book(&ada, SQUARE).await;
-    let first = one.accept(&driver).await;
+    let AssignedRide { driver, rider: ada, trip: first, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
 
@@ -394,10 +377,7 @@ async fn a_region_that_missed_the_end_of_a_ride_does_not_take_the_next_one_from_
 async fn riders_are_free_after_a_city_has_moved_back_although_their_drivers_do_not_return() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let driver = one.free_driver_at(1, "dee", SQUARE).await;
-    let rider = one.rider_at(1, "ada").await;
-    one.book(&rider, SQUARE).await;
-    let trip = one.accept(&driver).await;
+    let AssignedRide { driver, rider, trip, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     regions.tool(two, &["take", "1"]).await;
@@ -424,10 +404,7 @@ async fn riders_are_free_after_a_city_has_moved_back_although_their_drivers_do_n
 async fn operators_learn_of_a_ride_that_two_regions_have_moved_on_in_different_ways() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let driver = one.free_driver_at(1, "dee", SQUARE).await;
-    let rider = one.rider_at(1, "ada").await;
-    one.book(&rider, SQUARE).await;
-    let trip = one.accept(&driver).await;
+    let AssignedRide { driver, trip, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     // The phone does not get the answer to this step, and continues in region 2.
@@ -444,7 +421,7 @@ async fn operators_learn_of_a_ride_that_two_regions_have_moved_on_in_different_w
     let metrics = one.get(1, "/metrics").await.expect(200).text;
     assert!(metrics.contains("\nhansom_backup_conflicts_total 1\n"), "{metrics}");
     eventually("the log names the trip", async || {
-        let log = std::fs::read_to_string(one.log(1)).unwrap();
+        let log = one.read_log(1);
         let mut lines = log.lines().filter(|line| line.contains("in different ways"));
         lines.any(|line| line.contains(&trip)).then_some(())
     })

@@ -1,8 +1,8 @@
 //! The sinks of events with their real counterparts: NATS JetStream, a Kafka cluster, and a
 //! receiver of webhooks. `postgres` has the one with a database.
 
-use crate::nodes::{Cluster, WITHIN, deaf, eventually, hansom, within};
-use crate::people::{SQUARE, now_ms};
+use crate::nodes::{Cluster, WITHIN, eventually, hansom, hansom_with_timeout, within};
+use crate::people::{AssignedRide, SQUARE, now_ms};
 use crate::skip::{self, skip};
 use crate::test_lock::Turn;
 use axum::Router;
@@ -17,28 +17,19 @@ use proto::api::Event;
 use proto::consumer::{Verdict, judge};
 use serde_json::{Value, json};
 use sha2::Sha256;
+use sim_harness::nodes::process::KillOnDrop;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader};
-use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
-use std::sync::{Arc, Mutex};
+use std::process::{ChildStdout, Command, Stdio};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tempfile::{NamedTempFile, TempDir};
 
 /// What Python needs for the Kafka cluster. `tests/requirements-dev.txt` pins it.
 const KAFKA: &str = "confluent_kafka";
 
-/// A process that ends with this value.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ended_already = self.0.kill();
-        let _reaped = self.0.wait();
-    }
-}
-
 /// Starts a NATS server with JetStream on a free port. Returns its URL; `None` without the program.
-async fn nats(directory: &TempDir) -> Option<(Process, String)> {
+async fn nats(directory: &TempDir) -> Option<(KillOnDrop, String)> {
     let path = directory.path();
     let mut command = Command::new("nats-server");
     command.args(["-a", "127.0.0.1", "-p", "-1", "-js", "-sd"]).arg(path);
@@ -47,7 +38,7 @@ async fn nats(directory: &TempDir) -> Option<(Process, String)> {
         skip(skip::NATS);
         return None;
     };
-    let server = Process(server);
+    let server = KillOnDrop(server);
     let url = eventually("the NATS server writes its port", async || {
         let mut files = std::fs::read_dir(path).unwrap().map(|file| file.unwrap().path());
         let ports = files.find(|file| file.extension().is_some_and(|end| end == "ports"))?;
@@ -64,8 +55,8 @@ async fn the_demo_finds_each_event_once_in_nats() {
     let Some((_server, url)) = nats(&directory).await else { return };
     let report = directory.path().join("report.json");
     let _turn = Turn::beside();
-    let mut command = deaf(Path::new("timeout"));
-    command.args(["-k", "5", "900", env!("CARGO_BIN_EXE_hansom"), "demo", "--sink", &url]);
+    let mut command = hansom_with_timeout();
+    command.args(["demo", "--sink", &url]);
     command.args(
         "--speed 40 --no-page --no-kill --seconds 4 --bookings 40 --fleet-size 60".split(' '),
     );
@@ -83,7 +74,7 @@ async fn the_demo_finds_each_event_once_in_nats() {
 
 /// A Kafka cluster in memory, see `kafka.py`.
 struct Kafka {
-    _process: Process,
+    _process: KillOnDrop,
     records: std::io::Lines<BufReader<ChildStdout>>,
     brokers: String,
 }
@@ -98,8 +89,8 @@ impl Kafka {
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/kafka.py");
         let mut command = Command::new("python3");
         command.arg(script).args(topics).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut process = Process(command.stderr(Stdio::null()).spawn().unwrap());
-        let mut records = BufReader::new(process.0.stdout.take().unwrap()).lines();
+        let mut process = KillOnDrop(command.stderr(Stdio::null()).spawn().unwrap());
+        let mut records = BufReader::new(process.stdout.take().unwrap()).lines();
         let brokers = records.next().unwrap().unwrap();
         Some(Self { _process: process, records, brokers })
     }
@@ -191,7 +182,7 @@ async fn take(
     assert_eq!(header("webhook-signature"), format!("v1,{}", BASE64_STANDARD.encode(mac)));
     let event: Value = serde_json::from_slice(&body).unwrap();
     assert_eq!(event["event_id"], header("webhook-id"));
-    let mut inbox = inbox.lock().unwrap();
+    let mut inbox = inbox.lock();
     inbox.asked += 1;
     if inbox.asked == 1 {
         return StatusCode::SERVICE_UNAVAILABLE;
@@ -212,7 +203,7 @@ async fn a_webhook_loses_nothing_behind_a_proxy_and_gets_its_pause() {
     let asked = Arc::<Mutex<BTreeMap<String, Vec<u64>>>>::default();
     let journal = Arc::clone(&asked);
     let respond = move |uri: axum::http::Uri| {
-        let mut journal = journal.lock().unwrap();
+        let mut journal = journal.lock();
         let times = journal.entry(uri.path().to_owned()).or_default();
         times.push(now_ms());
         let (status, pause_s) = match (uri.path(), times.len()) {
@@ -240,9 +231,9 @@ async fn a_webhook_loses_nothing_behind_a_proxy_and_gets_its_pause() {
     knows(&cluster, "busy").await;
     cluster.book(&cluster.rider_at(1, "ada").await, SQUARE).await;
     let has_arrived =
-        async || (asked.lock().unwrap().get("/away")?.len() > NOT_FOUND).then_some(());
+        async || (asked.lock().get("/away")?.len() > NOT_FOUND).then_some(());
     within(2 * WITHIN, "the event arrives", has_arrived).await;
-    let busy = asked.lock().unwrap()["/busy"].clone();
+    let busy = asked.lock()["/busy"].clone();
     assert!(busy.len() == 2 && busy[1] - busy[0] >= PAUSE_S * 1_000, "{busy:?}");
 }
 
@@ -267,16 +258,13 @@ async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
     (1..=3).for_each(|node| cluster.hang_up(node));
     knows(&cluster, "hook").await;
 
-    let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let rider = cluster.rider_at(2, "ada").await;
-    let booking = cluster.book(&rider, SQUARE).await;
-    let trip = cluster.accept(&driver).await;
+    let AssignedRide { driver, booking, trip, .. } = cluster.assigned_ride(2).await;
     // The leader of the booking dies, and the next one sends the rest.
     cluster.kill(2);
     cluster.step(&driver, &trip, &["start", "end"]).await;
     // After a change of its leader, a partition sends its last messages again.
     let topics = || -> Vec<String> {
-        let inbox = inbox.lock().unwrap();
+        let inbox = inbox.lock();
         assert!(inbox.taken.iter().all(|event| event["booking_id"] == booking));
         let mut known = BTreeSet::new();
         let new = inbox.taken.iter().filter(|event| known.insert(event["event_id"].to_string()));
@@ -296,7 +284,7 @@ async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
 
     // An operator lets the sink have all again. Then it is removed.
     let times_first = || {
-        let inbox = inbox.lock().unwrap();
+        let inbox = inbox.lock();
         let first = &inbox.taken[0]["event_id"];
         inbox.taken.iter().filter(|event| event["event_id"] == *first).count()
     };
@@ -309,8 +297,7 @@ async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
     for node in 1..=3 {
         cluster.hang_up(node);
         eventually("the node has forgotten the sink", async || {
-            let log = std::fs::read_to_string(cluster.log(node)).unwrap();
-            log.contains("sinks=[]").then_some(())
+            cluster.read_log(node).contains("sinks=[]").then_some(())
         })
         .await;
     }
@@ -334,9 +321,7 @@ async fn a_sink_without_room_is_named_in_the_log_until_a_former_one_is_forgotten
     knows(&cluster, "former-16").await;
 
     std::fs::write(&sinks, json!([hook("new")]).to_string()).unwrap();
-    let says = |node, words: &str| {
-        std::fs::read_to_string(cluster.log(node)).unwrap().contains(words).then_some(())
-    };
+    let says = |node, words: &str| cluster.read_log(node).contains(words).then_some(());
     for node in 1..=3 {
         cluster.hang_up(node);
         eventually("the node reads the file", async || says(node, r#"sinks=["new"]"#)).await;

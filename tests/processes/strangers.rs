@@ -4,11 +4,11 @@ use crate::client::{Answer, Ask};
 use crate::nodes::{Cluster, WITHIN, eventually, free_address, hansom};
 use crate::people::{SQUARE, booking_body, now_ms};
 use crate::test_lock::Turn;
-use crate::tokens::{Issuer, cluster_with};
+use crate::tokens::{Issuer, authorization, cluster_with};
 use futures_util::future::join_all;
-use reqwest::header::AUTHORIZATION;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
+use sim_harness::nodes::process::KillOnDrop;
 use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
@@ -47,8 +47,7 @@ async fn a_caller_gets_through_idle_connections_and_a_flood_of_fake_emergencies(
     const EVERY: Duration = Duration::from_millis(50);
     let issuer = Issuer::new();
     let keys = format!("--auth-keys={}", issuer.keys().display());
-    let bearer = format!("Bearer {}", issuer.token("operator", None));
-    let headers = [(AUTHORIZATION, bearer.parse().unwrap())].into_iter().collect();
+    let headers = authorization(&issuer.token("operator", None));
     let cluster = Cluster::start_in(Turn::alone(), 1, &[&keys], headers).await;
     let at = cluster.sos(1);
     let _idle = idle(at, 10_000).await;
@@ -202,12 +201,6 @@ async fn support_sees_the_records_of_a_caller_and_a_stranger_changes_nothing() {
 /// The node has tokens, but no cluster key, and nobody reads its log.
 #[tokio::test]
 async fn a_single_node_has_no_public_secret_and_does_not_wait_for_its_log() {
-    struct Ended(std::process::Child);
-    impl Drop for Ended {
-        fn drop(&mut self) {
-            let _ended = (self.0.kill(), self.0.wait());
-        }
-    }
     let _turn = Turn::beside();
     let issuer = Issuer::new();
     let client = reqwest::Client::builder().no_proxy().timeout(WITHIN).build().unwrap();
@@ -226,8 +219,8 @@ async fn a_single_node_has_no_public_secret_and_does_not_wait_for_its_log() {
         ]);
         node.args(["--tariff", tariff]);
         node.args(["--peer", &free_address().to_string(), "--auth-keys"]).arg(issuer.keys());
-        let node =
-            Ended(node.arg("--data-dir").arg(data.path()).stderr(Stdio::piped()).spawn().unwrap());
+        node.arg("--data-dir").arg(data.path());
+        let node = KillOnDrop(node.stderr(Stdio::piped()).spawn().unwrap());
         let is_ready =
             async || (ask(at, "GET /readyz").try_send().await?.status == 200).then_some(());
         eventually("the node is ready", is_ready).await;

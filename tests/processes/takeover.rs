@@ -6,7 +6,7 @@
 
 use crate::client::Ask;
 use crate::load::Load;
-use crate::nodes::{ALL_PARTITIONS, Cluster, eventually};
+use crate::nodes::{ALL_PARTITIONS, Cluster, eventually, now};
 use crate::people::{SQUARE, booking_body, north_of, now_ms};
 use futures_util::future::join_all;
 use serde_json::json;
@@ -29,11 +29,6 @@ const REFUSED_WITHIN: Duration = Duration::from_secs(5);
 /// For nodes that replace dead nodes after one second. Bookings wait until all replicas have moved,
 /// which can take minutes.
 const IMPATIENT: &[&str] = &["--replace-after-ms", "1000", "--booking-ttl-ms", "600000"];
-
-#[expect(clippy::disallowed_methods, reason = "the test measures real time")]
-fn now() -> Instant {
-    Instant::now()
-}
 
 /// Returns how long after `since` a request first gets this status.
 async fn first_served(since: Instant, status: u16, ask: impl Fn() -> Ask) -> Duration {
@@ -93,11 +88,7 @@ async fn partitions_of_a_killed_node_are_taken_over_and_given_back() {
     // The nodes that gave partitions back have measured how long these had no leader.
     let mut gaps = 0;
     for node in cluster.running() {
-        let metrics = cluster.get(node, "/metrics").await.expect(200).text;
-        let count = metrics.lines().find_map(|line| {
-            line.strip_prefix("hansom_leadership_return_seconds_count ")?.parse::<u32>().ok()
-        });
-        gaps += count.unwrap_or_else(|| panic!("not in {metrics}"));
+        gaps += cluster.metric(node, "hansom_leadership_return_seconds_count").await;
     }
     assert!(gaps > 0, "nothing was given back");
     cluster.equal().await;

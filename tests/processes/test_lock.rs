@@ -1,7 +1,7 @@
 //! Limits how many tests run at once. Most clusters wait most of the time, so two tests run side by
 //! side. A test that measures time has the machine to itself.
 
-use std::sync::{Condvar, Mutex, PoisonError};
+use parking_lot::{Condvar, Mutex};
 
 /// Number of clusters that may run at once.
 const PLACES: usize = 2;
@@ -31,16 +31,16 @@ impl Turn {
     }
 
     fn take(places: usize) -> Self {
-        let taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
-        let free = LEFT.wait_while(taken, |taken| *taken + places > PLACES);
-        *free.unwrap_or_else(PoisonError::into_inner) += places;
+        let mut taken = TAKEN.lock();
+        LEFT.wait_while(&mut taken, |taken| *taken + places > PLACES);
+        *taken += places;
         Self(places)
     }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        *TAKEN.lock().unwrap_or_else(PoisonError::into_inner) -= self.0;
+        *TAKEN.lock() -= self.0;
         LEFT.notify_all();
     }
 }

@@ -5,7 +5,7 @@ use crate::nodes::{Cluster, eventually, free_address, hansom};
 use crate::people::{SQUARE, booking_body, now_ms};
 use crate::phone::Phone;
 use futures_util::future::join_all;
-use reqwest::header::AUTHORIZATION;
+use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde_json::json;
 use std::path::PathBuf;
 use std::process::Command;
@@ -63,6 +63,11 @@ async fn send(cluster: &Cluster, what: &str, token: &str, with: impl Fn(Ask) -> 
     with(cluster.ask(cluster.any(), what).header("authorization", bearer)).send().await
 }
 
+/// Returns the headers of requests that send this token.
+pub(crate) fn authorization(token: &str) -> HeaderMap {
+    [(AUTHORIZATION, format!("Bearer {token}").parse().unwrap())].into_iter().collect()
+}
+
 /// Starts a cluster that requires tokens. Requests without a token of their own use an operator's.
 pub(crate) async fn cluster(issuer: &Issuer) -> Cluster {
     cluster_with(issuer, &[]).await
@@ -71,8 +76,7 @@ pub(crate) async fn cluster(issuer: &Issuer) -> Cluster {
 /// The same with more flags.
 pub(crate) async fn cluster_with(issuer: &Issuer, flags: &[&str]) -> Cluster {
     let keys = format!("--auth-keys={}", issuer.keys().display());
-    let bearer = format!("Bearer {}", issuer.token("operator", None));
-    let headers = [(AUTHORIZATION, bearer.parse().unwrap())].into_iter().collect();
+    let headers = authorization(&issuer.token("operator", None));
     let own: [&str; 2] = [&keys, "--rate-per-subject=40"];
     Cluster::start_for(3, &[&own[..], flags].concat(), headers).await
 }
@@ -194,8 +198,7 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
     send(&cluster, drain, &operator, as_is).await.problem(404, "NODE_NOT_FOUND");
 
     // The log names the operator. It has no line for what riders and drivers do.
-    let logs = cluster.running().into_iter().map(|node| cluster.log(node));
-    let logs: String = logs.map(|log| std::fs::read_to_string(log).unwrap()).collect();
+    let logs: String = cluster.running().into_iter().map(|node| cluster.read_log(node)).collect();
     let is_change = |line: &&str| line.contains("staff requests a change");
     let changes = logs.lines().filter(is_change).filter(|line| !line.contains("role=\"gateway\""));
     let changes: Vec<&str> = changes.collect();

@@ -11,7 +11,8 @@ use prost::Message as _;
 use proto::BookingId;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 
 /// The address of the pickup in the bookings of tests. No span may contain it.
@@ -29,7 +30,7 @@ impl Collector {
         let requests: Arc<Mutex<Vec<Bytes>>> = Arc::default();
         let kept = Arc::clone(&requests);
         let keep = move |body: Bytes| {
-            kept.lock().unwrap().push(body);
+            kept.lock().push(body);
             async {}
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -41,7 +42,7 @@ impl Collector {
 
     /// Returns the spans of a trace so far, each with the node that sent it.
     fn spans(&self, trace: u128) -> Vec<(String, Span)> {
-        let requests = self.requests.lock().unwrap();
+        let requests = self.requests.lock();
         let requests =
             requests.iter().map(|body| ExportTraceServiceRequest::decode(&**body).unwrap());
         let mut found = Vec::new();
@@ -118,7 +119,7 @@ async fn the_spans_of_one_dispatch_from_three_nodes_form_one_tree() {
     assert_eq!(nodes, BTreeSet::from(["n1", "n2", "n3"]));
     let (_, whole) = spans.iter().find(|(_, span)| span.name == "dispatch").unwrap();
     assert_eq!(text(&whole.attributes, "hansom.booking_id"), booking);
-    for body in &*collector.requests.lock().unwrap() {
+    for body in &*collector.requests.lock() {
         let body = String::from_utf8_lossy(body);
         for private in [ADDRESS, PHONE, "ada ", "dee "] {
             assert!(!body.contains(private), "a span contains `{private}`");

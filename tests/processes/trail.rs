@@ -2,7 +2,7 @@
 //! dies on the way. The tests also check the fare, and what happens when the driver cancels.
 
 use crate::nodes::{Cluster, eventually};
-use crate::people::{At, By, SQUARE, north_of, now_ms};
+use crate::people::{AssignedRide, At, By, SQUARE, north_of, now_ms};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -37,10 +37,7 @@ async fn a_trip_is_as_long_as_its_way_however_the_positions_come() {
     let flags = [tariff, "--top-speed-kmh=0"];
     let mut cluster = Cluster::start(3, &flags).await;
     let dead = 2;
-    let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let rider = cluster.rider_at(dead, "ada").await;
-    cluster.book(&rider, SQUARE).await;
-    let trip = cluster.accept(&driver).await;
+    let AssignedRide { driver, rider, trip, .. } = cluster.assigned_ride(dead).await;
     cluster.step(&driver, &trip, &["start"]).await;
     // A phone with a correct clock cannot have recorded two minutes yet. This phone's clock is
     // ahead by less than a minute. Positions that it recorded before the start do not count.
@@ -112,10 +109,7 @@ async fn a_driver_who_uploads_nothing_is_paid_by_the_live_positions() {
     const STEPS: u32 = 20;
     // The least pay of a driver for a few seconds is more than the fare.
     let mut cluster = Cluster::start(3, &["--tariff=driver-minute=1000000"]).await;
-    let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let rider = cluster.rider_at(2, "ada").await;
-    cluster.book(&rider, SQUARE).await;
-    let trip = cluster.accept(&driver).await;
+    let AssignedRide { driver, trip, .. } = cluster.assigned_ride(2).await;
     cluster.step(&driver, &trip, &["start"]).await;
     for step in 1..=STEPS {
         cluster.ping(&driver, north_of(SQUARE, f64::from(step) * STEP_M)).await;
@@ -152,10 +146,7 @@ async fn a_driver_who_uploads_nothing_is_paid_by_the_live_positions() {
 #[tokio::test]
 async fn a_rider_whose_driver_calls_off_gets_another_at_once() {
     let cluster = Cluster::start(3, &[]).await;
-    let first = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let rider = cluster.rider_at(2, "ada").await;
-    let booking = cluster.book(&rider, SQUARE).await;
-    let trip = cluster.accept(&first).await;
+    let AssignedRide { driver: first, rider, booking, trip } = cluster.assigned_ride(2).await;
     let second = cluster.free_driver_at(3, "dan", north_of(SQUARE, 500.0)).await;
     cluster.ping(&first, SQUARE).await;
     let body = json!({ "reason": "flat tyre", "cancelled_by": "DRIVER" });

@@ -16,13 +16,18 @@ use std::process::Command;
 const ARROWS: &[(&str, &[&str], &[&str])] = &[
     ("fuzz", &[], &[]),
     ("proto", &[], &["fuzz"]),
+    ("samples", &["proto"], &[]),
     ("membership", &["proto"], &["fuzz"]),
     ("ledger", &["membership", "proto"], &["fuzz"]),
-    ("actors", &["ledger", "membership", "proto"], &[]),
-    ("node", &["actors", "ledger", "membership", "proto", "roads"], &["fuzz"]),
+    ("actors", &["ledger", "membership", "proto"], &["samples"]),
+    ("node", &["actors", "ledger", "membership", "proto", "roads"], &["fuzz", "samples"]),
     ("roads", &["proto"], &["fuzz"]),
     ("sim-harness", &["proto", "roads"], &["node"]),
-    ("sim-cluster", &["ledger", "membership", "node", "proto", "sim-harness"], &["actors"]),
+    (
+        "sim-cluster",
+        &["ledger", "membership", "node", "proto", "sim-harness"],
+        &["actors", "samples"],
+    ),
     ("sim-matching", &["actors", "proto", "roads"], &[]),
     (
         "hansom",
@@ -73,7 +78,7 @@ const TOP: &[&str] = &[
 
 /// Words that only some files may say in shipped code, and why.
 const HOMES: &[(&str, &[&str], &str)] = &[
-    ("bincode", &["proto/src/codec.rs"], "bytes are made by proto::codec alone"),
+    ("bincode", &["proto/src/codec"], "bytes are made by proto::codec alone"),
     (
         "openraft",
         &[

@@ -11,7 +11,6 @@ use std::collections::BTreeSet;
 /// A candidate with the values that the matcher computed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ranked {
-    /// The driver.
     pub driver: DriverId,
     /// The position in the search result, from 1.
     pub rank: u16,
@@ -143,7 +142,6 @@ pub enum Effect {
     Start {
         /// The driver.
         candidate: Ranked,
-        /// The attempt.
         attempt: u16,
     },
     /// Hold the driver of a recorded offer. Answered by `Held`.

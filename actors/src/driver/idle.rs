@@ -32,62 +32,22 @@ mod tests {
     use super::*;
     use crate::driver;
     use crate::fault::Faults;
-    use proto::record::driver::Kyc;
+    use proto::record::TripState;
     use proto::record::event::EventKind;
-    use proto::record::vehicle::{Capabilities, Vehicle, VehicleType};
-    use proto::record::{CityId, Offer, Profile, TripState};
-    use proto::units::Point;
-    use proto::{BookingId, DriverId, OfferId, Slot};
-
-    fn offer(n: u64) -> Offer {
-        let pickup = Point::from_e7(0, 0).unwrap();
-        let created_at = WallMs(1);
-        Offer {
-            id: OfferId::mint(Slot(1), created_at, n),
-            booking: BookingId::mint(Slot(1), created_at, n),
-            driver: DriverId::from_raw(1),
-            attempt: 1,
-            rank: 1,
-            distance_m: 0,
-            eta_s: 0,
-            cost_ms: 0,
-            pickup,
-            destination: pickup,
-            created_at,
-            ttl_ms: 15_000,
-            shown_ms: 12_000,
-        }
-    }
+    use samples::nth_offer;
 
     #[test]
     fn he_waits_from_when_he_was_last_free_by_his_own_doing() {
-        let vehicle = Vehicle {
-            kind: VehicleType::Sedan,
-            seats: 4,
-            capabilities: Capabilities(0),
-            plate: String::new(),
-            make: String::new(),
-            model: String::new(),
-            color: String::new(),
-        };
-        let mut dee = driver::newcomer(driver::Newcomer {
-            id: DriverId::from_raw(1),
-            external_id: None,
-            name: "dee".into(),
-            city: CityId(1),
-            vehicle,
-            kyc: Some(Kyc { until: WallMs(u64::MAX), by: "test".into() }),
-            profile: Profile::default(),
-        });
+        let mut dee = samples::driver(samples::dee(), "dee");
         type Change = dyn Fn(&mut Driver, &mut Vec<EventKind>) -> Result<(), Code>;
         let since = |dee: &mut Driver, now, change: &Change| {
             noting_idle(dee, WallMs(now), |dee| change(dee, &mut Vec::new())).unwrap();
             dee.idle_since.0
         };
-        let hold = |n| move |dee: &mut Driver, what: &mut _| driver::hold(dee, &offer(n), what);
+        let hold = |n| move |dee: &mut Driver, what: &mut _| driver::hold(dee, &nth_offer(n), what);
         let accept = |n: u64| {
             move |dee: &mut Driver, what: &mut Vec<EventKind>| {
-                driver::accept(dee, offer(n).id, None, what)
+                driver::accept(dee, nth_offer(n).id, None, what)
             }
         };
         let duty = |online: bool| {
@@ -96,7 +56,7 @@ mod tests {
             }
         };
         let release = |dee: &mut Driver, now, n: u64, ended: Option<TripState>| {
-            driver::release(dee, offer(n).id, ended, WallMs(now), &mut Vec::new());
+            driver::release(dee, nth_offer(n).id, ended, WallMs(now), &mut Vec::new());
             dee.idle_since.0
         };
         assert_eq!(since(&mut dee, 10, &duty(true)), 10);
@@ -105,13 +65,14 @@ mod tests {
         assert_eq!(release(&mut dee, 30, 1, None), 10, "another driver took the booking");
         since(&mut dee, 40, &hold(2));
         let let_pass = |dee: &mut Driver, what: &mut Vec<EventKind>| {
-            driver::expire_hold(dee, offer(2).id, Faults::default(), what);
+            driver::expire_hold(dee, nth_offer(2).id, Faults::default(), what);
             Ok(())
         };
         assert_eq!(since(&mut dee, 50, &let_pass), 50);
         since(&mut dee, 60, &hold(3));
-        let decline =
-            |dee: &mut Driver, what: &mut Vec<EventKind>| driver::decline(dee, offer(3).id, what);
+        let decline = |dee: &mut Driver, what: &mut Vec<EventKind>| {
+            driver::decline(dee, nth_offer(3).id, what)
+        };
         assert_eq!(since(&mut dee, 70, &decline), 70);
         since(&mut dee, 80, &hold(4));
         assert_eq!(since(&mut dee, 90, &accept(4)), 70);

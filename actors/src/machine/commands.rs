@@ -136,11 +136,8 @@ impl Machine {
                     Ok(())
                 })
             }
-            Command::Release { driver, offer, ended } => {
-                self.release(at, driver, offer, ended, effects)
-            }
-            Command::ReleaseWithStrike { driver, offer, ended } => {
-                self.release_with_strike(at, driver, offer, ended, effects)
+            Command::Release { driver, offer, ended, with_strike } => {
+                self.release(at, driver, offer, ended, with_strike, effects)
             }
             Command::TrailBatch { pieces } => self.trail_batch(at, pieces, effects),
             Command::Sighted { seen } => self.sighted(at, seen, effects),

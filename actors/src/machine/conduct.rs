@@ -18,10 +18,15 @@ impl Machine {
         id: DriverId,
         offer: OfferId,
         ended: Option<Ended>,
+        with_strike: bool,
         effects: &mut Effects,
     ) -> Outcome {
         let faults = self.faults;
         let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
+        // A repeated command finds the driver without the offer.
+        if with_strike && driver.commitment(offer).is_some() {
+            strikes::add(&mut driver.strikes);
+        }
         let mut what = Vec::new();
         let state = ended.map(|ended| ended.state);
         let current = driver.current.as_ref().map(|current| current.offer().id);
@@ -43,24 +48,6 @@ impl Machine {
         }
         let driver = self.drivers.get(&id).ok_or(Code::DriverNotFound)?;
         Ok(Entity::Driver(Box::new(driver.clone())))
-    }
-
-    /// Frees a driver from a trip that they have cancelled.
-    pub(super) fn release_with_strike(
-        &mut self,
-        at: WallMs,
-        id: DriverId,
-        offer: OfferId,
-        ended: Ended,
-        effects: &mut Effects,
-    ) -> Outcome {
-        // A repeated command finds the driver without the offer.
-        if let Some(driver) = self.drivers.get_mut(&id)
-            && driver.commitment(offer).is_some()
-        {
-            strikes::add(&mut driver.strikes);
-        }
-        self.release(at, id, offer, Some(ended), effects)
     }
 
     /// Bans a party if they have enough strikes.

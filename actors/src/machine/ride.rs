@@ -5,13 +5,12 @@ use super::{Effects, Machine};
 use crate::fault::Fault;
 use crate::trip::Stamp;
 use crate::{booking, fare, profile, rider, trip};
-use proto::record::booking::Terms;
 use proto::record::command::{Command, Entity, Outcome, RiderChanges, TripStep};
 use proto::record::event::EventKind;
 use proto::record::safety::Sign;
 use proto::record::trail::{TrailPiece, TrailPoint};
 use proto::record::trip::RiderCard;
-use proto::record::{Actor, Booking, BookingState, Key, Profile, TripState};
+use proto::record::{Actor, Booking, Key, Profile, TripState};
 use proto::{Code, DriverId, RiderId, TripId, WallMs, codec};
 use std::collections::BTreeMap;
 
@@ -22,14 +21,7 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::CreateBooking {
-            booking: id,
-            rider: rider_id,
-            pickup,
-            destination,
-            payment_method,
-            terms,
-        } = command
+        let Command::CreateBooking { booking: id, rider: rider_id, details, terms } = command
         else {
             return Err(Code::BadRequest);
         };
@@ -38,33 +30,11 @@ impl Machine {
             return Ok(Entity::Booking(Box::new(booking.clone())));
         }
         let rider = self.riders.get_mut(&rider_id).ok_or(Code::RiderNotFound)?;
-        let Terms { need, quote, tier, payment } = terms?;
-        rider::begin(rider, id, payment, at)?;
+        let terms = terms?;
+        rider::begin(rider, id, terms.payment, at)?;
         let card = rider.card.clone();
         effects.changed(Key::Rider(rider_id), Vec::new());
-        let booking = Booking {
-            id,
-            rider: rider_id,
-            pickup,
-            destination,
-            need,
-            payment_method,
-            method: payment.method,
-            tier,
-            state: BookingState::Open,
-            attempt: 0,
-            offers: Vec::new(),
-            trip: None,
-            created_at: at,
-            updated_at: at,
-            quote,
-            replaces: None,
-            replaced_by: None,
-            replacements: 0,
-            passed_over: Vec::new(),
-            attempts: Vec::new(),
-            card,
-        };
+        let booking = Booking { card, ..Booking::new(id, rider_id, details, terms, at) };
         self.open_booking(booking.clone(), effects);
         Ok(Entity::Booking(Box::new(booking)))
     }

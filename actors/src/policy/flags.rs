@@ -94,7 +94,6 @@ pub enum Reason {
 pub struct Answer<'a> {
     /// The name of the variant.
     pub variant: &'a str,
-    /// Its value.
     pub value: &'a Value,
     /// Why the flag has this variant.
     pub reason: Reason,

@@ -12,7 +12,8 @@ use proto::units::Point;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// Maximum number of compiled policies in the cache. Each takes half a kilobyte.
 const CACHE_MAX: usize = 1_024;
@@ -36,7 +37,6 @@ pub struct Rulebook {
 pub struct Setting {
     /// The name. A part of a setting has a dot, as in `tariff.per_km_minor`.
     pub name: String,
-    /// The value.
     pub value: Value,
     /// The number of the last rule that set the value, from 1. `None` if no rule did.
     pub rule: Option<u16>,
@@ -149,7 +149,7 @@ impl Rulebook {
         if matching == 0 {
             return Arc::clone(&self.base);
         }
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.lock();
         if let Some(known) = cache.get(&matching) {
             return Arc::clone(known);
         }

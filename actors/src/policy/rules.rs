@@ -98,7 +98,6 @@ fn no_kinds(kinds: &VehicleTypes) -> bool {
 /// value that is not known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Subject {
-    /// The city.
     pub city: Option<CityId>,
     /// The requested vehicle type.
     pub kind: Option<VehicleType>,

@@ -53,7 +53,6 @@ pub struct Rules {
 /// A driver as a cell reports them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SeenDriver {
-    /// The driver.
     pub driver: DriverId,
     /// The position.
     pub point: Point,
@@ -61,7 +60,6 @@ pub struct SeenDriver {
     pub at: WallMs,
     /// True if the position is in the zone.
     pub inside: bool,
-    /// The driver's status.
     pub status: DriverStatus,
     /// The version of the record that the status comes from.
     pub version: u64,
@@ -170,7 +168,6 @@ impl Known {
 /// A request for the next driver.
 #[derive(Debug, Clone, Copy)]
 pub struct PickRequest<'a> {
-    /// The booking.
     pub booking: BookingId,
     /// The booking's requirements.
     pub need: &'a Need,

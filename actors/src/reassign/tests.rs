@@ -5,7 +5,8 @@ use proto::record::ask::{ClaimAnswer, HoldAnswer, OfferNews};
 use proto::record::cell::Candidate;
 use proto::record::command::OfferFate;
 use proto::record::driver::DriverStatus;
-use proto::{BookingId, DriverId, MonoMs, OfferId, Point, Slot, WallMs};
+use proto::{DriverId, MonoMs, OfferId, Point, WallMs};
+use samples::{SLOT, booking_id};
 
 fn prospect(driver: u64, eta_ms: u64, free_in_ms: u64) -> Prospect {
     let at = WallMs(0);
@@ -46,24 +47,8 @@ fn a_driver_who_is_nearly_there_keeps_his_rider() {
 }
 
 fn offer(driver: u64) -> Offer {
-    let slot = Slot(1);
-    let at = WallMs(1);
-    let point = Point::from_e7(0, 0).unwrap();
-    Offer {
-        id: OfferId::mint(slot, at, driver),
-        booking: BookingId::mint(slot, at, 1),
-        driver: DriverId::from_raw(driver),
-        attempt: 2,
-        rank: 1,
-        distance_m: 0,
-        eta_s: 10,
-        cost_ms: 10_000,
-        pickup: point,
-        destination: point,
-        created_at: at,
-        ttl_ms: 15_000,
-        shown_ms: 10_000,
-    }
+    let id = OfferId::mint(SLOT, WallMs(1), driver);
+    Offer { attempt: 2, ..samples::offer(id, booking_id(1), DriverId::from_raw(driver)) }
 }
 
 fn seen(left_ms: u64, near: Vec<Prospect>) -> Event {

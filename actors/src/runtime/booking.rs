@@ -315,7 +315,7 @@ impl Shell {
                 Effect::HoldNext(offer) => self.hold(myself, *offer, true, None),
                 Effect::EndOffer(offer, fate) => {
                     let command = Command::OfferEnd { booking: self.id, offer, fate };
-                    let ended = self.runtime.propose_booking(self.id.slot(), None, command).await;
+                    let ended = self.runtime.propose::<Booking>(None, command).await;
                     if let Err(refusal) = ended {
                         debug!(booking = %self.id, %offer, %refusal, "failed to end an offer");
                     }
@@ -469,7 +469,7 @@ impl Shell {
         let Some(running) = state.as_mut().filter(|running| !running.settled) else { return };
         let attempts = self.attempts(running);
         let command = Command::ExpireBooking { booking: self.id, attempts };
-        match self.runtime.propose_booking(self.id.slot(), None, command).await {
+        match self.runtime.propose::<Booking>(None, command).await {
             Ok(booking) => {
                 let won = match booking.state {
                     BookingState::Assigned { offer, .. } | BookingState::Promised { offer, .. } => {

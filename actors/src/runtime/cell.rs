@@ -43,7 +43,8 @@ use registry::CellRegistry;
 use replicas::ReplicaQueue;
 use ring_key_cache::RingKeyCache;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -126,7 +127,7 @@ impl Cells {
     /// Returns since when ring and split table are as in this view.
     fn ring_since(&self, view: &View, now: MonoMs) -> MonoMs {
         let versions = (view.ring_version(), view.split_version());
-        let mut ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ring = self.ring.lock();
         if ring.0 != versions {
             *ring = (versions, now);
         }
@@ -222,12 +223,6 @@ impl Cell {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        // The cores are consistent between calls, so the data behind a poisoned lock is still
-        // valid.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Applies the pings with the indices `items`, and stores the result of each in `fates`.
     /// Requests the availability of drivers for whom the cell has none. Returns the counts, and the
     /// items that moved no driver but show that the driver is still active.
@@ -240,7 +235,7 @@ impl Cell {
         as_owner: bool,
     ) -> Result<(PingCounts, Vec<u32>), Left> {
         let now = runtime.world().clock.mono();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.left {
             return Err(Left);
         }
@@ -272,7 +267,7 @@ impl Cell {
 
     /// Returns the drivers near a place, and puts a demand on the board if one is given.
     pub(super) fn search(&self, query: &Query, post: Option<Demand>, now: MonoMs) -> Hits {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let State { supply, board, pressure, riders, .. } = &mut *state;
         let Some(demand) = post else { return supply.find(query, now, false) };
         let Demand { pickup, need, age_ms, .. } = demand;
@@ -290,13 +285,13 @@ impl Cell {
     /// Returns how many other bookings on this board wait within the circle of a demand.
     pub(super) fn waiting_near(&self, demand: &Demand, now: MonoMs) -> u32 {
         let Demand { booking, pickup, radius_m, .. } = *demand;
-        self.state().board.waiting_near(pickup, radius_m, booking, WAITING_MAX, now)
+        self.state.lock().board.waiting_near(pickup, radius_m, booking, WAITING_MAX, now)
     }
 
     /// Returns how many other bookings than that of a demand were made here within `within_ms`, and
     /// how many of them wait.
     pub(super) fn crowd(&self, demand: &Demand, within_ms: u64, now: MonoMs) -> Crowd {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let State { board, riders, crowd, .. } = &mut *state;
         crowd.others(demand, within_ms, riders, board, now)
     }
@@ -311,7 +306,7 @@ impl Cell {
 
     /// Calls `show` with the counts by r7 cell and vehicle type. Counts for the same pair add up.
     fn count_areas(&self, now: MonoMs, mut show: impl FnMut(CellIndex, VehicleType, AreaCount)) {
-        let state = self.state();
+        let state = self.state.lock();
         let none = AreaCount { is_new: state.whose.is_new(now), ..AreaCount::default() };
         for area in state.supply.areas() {
             for (kind, tally) in VehicleType::ALL.into_iter().zip(&area.by_kind) {
@@ -349,7 +344,7 @@ impl Cell {
         policy: &Policy,
         now: MonoMs,
     ) -> Vec<(BookingId, Candidate)> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let Restood::Freed(car) = take(&mut state.supply, standing, now) else { return Vec::new() };
         let is_silent = |fix: index::Fix| now.since(fix.seen) > u64::from(policy.fresh_ms);
         if state.supply.fix(car.driver).is_none_or(is_silent) {
@@ -361,7 +356,7 @@ impl Cell {
 
     /// Returns the last known positions of those drivers who are in this cell.
     pub(super) fn fixes(&self, drivers: &[DriverId]) -> Vec<LastPosition> {
-        let state = self.state();
+        let state = self.state.lock();
         let fix = |driver: &DriverId| {
             let index::Fix { point, at, accuracy_m, .. } = state.supply.fix(*driver)?;
             Some(LastPosition { driver: *driver, point, at, accuracy_m })
@@ -395,7 +390,7 @@ impl Actor for Shell {
     ) -> Result<(), ActorProcessingErr> {
         match message {
             Message::Withdraw(booking, found) => {
-                let mut state = self.cell.state();
+                let mut state = self.cell.state.lock();
                 state.board.withdraw(booking);
                 if found {
                     state.riders.found(booking);
@@ -410,7 +405,7 @@ impl Actor for Shell {
             }
             Message::CopyStanding(standing) => self.restand(&standing, Supply::restand),
             Message::Forget(driver, at) => {
-                self.cell.state().supply.forget(driver, at);
+                self.cell.state.lock().supply.forget(driver, at);
             }
             Message::Reowned => self.look_at_ring(&myself),
             Message::Tick => self.tick(&myself),
@@ -437,7 +432,7 @@ impl Shell {
 
     fn tick(&self, myself: &ActorRef<Message>) {
         let now = self.runtime.world().clock.mono();
-        let mut state = self.cell.state();
+        let mut state = self.cell.state.lock();
         state.supply.expire(now, EXPIRE_MS, SWEEP_MAX);
         state.board.expire(now);
         state.riders.expire(now);
@@ -495,11 +490,11 @@ mod tests {
             let cell = Cell::new(0, MonoMs(0), MonoMs(0));
             let at = WallMs(1);
             let ping = Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 5, at };
-            cell.state().supply.ping(&ping, MonoMs(0));
+            cell.state.lock().supply.ping(&ping, MonoMs(0));
             let offered = standing(DriverStatus::Offered, 1);
             assert!(cell.restand(&offered, Supply::restand, &policy, MonoMs(0)).is_empty());
             let now = MonoMs(silent_ms);
-            cell.state().board.post(demand, now);
+            cell.state.lock().board.post(demand, now);
             let free = standing(DriverStatus::Free, 2);
             cell.restand(&free, Supply::restand, &policy, now).len()
         };

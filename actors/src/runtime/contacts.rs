@@ -3,9 +3,8 @@
 use super::Runtime;
 use proto::DriverId;
 use proto::code::Refusal;
-use proto::record::ask::{ChangeContacts, HasSocket};
-use proto::record::command::Command;
-use proto::record::contact::{Contacts, Reach};
+use proto::record::ask::HasSocket;
+use proto::record::contact::Reach;
 use proto::record::party::{Party, Profile};
 
 /// Timeout for the node that has the driver's socket, in milliseconds. If it does not answer, the
@@ -13,12 +12,6 @@ use proto::record::party::{Party, Profile};
 const SOCKET_MS: u32 = 500;
 
 impl Runtime {
-    pub(super) async fn change_contacts(&self, ask: ChangeContacts) -> Result<Contacts, Refusal> {
-        let ChangeContacts { party, change, idempotency } = ask;
-        let command = Command::ChangeContacts { party, change: Box::new(change) };
-        self.propose_contacts(party, idempotency, command).await
-    }
-
     /// Returns how a party can be reached now.
     pub(super) async fn reach(&self, party: Party) -> Result<Reach, Refusal> {
         let contacts = self.contacts(party).await?;

@@ -76,7 +76,6 @@ pub trait Notices: Send + Sync + 'static {
 /// A rider who needs help, or may need it.
 #[derive(Debug, Clone)]
 pub struct Alarm {
-    /// The trip.
     pub trip: Trip,
     /// Where the driver was last seen.
     pub car: Option<LastPosition>,

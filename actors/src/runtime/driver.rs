@@ -457,7 +457,7 @@ impl Shell {
         idempotency: Option<Idempotency>,
         command: Command,
     ) -> Result<(), Refusal> {
-        let proposed = self.runtime.propose_driver(self.id, idempotency, command).await;
+        let proposed = self.runtime.propose::<Driver>(idempotency, command).await;
         match proposed {
             Ok(driver) => {
                 self.note(state, driver);

@@ -6,7 +6,8 @@ use crate::dispatch::REBID_MS;
 use crate::overload::{Overload, Work};
 use proto::code::{Code, RETRY_AFTER_MS, Refusal};
 use proto::record::ask::CreateBooking;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::MutexGuard;
 use std::time::Duration;
 
 /// Interval between measurements.
@@ -54,6 +55,6 @@ impl Runtime {
     }
 
     pub(super) fn overload(&self) -> MutexGuard<'_, Overload> {
-        self.0.overload.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.overload.lock()
     }
 }

@@ -72,8 +72,8 @@ impl Runtime {
         if market.rows.is_empty() && last.is_none_or(|last| last.rows.is_empty()) {
             return true; // a city without riders and cars needs no table
         }
-        match self.propose_for_all(city.slot(), Command::SetMarket { market }).await {
-            Ok(()) => true,
+        match self.commit(None, Command::SetMarket { market }).await {
+            Ok(_) => true,
             Err(refusal) => {
                 debug!(city = city.0, %refusal, "failed to commit a surge table");
                 false

@@ -5,7 +5,7 @@
 use super::Runtime;
 use proto::RiderId;
 use proto::code::{Code, Refusal};
-use proto::record::ask::{AddRating, Ask, Collected};
+use proto::record::ask::{Ask, Submit};
 use proto::record::command::Command;
 use proto::record::{Key, Rider, Trip};
 use tracing::debug;
@@ -16,21 +16,21 @@ impl Runtime {
         let Some(rider) = self.applied::<Rider>(Key::Rider(id)) else { return };
         if let Some(rating) = rider.owed {
             let sent = Command::RatingSent { rider: id, trip: rating.trip };
-            self.send_to_driver(id, AddRating { rating }, sent);
+            self.send_to_driver(id, Command::AddRating { rating }, sent);
         }
         for (trip, driver) in rider.collected {
             // The release creates the hold that this message ends, so it must be first. The trip's
             // shell calls this function again after it.
             if self.applied(Key::Trip(trip)).is_none_or(|trip: Trip| !trip.release_due) {
                 let sent = Command::CollectedSent { rider: id, trip };
-                self.send_to_driver(id, Collected { driver, trip }, sent);
+                self.send_to_driver(id, Command::Collected { driver, trip }, sent);
             }
         }
     }
 
     /// Sends one message, and then commits `sent`, which removes it from the outbox.
-    fn send_to_driver(&self, rider: RiderId, ask: impl Ask, sent: Command) {
-        let request = ask.wrap();
+    fn send_to_driver(&self, rider: RiderId, message: Command, sent: Command) {
+        let request = Submit { command: Box::new(message), idempotency: None }.wrap();
         let runtime = self.clone();
         tokio::spawn(async move {
             let delivered: Result<_, Refusal> = async {
@@ -39,7 +39,7 @@ impl Runtime {
                     // A driver who does not exist needs no message.
                     Ok(_) | Err(_) => {}
                 }
-                runtime.propose_rider(rider.slot(), None, sent).await
+                runtime.propose::<Rider>(None, sent).await
             }
             .await;
             if let Err(refusal) = delivered {

@@ -32,7 +32,7 @@ use proto::{PaymentId, RiderId, TripId, WallMs};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::AbortHandle;
@@ -79,14 +79,10 @@ impl Payments {
         self.callers.try_acquire().map_err(|_| Code::Overloaded.into())
     }
 
-    fn open(&self) -> MutexGuard<'_, BTreeMap<PaymentId, WallMs>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Notes a payment without a result. A rider may pay days after the ride, so only the current
     /// attempt counts.
     fn note_open(&self, payment: &Payment) {
-        self.open().insert(payment.id, payment.tried_at);
+        self.open.lock().insert(payment.id, payment.tried_at);
     }
 
     /// Returns true if the payment's shell is running, or if no more shells may start.
@@ -96,13 +92,13 @@ impl Payments {
 
     /// Returns how long the oldest payment has no result, in milliseconds; 0 if there is none.
     pub(super) fn open_ms(&self, now: WallMs) -> u64 {
-        self.open().values().min().map_or(0, |tried_at| now.since(*tried_at))
+        self.open.lock().values().min().map_or(0, |tried_at| now.since(*tried_at))
     }
 
     /// Stops the shells of some payments.
     pub(super) fn stop_those(&self, which: impl Fn(&PaymentId) -> bool) {
         self.shells.stop_those(&which);
-        self.open().retain(|payment, _| !which(payment));
+        self.open.lock().retain(|payment, _| !which(payment));
     }
 
     /// Stops all shells.
@@ -241,7 +237,7 @@ impl Shell {
     /// it.
     fn retire(&self, myself: &ActorRef<Message>) {
         let payments = &self.runtime.0.payments;
-        payments.open().remove(&self.id);
+        payments.open.lock().remove(&self.id);
         payments.shells.retire(self.id, myself);
     }
 

@@ -30,7 +30,7 @@ impl Runtime {
         let Some(command) = self.penalty(party, booking.need.city, rider.strikes) else { return };
         let runtime = self.clone();
         tokio::spawn(async move {
-            let _next_time = runtime.propose_rider(rider.id.slot(), None, command).await;
+            let _next_time = runtime.propose::<Rider>(None, command).await;
         });
     }
 }

@@ -84,7 +84,6 @@ pub struct NewIntent {
     pub key: String,
     /// The amount.
     pub minor: u64,
-    /// The currency.
     pub currency: Currency,
     /// The card to charge. It also names the provider.
     pub card: Card,
@@ -95,7 +94,6 @@ pub struct NewIntent {
 pub struct Intent {
     /// The provider's reference.
     pub reference: String,
-    /// The state.
     pub state: IntentState,
 }
 
@@ -108,7 +106,6 @@ pub enum IntentState {
     Declined(Failure),
     /// The payer must authenticate. The app needs this secret for it.
     Authenticating {
-        /// The client secret.
         client_secret: String,
     },
     /// The provider works on it.
@@ -133,7 +130,6 @@ pub enum Payer {
 pub struct NewRefund {
     /// The intent whose charge is refunded.
     pub intent: IntentRef,
-    /// The payment.
     pub payment: PaymentId,
     /// The number of the refund, from 1.
     pub number: u16,
@@ -174,9 +170,7 @@ pub struct StatementQuery {
 /// What a statement lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatementKind {
-    /// Charges.
     Charges,
-    /// Refunds.
     Refunds,
     /// Refunds that have failed, maybe after they had succeeded.
     FailedRefunds,

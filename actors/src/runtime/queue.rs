@@ -23,7 +23,7 @@ use proto::record::queue::QueueStep;
 use proto::{Code, DriverId, MonoMs, ZoneId};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tracing::debug;
@@ -72,13 +72,9 @@ pub(super) struct Queues {
 }
 
 impl Queues {
-    fn lengths(&self) -> MutexGuard<'_, BTreeMap<ZoneId, usize>> {
-        self.lengths.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the number of drivers in the queues that this node manages.
     pub(super) fn drivers(&self) -> u64 {
-        self.lengths().values().map(|length| *length as u64).sum()
+        self.lengths.lock().values().map(|length| *length as u64).sum()
     }
 
     /// Returns true if the queue's shell runs on this node.
@@ -138,7 +134,7 @@ impl Actor for Shell {
         _: ActorRef<Message>,
         _: &mut State,
     ) -> Result<(), ActorProcessingErr> {
-        self.runtime.0.queues.lengths().remove(&self.zone);
+        self.runtime.0.queues.lengths.lock().remove(&self.zone);
         Ok(())
     }
 }
@@ -159,7 +155,7 @@ impl Shell {
     /// Reads the queue if the shell does not have it. Returns false if that fails.
     async fn load(&self, myself: Option<&ActorRef<Message>>, state: &mut State) -> bool {
         if let Some(queue) = &state.queue {
-            self.runtime.0.queues.lengths().insert(self.zone, queue.places.len());
+            self.runtime.0.queues.lengths.lock().insert(self.zone, queue.places.len());
             return true;
         }
         match self.runtime.queue(self.zone).await {
@@ -180,7 +176,7 @@ impl Shell {
 
     fn note(&self, state: &mut State, queue: Queue) {
         state.watch.follow(&queue, self.now());
-        self.runtime.0.queues.lengths().insert(self.zone, queue.places.len());
+        self.runtime.0.queues.lengths.lock().insert(self.zone, queue.places.len());
         state.queue = Some(queue);
     }
 
@@ -237,7 +233,7 @@ impl Shell {
     async fn propose(&self, state: &mut State, steps: Vec<QueueStep>) {
         self.count_trips(state, &steps);
         let zone = self.zone;
-        match self.runtime.propose_queue(Command::MoveQueue { zone, steps }).await {
+        match self.runtime.propose::<Queue>(None, Command::MoveQueue { zone, steps }).await {
             Ok(queue) => self.note(state, queue),
             Err(refusal) => {
                 debug!(%zone, %refusal, "no confirmation of a queue update, reading it again");
@@ -291,7 +287,7 @@ impl Runtime {
             let mut zones: BTreeSet<ZoneId> =
                 policy.queue_zones.iter().map(QueueZone::id).filter(led).collect();
             // The queue of a removed zone must still be emptied.
-            zones.extend(self.0.queues.lengths().keys());
+            zones.extend(self.0.queues.lengths.lock().keys());
             zones.into_iter().for_each(|zone| self.tell_queue(zone, Message::Look));
         }
     }

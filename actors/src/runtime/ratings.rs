@@ -20,7 +20,7 @@ impl Runtime {
             Party::Driver(_) => return Err(Code::UnauthorizedDriver.into()),
         };
         let command = Command::Rate { rider: trip.rider, trip: id, by_driver, stars };
-        let rider = self.propose_rider(id.slot(), idempotency, command).await?;
+        let rider: proto::record::Rider = self.propose(idempotency, command).await?;
         if rider.owed.is_some() {
             self.send_outbox(rider.id);
         }

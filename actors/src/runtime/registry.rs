@@ -4,7 +4,7 @@
 use proto::code::{Code, Refusal};
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorRuntime, ActorStatus};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tracing::error;
 
@@ -68,12 +68,6 @@ impl<K, M: Send + 'static> Default for Registry<K, M> {
 }
 
 impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
-    fn shells(&self) -> MutexGuard<'_, BTreeMap<K, ActorRef<M>>> {
-        // Each critical section leaves the map consistent, so the data behind a poisoned lock is
-        // valid.
-        self.shells.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sends a message to the shell of `key`, and spawns the shell if there is none. The message is
     /// dropped, with any reply channel in it, only if the runtime shuts down.
     pub(super) fn tell<A: Actor<Msg = M>>(
@@ -82,7 +76,7 @@ impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
         message: M,
         spawn: impl FnOnce() -> (A, A::Arguments),
     ) {
-        let mut shells = self.shells();
+        let mut shells = self.shells.lock();
         let message = match shells.get(&key) {
             Some(shell) => match shell.cast(message) {
                 Ok(()) => return,
@@ -108,18 +102,18 @@ impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
 
     /// Sends a message to the shell of `key`. Returns false if none is running.
     pub(super) fn send_if_running(&self, key: K, message: M) -> bool {
-        self.shells().get(&key).is_some_and(|shell| shell.cast(message).is_ok())
+        self.shells.lock().get(&key).is_some_and(|shell| shell.cast(message).is_ok())
     }
 
     /// Returns true if a shell of `key` is running.
     pub(super) fn has(&self, key: K) -> bool {
         let running = |shell: &ActorRef<M>| shell.get_status() <= ActorStatus::Running;
-        self.shells().get(&key).is_some_and(running)
+        self.shells.lock().get(&key).is_some_and(running)
     }
 
     /// Removes a shell from the table. It still handles the messages that were sent before.
     pub(super) fn retire(&self, key: K, shell: &ActorRef<M>) {
-        let mut shells = self.shells();
+        let mut shells = self.shells.lock();
         if shells.get(&key).is_some_and(|known| known.get_id() == shell.get_id()) {
             shells.remove(&key);
         }
@@ -131,7 +125,7 @@ impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
     /// Stops some shells at once and drops their queued messages. Callers that wait for them get an
     /// error.
     pub(super) fn stop_those(&self, which: impl Fn(&K) -> bool) {
-        self.shells().retain(|key, shell| {
+        self.shells.lock().retain(|key, shell| {
             let stays = !which(key);
             if !stays {
                 shell.stop(None);
@@ -141,7 +135,7 @@ impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
     }
 
     pub(super) fn len(&self) -> u64 {
-        self.shells().len() as u64
+        self.shells.lock().len() as u64
     }
 
     /// Stops all shells and drops their queued messages.

@@ -10,64 +10,31 @@ use crate::runtime::cell::pings_by_cell::PingsByCell;
 use crate::trip::Mover;
 use proto::code::{Code, Refusal};
 use proto::record::ask::{
-    Accept, AcceptNowOrNext, AcceptReply, AvailabilityReply, Found, GetAvailability, Moved,
-    PromiseBooking, Push, Request, Search, Session,
+    Accept, ActorRequest, Ask, AvailabilityReply, Found, GetAvailability, Moved, PromiseBooking, Push, Search, Session, Submit,
 };
 use proto::record::cell::{Demand, Ping, PingFate, PingFates};
-use proto::record::command::Command;
+use proto::record::command::{Command, Entity};
 use proto::record::pings::{BadPing, PingBatch};
-use proto::record::{Actor, Commitment, Driver, Key};
-use proto::{DriverId, NodeId, codec};
-use serde::Serialize;
+use proto::record::{Actor, Booking, Commitment, Driver, Key, Trip};
+use proto::{DriverId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
-
-fn encoded<T: Serialize>(answer: Result<T, Refusal>) -> Result<Vec<u8>, Refusal> {
-    answer.map(|answer| codec::encode(&answer))
-}
 
 /// Serves a request that came at `came_us`, in microseconds since 1970.
 #[expect(clippy::too_many_lines, reason = "a table of all requests")]
 pub(super) async fn serve(
     runtime: &Runtime,
-    request: Request,
+    request: ActorRequest,
     came_us: u64,
 ) -> Result<Vec<u8>, Refusal> {
     match request {
-        Request::RegisterDriver(ask) => {
-            let driver = ask.driver;
-            let command = Command::RegisterDriver {
-                driver,
-                external_id: ask.external_id,
-                name: ask.name,
-                city: ask.city,
-                vehicle: ask.vehicle,
-                kyc: ask.kyc,
-                profile: ask.profile,
-            };
-            encoded(runtime.propose_driver(driver, ask.idempotency, command).await)
-        }
-        Request::GetDriver(ask) => {
+        ActorRequest::Submit(ask) => ask.responder().encode(runtime.submit(ask).await),
+        ActorRequest::GetDriver(ask) => {
+            let responder = ask.responder();
             let driver = runtime.driver(ask.driver).await;
-            encoded(driver.map(|driver| runtime.with_times_left(driver)))
+            responder.encode(driver.map(|driver| runtime.with_times_left(driver)))
         }
-        Request::SetDuty(ask) => {
-            let command = Command::SetDuty { driver: ask.driver, online: ask.online };
-            encoded(runtime.change_driver(ask.driver, ask.idempotency, command).await)
-        }
-        Request::BanDriver(ask) => {
-            let command = Command::BanDriver { driver: ask.driver, ban: ask.ban };
-            encoded(runtime.change_driver(ask.driver, ask.idempotency, command).await)
-        }
-        Request::ChangeDriver(ask) => {
-            let driver = ask.driver;
-            let command = Command::ChangeDriver { driver, changes: ask.changes, by: ask.by };
-            encoded(runtime.change_driver(driver, ask.idempotency, command).await)
-        }
-        Request::SetKyc(ask) => {
-            let command = Command::SetKyc { driver: ask.driver, kyc: ask.kyc };
-            encoded(runtime.change_driver(ask.driver, ask.idempotency, command).await)
-        }
-        Request::Claim(ask) => {
+        ActorRequest::Claim(ask) => {
+            let responder = ask.responder();
             let message = |reply| driver::Message::Claim {
                 booking: ask.booking,
                 score_ms: ask.cost_ms.saturating_sub(ask.priority_ms),
@@ -75,145 +42,101 @@ pub(super) async fn serve(
                 soon: ask.soon,
                 reply,
             };
-            encoded(runtime.ask_driver(ask.driver, message).await)
+            responder.encode(runtime.ask_driver(ask.driver, message).await)
         }
-        Request::HoldDriver(ask) => {
+        ActorRequest::HoldDriver(ask) => {
+            let responder = ask.responder();
             let driver = ask.offer.driver;
             let message = |reply| driver::Message::Hold { offer: Box::new(ask.offer), reply };
-            encoded(runtime.ask_driver(driver, message).await)
+            responder.encode(runtime.ask_driver(driver, message).await)
         }
-        Request::HoldNext(ask) => {
+        ActorRequest::HoldNext(ask) => {
+            let responder = ask.responder();
             let driver = ask.offer.driver;
             let message = |reply| driver::Message::HoldNext { offer: Box::new(ask.offer), reply };
-            encoded(runtime.ask_driver(driver, message).await)
+            responder.encode(runtime.ask_driver(driver, message).await)
         }
-        Request::Accept(ask) => {
+        ActorRequest::Accept(ask) => {
+            let responder = ask.responder();
             let Accept { driver, offer, idempotency } = ask;
             let message = |reply| driver::Message::Accept { offer, idempotency, reply };
-            encoded(match runtime.ask_driver(driver, message).await {
-                Ok(AcceptReply::Trip(trip)) => Ok(*trip),
-                Ok(AcceptReply::Next { .. }) => {
-                    Err(Refusal::new(Code::Retry, "accepted, but the current ride must end first"))
-                }
-                Err(refusal) => Err(refusal),
-            })
+            responder.encode(runtime.ask_driver(driver, message).await)
         }
-        Request::AcceptNowOrNext(ask) => {
-            let AcceptNowOrNext { driver, offer, idempotency } = ask;
-            let message = |reply| driver::Message::Accept { offer, idempotency, reply };
-            encoded(runtime.ask_driver(driver, message).await)
-        }
-        Request::Decline(ask) => {
+        ActorRequest::Decline(ask) => {
+            let responder = ask.responder();
             let message = |reply| driver::Message::Decline {
                 offer: ask.offer,
                 idempotency: ask.idempotency,
                 reply,
             };
-            encoded(runtime.ask_driver(ask.driver, message).await)
+            responder.encode(runtime.ask_driver(ask.driver, message).await)
         }
-        Request::ReleaseDriver(ask) => {
+        ActorRequest::ReleaseDriver(ask) => {
+            let responder = ask.responder();
             let message = |reply| driver::Message::Release {
                 offer: ask.offer,
                 ended: ask.ended,
-                with_strike: false,
+                with_strike: ask.with_strike,
                 reply,
             };
-            encoded(runtime.ask_driver(ask.driver, message).await)
+            responder.encode(runtime.ask_driver(ask.driver, message).await)
         }
-        Request::ReleaseWithStrike(ask) => {
-            let message = |reply| driver::Message::Release {
-                offer: ask.offer,
-                ended: Some(ask.ended),
-                with_strike: true,
-                reply,
-            };
-            encoded(runtime.ask_driver(ask.driver, message).await)
+        ActorRequest::DriverAdjustments(ask) => ask.responder().encode(runtime.adjustments_of(ask).await),
+        ActorRequest::GetCancellationFee(ask) => {
+            ask.responder().encode(Box::pin(runtime.cancellation_fee(ask.trip)).await)
         }
-        Request::AddRating(ask) => {
-            let command = Command::AddRating { rating: ask.rating };
-            encoded(runtime.change_driver(ask.rating.driver, None, command).await.map(drop))
-        }
-        Request::AdjustBalance(ask) => {
-            let driver = ask.driver;
-            let command =
-                Command::AdjustBalance { driver, change: ask.change, signature: ask.signature };
-            encoded(runtime.change_driver(driver, ask.idempotency, command).await)
-        }
-        Request::Collected(ask) => {
-            let command = Command::Collected { driver: ask.driver, trip: ask.trip };
-            encoded(runtime.change_driver(ask.driver, None, command).await.map(drop))
-        }
-        Request::DriverAdjustments(ask) => encoded(runtime.adjustments_of(ask).await),
-        Request::GetCancellationFee(ask) => {
-            encoded(Box::pin(runtime.cancellation_fee(ask.trip)).await)
-        }
-        Request::RegisterSession(ask) => {
+        ActorRequest::RegisterSession(ask) => {
+            let responder = ask.responder();
             let now = runtime.world().clock.mono();
             runtime.0.drivers.set_session(ask.driver, ask.session, now);
             let driver = runtime.driver(ask.driver).await;
-            encoded(driver.map(|driver| before(&runtime.with_times_left(driver))))
+            responder.encode(driver.map(|driver| before(&runtime.with_times_left(driver))))
         }
-        Request::RefreshSessions(ask) => encoded(sessions(runtime, ask.sessions)),
-        Request::GetAvailability(ask) => encoded(standings(runtime, ask)),
+        ActorRequest::RefreshSessions(ask) => ask.responder().encode(sessions(runtime, ask.sessions)),
+        ActorRequest::GetAvailability(ask) => ask.responder().encode(standings(runtime, ask)),
 
-        Request::RegisterRider(ask) => {
-            let rider = ask.rider;
-            let external_id = ask.external_id;
-            let name = ask.name;
-            let profile = ask.profile;
-            let command = Command::RegisterRider { rider, external_id, name, profile };
-            encoded(runtime.propose_rider(rider.slot(), ask.idempotency, command).await)
-        }
-        Request::BanRider(ask) => {
-            let command = Command::BanRider { rider: ask.rider, ban: ask.ban };
-            encoded(runtime.propose_rider(ask.rider.slot(), ask.idempotency, command).await)
-        }
-        Request::ChangeRider(ask) => {
-            let command = Command::ChangeRider { rider: ask.rider, changes: ask.changes };
-            encoded(runtime.propose_rider(ask.rider.slot(), ask.idempotency, command).await)
-        }
-        Request::SetCard(ask) => {
-            let command = Command::SetCard { rider: ask.rider, card: ask.card };
-            encoded(runtime.propose_rider(ask.rider.slot(), ask.idempotency, command).await)
-        }
-        Request::GetPayments(ask) => encoded(runtime.payments(ask).await),
-        Request::PayAgain(ask) => {
+        ActorRequest::GetPayments(ask) => ask.responder().encode(runtime.payments(ask).await),
+        ActorRequest::PayAgain(ask) => {
+            let responder = ask.responder();
             let rider = ask.rider;
             let idempotency = ask.idempotency;
             let message = |reply| payments::Message::Pay { rider, idempotency, reply };
-            encoded(runtime.ask_payment(ask.payment, message).await)
+            responder.encode(runtime.ask_payment(ask.payment, message).await)
         }
-        Request::LookUpPayment(ask) => {
+        ActorRequest::LookUpPayment(ask) => {
+            let responder = ask.responder();
             let message = |reply| payments::Message::LookUp { audit: ask.audit, reply };
-            encoded(runtime.ask_payment(ask.payment, message).await)
+            responder.encode(runtime.ask_payment(ask.payment, message).await)
         }
-        Request::WriteOff(ask) => {
+        ActorRequest::WriteOff(ask) => {
+            let responder = ask.responder();
             let idempotency = ask.idempotency;
             let message = |reply| payments::Message::WriteOff { idempotency, reply };
-            encoded(runtime.ask_payment(ask.payment, message).await)
+            responder.encode(runtime.ask_payment(ask.payment, message).await)
         }
-        Request::RefundPayment(ask) => {
+        ActorRequest::RefundPayment(ask) => {
+            let responder = ask.responder();
             let minor = ask.minor;
             let idempotency = ask.idempotency;
             let message = |reply| payments::Message::Refund { minor, idempotency, reply };
-            encoded(runtime.ask_payment(ask.payment, message).await)
+            responder.encode(runtime.ask_payment(ask.payment, message).await)
         }
-        Request::GetBooks(ask) => encoded(runtime.books(ask.slot).await),
-        Request::GetTotals(ask) => encoded(runtime.totals(ask).await),
-        Request::GetBills(ask) => encoded(runtime.bills(ask).await),
-        Request::GetRider(ask) => encoded(runtime.rider(ask.rider).await),
-        Request::CreateBooking(ask) => {
+        ActorRequest::GetBooks(ask) => ask.responder().encode(runtime.books(ask.slot).await),
+        ActorRequest::GetTotals(ask) => ask.responder().encode(runtime.totals(ask).await),
+        ActorRequest::GetBills(ask) => ask.responder().encode(runtime.bills(ask).await),
+        ActorRequest::GetRider(ask) => ask.responder().encode(runtime.rider(ask.rider).await),
+        ActorRequest::CreateBooking(ask) => {
+            let responder = ask.responder();
             let world = runtime.world();
             let slot = ask.rider.slot();
             let command = Command::CreateBooking {
                 booking: world.booking_id(slot),
                 rider: ask.rider,
-                pickup: ask.pickup,
-                destination: ask.destination,
-                payment_method: ask.payment_method,
+                details: ask.details,
                 terms: ask.terms,
             };
-            let (booking, at) = runtime.propose_booking_at(slot, ask.idempotency, command).await?;
+            let (booking, at) = runtime.commit(ask.idempotency, command).await?;
+            let booking = Booking::try_from(booking)?;
             if booking.created_at == at {
                 // This command has created the booking. A repeat returns an old snapshot.
                 runtime.stage_ended(booking.id, Part::Create, came_us, "OK");
@@ -223,12 +146,13 @@ pub(super) async fn serve(
                 // nothing searches for a driver yet.
                 runtime.recover_booking(booking.id);
             }
-            encoded(Ok(booking))
+            responder.encode(Ok(booking))
         }
-        Request::GetBooking(ask) => encoded(runtime.booking(ask.booking).await),
-        Request::CancelBooking(ask) => encoded(runtime.cancel(ask).await),
-        Request::OfferTo(ask) => encoded(runtime.offer_to(ask).await),
-        Request::AssignBooking(ask) => {
+        ActorRequest::GetBooking(ask) => ask.responder().encode(runtime.booking(ask.booking).await),
+        ActorRequest::CancelBooking(ask) => ask.responder().encode(runtime.cancel(ask).await),
+        ActorRequest::OfferTo(ask) => ask.responder().encode(runtime.offer_to(ask).await),
+        ActorRequest::AssignBooking(ask) => {
+            let responder = ask.responder();
             let world = runtime.world();
             let slot = ask.booking.slot();
             let minted = world.trip_id(slot);
@@ -239,58 +163,66 @@ pub(super) async fn serve(
             let (code, top_speed_kmh) = runtime.trip_rules(booking);
             let command =
                 Command::Assign { booking, offer, driver, trip: minted, card, code, top_speed_kmh };
-            let assigned = runtime.propose_trip(slot, None, command).await;
+            let assigned = runtime.propose::<Trip>(None, command).await;
             if let Ok(trip) = &assigned {
                 runtime.watch_trip(trip);
                 runtime.0.bookings.assigned(booking, offer);
             }
-            encoded(assigned)
+            responder.encode(assigned)
         }
-        Request::PromiseBooking(ask) => {
+        ActorRequest::PromiseBooking(ask) => {
+            let responder = ask.responder();
             let PromiseBooking { booking, offer, driver } = ask;
             let command = Command::Promise { booking, offer, driver };
-            encoded(runtime.promise(command, booking, offer).await)
+            responder.encode(runtime.promise(command, booking, offer).await)
         }
-        Request::EndPromise(ask) => encoded(runtime.end_promise(ask).await),
-        Request::YieldDriver(ask) => {
+        ActorRequest::EndPromise(ask) => ask.responder().encode(runtime.end_promise(ask).await),
+        ActorRequest::YieldDriver(ask) => {
+            let responder = ask.responder();
             runtime.ask_to_yield(ask.booking, ask.driver);
-            encoded(Ok(()))
+            responder.encode(Ok(()))
         }
-        Request::TellBooking(ask) => {
+        ActorRequest::TellBooking(ask) => {
+            let responder = ask.responder();
             runtime.0.bookings.offer_ended(ask.booking, ask.offer, ask.news);
-            encoded(Ok(()))
+            responder.encode(Ok(()))
         }
-        Request::Wake(ask) => {
+        ActorRequest::Wake(ask) => {
+            let responder = ask.responder();
             for (booking, car) in ask.woken {
                 runtime.0.bookings.wake(booking, car);
             }
-            encoded(Ok(()))
+            responder.encode(Ok(()))
         }
-        Request::GetTrip(ask) => encoded(runtime.trip(ask.trip).await),
-        Request::DriverStep(ask) => {
+        ActorRequest::GetTrip(ask) => ask.responder().encode(runtime.trip(ask.trip).await),
+        ActorRequest::DriverStep(ask) => {
+            let responder = ask.responder();
             let mover =
                 Mover { by: Actor::Driver, driver: Some(ask.driver), rider: None, car: None };
-            encoded(runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await)
+            responder.encode(runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await)
         }
-        Request::RiderStep(ask) => {
+        ActorRequest::RiderStep(ask) => {
+            let responder = ask.responder();
             let mover = Mover { by: Actor::Rider, driver: None, rider: Some(ask.rider), car: None };
             let stepped = runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await;
             if let Ok(trip) = &stepped {
                 // The only step of riders is to cancel.
                 runtime.penalise_rider(trip.booking);
             }
-            encoded(stepped)
+            responder.encode(stepped)
         }
-        Request::RateTrip(ask) => encoded(runtime.rate(ask).await),
-        Request::OperatorStep(ask) => {
+        ActorRequest::RateTrip(ask) => ask.responder().encode(runtime.rate(ask).await),
+        ActorRequest::OperatorStep(ask) => {
+            let responder = ask.responder();
             let mover = Mover { by: Actor::System, driver: None, rider: None, car: None };
-            encoded(runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await)
+            responder.encode(runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await)
         }
-        Request::AddTrail(ask) => encoded(runtime.add_trail(ask).await),
-        Request::ReadTrail(ask) => encoded(runtime.trail(ask).await),
+        ActorRequest::AddTrail(ask) => ask.responder().encode(runtime.add_trail(ask).await),
+        ActorRequest::ReadTrail(ask) => ask.responder().encode(runtime.trail(ask).await),
 
-        Request::Pings(ask) => encoded(pings(runtime, &ask.pings)),
-        Request::Search(ask) => {
+        ActorRequest::Pings(ask) => ask.responder().encode(pings(runtime, &ask.pings)),
+        ActorRequest::Search(ask) => {
+            let responder = ask.responder();
             let began_us = runtime.stage_begins();
             let post = ask.post;
             let found = search(runtime, ask);
@@ -298,82 +230,84 @@ pub(super) async fn serve(
                 let part = Part::Cells { age_ms, node: runtime.world().node };
                 runtime.stage_ended(booking, part, began_us, outcome(&found));
             }
-            encoded(found)
+            responder.encode(found)
         }
-        Request::ReplicateCells(ask) => {
+        ActorRequest::ReplicateCells(ask) => {
+            let responder = ask.responder();
             runtime.take_copies(ask);
-            encoded(Ok(()))
+            responder.encode(Ok(()))
         }
-        Request::Withdraw(ask) => {
+        ActorRequest::Withdraw(ask) => {
+            let responder = ask.responder();
             let view = runtime.world().membership.view();
             for ring_key in view.owners_within(ask.pickup, ask.radius_m).into_values().flatten() {
                 runtime.0.cells.withdraw(ring_key, ask.booking, ask.found);
             }
-            encoded(Ok(()))
+            responder.encode(Ok(()))
         }
-        Request::UpdateAvailability(ask) => {
+        ActorRequest::UpdateAvailability(ask) => {
+            let responder = ask.responder();
             runtime.0.cells.update_availability(ask.ring_key, ask.standing);
-            encoded(Ok(()))
+            responder.encode(Ok(()))
         }
-        Request::Moved(ask) => {
+        ActorRequest::Moved(ask) => {
+            let responder = ask.responder();
             for (ring_key, driver, at) in ask.moved {
                 runtime.0.cells.forget(ring_key, driver, at);
             }
-            encoded(Ok(()))
+            responder.encode(Ok(()))
         }
-        Request::ListRecords(ask) => encoded(runtime.list(&ask.query).await),
-        Request::FindPeople(ask) => encoded(runtime.find_people(&ask.text).await),
-        Request::RiderBookings(ask) => encoded(runtime.bookings_of(ask).await),
-        Request::DriverTrips(ask) => encoded(runtime.trips_of(ask).await),
-        Request::PushDown(ask) => {
-            encoded(Ok(runtime.world().sockets.show(ask.session, ask.push).await))
+        ActorRequest::ListRecords(ask) => ask.responder().encode(runtime.list(&ask.query).await),
+        ActorRequest::FindPeople(ask) => ask.responder().encode(runtime.find_people(&ask.text).await),
+        ActorRequest::RiderBookings(ask) => ask.responder().encode(runtime.bookings_of(ask).await),
+        ActorRequest::DriverTrips(ask) => ask.responder().encode(runtime.trips_of(ask).await),
+        ActorRequest::PushDown(ask) => {
+            ask.responder().encode(Ok(runtime.world().sockets.show(ask.session, ask.push).await))
         }
-        Request::Follow(ask) => encoded(runtime.follow(ask.follows).await),
-        Request::GetDriverCells(ask) => encoded(runtime.whereabouts(&ask.drivers)),
-        Request::GetPositions(ask) => encoded(runtime.fixes(ask.sought)),
-        Request::Areas(ask) => encoded(runtime.areas(ask.of)),
-        Request::GetMarkets(ask) => encoded(runtime.markets(ask).await),
-        Request::Loads(_) => encoded(Ok(runtime.heaviest())),
-        Request::GetMapView(ask) => encoded(Ok(runtime.map_view(ask.query).await)),
-        Request::ChangeContacts(ask) => encoded(runtime.change_contacts(ask).await),
-        Request::GetReach(ask) => encoded(runtime.reach(ask.party).await),
-        Request::HasSocket(ask) => encoded(Ok(runtime.world().sockets.has(ask.session))),
-        Request::SetRiderAboard(ask) => {
+        ActorRequest::Follow(ask) => ask.responder().encode(runtime.follow(ask.follows).await),
+        ActorRequest::GetDriverCells(ask) => ask.responder().encode(runtime.whereabouts(&ask.drivers)),
+        ActorRequest::GetPositions(ask) => ask.responder().encode(runtime.fixes(ask.sought)),
+        ActorRequest::Areas(ask) => ask.responder().encode(runtime.areas(ask.of)),
+        ActorRequest::GetMarkets(ask) => ask.responder().encode(runtime.markets(ask).await),
+        ActorRequest::Loads(ask) => ask.responder().encode(Ok(runtime.heaviest())),
+        ActorRequest::GetMapView(ask) => ask.responder().encode(Ok(runtime.map_view(ask.query).await)),
+        ActorRequest::GetReach(ask) => ask.responder().encode(runtime.reach(ask.party).await),
+        ActorRequest::HasSocket(ask) => ask.responder().encode(Ok(runtime.world().sockets.has(ask.session))),
+        ActorRequest::SetRiderAboard(ask) => {
+            let responder = ask.responder();
             runtime.note_aboard(ask);
-            encoded(Ok(()))
+            responder.encode(Ok(()))
         }
-        Request::NextInQueue(ask) => encoded(runtime.next_in_queue(ask).await),
-        Request::GetQueue(ask) => encoded(runtime.queue(ask.zone).await),
-        Request::Explain(ask) => encoded(Ok(runtime.explain(ask.booking).await)),
+        ActorRequest::NextInQueue(ask) => ask.responder().encode(runtime.next_in_queue(ask).await),
+        ActorRequest::GetQueue(ask) => ask.responder().encode(runtime.queue(ask.zone).await),
+        ActorRequest::Explain(ask) => ask.responder().encode(Ok(runtime.explain(ask.booking).await)),
         // An exchange holds several records, for which other requests need no memory.
-        Request::BackUp(ask) => encoded(Box::pin(runtime.back_up(ask)).await),
-        Request::GetPhone(ask) => encoded(Ok(runtime.0.backups.phone(ask.driver))),
-        Request::GetRideCopy(ask) => encoded(runtime.ride_copy(ask.trip).await),
-        Request::RestoreTrip(ask) => encoded(runtime.restore_trip(ask.copy).await),
-        Request::SettleTrip(ask) => encoded(runtime.settle_trip(ask).await),
-        Request::Rehearse(ask) => {
-            let slot = ask.command.subject().slot();
-            let command = Command::Rehearse { command: ask.command };
-            encoded(runtime.propose_for_all(slot, command).await)
+        ActorRequest::ExchangeCopies(ask) => ask.responder().encode(Box::pin(runtime.back_up(ask.phone)).await),
+        ActorRequest::GetPhone(ask) => ask.responder().encode(Ok(runtime.0.backups.phone(ask.driver))),
+        ActorRequest::GetRideCopy(ask) => ask.responder().encode(runtime.ride_copy(ask.trip).await),
+        ActorRequest::RestoreTrip(ask) => ask.responder().encode(runtime.restore_trip(ask.copy).await),
+        ActorRequest::SettleTrip(ask) => ask.responder().encode(runtime.settle_trip(ask).await),
+        ActorRequest::AnswerSafetyCheck(ask) => {
+            ask.responder().encode(Box::pin(runtime.answer_safety_check(ask)).await)
         }
-        Request::Consensus(_) => {
-            Err(Refusal::new(Code::BadPeer, "actors do not accept frames for the ledger"))
+    }
+}
+
+impl Runtime {
+    /// Proposes a command. The actor of a driver is the only writer of their record, so a command
+    /// that changes it passes through that actor.
+    async fn submit(&self, Submit { command, idempotency }: Submit) -> Result<Entity, Refusal> {
+        let leaves_record = matches!(
+            *command,
+            Command::RegisterDriver { .. } | Command::ChangeContacts { .. } | Command::Rehearse { .. }
+        );
+        if let Key::Driver(id) = command.subject()
+            && !leaves_record
+        {
+            let driver = self.change_driver(id, idempotency, *command).await?;
+            return Ok(Entity::Driver(Box::new(driver)));
         }
-        Request::StoreEntries(_) | Request::CompareIncidents(_) | Request::FetchEntries(_) => {
-            Err(Refusal::new(Code::BadPeer, "actors do not accept entries of incidents"))
-        }
-        Request::ReadEvents(_)
-        | Request::GetSink(_)
-        | Request::RewindSink(_)
-        | Request::ForgetSink(_) => {
-            Err(Refusal::new(Code::BadPeer, "actors do not send events to other systems"))
-        }
-        Request::AnswerSafetyCheck(ask) => {
-            encoded(Box::pin(runtime.answer_safety_check(ask)).await)
-        }
-        Request::GetDrill(_) => {
-            Err(Refusal::new(Code::BadPeer, "actors do not know other regions"))
-        }
+        Ok(self.commit(idempotency, *command).await?.0)
     }
 }
 

@@ -18,7 +18,7 @@ use proto::record::cell::{Candidate, Crowd, Demand, Ending, Seek};
 use proto::record::explain::{DROPPED_MAX, Dropped};
 use proto::{NodeId, Point};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -187,20 +187,20 @@ impl Runtime {
             return self.ask_one(ask).await;
         }
         let begun_us = world.clock.precise_us();
-        let wait_us = self.hedge().asked();
+        let wait_us = self.0.searches.hedge.lock().asked();
         let owner = self.ask_one(ask.clone());
         tokio::pin!(owner);
         let first = tokio::time::timeout(Duration::from_micros(wait_us), &mut owner).await;
         let alone = match first {
             Ok(answer) => Some(answer),
-            Err(_) if self.hedge().spend() => None,
+            Err(_) if self.0.searches.hedge.lock().spend() => None,
             Err(_) => Some(owner.as_mut().await),
         };
         let answer = match alone {
             Some(Some(Ok(found))) => Some(Ok(found)),
             // The nodes with copies replace an owner that failed, as long as most of them answer.
             // If they fail too, the cluster is overloaded, and the budget for slow owners applies.
-            Some(refused) if !self.hedge().replace_owner() => refused,
+            Some(refused) if !self.0.searches.hedge.lock().replace_owner() => refused,
             Some(refused) => self.ask_copies(&ask).await.map(Ok).or(refused),
             None => {
                 let copies = self.ask_copies(&ask);
@@ -212,7 +212,7 @@ impl Runtime {
                 }
             }
         };
-        self.hedge().answered(world.clock.precise_us().saturating_sub(begun_us));
+        self.0.searches.hedge.lock().answered(world.clock.precise_us().saturating_sub(begun_us));
         answer
     }
 
@@ -237,7 +237,7 @@ impl Runtime {
         let answers = join_all(asks).await;
         let NearbyResult { candidates, ending, waiting, partial, dropped, crowd, .. } =
             merge(answers, ask.max);
-        self.hedge().replicas_answered(!partial);
+        self.0.searches.hedge.lock().replicas_answered(!partial);
         (!partial).then(|| {
             self.0.counters.hedges_won.add(1);
             Found { candidates, ending, waiting, dropped, crowd }
@@ -247,10 +247,6 @@ impl Runtime {
     async fn ask_one(&self, ask: Search) -> Option<Result<Found, Refusal>> {
         let answer = self.world().router.ask(ask, self.background().within_ms(SEARCH_MS));
         timeout(Duration::from_millis(SEARCH_MS.into()), answer).await.ok()
-    }
-
-    fn hedge(&self) -> MutexGuard<'_, Hedge> {
-        self.0.searches.hedge.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn merged(

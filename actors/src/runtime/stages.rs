@@ -50,9 +50,7 @@ pub enum Part {
 /// A part of a dispatch that has ended. Times are microseconds since 1970, by this node's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stage {
-    /// The booking.
     pub booking: BookingId,
-    /// The part.
     pub part: Part,
     /// When it began.
     pub began_us: u64,

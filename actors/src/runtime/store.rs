@@ -67,16 +67,24 @@ pub(super) enum LocalAvailability {
 }
 
 impl Runtime {
-    /// Proposes a command to the group of `slot`. Once it is durable, returns the entity and the
-    /// time that was stamped into the command.
-    async fn propose(
+    /// Proposes a command to the partition of its subject. Once it is durable, returns the record
+    /// that it has changed.
+    pub(super) async fn propose<T: TryFrom<Entity, Error = Refusal>>(
         &self,
-        slot: Slot,
+        idempotency: Option<Idempotency>,
+        command: Command,
+    ) -> Result<T, Refusal> {
+        self.commit(idempotency, command).await?.0.try_into()
+    }
+
+    /// Does the same for any outcome, and also returns the time that was stamped into the command.
+    pub(super) async fn commit(
+        &self,
         idempotency: Option<Idempotency>,
         command: Command,
     ) -> Result<(Entity, WallMs), Refusal> {
         let partitions = &self.world().partitions;
-        let group = partitions.group(slot);
+        let group = partitions.group(command.subject().slot());
         let proposal = Proposal { idempotency, command };
         let bytes = codec::encode(&proposal);
         let committed = partitions.ledger().propose(group, bytes).await.map_err(refusal)?;
@@ -99,6 +107,7 @@ impl Runtime {
 
     /// Answers a command about an archived booking. The answer is the one stored under its
     /// idempotency key, or the result of the command on a copy of the record.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only rides are archived and changed")]
     async fn answer_from_history(
         &self,
         at: WallMs,
@@ -108,23 +117,7 @@ impl Runtime {
         let booking = match command.subject() {
             Key::Booking(id) => id,
             Key::Trip(id) => self.trip(id).await?.booking,
-            Key::Rider(_)
-            | Key::Driver(_)
-            | Key::RiderAnswer(..)
-            | Key::DriverAnswer(..)
-            | Key::RiderBooking(..)
-            | Key::DriverTrip(..)
-            | Key::Adjustment(..)
-            | Key::OldRiderAnswer(..)
-            | Key::OldDriverAnswer(..)
-            | Key::TripTrail(..)
-            | Key::Queue(_)
-            | Key::Market(..)
-            | Key::Payment(_)
-            | Key::Refunds(_)
-            | Key::Books(_)
-            | Key::Contacts(_)
-            | Key::Cursors(_) => return Err(malformed("not a booking")),
+            _ => return Err(malformed("not a booking")),
         };
         let booking = self.booking(booking).await?;
         if let Some(asked) = idempotency
@@ -226,73 +219,6 @@ impl Runtime {
         page.await.map_err(refusal)
     }
 
-    pub(super) async fn propose_driver(
-        &self,
-        driver: DriverId,
-        idempotency: Option<Idempotency>,
-        command: Command,
-    ) -> Result<Driver, Refusal> {
-        let Entity::Driver(driver) = self.propose(driver.slot(), idempotency, command).await?.0
-        else {
-            return Err(malformed("not a driver"));
-        };
-        Ok(*driver)
-    }
-
-    pub(super) async fn propose_booking(
-        &self,
-        slot: Slot,
-        idempotency: Option<Idempotency>,
-        command: Command,
-    ) -> Result<Booking, Refusal> {
-        Ok(self.propose_booking_at(slot, idempotency, command).await?.0)
-    }
-
-    /// Does the same, and also returns the time that was stamped into the command.
-    pub(super) async fn propose_booking_at(
-        &self,
-        slot: Slot,
-        idempotency: Option<Idempotency>,
-        command: Command,
-    ) -> Result<(Booking, WallMs), Refusal> {
-        let (Entity::Booking(booking), at) = self.propose(slot, idempotency, command).await? else {
-            return Err(malformed("not a booking"));
-        };
-        Ok((*booking, at))
-    }
-
-    pub(super) async fn propose_trip(
-        &self,
-        slot: Slot,
-        idempotency: Option<Idempotency>,
-        command: Command,
-    ) -> Result<Trip, Refusal> {
-        let Entity::Trip(trip) = self.propose(slot, idempotency, command).await?.0 else {
-            return Err(malformed("not a trip"));
-        };
-        Ok(*trip)
-    }
-
-    pub(super) async fn propose_rider(
-        &self,
-        slot: Slot,
-        idempotency: Option<Idempotency>,
-        command: Command,
-    ) -> Result<Rider, Refusal> {
-        let Entity::Rider(rider) = self.propose(slot, idempotency, command).await?.0 else {
-            return Err(malformed("not a rider"));
-        };
-        Ok(*rider)
-    }
-
-    pub(super) async fn propose_queue(&self, command: Command) -> Result<Queue, Refusal> {
-        let slot = command.subject().slot();
-        let Entity::Queue(queue) = self.propose(slot, None, command).await?.0 else {
-            return Err(malformed("not a queue"));
-        };
-        Ok(*queue)
-    }
-
     /// Proposes a command for a payment. A payment that is settled by now is returned as it is.
     pub(super) async fn propose_payment(
         &self,
@@ -300,38 +226,10 @@ impl Runtime {
         idempotency: Option<Idempotency>,
         command: Command,
     ) -> Result<Payment, Refusal> {
-        match self.propose(payment.slot(), idempotency, command).await {
-            Ok((Entity::Payment(payment), _)) => Ok(*payment),
-            Ok(_) => Err(malformed("not a payment")),
+        match self.propose(idempotency, command).await {
             Err(refusal) if refusal.code == Code::PaymentNotFound => self.payment(payment).await,
-            Err(refusal) => Err(refusal),
+            proposed => proposed,
         }
-    }
-
-    pub(super) async fn propose_refund(
-        &self,
-        payment: PaymentId,
-        idempotency: Option<Idempotency>,
-        command: Command,
-    ) -> Result<Refunds, Refusal> {
-        let Entity::Refunds(refunds) = self.propose(payment.slot(), idempotency, command).await?.0
-        else {
-            return Err(malformed("not a refund"));
-        };
-        Ok(*refunds)
-    }
-
-    pub(super) async fn propose_contacts(
-        &self,
-        party: Party,
-        idempotency: Option<Idempotency>,
-        command: Command,
-    ) -> Result<Contacts, Refusal> {
-        let Entity::Contacts(contacts) = self.propose(party.slot(), idempotency, command).await?.0
-        else {
-            return Err(malformed("not the contacts of a party"));
-        };
-        Ok(*contacts)
     }
 
     /// Returns the accounts of a partition.
@@ -345,15 +243,6 @@ impl Runtime {
             books::merge(&mut all, &codec::decode(value).map_err(malformed)?);
         }
         Ok(all)
-    }
-
-    /// Proposes a command that concerns no single entity.
-    pub(super) async fn propose_for_all(
-        &self,
-        slot: Slot,
-        command: Command,
-    ) -> Result<(), Refusal> {
-        self.propose(slot, None, command).await.map(drop)
     }
 
     async fn read<T: DeserializeOwned>(&self, key: Key, missing: Code) -> Result<T, Refusal> {

@@ -15,7 +15,7 @@ use crate::trip::{Mover, Stamp};
 use checks::Checks;
 use live_positions::Live;
 use proto::code::{Code, Refusal};
-use proto::record::ask::{Ask, ReleaseDriver, ReleaseWithStrike, Request};
+use proto::record::ask::{Ask, ReleaseDriver, Request};
 use proto::record::command::{CodeRule, Command, Idempotency, TripStep};
 use proto::record::party::{PINS, Pin};
 use proto::record::trip::Ended;
@@ -134,7 +134,7 @@ impl Actor for Shell {
             Message::Step { command, idempotency, reply } => {
                 state.stepped_since_idle = true;
                 let stepped =
-                    self.runtime.propose_trip(self.id.slot(), idempotency, *command).await;
+                    self.runtime.propose::<Trip>(idempotency, *command).await;
                 match &stepped {
                     Ok(trip) => self.follow_up(&myself, state, trip),
                     // The step may have been committed all the same.
@@ -159,7 +159,7 @@ impl Actor for Shell {
             },
             Message::Released => {
                 let command = Command::Released { trip: self.id };
-                match self.runtime.propose_trip(self.id.slot(), None, command).await {
+                match self.runtime.propose::<Trip>(None, command).await {
                     Ok(trip) => {
                         if payment::is_charged(&trip) {
                             self.runtime.send_outbox(trip.rider);
@@ -241,10 +241,8 @@ pub(super) fn release_request(trip: &Trip) -> Option<Request> {
     let offer = trip.offer;
     let earned = crate::trip::earned(trip);
     let ended = Ended { trip: trip.id, state: trip.state, earned };
-    Some(match strikes::is_for_driver(&trip.transitions, trip.was_away) {
-        true => ReleaseWithStrike { driver, offer, ended }.wrap(),
-        false => ReleaseDriver { driver, offer, ended: Some(ended) }.wrap(),
-    })
+    let with_strike = strikes::is_for_driver(&trip.transitions, trip.was_away);
+    Some(ReleaseDriver { driver, offer, ended: Some(ended), with_strike }.wrap())
 }
 
 impl Runtime {

@@ -5,7 +5,7 @@
 
 use ledger::BoxFuture;
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// A queued request: the future that serves it.
 type Job = BoxFuture<'static, ()>;
@@ -17,12 +17,12 @@ pub(super) struct Turns(Mutex<VecDeque<Job>>);
 impl Turns {
     /// Adds a request. The caller must also start a task that serves the [`next`](Self::next) one.
     pub(super) fn add(&self, job: Job) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push_back(job);
+        self.0.lock().push_back(job);
     }
 
     /// Returns the request to serve next.
     pub(super) fn next(&self, newest_first: bool) -> Option<Job> {
-        let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.0.lock();
         if newest_first { waiting.pop_back() } else { waiting.pop_front() }
     }
 }
@@ -38,12 +38,12 @@ mod tests {
         let turns = Turns::default();
         for number in 0..4 {
             let served = Arc::clone(&served);
-            turns.add(Box::pin(async move { served.lock().unwrap().push(number) }));
+            turns.add(Box::pin(async move { served.lock().push(number) }));
         }
         for newest_first in [false, true, true, false] {
             turns.next(newest_first).unwrap().await;
         }
-        assert_eq!(*served.lock().unwrap(), [0, 3, 2, 1]);
+        assert_eq!(*served.lock(), [0, 3, 2, 1]);
         assert!(turns.next(true).is_none());
     }
 }

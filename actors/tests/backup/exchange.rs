@@ -1,12 +1,13 @@
 //! The phone, and the leader that answers it.
 
-use crate::{World, dee};
+use crate::World;
 use actors::backup::{Known, OnPhone, Step, decide, driver_copy, ride_copy};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, Version};
 use proto::record::command::{Command, Entity};
 use proto::record::trip::{Ended, Transition};
 use proto::record::{Commitment, Driver, Key, Offer};
 use proto::{OfferId, TripId, codec};
+use samples::{dee, release};
 use std::collections::BTreeMap;
 
 /// The most requests of one exchange.
@@ -114,7 +115,7 @@ impl World {
                 Step::GiveUp { delete } => {
                     orders.delete.extend(delete);
                     if let Some((offer, _)) = self.bound().filter(|(_, bound)| *bound == trip) {
-                        let free = Command::Release { driver: dee(), offer, ended: None };
+                        let free = release(dee(), offer, None);
                         let _free = self.commit(self.uses, free)?;
                     }
                 }

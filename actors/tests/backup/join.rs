@@ -2,36 +2,27 @@
 //! from one region to another: late, repeatedly, in any order, or never.
 
 use crate::region::Region;
-use crate::ride::{SLOT, assign, create, offer, register};
 use actors::backup::{Which, join};
 use actors::fault::Faults;
 use actors::trip::{self, Mover, Stamp};
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proto::record::backup::Version;
-use proto::record::command::{Command, TripStep};
-use proto::record::payment::Method;
+use proto::record::command::TripStep;
 use proto::record::{Actor, Trip, TripState};
-use proto::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId, WallMs};
+use proto::{RegionId, WallMs};
+use samples::{ada, assign, create_booking, dee, nth_offer, register, start_offer, terms, trip_id};
 use std::collections::BTreeSet;
 
 /// Returns a trip that has just been assigned in region 1.
 fn assigned() -> Trip {
-    let at = WallMs(1);
-    let rider = RiderId::of_name("ada");
-    let driver = DriverId::of_name("dee");
-    let booking = BookingId::mint(SLOT, at, 1);
-    let trip = TripId::mint(SLOT, at, 1);
-    let offer = offer(OfferId::mint(SLOT, at, 1), booking, driver);
-    let assign = assign(booking, offer.id, driver, trip);
-    let start = Command::OfferStart { offer, attempts: Vec::new() };
+    let offer = nth_offer(1);
+    let trip = trip_id(1);
+    let create = create_booking(offer.booking, ada(), terms());
+    let ride = [create, start_offer(&offer), assign(&offer, trip)];
     let mut region = Region::new(RegionId::FIRST, Faults::default());
-    for command in register(rider, driver).into_iter().chain([
-        create(booking, rider, Method::External),
-        start,
-        assign,
-    ]) {
-        region.commit(at, command).unwrap().unwrap();
+    for command in register(ada(), dee()).into_iter().chain(ride) {
+        region.commit(WallMs(1), command).unwrap().unwrap();
     }
     region.trip(trip).unwrap()
 }

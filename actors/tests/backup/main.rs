@@ -14,7 +14,6 @@
 mod exchange;
 mod join;
 mod region;
-mod ride;
 
 use actors::backup::{driver_copy, ride_copy};
 use actors::fault::Faults;
@@ -31,7 +30,7 @@ use proto::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, 
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use region::Region;
-use ride::SLOT;
+use samples::{SLOT, ada, assign, card, create_booking, dee, register, start_offer, terms_paid_by};
 
 const SEEDS: u64 = 100;
 const STEPS: u32 = 300;
@@ -49,6 +48,7 @@ struct Tally {
 
 struct World {
     regions: [Region; 2],
+    /// The phone of the driver [`dee`].
     phone: Phone,
     /// The region that the phone uses.
     uses: usize,
@@ -59,11 +59,6 @@ struct World {
     now: WallMs,
     ids: u64,
     tally: Tally,
-}
-
-/// The driver with the phone.
-fn dee() -> DriverId {
-    DriverId::of_name("dee")
 }
 
 impl World {
@@ -172,7 +167,7 @@ impl World {
 
     /// Books a ride, or goes on with the rider's search, and asks a driver.
     fn ride(&mut self, place: usize, rider: RiderId, driver: DriverId) -> Result<(), String> {
-        for command in ride::register(rider, driver) {
+        for command in register(rider, driver) {
             let _known = self.commit(place, command)?;
         }
         let region = self.regions[place].id;
@@ -182,22 +177,21 @@ impl World {
             None => BookingId::mint(SLOT, self.now, self.next_id()).made_in(region),
         };
         if active.is_none() {
-            let _new = self.commit(place, ride::create(booking, rider, Method::External))?;
+            let _new = self.commit(place, create_booking(booking, rider, samples::terms()))?;
         }
         let id = OfferId::mint(SLOT, self.now, self.next_id()).made_in(region);
-        let offer = ride::offer(id, booking, driver);
-        let start = Command::OfferStart { offer: offer.clone(), attempts: Vec::new() };
-        if self.commit(place, start)?.is_err() {
+        let offer = samples::offer(id, booking, driver);
+        if self.commit(place, start_offer(&offer))?.is_err() {
             return Ok(());
         }
-        if self.one_in(4) || self.commit(place, Command::Hold { offer })?.is_err() {
+        if self.one_in(4) || self.commit(place, Command::Hold { offer: offer.clone() })?.is_err() {
             let end = Command::OfferEnd { booking, offer: id, fate: OfferFate::NotHeld };
             let _searching = self.commit(place, end)?;
             return Ok(());
         }
         let _taken = self.commit(place, Command::Accept { driver, offer: id, key: None })?;
         let trip = TripId::mint(SLOT, self.now, self.next_id()).made_in(region);
-        let _assigned = self.commit(place, ride::assign(booking, id, driver, trip))?;
+        let _assigned = self.commit(place, assign(&offer, trip))?;
         let _bound = self.commit(place, Command::Confirm { driver, offer: id, trip })?;
         Ok(())
     }
@@ -220,30 +214,14 @@ impl World {
             8 => TripStep::End(Ending::default()),
             _ => TripStep::Cancel { reason: String::new() },
         };
-        let _refused = self.commit(
-            place,
-            Command::StepTrip {
-                trip,
-                step,
-                by: Actor::Driver,
-                driver: Some(driver),
-                rider: None,
-                rebook: None,
-                region: self.regions[place].id,
-                car: None,
-            },
-        )?;
+        let step = samples::step_trip_with(trip, driver, step, None, self.regions[place].id);
+        let _refused = self.commit(place, step)?;
         Ok(())
     }
 
     /// Takes a step of a trip of the driver with the phone.
     fn take(&mut self, place: usize, trip: TripId, step: TripStep) {
-        let by = Actor::Driver;
-        let driver = Some(dee());
-        let region = self.regions[place].id;
-        let rider = None;
-        let step =
-            Command::StepTrip { trip, step, by, driver, rider, rebook: None, region, car: None };
+        let step = samples::step_trip_with(trip, dee(), step, None, self.regions[place].id);
         self.commit(place, step).unwrap().unwrap();
     }
 
@@ -258,18 +236,17 @@ impl World {
     fn assigned(&mut self, rider: RiderId, method: Method) -> TripId {
         let booking = BookingId::mint(SLOT, self.now, 1);
         let trip = TripId::mint(SLOT, self.now, 1);
-        let offer = ride::offer(OfferId::mint(SLOT, self.now, 1), booking, dee());
-        let assign = ride::assign(booking, offer.id, dee(), trip);
+        let offer = samples::offer(OfferId::mint(SLOT, self.now, 1), booking, dee());
         for place in 0..2 {
-            for command in ride::register(rider, dee()) {
+            for command in register(rider, dee()) {
                 self.commit(place, command).unwrap().unwrap();
             }
         }
         for command in [
-            Command::SetCard { rider, card: Some(ride::card()) },
-            ride::create(booking, rider, method),
-            Command::OfferStart { offer, attempts: Vec::new() },
-            assign,
+            Command::SetCard { rider, card: Some(card()) },
+            create_booking(booking, rider, terms_paid_by(method, 0)),
+            start_offer(&offer),
+            assign(&offer, trip),
         ] {
             self.commit(0, command).unwrap().unwrap();
         }
@@ -303,7 +280,7 @@ impl World {
             let Trip { id, state, offer, driver, .. } = trip;
             let earned = actors::trip::earned(&trip);
             let ended = Some(Ended { trip: id, state, earned });
-            let _free = self.commit(place, Command::Release { driver, offer, ended })?;
+            let _free = self.commit(place, samples::release(driver, offer, ended))?;
             if self.one_in(4) {
                 return Ok(());
             }
@@ -351,7 +328,7 @@ fn each_mistake_of_a_restoration_is_found() {
 #[test]
 fn a_restored_trip_is_a_trip_like_any_other() {
     let mut world = World::new(0, Faults::default());
-    let ada = RiderId::of_name("ada");
+    let ada = ada();
     while world.regions[0].trips().next().is_none() {
         world.cancel(0, ada).unwrap();
         world.ride(0, ada, dee()).unwrap();
@@ -391,23 +368,23 @@ fn a_restored_trip_is_a_trip_like_any_other() {
 #[test]
 fn a_restored_trip_is_charged_where_it_ends() {
     let mut world = World::new(0, Faults::default());
-    let trip = world.assigned(RiderId::of_name("ada"), Method::Card);
+    let trip = world.assigned(ada(), Method::Card);
     world.carry(trip);
     world.complete(1, trip);
     let payment: Payment = world.regions[1].read(Key::Payment(PaymentId::of(trip))).unwrap();
-    assert_eq!((payment.state, payment.card), (PaymentState::Processing, Some(ride::card())));
+    assert_eq!((payment.state, payment.card), (PaymentState::Processing, Some(card())));
 }
 
 /// The region that ends a ride has not seen the way from before the loss of the other one.
 #[test]
 fn the_live_positions_of_the_rest_of_a_ride_are_not_its_distance() {
     let mut world = World::new(0, Faults::default());
-    let trip = world.assigned(RiderId::of_name("ada"), Method::External);
+    let trip = world.assigned(ada(), Method::External);
     world.take(0, trip, TripStep::Start { pin: None });
     world.carry(trip);
     for _ in 0..2 {
         world.now = world.now.plus_ms(60_000);
-        let seen = TrailPoint { point: ride::point(), recorded_at: world.now, accuracy_m: 5 };
+        let seen = TrailPoint { point: samples::point(), recorded_at: world.now, accuracy_m: 5 };
         world.commit(1, Command::Sighted { seen: vec![(trip, seen)] }).unwrap().unwrap();
     }
     world.take(1, trip, TripStep::End(Ending::default()));
@@ -420,7 +397,7 @@ fn the_live_positions_of_the_rest_of_a_ride_are_not_its_distance() {
 #[test]
 fn a_copy_takes_no_money_to_another_region() {
     let mut world = World::new(0, Faults::default());
-    let trip = world.assigned(RiderId::of_name("ada"), Method::Card);
+    let trip = world.assigned(ada(), Method::Card);
     let Backup::UnderWay { mut driver, ride: copy } = codec::decode(&world.copy(trip).1).unwrap()
     else {
         panic!("the trip is under way");
@@ -436,7 +413,7 @@ fn a_copy_takes_no_money_to_another_region() {
 #[test]
 fn a_trip_that_comes_back_too_late_brings_no_card() {
     let mut world = World::new(0, Faults::default());
-    let ada = RiderId::of_name("ada");
+    let ada = ada();
     let trip = world.assigned(ada, Method::Card);
     let Backup::UnderWay { ride: copy, .. } = codec::decode(&world.copy(trip).1).unwrap() else {
         panic!("the trip is under way");

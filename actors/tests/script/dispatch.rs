@@ -1,6 +1,6 @@
 //! Scripts for the dispatch core. Each line is a time and an event, and the output is the effects.
 
-use super::names::{driver, offer, offer_id, point, shorten};
+use super::names::{driver, offer, offer_id, shorten};
 use actors::dispatch::{Dispatch, Effect, Event, Findings, Prospect, Start, Step};
 use actors::geo;
 use actors::policy::Policy;
@@ -190,7 +190,7 @@ fn candidate(word: &str) -> Option<Prospect> {
     let Policy { speed_cms, detour_pct, .. } = Policy::default();
     let candidate = Candidate {
         driver: driver(who),
-        point: point(),
+        point: samples::point(),
         at: WallMs(0),
         distance_m,
         status: DriverStatus::Free,

@@ -1,7 +1,7 @@
 //! Scripts for the replicated machine. Each line is a time and a command, and the output is the
 //! outcome and the events. One machine plays both partitions.
 
-use super::names::{self, booking, driver, offer, offer_id, place, rider, shorten, trip};
+use super::names::{self, booking, driver, offer, offer_id, rider, shorten, trip};
 use super::stored::Stored;
 use actors::booking::attempts::age_ms;
 use actors::machine::Machine;
@@ -11,19 +11,17 @@ use proto::record::command::{
     CodeRule, Command, Entity, Idempotency, OfferFate, Outcome, Proposal, RiderChanges, TripStep,
 };
 use proto::record::contact::{ContactsChange, Device, DeviceKind, Private};
-use proto::record::driver::Kyc;
 use proto::record::event::Event;
 use proto::record::fare::Bill;
 use proto::record::market::{Market, MarketRow};
 use proto::record::party::Party;
-use proto::record::payment::PaymentTerms;
 use proto::record::rider::OwedRating;
 use proto::record::safety::Sign;
 use proto::record::trail::{Meter, TrailPiece, TrailPoint};
 use proto::record::trip::{Ended, Ending};
 use proto::record::{
-    Actor, Attempt, AttemptStatus, Ban, Booking, Commitment, Driver, Key, Offer, Phone, Profile,
-    Rider, TripState,
+    Actor, Attempt, AttemptStatus, Ban, Booking, Commitment, Driver, Key, Offer, Phone, Rider,
+    TripState,
 };
 use proto::{Code, NodeId, Point, RegionId, WallMs, codec};
 use std::collections::BTreeMap;
@@ -115,47 +113,24 @@ fn parse(
 ) -> Command {
     let held = |name: &str| offers[name].clone();
     match words {
-        ["rider", name] => Command::RegisterRider {
-            rider: rider(name),
-            external_id: Some((*name).into()),
-            name: (*name).into(),
-            profile: Profile::default(),
-        },
-        ["driver", name] => Command::RegisterDriver {
-            driver: driver(name),
-            external_id: Some((*name).into()),
-            name: (*name).into(),
-            city: proto::record::CityId(1),
-            vehicle: names::vehicle(),
-            kyc: Some(Kyc { until: WallMs(u64::MAX), by: "test".into() }),
-            profile: Profile::default(),
-        },
-        ["driver", name, "unverified"] => Command::RegisterDriver {
-            driver: driver(name),
-            external_id: Some((*name).into()),
-            name: (*name).into(),
-            city: proto::record::CityId(1),
-            vehicle: names::vehicle(),
-            kyc: None,
-            profile: Profile::default(),
-        },
+        ["rider", name] => {
+            let external_id = Some((*name).into());
+            samples::register_rider(Rider { external_id, ..samples::rider(rider(name), name) })
+        }
+        ["driver", name] => samples::register_driver(new_driver(name)),
+        ["driver", name, "unverified"] => {
+            samples::register_driver(Driver { kyc: None, ..new_driver(name) })
+        }
         ["online", name] => Command::SetDuty { driver: driver(name), online: true },
         ["offline", name] => Command::SetDuty { driver: driver(name), online: false },
         // With a code, the node that received the request refuses it.
         ["book", of, who, refused @ ..] => Command::CreateBooking {
             booking: booking(of),
             rider: rider(who),
-            pickup: place(),
-            destination: place(),
-            payment_method: "cash".into(),
+            details: samples::details(),
             terms: match refused.first() {
                 Some(name) => Err(*Code::ALL.iter().find(|code| code.as_str() == *name).unwrap()),
-                None => Ok(Terms {
-                    need: names::need(),
-                    quote: names::quote(),
-                    tier: 0,
-                    payment: PaymentTerms::default(),
-                }),
+                None => Ok(Terms { quote: names::quote(), ..samples::terms() }),
             },
         },
         ["offer", id, of, to, attempt] => {
@@ -180,22 +155,14 @@ fn parse(
             let attempts = Vec::new();
             Command::CancelBooking { booking, by: Actor::Rider, reason: "late".into(), attempts }
         }
-        ["assign", id, as_trip] => Command::Assign {
+        // Optionally with the code that starts the trip.
+        ["assign", id, as_trip, code @ ..] => Command::Assign {
             booking: held(id).booking,
             offer: offer_id(id),
             driver: held(id).driver,
             trip: trip(as_trip),
-            card: names::card(),
-            code: CodeRule::None,
-            top_speed_kmh: 0,
-        },
-        ["assign", id, as_trip, code] => Command::Assign {
-            booking: held(id).booking,
-            offer: offer_id(id),
-            driver: held(id).driver,
-            trip: trip(as_trip),
-            card: names::card(),
-            code: CodeRule::Trip(code.parse().unwrap()),
+            card: samples::driver(held(id).driver, "driver").card(),
+            code: code.first().map_or(CodeRule::None, |pin| CodeRule::Trip(pin.parse().unwrap())),
             top_speed_kmh: 0,
         },
         ["released", name] => Command::Released { trip: trip(name) },
@@ -235,7 +202,7 @@ fn parse(
         }
         ["release", id, how] => {
             let ended = (*how == "done").then(|| names::ended("t1"));
-            Command::Release { driver: held(id).driver, offer: offer_id(id), ended }
+            samples::release(held(id).driver, offer_id(id), ended)
         }
         // A point is a position and a second, such as `1000@61`. The position is north of the
         // trip's start, in 1e-5 degrees.
@@ -275,16 +242,14 @@ fn parse(
         }
         ["rating-sent", who, name] => Command::RatingSent { rider: rider(who), trip: trip(name) },
         ["penalise", who, max, ban_s] => {
-            let party = match who.starts_with('d') {
-                true => Party::Driver(driver(who)),
-                false => Party::Rider(rider(who)),
-            };
+            let party = party(who);
             let strikes_max = max.parse().unwrap();
             Command::Penalise { party, strikes_max, ban_s: ban_s.parse().unwrap() }
         }
         ["release-with-strike", id] => {
-            let ended = Ended { state: TripState::Cancelled, ..names::ended("t1") };
-            Command::ReleaseWithStrike { driver: held(id).driver, offer: offer_id(id), ended }
+            let ended = Some(Ended { state: TripState::Cancelled, ..names::ended("t1") });
+            let Offer { id, driver, .. } = held(id);
+            Command::Release { driver, offer: id, ended, with_strike: true }
         }
         ["silent", name] => Command::EndSilentDuty { driver: driver(name) },
         ["ask-rider", name] => Command::AskRider { trip: trip(name), sign: Sign::Detour },
@@ -299,26 +264,15 @@ fn parse(
             let token = Some(private(token));
             reach(who, ContactsChange::RemoveDevice { id: private(id), token })
         }
-        ["start-with", name, who, pin] => Command::StepTrip {
-            trip: trip(name),
-            step: TripStep::Start { pin: Some(pin.parse().unwrap()) },
-            by: Actor::Driver,
-            driver: Some(driver(who)),
-            rider: None,
-            rebook: None,
-            region: RegionId::FIRST,
-            car: None,
-        },
-        ["call-off-rebook", name, who, next] => Command::StepTrip {
-            trip: trip(name),
-            step: TripStep::Cancel { reason: "flat tyre".into() },
-            by: Actor::Driver,
-            driver: Some(driver(who)),
-            rider: None,
-            rebook: Some(booking(next)),
-            region: RegionId::FIRST,
-            car: None,
-        },
+        ["start-with", name, who, pin] => {
+            let step = TripStep::Start { pin: Some(pin.parse().unwrap()) };
+            samples::step_trip(trip(name), driver(who), step)
+        }
+        ["call-off-rebook", name, who, next] => {
+            let step = TripStep::Cancel { reason: "flat tyre".into() };
+            let rebook = Some(booking(next));
+            samples::step_trip_with(trip(name), driver(who), step, rebook, RegionId::FIRST)
+        }
         [step, name, who] => {
             let is_driver = who.starts_with('d');
             Command::StepTrip {
@@ -344,17 +298,24 @@ fn parse(
     }
 }
 
+fn new_driver(name: &str) -> Driver {
+    Driver { external_id: Some(name.into()), ..samples::driver(driver(name), name) }
+}
+
+fn party(who: &str) -> Party {
+    match who.starts_with('d') {
+        true => Party::Driver(driver(who)),
+        false => Party::Rider(rider(who)),
+    }
+}
+
 fn private(text: &str) -> Private {
     Private(text.into())
 }
 
 /// Returns the command that changes how a party is reached.
 fn reach(who: &str, change: ContactsChange) -> Command {
-    let party = match who.starts_with('d') {
-        true => Party::Driver(driver(who)),
-        false => Party::Rider(rider(who)),
-    };
-    Command::ChangeContacts { party, change: Box::new(change) }
+    Command::ChangeContacts { party: party(who), change: Box::new(change) }
 }
 
 fn rate(name: &str, of: &str, stars: &str, by_driver: bool) -> Command {

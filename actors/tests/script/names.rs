@@ -1,12 +1,11 @@
 //! Short names for long ids: `r1`, `d2`, `b1`, `o3`, `t1`.
 
 use actors::policy::Policy;
-use proto::record::booking::Need;
 use proto::record::fare::Quote;
-use proto::record::trip::{DriverCard, Ended};
-use proto::record::vehicle::{Capabilities, Vehicle, VehicleType};
-use proto::record::{Offer, Place, TripState};
-use proto::{BookingId, DriverId, OfferId, PaymentId, Point, RiderId, Slot, TripId, WallMs};
+use proto::record::trip::Ended;
+use proto::record::{Offer, TripState};
+use proto::{BookingId, DriverId, OfferId, PaymentId, RiderId, TripId, WallMs};
+use samples::{SLOT, point};
 
 pub(crate) fn number(name: &str) -> u64 {
     name[1..].parse().unwrap()
@@ -21,45 +20,18 @@ pub(crate) fn driver(name: &str) -> DriverId {
 }
 
 pub(crate) fn booking(name: &str) -> BookingId {
-    BookingId::mint(Slot(1), WallMs(1), number(name))
+    BookingId::mint(SLOT, WallMs(1), number(name))
 }
 
 pub(crate) fn offer_id(name: &str) -> OfferId {
-    OfferId::mint(Slot(1), WallMs(1), number(name))
+    OfferId::mint(SLOT, WallMs(1), number(name))
 }
 
 pub(crate) fn trip(name: &str) -> TripId {
-    TripId::mint(Slot(1), WallMs(1), number(name))
+    TripId::mint(SLOT, WallMs(1), number(name))
 }
 
-pub(crate) fn point() -> Point {
-    Point::from_degrees(40.75, -73.98).unwrap()
-}
-
-pub(crate) fn place() -> Place {
-    Place { point: point(), address: String::new() }
-}
-
-pub(crate) fn need() -> Need {
-    Need::seat(VehicleType::Sedan)
-}
-
-pub(crate) fn vehicle() -> Vehicle {
-    Vehicle {
-        kind: VehicleType::Sedan,
-        seats: 4,
-        capabilities: Capabilities(0),
-        plate: "TEST 1".into(),
-        make: String::new(),
-        model: String::new(),
-        color: String::new(),
-    }
-}
-
-pub(crate) fn card() -> DriverCard {
-    DriverCard { name: "driver".into(), phone: None, vehicle: vehicle() }
-}
-
+/// Returns the quote of the default policy, so that the scripts show its prices.
 pub(crate) fn quote() -> Quote {
     Policy::default().quote(point(), point())
 }
@@ -70,19 +42,9 @@ pub(crate) fn ended(name: &str) -> Ended {
 
 pub(crate) fn offer(id: &str, of: &str, to: &str, attempt: u16) -> Offer {
     Offer {
-        id: offer_id(id),
-        booking: booking(of),
-        driver: driver(to),
         attempt,
-        rank: 1,
-        distance_m: 100,
-        eta_s: 22,
-        cost_ms: 22_000,
-        pickup: point(),
-        destination: point(),
         created_at: WallMs(0),
-        ttl_ms: 15_000,
-        shown_ms: 10_000,
+        ..samples::offer(offer_id(id), booking(of), driver(to))
     }
 }
 

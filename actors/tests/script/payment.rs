@@ -2,7 +2,7 @@
 //! settled payments, which refunds need.
 
 use super::machine::{apply, say};
-use super::names::{booking, driver, need, place, quote, rider, shorten, trip};
+use super::names::{booking, driver, quote, rider, shorten, trip};
 use super::stored::Stored;
 use actors::books::merge;
 use actors::machine::Machine;
@@ -11,11 +11,11 @@ use proto::record::booking::Terms;
 use proto::record::command::{Command, Idempotency, Proposal, TripStep};
 use proto::record::payment::{
     Adjustment, AdjustmentKind, BalanceChange, Books, Card, Charge, Failure, Method, Payment,
-    PaymentTerms, Refunds, Signature,
+    Refunds, Signature,
 };
 use proto::record::trip::Ended;
-use proto::record::{Actor, Driver, Key, Offer, Rider, Trip};
-use proto::{PaymentId, RegionId, WallMs, codec};
+use proto::record::{Driver, Key, Offer, Rider, Trip};
+use proto::{PaymentId, WallMs, codec};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -87,23 +87,17 @@ impl Stage {
             ["no-card", who] => Command::SetCard { rider: rider(who), card: None },
             ["book-by-card", of, who] => book(of, who, Method::Card),
             ["book-in-cash", of, who] => book(of, who, Method::Cash),
-            ["cash", name, who, report] => Command::StepTrip {
-                trip: trip(name),
-                step: TripStep::Cash { paid: *report == "paid" },
-                by: Actor::Driver,
-                driver: Some(driver(who)),
-                rider: None,
-                rebook: None,
-                region: RegionId::FIRST,
-                car: None,
-            },
+            ["cash", name, who, report] => {
+                let step = TripStep::Cash { paid: *report == "paid" };
+                samples::step_trip(trip(name), driver(who), step)
+            }
             // The release of the driver, with what the trip has earned.
             ["pay-driver", offer, name] => {
                 let trip: Trip = self.read(Key::Trip(trip(name)));
                 let earned = actors::trip::earned(&trip);
                 let ended = Some(Ended { trip: trip.id, state: trip.state, earned });
                 let Offer { id, driver, .. } = self.offers[*offer];
-                Command::Release { driver, offer: id, ended }
+                samples::release(driver, id, ended)
             }
             ["intent", name, intent] => Command::SetIntent {
                 payment: payment(name),
@@ -191,29 +185,12 @@ impl Stage {
 
 /// Books a ride. A payment without a result prevents bookings after a second.
 fn book(of: &str, who: &str, method: Method) -> Command {
-    Command::CreateBooking {
-        booking: booking(of),
-        rider: rider(who),
-        pickup: place(),
-        destination: place(),
-        payment_method: String::new(),
-        terms: Ok(Terms {
-            need: need(),
-            quote: quote(),
-            tier: 0,
-            payment: PaymentTerms { method, grace_ms: 1_000 },
-        }),
-    }
+    let terms = Terms { quote: quote(), ..samples::terms_paid_by(method, 1_000) };
+    samples::create_booking(booking(of), rider(who), terms)
 }
 
 fn card(provider: &str, method: &str) -> Card {
-    Card {
-        provider: provider.into(),
-        customer: "cus_1".into(),
-        method: method.into(),
-        brand: "visa".into(),
-        last4: "4242".into(),
-    }
+    Card { provider: provider.into(), method: method.into(), ..samples::card() }
 }
 
 fn settled(payment: PaymentId, number: &str, refunded: bool) -> Command {

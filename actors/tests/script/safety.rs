@@ -2,7 +2,7 @@
 //! of trip `t1` sees. `look 2100` means that the car is 2,100 m north of the destination. After
 //! `look`, its position is not known. A rider has a minute to answer.
 
-use super::names::{point, trip};
+use super::names::trip;
 use super::payment::Stage;
 use actors::safety::{Check, Due};
 use proto::record::{Key, Trip};
@@ -22,7 +22,7 @@ fn step(stage: &mut Stage, check: &mut Check, line: &str) -> Vec<String> {
     let car = match words[1..] {
         ["look"] => None,
         ["look", north_m] => {
-            let (lat_e7, lng_e7) = point().to_e7();
+            let (lat_e7, lng_e7) = samples::point().to_e7();
             // A metre is 90e-7 degrees.
             let north_e7 = north_m.parse::<i32>().unwrap() * 90;
             Some(Point::from_e7(lat_e7 + north_e7, lng_e7).unwrap())

@@ -5,8 +5,7 @@ use super::names::rider;
 use actors::machine::{Machine, system};
 use proto::WallMs;
 use proto::machine::{Applied, Level, StateMachine};
-use proto::record::command::Command;
-use proto::record::{Key, Profile};
+use proto::record::Key;
 use std::collections::BTreeMap;
 
 /// The stored records, by key.
@@ -47,9 +46,7 @@ impl Stored {
 #[test]
 fn a_change_that_a_command_does_not_name_is_found() {
     let rider = rider("r1");
-    let profile = Profile::default();
-    let name = String::new();
-    let register = Command::RegisterRider { rider, external_id: None, name, profile };
+    let register = samples::register_rider(samples::rider(rider, ""));
     let mut machine = Machine::default();
     let mut applied = machine.apply(WallMs(1), Level::KNOWN, &system(register));
     assert_eq!(Stored::default().follow(&machine, &applied), Ok(()));

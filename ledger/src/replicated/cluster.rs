@@ -42,11 +42,9 @@ pub enum NodeStatus {
 /// A node as stored in group 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEntry {
-    /// The id of its disk.
     pub disk: DiskId,
     /// Its failure domain, such as its rack. Empty if unknown.
     pub zone: String,
-    /// Its status.
     pub standing: NodeStatus,
     /// The highest feature level that its build supports, as the node last reported it.
     pub level: Level,
@@ -61,7 +59,6 @@ pub struct Cluster {
     pub partitions: u16,
     /// The voters that each group should have. With fewer active nodes, it has one on each.
     pub replicas: u8,
-    /// The nodes of the cluster.
     pub nodes: BTreeMap<NodeId, NodeEntry>,
     /// How often the cluster continued although a majority of some group's disks was lost, since an
     /// operator last acknowledged that.

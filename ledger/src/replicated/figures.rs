@@ -6,7 +6,7 @@ use crate::contract::Term;
 use proto::{GroupId, MonoMs, NodeId, WallMs};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// How many takeovers are remembered.
 const LAST_MAX: usize = 256;
@@ -18,7 +18,6 @@ const HANDED_OVER_MS: u64 = 1_000;
 /// The progress of a replica on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaProgress {
-    /// The group.
     pub group: GroupId,
     /// The index of the last applied entry.
     pub applied: u64,
@@ -33,7 +32,6 @@ pub struct ReplicaProgress {
 /// A group that this node took over after a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Takeover {
-    /// The group.
     pub group: GroupId,
     /// When this node had its first entry confirmed.
     pub at: WallMs,
@@ -91,12 +89,8 @@ struct Inner {
 }
 
 impl Takeovers {
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn add(&self, takeover: Takeover) {
-        let Inner { last, gaps } = &mut *self.inner();
+        let Inner { last, gaps } = &mut *self.0.lock();
         if last.len() == LAST_MAX {
             last.pop_front();
         }
@@ -121,12 +115,12 @@ impl Replicated {
     /// Returns the last groups that this node took over after a failure, newest first, at most
     /// `max`. They are forgotten when the node stops.
     pub fn takeovers(&self, max: usize) -> Vec<Takeover> {
-        self.0.takeovers.inner().last.iter().rev().take(max).copied().collect()
+        self.0.takeovers.0.lock().last.iter().rev().take(max).copied().collect()
     }
 
     /// Returns the gaps of the takeovers since the last call, in milliseconds.
     pub fn take_takeover_gaps(&self) -> Vec<u64> {
-        self.0.takeovers.inner().gaps.drain(..).collect()
+        self.0.takeovers.0.lock().gaps.drain(..).collect()
     }
 
     /// Returns the size of the events that a group on this node keeps beyond the usual time,
@@ -189,7 +183,7 @@ mod tests {
         for gap_ms in 0..2_000 {
             takeovers.add(Takeover { group: GroupId(1), at: WallMs(gap_ms), gap_ms });
         }
-        let inner = takeovers.inner();
+        let inner = takeovers.0.lock();
         let first = |known: Option<&Takeover>| known.map(|it| it.gap_ms);
         assert_eq!((inner.last.len(), first(inner.last.front())), (LAST_MAX, Some(1_744)));
         assert_eq!((inner.gaps.len(), inner.gaps.back()), (GAPS_MAX, Some(&1_999)));

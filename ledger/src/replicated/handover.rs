@@ -4,7 +4,7 @@
 use super::Replicated;
 use proto::{GroupId, MonoMs, NodeId};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// A hand-over that takes longer has failed: the group kept its leader and changed it much later.
 const FAILED_MS: u64 = 10_000;
@@ -23,13 +23,9 @@ struct Inner {
 }
 
 impl HandOvers {
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Starts to measure. A repeated request for the same hand-over keeps the first start time.
     pub(super) fn begin(&self, group: GroupId, now: MonoMs) {
-        let mut inner = self.inner();
+        let mut inner = self.0.lock();
         let begun = inner.begun.entry(group).or_insert(now);
         if now.since(*begun) > FAILED_MS {
             *begun = now;
@@ -39,7 +35,7 @@ impl HandOvers {
     /// Ends the measurement when another node leads the group. Returns the gap in milliseconds, or
     /// `None` if there was no hand-over or it had failed.
     fn end(&self, group: GroupId, now: MonoMs) -> Option<u64> {
-        let mut inner = self.inner();
+        let mut inner = self.0.lock();
         let gap = now.since(inner.begun.remove(&group)?);
         if gap > FAILED_MS {
             return None;
@@ -66,7 +62,7 @@ impl Replicated {
     /// Returns the gaps measured since the last call: the milliseconds that each handed-over group
     /// had no known leader.
     pub fn take_gaps(&self) -> Vec<u64> {
-        self.0.hand_overs.inner().gaps.drain(..).collect()
+        self.0.hand_overs.0.lock().gaps.drain(..).collect()
     }
 }
 
@@ -88,6 +84,6 @@ mod tests {
         hand_overs.begin(group, MonoMs(50));
         hand_overs.begin(group, MonoMs(60 + FAILED_MS));
         assert_eq!(hand_overs.end(group, MonoMs(63 + FAILED_MS)), Some(3), "the first had failed");
-        assert_eq!(hand_overs.inner().gaps, [7, 3]);
+        assert_eq!(hand_overs.0.lock().gaps, [7, 3]);
     }
 }

@@ -309,7 +309,7 @@ fn overtaken(batch: Batch) -> (Batch, Batch) {
 mod tests {
     use super::*;
     use crate::store::MemoryDisk;
-    use std::sync::Mutex;
+    use parking_lot::Mutex;
 
     fn put(key: &str) -> Batch {
         let mut batch = Batch::default();
@@ -327,7 +327,7 @@ mod tests {
             let disk = disk.clone();
             let done = move |result: Result<(), JournalFailed>| {
                 assert_eq!(result, Ok(()));
-                order.lock().unwrap().push(n);
+                order.lock().push(n);
                 if n == 99 {
                     disk.crash(0); // loses all writes that are not synced
                 }
@@ -335,7 +335,7 @@ mod tests {
             journal.write(put(&n.to_string()), Box::new(done)).await;
         }
         journal.stop().await;
-        assert_eq!(*order.lock().unwrap(), (0..100).collect::<Vec<_>>());
+        assert_eq!(*order.lock(), (0..100).collect::<Vec<_>>());
         assert_eq!(disk.open().scan(b"", b"", 200).unwrap().len(), 100);
         assert!(disk.syncs() < 100, "one sync for many writes");
     }

@@ -58,7 +58,6 @@ pub enum OfflineError {
 /// A group's replica in a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupOnDisk {
-    /// The group.
     pub group: GroupId,
     /// The node that got its last vote, and the term.
     pub vote: Option<String>,

@@ -24,7 +24,8 @@ use proto::GroupId;
 use proto::machine::StateMachine;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
+use parking_lot::{Mutex, RwLock};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
@@ -253,7 +254,7 @@ impl Replicated {
             old_leader: OldLeader::default(),
             given: AtomicU64::new(0),
         });
-        core.here.write().unwrap_or_else(PoisonError::into_inner).insert(group, Arc::clone(&here));
+        core.here.write().insert(group, Arc::clone(&here));
         let watching = self.clone().watch_role(Arc::clone(&here));
         core.tasks().spawn(core.monitor.must_not_panic("roles of replicas", watching));
         Ok(here)
@@ -265,7 +266,7 @@ impl Replicated {
     pub(super) async fn giving(&self, group: GroupId) -> Result<Arc<LocalReplica>, String> {
         loop {
             if let Some(here) =
-                self.0.here.read().unwrap_or_else(PoisonError::into_inner).get(&group)
+                self.0.here.read().get(&group)
             {
                 here.given.fetch_add(1, Ordering::Relaxed);
                 return Ok(Arc::clone(here));

@@ -97,7 +97,6 @@ pub struct Parts<S> {
     /// `Some` writes on tasks of the current runtime instead of separate threads, and each sync
     /// takes this long. For simulations.
     pub simulated: Option<Duration>,
-    /// The clock.
     pub clock: Arc<dyn Clock>,
     /// Sends frames to other ledgers.
     pub peers: Arc<dyn Peers>,
@@ -161,7 +160,6 @@ pub enum LedgerFailure {
 /// The status of a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaStatus {
-    /// The group.
     pub group: GroupId,
     /// True if the replica acts as the leader, confirmed or not.
     pub leads: bool,

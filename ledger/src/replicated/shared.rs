@@ -24,7 +24,8 @@ use proto::units::{Clock, MonoMs};
 use proto::{GroupId, NodeId, WallMs, codec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
 
@@ -133,19 +134,19 @@ impl Shared {
     }
 
     pub(super) fn clocks(&self) -> MutexGuard<'_, Clocks> {
-        self.clocks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clocks.lock()
     }
 
     pub(super) fn heard(&self) -> MutexGuard<'_, BTreeMap<GroupId, NodeId>> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+        self.heard.lock()
     }
 
     pub(super) fn left(&self) -> MutexGuard<'_, BTreeMap<GroupId, StoredLog>> {
-        self.left.lock().unwrap_or_else(PoisonError::into_inner)
+        self.left.lock()
     }
 
     pub(super) fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tasks.lock()
     }
 
     pub(super) fn known(&self) -> Arc<ClusterInfo> {
@@ -197,7 +198,7 @@ impl Shared {
     /// 0.
     pub(super) fn read_cluster(&self) {
         let here =
-            self.here.read().unwrap_or_else(PoisonError::into_inner).get(&CLUSTER_GROUP).cloned();
+            self.here.read().get(&CLUSTER_GROUP).cloned();
         let Some(here) = here else { return };
         let read = |key| here.replica.keeper().read(key).ok().flatten();
         // After a start the replica is as old as its snapshot. The cluster and the split cells are

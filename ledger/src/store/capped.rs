@@ -8,7 +8,7 @@
 //! ```
 
 use super::{Batch, Pages, StoreError};
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 const VALUE: u8 = b'v';
 const AGE: u8 = b'a';
@@ -43,7 +43,7 @@ impl Capped {
     /// Stores a value at time `now_ms`, replacing an older one. Deletes values that are too old or
     /// exceed the total size.
     pub fn put(&self, key: &[u8], now_ms: u64, value: &[u8]) -> Result<(), StoreError> {
-        let mut bytes = self.bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bytes = self.bytes.lock();
         let mut batch = Batch::default();
         let mut held = *bytes;
         if let Some(old) = self.pages.get(&value_key(key))? {
@@ -82,7 +82,7 @@ impl Capped {
 
     /// Returns the stored size in bytes.
     pub fn bytes(&self) -> u64 {
-        *self.bytes.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.bytes.lock()
     }
 
     /// Closes the files.

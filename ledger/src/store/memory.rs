@@ -4,7 +4,8 @@
 use super::{Batch, Pair, Store, StoreError, scan_from};
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 
 /// How often a sync on a hanging disk checks again.
@@ -42,14 +43,10 @@ fn apply(batch: Batch, to: &mut BTreeMap<Vec<u8>, Vec<u8>>) {
 pub struct MemoryDisk(Arc<Mutex<Platter>>);
 
 impl MemoryDisk {
-    fn platter(&self) -> MutexGuard<'_, Platter> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Opens the disk. Only one store can be open, as with a file lock. Here the newest one wins,
     /// and earlier ones fail from then on.
     pub fn open(&self) -> MemoryStore {
-        let mut platter = self.platter();
+        let mut platter = self.0.lock();
         platter.session += 1;
         MemoryStore { disk: self.clone(), session: platter.session }
     }
@@ -57,7 +54,7 @@ impl MemoryDisk {
     /// Simulates a crash of the machine. Of the writes that were not synced, the first `kept`
     /// survive and the rest are lost. The open store fails from then on.
     pub fn crash(&self, kept: usize) {
-        let platter = &mut *self.platter();
+        let platter = &mut *self.0.lock();
         platter.session += 1;
         platter.syncing = false;
         for batch in platter.unsynced.drain(..).take(kept) {
@@ -68,44 +65,44 @@ impl MemoryDisk {
 
     /// Returns the value of a key that would survive a crash now.
     pub(crate) fn synced(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.platter().synced.get(key).cloned()
+        self.0.lock().synced.get(key).cloned()
     }
 
     /// Returns a separate disk with what would survive a crash now.
     pub fn after_crash(&self) -> Self {
-        let synced = self.platter().synced.clone();
+        let synced = self.0.lock().synced.clone();
         Self(Arc::new(Mutex::new(Platter { seen: synced.clone(), synced, ..Platter::default() })))
     }
 
     /// Returns the number of syncs.
     pub fn syncs(&self) -> u64 {
-        self.platter().syncs
+        self.0.lock().syncs
     }
 
     /// Returns the number of writes that a crash could undo now.
     pub fn unsynced(&self) -> usize {
-        self.platter().unsynced.len()
+        self.0.lock().unsynced.len()
     }
 
     /// Returns true if a sync of these writes is in progress. Without one, no write was reported as
     /// durable.
     pub fn is_syncing(&self) -> bool {
-        self.platter().syncing
+        self.0.lock().syncing
     }
 
     /// Makes each sync take at least this long. Zero restores full speed.
     pub fn slow_down(&self, sync_takes: Duration) {
-        self.platter().slow = sync_takes;
+        self.0.lock().slow = sync_takes;
     }
 
     /// Makes all syncs hang, including those in progress, until this is called with `false`.
     pub fn stand_still(&self, stands_still: bool) {
-        self.platter().stands_still = stands_still;
+        self.0.lock().stands_still = stands_still;
     }
 
     /// Makes every sync fail. A failed sync leaves its writes as unsafe as before.
     pub fn fail(&self, fails: bool) {
-        self.platter().fails = fails;
+        self.0.lock().fails = fails;
     }
 }
 
@@ -118,7 +115,7 @@ pub struct MemoryStore {
 
 impl MemoryStore {
     fn platter(&self) -> Result<MutexGuard<'_, Platter>, StoreError> {
-        let platter = self.disk.platter();
+        let platter = self.disk.0.lock();
         if platter.session == self.session { Ok(platter) } else { Err(StoreError::Crashed) }
     }
 }
@@ -160,7 +157,7 @@ impl Store for MemoryStore {
     }
 
     fn makes_wait(&self, waited: Duration) -> Duration {
-        let mut platter = self.disk.platter();
+        let mut platter = self.disk.0.lock();
         // A store that has crashed returns its error without a delay.
         let alive = platter.session == self.session;
         platter.syncing |= alive;

@@ -7,7 +7,7 @@ use std::fmt;
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+use parking_lot::{Mutex, RwLock};
 
 /// sled's page cache, in bytes. The default is 1 GiB; the rides of the last hours fit into this.
 const CACHE_BYTES: u64 = 32 << 20;
@@ -93,7 +93,7 @@ impl SledPages {
         &self,
         ask: impl FnOnce(&sled::Db) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        let db = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let db = self.0.read();
         ask(db.as_ref().ok_or(StoreError::Closed)?)
     }
 }
@@ -129,7 +129,7 @@ impl Pages for SledPages {
     }
 
     fn close(&self) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).take();
+        self.0.write().take();
     }
 }
 
@@ -137,15 +137,9 @@ impl Pages for SledPages {
 #[derive(Debug, Default)]
 pub struct MemoryPages(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
-impl MemoryPages {
-    fn map(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Vec<u8>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Pages for MemoryPages {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        Ok(self.map().get(key).cloned())
+        Ok(self.0.lock().get(key).cloned())
     }
 
     fn scan_back(
@@ -155,13 +149,13 @@ impl Pages for MemoryPages {
         max: usize,
     ) -> Result<Vec<Pair>, StoreError> {
         let to = scan_back_to(prefix, before);
-        let map = self.map();
+        let map = self.0.lock();
         let range = map.range((Bound::Included(prefix.to_vec()), to)).rev().take(max);
         Ok(range.map(|(key, value)| (key.clone(), value.clone())).collect())
     }
 
     fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        let mut map = self.map();
+        let mut map = self.0.lock();
         for (key, value) in batch.into_changes() {
             match value {
                 Some(value) => map.insert(key, value),

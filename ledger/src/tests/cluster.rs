@@ -17,7 +17,8 @@ use proto::units::{Clock, MonoMs};
 use proto::{GroupId, NodeId, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 pub(super) const GROUPS: u16 = 4;
@@ -63,12 +64,9 @@ struct Line {
 }
 
 impl Switchboard {
-    fn board(&self) -> MutexGuard<'_, Board> {
-        self.0.lock().unwrap()
-    }
     /// Separates some nodes from all others, in both directions.
     pub(super) fn isolate(&self, some: &[NodeId], of: &[NodeId]) {
-        let mut board = self.board();
+        let mut board = self.0.lock();
         for a in of {
             for b in of {
                 if some.contains(a) != some.contains(b) {
@@ -78,14 +76,14 @@ impl Switchboard {
         }
     }
     pub(super) fn heal(&self) {
-        self.board().cut.clear();
+        self.0.lock().cut.clear();
     }
     pub(super) fn lose_sight_of(&self, node: NodeId) {
-        self.board().unseen.insert(node);
+        self.0.lock().unseen.insert(node);
     }
     /// Returns the nodes that are alive, from the point of view of `me`.
     fn living(&self, me: NodeId) -> BTreeSet<NodeId> {
-        let board = self.board();
+        let board = self.0.lock();
         board
             .up
             .keys()
@@ -95,7 +93,7 @@ impl Switchboard {
     }
     /// Returns the running nodes, also those that are cut off.
     pub(super) fn up(&self) -> Vec<Replicated> {
-        self.board().up.values().cloned().collect()
+        self.0.lock().up.values().cloned().collect()
     }
 }
 
@@ -109,7 +107,7 @@ impl Peers for Line {
         Box::pin(async move {
             tokio::time::sleep(Duration::from_micros(300)).await;
             let there = {
-                let board = self.board.board();
+                let board = self.board.0.lock();
                 let cut = board.cut.contains(&(self.me, to));
                 board.up.get(&to).filter(|_| !cut).cloned()
             };
@@ -120,7 +118,7 @@ impl Peers for Line {
             assert!(sent.max(answer.len()) <= FRAME_MAX, "a node would refuse this frame");
             tokio::time::sleep(Duration::from_micros(300)).await;
             // The network may have been cut in the meantime.
-            let back = !self.board.board().cut.contains(&(to, self.me));
+            let back = !self.board.0.lock().cut.contains(&(to, self.me));
             back.then_some(answer).ok_or_else(unreachable)
         })
     }
@@ -279,7 +277,7 @@ impl Cluster {
             new_machine: Arc::new(machine),
         };
         let ledger = Replicated::open(settings, parts).await?;
-        self.board.board().up.insert(node, ledger.clone());
+        self.board.0.lock().up.insert(node, ledger.clone());
         self.up.insert(node, ledger);
         Ok(())
     }
@@ -288,7 +286,7 @@ impl Cluster {
     pub(super) async fn crash(&mut self, node: NodeId, kept: usize) {
         self.disks[&node].log.crash(kept);
         self.disks[&node].snapshots.crash(kept);
-        self.board.board().up.remove(&node);
+        self.board.0.lock().up.remove(&node);
         self.up.remove(&node).expect("it was up").stop().await;
     }
 

@@ -12,7 +12,8 @@ use proto::machine::{Applied, Level, StateMachine};
 use proto::slot::frozen_hash;
 use proto::{GroupId, NodeId, WallMs};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// The highest number acknowledged in each group.
@@ -24,7 +25,7 @@ async fn count_up(board: Switchboard, group: GroupId, acked: Acked) {
         'this: loop {
             for ledger in board.up() {
                 if ledger.propose(group, format!("+n={n}").into()).await.is_ok() {
-                    acked.lock().unwrap().insert(group, n);
+                    acked.lock().insert(group, n);
                     break 'this;
                 }
             }
@@ -81,7 +82,7 @@ async fn power_cuts(seed: u64, cuts: u64, faults: Faults) -> Result<(), String> 
         // The first value that a leader returns after its restart must not be older than the
         // acknowledged one.
         for group in groups() {
-            let known = acked.lock().unwrap().get(&group).copied().unwrap_or(0);
+            let known = acked.lock().get(&group).copied().unwrap_or(0);
             let read = counted(&cluster, group).await;
             if read < known {
                 return Err(format!(
@@ -98,7 +99,7 @@ async fn power_cuts(seed: u64, cuts: u64, faults: Faults) -> Result<(), String> 
         cluster.start(NodeId(new)).await.unwrap();
         cluster.until_whole().await;
     }
-    let acked = acked.lock().unwrap().clone();
+    let acked = acked.lock().clone();
     for (group, n) in acked {
         let read = counted(&cluster, group).await;
         if read < n {

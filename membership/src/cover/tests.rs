@@ -128,7 +128,7 @@ fn what_is_kept_says_the_same_as_what_is_looked_up() {
         let found = kept.keys(point(center), 5_000, &table, |_| Some(NodeId(1)));
         assert_eq!(found, keys(center, 5_000, &table));
     }
-    let known = kept.0.read().unwrap();
+    let known = kept.0.read();
     assert!((1..=8).contains(&known.around.len()), "{} cells", known.around.len());
     assert_eq!(known.keys, known.around.values().map(|spots| spots.len()).sum::<usize>());
 }
@@ -140,7 +140,7 @@ fn what_is_kept_is_bounded() {
     for cell in CellIndex::base_cells().flat_map(|base| base.children(Resolution::Two)).take(2_500)
     {
         kept.keys(point(cell.into()), 1_000, &table, |_| Some(NodeId(1)));
-        assert!(kept.0.read().unwrap().keys <= KEPT_MAX);
+        assert!(kept.0.read().keys <= KEPT_MAX);
     }
 }
 

@@ -10,7 +10,8 @@ use rand::rngs::ChaCha20Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 
@@ -33,12 +34,12 @@ struct Wires {
 impl Net {
     /// Cuts a member off, like a crash.
     pub(crate) fn silence(&self, id: u64) {
-        self.0.lock().unwrap().silenced.insert(address(id));
+        self.0.lock().silenced.insert(address(id));
     }
 
     /// Ends the silence of a member that has run on.
     pub(crate) fn reconnect(&self, id: u64) {
-        self.0.lock().unwrap().silenced.remove(&address(id));
+        self.0.lock().silenced.remove(&address(id));
     }
 
     pub(crate) fn throw(&self, from: SocketAddr, to: u64, datagram: &[u8]) {
@@ -47,14 +48,14 @@ impl Net {
 
     pub(crate) fn plug(&self, id: u64) -> Plug {
         let (inbox, waiting) = mpsc::channel(QUEUE_MAX);
-        let mut wires = self.0.lock().unwrap();
+        let mut wires = self.0.lock();
         wires.inboxes.insert(address(id), inbox);
         wires.silenced.remove(&address(id));
         Plug { net: self.clone(), at: address(id), waiting: AsyncMutex::new(waiting) }
     }
 
     fn deliver(&self, from: SocketAddr, to: SocketAddr, datagram: &[u8]) {
-        let wires = self.0.lock().unwrap();
+        let wires = self.0.lock();
         if wires.silenced.contains(&from) || wires.silenced.contains(&to) {
             return;
         }

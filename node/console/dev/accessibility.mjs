@@ -1,19 +1,43 @@
-// Checks every page of the console with axe: light and dark, wide and narrow. It needs Chromium with
-// its driver, and the package `axe-core`.
+// Checks every page of the console with axe: light and dark, wide and narrow. The pages show the real
+// nodes of a small demo. It needs Chromium with its driver, and the package `axe-core`.
 //
-//   node accessibility.mjs
+//   node accessibility.mjs HANSOM
 
 import axe from 'axe-core';
-import { command, eventually, NODE, run, start, stop, tool } from './browser.mjs';
+import { command, eventually, NODE, printed, run, start, stop, tool } from './browser.mjs';
 
 const RULES = ['wcag2a', 'wcag2aa', 'wcag21aa', 'best-practice'];
 const VIEWS = [1_400, 360].flatMap((width) => ['light', 'dark'].map((theme) => ({ width, theme })));
 
+/** A short run in which one node is killed. Afterwards, some riders wait and some cars are free. */
+const TOWN = '--speed 40 --fleet-size 24 --bookings 24 --seconds 6 --no-wipe';
+/** How long a page may take to show its content before it is loaded again. Lists do not update themselves. */
+const CONTENT_MS = 3_000;
+const ROW = 'main tbody tr';
+
+/** Sends a request to the API, a POST if it has a body. Throws if it is refused. */
+async function api(path, body, headers = {}) {
+    const post = {
+        method: 'POST',
+        body: JSON.stringify(body),
+        headers: { 'content-type': 'application/json', 'idempotency-key': crypto.randomUUID(), ...headers },
+    };
+    const response = await fetch(`${NODE}/v1/${path}`, body && post);
+    if (!response.ok) throw new Error(`${path}: ${await response.text()}`);
+    return response.json();
+}
+
+let pages = 0;
 let faults = 0;
-async function check(page) {
-    await command('/url', { url: 'about:blank' });
-    await command('/url', { url: `${NODE}/console/${page}` });
-    await eventually(`${page} has a title`, () => run("return document.querySelector('h1')?.textContent"));
+/** Checks a page once it has an element that matches `content`, so that no empty page passes. */
+async function check(page, content) {
+    pages += 1;
+    await eventually(`${page} shows ${content}`, async () => {
+        await command('/url', { url: 'about:blank' });
+        await command('/url', { url: `${NODE}/console/${page}` });
+        await command('/timeouts', { implicit: CONTENT_MS });
+        return command('/element', { using: 'css selector', value: content });
+    });
     await run(axe.source);
     for (const { width, theme } of VIEWS) {
         const size = { width, height: 800, deviceScaleFactor: 1, mobile: false };
@@ -34,27 +58,38 @@ async function check(page) {
 }
 
 try {
-    await start(['--demo']);
-    const trip = await eventually('a ride', async () => {
-        const answer = await fetch(`${NODE}/v1/trips?state=IN_PROGRESS`);
-        return (await answer.json()).trips[0];
-    });
-    const people = [`#/drivers/${trip.driver_id}`, `#/riders/${trip.rider_id}`];
-    const lists = ['#/bookings', '#/trips', '#/drivers'];
-    const pages = [
-        '',
-        ...lists,
-        `#/bookings/${trip.booking_id}`,
-        ...people,
-        '#/search',
-        '#/emergencies',
-        `#/emergencies/sos_${'1'.padStart(26, '0')}`,
-        '#/cluster',
-        '#/demo',
-        '#/none',
+    await start(process.argv[2], TOWN);
+    // The node is down for five seconds.
+    await printed('was killed');
+    await check('#/cluster', 'td.leader');
+    await check('', '.strip .progress');
+    await check('#/search', 'main .empty');
+    await check('#/none', 'main h1');
+
+    // After the report, the demo's support team, dispatch centre and payment provider are gone. So an
+    // emergency stays open with a call to make, and the earnings of rides by card stay held.
+    await printed('stay until Ctrl-C');
+    const trip = (state) =>
+        eventually(`a trip that is ${state}`, async () => (await api(`trips?state=${state}`)).trips[0]);
+    const ride = await trip('IN_PROGRESS');
+    await check(`#/bookings/${ride.booking_id}`, 'main details tbody tr');
+    const entries = [
+        { n: 0, raised: { lat: 12.97, lng: 77.59, silent: true, battery_pct: 61 } },
+        { n: 1, note: 'The driver does not stop' },
+        { n: 2, position: { lat: 12.971, lng: 77.59 } },
     ];
-    for (const page of pages) await check(page);
-    console.log(`axe checked ${pages.length} pages in ${VIEWS.length} views, with ${faults} faults`);
+    const { incident_id } = await api('sos/1', { entries }, { 'x-user-id': ride.rider_id });
+    await api('sos/2', { entries: [{ n: 0, raised: {} }] });
+    await api('sos/2/acknowledge', {});
+
+    const past = await trip('COMPLETED');
+    await check(`#/trips/${past.trip_id}`, '.receipt');
+    const lists = ['#/bookings', '#/trips', '#/drivers', '#/emergencies', '#/holds'];
+    for (const page of [`#/drivers/${past.driver_id}`, `#/riders/${past.rider_id}`, ...lists])
+        await check(page, ROW);
+    await check(`#/emergencies/${incident_id}`, '.call a');
+    await check('#/demo', '.verdict');
+    console.log(`axe checked ${pages} pages in ${VIEWS.length} views, with ${faults} faults`);
 } finally {
     await stop();
 }

@@ -1,15 +1,19 @@
 // Measures the map in Chromium without a GPU: the time to the first picture with an empty cache, and the time
-// of each picture. It needs Chromium with its driver. Run nothing else meanwhile.
+// of each picture. It needs Chromium with its driver. Run nothing else meanwhile. A real node and its drivers
+// share the machine with the browser, so use a release build.
 //
-//   node node/console/dev/speed.mjs [--cars 10000] [--loads 10]
+//   node node/console/dev/speed.mjs HANSOM [--cars 10000] [--loads 10]
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { command, eventually, NODE, run, start, stop, tool } from './browser.mjs';
+import { command, eventually, NODE, printed, run, start, stop, tool } from './browser.mjs';
 
-const { values: options } = parseArgs({
+const { values: options, positionals } = parseArgs({
+    allowPositionals: true,
     options: { cars: { type: 'string', default: '10000' }, loads: { type: 'string', default: '10' } },
 });
+/** One node, and a light load that lasts longer than the measurement. */
+const TOWN = '--nodes 1 --no-kill --roads --speed 1 --riders 100 --operations 50 --seconds 3600';
 /** How long pictures are timed after each load. */
 const WATCH_MS = 5_000;
 
@@ -39,8 +43,8 @@ function spread(times) {
 }
 
 try {
-    await start(['--cars', options.cars], ['--window-size=1400,900']);
-    await eventually('the city answers', () => fetch(`${NODE}/console/`));
+    await start(positionals[0], `${TOWN} --fleet-size ${options.cars}`, ['--window-size=1400,900']);
+    await printed('riders start booking');
     await tool('Page.addScriptToEvaluateOnNewDocument', { source: WATCH });
     const first = [];
     const each = [];

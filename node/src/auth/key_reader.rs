@@ -13,7 +13,8 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
@@ -51,10 +52,6 @@ impl KeyUrl {
         }
     }
 
-    fn schedule(&self) -> MutexGuard<'_, KeySchedule> {
-        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns when the keys were last read, also by an earlier process.
     pub(super) fn read_at(&self) -> WallMs {
         WallMs(self.read_at_ms.load(Ordering::Relaxed))
@@ -62,14 +59,14 @@ impl KeyUrl {
 
     /// Starts a read.
     pub(super) fn read_now(&self, now: MonoMs) {
-        self.schedule().read_now(now);
+        self.schedule.lock().read_now(now);
         self.changed.notify_one();
     }
 
     /// Waits for a read that may bring an unknown key. Returns false if none has ended.
     pub(super) async fn read_for_unknown_key(&self, now: MonoMs) -> bool {
         let mut ended = {
-            let mut schedule = self.schedule();
+            let mut schedule = self.schedule.lock();
             if !schedule.read_for_unknown_key(now) {
                 return false;
             }
@@ -122,7 +119,7 @@ impl KeyReader {
     pub(crate) async fn run(mut self) {
         loop {
             let now = self.verifier.clock.mono();
-            let wait_ms = self.from.schedule().wait_ms(now);
+            let wait_ms = self.from.schedule.lock().wait_ms(now);
             if wait_ms > 0 {
                 let changed = self.from.changed.notified();
                 let _or_due = timeout(Duration::from_millis(wait_ms), changed).await;
@@ -138,7 +135,7 @@ impl KeyReader {
     async fn read(&mut self) -> Result<(), BadKeys> {
         let result = self.renew().await;
         let now = self.verifier.clock.mono();
-        let mut schedule = self.from.schedule();
+        let mut schedule = self.from.schedule.lock();
         schedule.ended(now, result.is_ok());
         self.from.ended.send_replace(());
         drop(schedule);

@@ -20,7 +20,6 @@ pub enum BadKeys {
     /// The file can't be read.
     #[error("cannot read {path}: {source}")]
     File {
-        /// The file.
         path: PathBuf,
         /// The reason.
         source: std::io::Error,
@@ -28,7 +27,6 @@ pub enum BadKeys {
     /// The URL does not return a document.
     #[error("cannot read {url}: {why}")]
     Url {
-        /// The URL.
         url: String,
         /// The reason.
         why: String,
@@ -46,7 +44,6 @@ pub enum BadKeys {
     Key {
         /// The file or the URL.
         from: String,
-        /// The id of the key.
         kid: String,
         /// The reason.
         why: String,

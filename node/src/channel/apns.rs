@@ -11,7 +11,7 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 const URL: &str = "https://api.push.apple.com";
 /// How long a node uses one token, in milliseconds. Apple accepts new ones every 20 minutes, and
@@ -43,7 +43,7 @@ impl Apns {
 
     /// Returns a token that the service accepts now.
     fn token(&self, now: WallMs) -> Result<String, Failed> {
-        let mut current = self.token.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.token.lock();
         if let Some((_, token)) = current.as_ref().filter(|(at, _)| now.since(*at) < TOKEN_MS) {
             return Ok(token.clone());
         }
@@ -89,7 +89,7 @@ impl Apns {
         let reason = answer.json["reason"].as_str().unwrap_or_default();
         // The clock of this machine may have been wrong. The next token has the current time.
         if reason == "ExpiredProviderToken" {
-            *self.token.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            *self.token.lock() = None;
             return Failed::NotSent(reason.to_owned());
         }
         http::failure(answer, reason)

@@ -24,9 +24,7 @@ pub enum Service {
     Fcm,
     /// Pushes to browsers.
     WebPush,
-    /// SMS.
     Sms,
-    /// Mail.
     Mail,
 }
 

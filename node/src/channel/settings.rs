@@ -13,7 +13,6 @@ pub enum BadChannels {
     /// The file can't be read.
     #[error("cannot read {path}: {why}")]
     Unread {
-        /// The file.
         path: String,
         /// The error of the operating system.
         why: io::Error,
@@ -21,7 +20,6 @@ pub enum BadChannels {
     /// The file does not have the fields of services.
     #[error("{path} does not describe services for notices: line {line}, column {column}")]
     Syntax {
-        /// The file.
         path: String,
         /// The line of the error.
         line: usize,
@@ -31,7 +29,6 @@ pub enum BadChannels {
     /// A value is not valid.
     #[error("{path}, {service}: {problem}")]
     Value {
-        /// The file.
         path: String,
         /// The part of the file.
         service: &'static str,

@@ -12,7 +12,8 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use serde_json::json;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 
@@ -78,8 +79,8 @@ impl Services {
             let body = String::from_utf8_lossy(&body).into_owned();
             let line = format!("{} {}", parts.method, parts.uri.path());
             let asked = Asked { version: parts.version, line, headers: parts.headers, body };
-            noted.lock().unwrap().push(asked);
-            let (status, answer) = next.lock().unwrap().pop_front().unwrap();
+            noted.lock().push(asked);
+            let (status, answer) = next.lock().pop_front().unwrap();
             (StatusCode::from_u16(status).unwrap(), answer.to_string())
         };
         let router = axum::Router::new().fallback(respond);
@@ -93,10 +94,10 @@ impl Services {
         to: &Recipient,
         answers: &[(u16, Value)],
     ) -> (Result<Delivered, Failed>, Vec<Asked>) {
-        self.answers.lock().unwrap().extend(answers.iter().cloned());
+        self.answers.lock().extend(answers.iter().cloned());
         let result = self.channels.deliver("evt_1_2_0/key", &notice(to)).await;
-        assert_eq!(self.answers.lock().unwrap().len(), 0, "some answers were not requested");
-        (result, std::mem::take(&mut *self.asked.lock().unwrap()))
+        assert_eq!(self.answers.lock().len(), 0, "some answers were not requested");
+        (result, std::mem::take(&mut *self.asked.lock()))
     }
 }
 

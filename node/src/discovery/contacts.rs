@@ -44,7 +44,7 @@ impl Contacts {
             let problem =
                 called.map_or(Some("does not respond (timed out)".to_owned()), Result::err);
             {
-                let bad_seeds = &mut self.discovery.state().bad_seeds;
+                let bad_seeds = &mut self.discovery.state.lock().bad_seeds;
                 match problem {
                     Some(problem) => bad_seeds.insert(seed.clone(), problem),
                     None => bad_seeds.remove(seed),

@@ -49,7 +49,7 @@ impl Discovery {
         loop {
             match self.own_address(bound).await {
                 Ok(at) => {
-                    self.state().waits_for.clear();
+                    self.state.lock().waits_for.clear();
                     return at;
                 }
                 Err(reason) => self.report(vec![reason], &mut warned),
@@ -96,7 +96,7 @@ impl Discovery {
                 Ok(record) => {
                     let member = Some((self.identity.cluster.clone(), record.clone()));
                     self.save(log, Origin { member, ..origin }).await?;
-                    self.state().waits_for.clear();
+                    self.state.lock().waits_for.clear();
                     let how = if record.initial.disks.contains(&me.disk) {
                         "bootstrapped"
                     } else {
@@ -115,7 +115,7 @@ impl Discovery {
     /// Stores an origin. Other nodes see it only once it is durable.
     async fn save(&self, log: &mut dyn Store, origin: Origin) -> Result<(), StoreError> {
         origin.save(log).await?;
-        self.state().origin = Some(origin);
+        self.state.lock().origin = Some(origin);
         Ok(())
     }
 
@@ -123,7 +123,7 @@ impl Discovery {
     async fn ask_all(&self) -> Round {
         let is_single = self.config.seeds.is_empty();
         let mut asked = self.config.seeds.clone();
-        asked.extend(self.state().members_met.iter().copied().map(Address::from));
+        asked.extend(self.state.lock().members_met.iter().copied().map(Address::from));
         let ask = async |address: &Address| self.ask(&self.resolve(address).await?, None).await;
         let responses = join_all(asked.iter().map(ask)).await;
         let mut round = Round::default();
@@ -177,7 +177,7 @@ impl Discovery {
     /// Shows the reasons to wait in `/readyz`. Logs them when they change, and every 30 s.
     fn report(&self, reasons: Vec<String>, warned: &mut MonoMs) {
         let now = self.clock.mono();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if now.since(*warned) >= WARN_EVERY_MS {
             *warned = now;
             tracing::warn!(reasons = reasons.join("; "), "still waiting for a cluster");

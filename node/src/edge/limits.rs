@@ -5,7 +5,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use proto::DriverId;
 use proto::code::{Code, Refusal};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// The most connections. These are gateways, each with thousands of phones. With 256 KiB for
 /// reading and as much for decoded pings, all of them use 160 MiB.
@@ -55,7 +56,7 @@ impl ConnectionLimits {
                 return Err(Refusal::new(Code::Forbidden, detail));
             }
         };
-        let mut taken = self.lock();
+        let mut taken = self.taken.lock();
         if taken.all >= PLACES {
             return Err(full(format!("{PLACES} connections are open on this node")));
         }
@@ -75,14 +76,11 @@ impl ConnectionLimits {
         Ok(Place { places: Arc::clone(self), driver })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Taken> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut taken = self.places.lock();
+        let mut taken = self.places.taken.lock();
         taken.all -= 1;
         if let Some(driver) = self.driver
             && let Some(open) = taken.of.get_mut(&driver)
@@ -140,7 +138,7 @@ mod tests {
         assert!(places.take(Identity::Gateway).is_ok());
         // A driver without connections is removed from the table.
         drop((both, others));
-        assert!(places.lock().of.is_empty());
+        assert!(places.taken.lock().of.is_empty());
         assert!(places.take(driver(0)).is_ok());
         assert_eq!(places.shown.get(), 0);
     }

@@ -174,15 +174,13 @@ pub(super) async fn not_banned(app: &App, call: &RequestContext) -> Result<(), P
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::streams::samples;
     use proto::RegionId;
     use proto::record::trip::Transition;
-    use proto::record::{Actor, BookingState, Phone, TripState};
+    use proto::record::{Actor, Phone, TripState};
 
     #[test]
     fn half_an_hour_after_a_ride_neither_side_sees_the_phone_number_of_the_other() {
-        let offer = samples::offer(&samples::booking(BookingState::Completed));
-        let mut ended = samples::trip(&offer);
+        let mut ended = samples::trip(&samples::nth_offer(1));
         ended.state = TripState::Completed;
         ended.transitions.push(Transition {
             sequence: 1,

@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fmt;
 use std::num::NonZeroU32;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// The highest number of positions in one message from a driver.
 pub(crate) const PINGS_MAX: u32 = 100;
@@ -58,7 +59,7 @@ pub(super) struct UnderWay {
 
 impl Drop for UnderWay {
     fn drop(&mut self) {
-        let mut all = self.of.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.of.lock();
         if let Entry::Occupied(mut count) = all.entry(self.subject) {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
@@ -101,7 +102,7 @@ impl Rates {
     /// requests in progress.
     pub(super) fn enter(&self, identity: Identity) -> Result<Option<UnderWay>, Refusal> {
         let Some(subject) = identity.party() else { return Ok(None) };
-        let mut all = self.under_way.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.under_way.lock();
         let count = all.entry(subject).or_default();
         if *count >= UNDER_WAY_MAX {
             let detail = format!("this party already has {UNDER_WAY_MAX} requests in progress");
@@ -192,7 +193,7 @@ mod tests {
         under_way.pop();
         assert!(enter(ada).is_ok());
         under_way.clear();
-        assert_eq!(rates.under_way.lock().unwrap().len(), 0, "no subject is left");
+        assert_eq!(rates.under_way.lock().len(), 0, "no subject is left");
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub(super) use trip::{Recorded, cancel_reason, ending, own_reason, pin, recorded
 use super::problem::Problem;
 use crate::pings::checks::{self, Unusable};
 use proto::api::{self, Fix};
-use proto::record::booking::Need;
+use proto::record::booking::{BookingDetails, Need};
 use proto::record::cell::Ping;
 use proto::record::command::{DriverChanges, RiderChanges};
 use proto::record::driver::Kyc;
@@ -165,22 +165,22 @@ pub(super) fn point(field: &str, lat: f64, lng: f64) -> Result<Point, Problem> {
 
 /// The checked values of a new booking.
 pub(super) struct Wish {
-    pub(super) pickup: Place,
-    pub(super) destination: Place,
+    /// Its payment method is empty if the booking names none.
+    pub(super) details: BookingDetails,
     /// The city is not known yet.
     pub(super) need: Need,
-    /// Empty if the booking names none.
-    pub(super) payment_method: String,
     pub(super) quote: Option<String>,
 }
 
 /// Checks a new booking.
 pub(super) fn wish(new: api::NewBooking) -> Result<Wish, Problem> {
     Ok(Wish {
-        pickup: place("pickup", new.pickup)?,
-        destination: place("destination", new.destination)?,
+        details: BookingDetails {
+            pickup: place("pickup", new.pickup)?,
+            destination: place("destination", new.destination)?,
+            payment_method: payment_method(new.payment_method.as_deref().unwrap_or_default())?,
+        },
         need: need(new.vehicle_type.unwrap_or(VehicleType::Sedan), new.seats, &new.capabilities)?,
-        payment_method: payment_method(new.payment_method.as_deref().unwrap_or_default())?,
         quote: new.quote,
     })
 }

@@ -17,7 +17,6 @@ const UNTRACED: [&str; 5] =
 /// The trace of a request in progress.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RequestTrace {
-    /// The trace id.
     pub(super) id: u128,
     /// The client's span, which contains the request.
     parent: Option<u64>,

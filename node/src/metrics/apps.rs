@@ -11,7 +11,7 @@ use prometheus_client::registry::Registry;
 use proto::record::party::Party;
 use proto::{Code, MonoMs};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// The most versions with a label of their own. Two apps on two systems have three releases each
 /// in use, and some room.
@@ -88,7 +88,7 @@ impl AppRequests {
         }) else {
             return OTHER;
         };
-        let mut versions = self.versions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut versions = self.versions.lock();
         if let Some((used, _)) = versions.get_mut(version) {
             *used = now;
             return version;

@@ -68,7 +68,7 @@ mod tests {
     use proto::record::party::Party;
     use proto::{RiderId, WallMs};
     use std::collections::VecDeque;
-    use std::sync::Mutex;
+    use parking_lot::Mutex;
     use tokio::runtime::Builder;
 
     /// What a service does with a request.
@@ -102,7 +102,7 @@ mod tests {
         ) -> BoxFuture<'a, Result<Delivered, Failed>> {
             Box::pin(async move {
                 let fate = {
-                    let mut fates = self.fates.lock().unwrap();
+                    let mut fates = self.fates.lock();
                     let next = fates.pop_front().unwrap();
                     if fates.is_empty() {
                         fates.push_back(next);
@@ -110,7 +110,7 @@ mod tests {
                     next
                 };
                 if let Fate::Taken | Fate::AnswerLost | Fate::Hangs = fate {
-                    *self.delivered.lock().unwrap() += 1;
+                    *self.delivered.lock() += 1;
                 }
                 match fate {
                     Fate::Taken => Ok(Delivered::Sent),
@@ -142,7 +142,7 @@ mod tests {
             let phone = Recipient::Phone(Phone(String::new()));
             let notice = Notice::new(phone, "en", String::new(), WallMs(valid_ms));
             let result = deliver(&service, &clock, "key", &notice, turn).await;
-            let delivered = *service.delivered.lock().unwrap();
+            let delivered = *service.delivered.lock();
             (result, delivered, clock.wall())
         })
     }

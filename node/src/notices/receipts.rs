@@ -19,7 +19,8 @@ use proto::code::{Code, Refusal};
 use proto::record::event::Event;
 use proto::{EventId, GroupId, MonoMs, api, codec};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// The topics whose events can lead to a mail: a bill, a fee, a receipt or a refund.
@@ -51,10 +52,6 @@ impl Receipts {
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sends the mail of an event. Most events have none.
     async fn send(&self, event: EventId) -> Result<(), SinkError> {
         let notifier = &self.notifier;
@@ -68,8 +65,8 @@ impl Receipts {
             let sent = notifier.channels.receipt(&key, &notice).await;
             let now = notifier.clock.mono();
             match sent {
-                Ok(()) => self.waiting().taken(event, now),
-                Err(untaken) => return Err(self.waiting().judge(event, untaken, now)),
+                Ok(()) => self.waiting.lock().taken(event, now),
+                Err(untaken) => return Err(self.waiting.lock().judge(event, untaken, now)),
             }
         }
         Ok(())

@@ -59,7 +59,7 @@ fn each_device_with_a_service_gets_the_push_in_its_language() {
 }
 
 /// Returns a queue with a service, and its end.
-fn queue() -> (Arc<NoticeQueue>, mpsc::Receiver<Command>) {
+fn queue() -> (Arc<NoticeQueue>, mpsc::Receiver<LogPosition>) {
     let file = tempfile::NamedTempFile::new().unwrap();
     let sms = r#"{ "sms": { "account": "AC1", "auth_token": "t", "from": "1" } }"#;
     std::fs::write(&file, sms).unwrap();

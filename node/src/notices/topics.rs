@@ -3,7 +3,7 @@
 
 use proto::record::party::Party;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// The recipient and the topic of a push.
 type Topic = (Party, String);
@@ -22,15 +22,11 @@ struct UnderWay {
 pub(super) struct Topics(Mutex<BTreeMap<Topic, UnderWay>>);
 
 impl Topics {
-    fn table(&self) -> MutexGuard<'_, BTreeMap<Topic, UnderWay>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a push of the command with this log index. It is under way until the result is dropped.
     /// `topic` is `None` for a notice that replaces no other.
     pub(super) fn begin(&self, topic: Option<Topic>, index: u64) -> Turn<'_> {
         if let Some(topic) = &topic {
-            let mut table = self.table();
+            let mut table = self.0.lock();
             let under_way = table.entry(topic.clone()).or_default();
             under_way.count += 1;
             under_way.newest = under_way.newest.max(index);
@@ -51,14 +47,14 @@ impl Turn<'_> {
     /// Returns false if a newer push about the same topic has begun, also if it has arrived since.
     pub(super) fn is_newest(&self) -> bool {
         let Some(topic) = &self.topic else { return true };
-        self.topics.table().get(topic).is_none_or(|under_way| under_way.newest == self.index)
+        self.topics.0.lock().get(topic).is_none_or(|under_way| under_way.newest == self.index)
     }
 }
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
         let Some(topic) = &self.topic else { return };
-        let mut table = self.topics.table();
+        let mut table = self.topics.0.lock();
         if let Some(under_way) = table.get_mut(topic) {
             under_way.count -= 1;
             if under_way.count == 0 {
@@ -86,7 +82,7 @@ mod tests {
         drop(cancelled);
         assert!(!arrived.is_newest() && !other_phone.is_newest());
         drop((arrived, other_phone, other_ride));
-        assert!(topics.table().is_empty());
+        assert!(topics.0.lock().is_empty());
         assert!(topics.begin(None, 1).is_newest());
     }
 }

@@ -35,7 +35,6 @@ pub enum BadSettings {
     /// The file can't be read.
     #[error("cannot read {path}: {why}")]
     Unread {
-        /// The file.
         path: String,
         /// The error of the operating system.
         why: io::Error,
@@ -43,7 +42,6 @@ pub enum BadSettings {
     /// The file is not a list of services.
     #[error("{path} is not a JSON list of providers: line {line}, column {column}")]
     Syntax {
-        /// The file.
         path: String,
         /// The line of the error.
         line: usize,
@@ -53,7 +51,6 @@ pub enum BadSettings {
     /// A value is not valid.
     #[error("{path}, provider {number}: {problem}")]
     Value {
-        /// The file.
         path: String,
         /// The number of the service, from 1.
         number: usize,
@@ -63,7 +60,6 @@ pub enum BadSettings {
     /// There are no or too many services.
     #[error("{path} must have 1 to 8 providers")]
     Count {
-        /// The file.
         path: String,
     },
     /// The client for HTTPS can't be made.

@@ -8,7 +8,8 @@ use membership::View;
 use proto::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// The most nodes that are remembered, about 50 bytes each. A replaced node gets a new id, so this
@@ -35,7 +36,7 @@ impl Addresses {
     /// Returns the address of a node: the current one, or else the last known one.
     pub fn of(&self, node: NodeId) -> Option<SocketAddr> {
         let live = self.views.borrow().member(node).map(|member| member.peer);
-        live.or_else(|| self.known().get(&node).copied())
+        live.or_else(|| self.known.lock().get(&node).copied())
     }
 
     /// Remembers the address of each member. Makes the pool dial a node at once when it has started
@@ -59,13 +60,10 @@ impl Addresses {
     }
 
     fn remember(&self, node: NodeId, at: SocketAddr) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         if known.len() < KNOWN_MAX || known.contains_key(&node) {
             known.insert(node, at);
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, SocketAddr>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }

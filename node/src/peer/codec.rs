@@ -4,7 +4,7 @@
 
 use super::calls::{PeerRequest, PeerResponse};
 use bytes::{Bytes, BytesMut};
-use proto::codec::{self, CodecError};
+use proto::codec::{CodecError, plain};
 use proto::envelope::{Envelope, FRAME_MAX};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -68,7 +68,7 @@ impl Serializer<ClientMessage<PeerRequest>> for PeerCodec {
             ClientMessage::Cancel { request_id, .. } => Up::Cancel { id: *request_id },
             _ => return Err(io::Error::other("a tarpc message this build does not know")),
         };
-        Ok(codec::encode(&up).into())
+        Ok(plain::encode(&up).into())
     }
 }
 
@@ -78,7 +78,7 @@ impl Deserializer<ClientMessage<PeerRequest>> for PeerCodec {
         self: Pin<&mut Self>,
         frame: &BytesMut,
     ) -> Result<ClientMessage<PeerRequest>, io::Error> {
-        Ok(match codec::decode(frame).map_err(invalid)? {
+        Ok(match plain::decode(frame).map_err(invalid)? {
             Up::RequestContext { id, envelope } => ClientMessage::Request(Request {
                 context: call_context(),
                 id,
@@ -97,7 +97,7 @@ impl Serializer<Response<PeerResponse>> for PeerCodec {
         self: Pin<&mut Self>,
         response: &Response<PeerResponse>,
     ) -> Result<Bytes, io::Error> {
-        Ok(codec::encode(response).into())
+        Ok(plain::encode(response).into())
     }
 }
 
@@ -107,7 +107,7 @@ impl Deserializer<Response<PeerResponse>> for PeerCodec {
         self: Pin<&mut Self>,
         frame: &BytesMut,
     ) -> Result<Response<PeerResponse>, io::Error> {
-        codec::decode(frame).map_err(invalid)
+        plain::decode(frame).map_err(invalid)
     }
 }
 
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn the_largest_payload_fits_in_a_frame_both_ways() {
         let up = Up::RequestContext { id: u64::MAX, envelope: envelope(PAYLOAD_MAX) };
-        assert!(codec::encode(&up).len() <= FRAME_MAX);
+        assert!(plain::encode(&up).len() <= FRAME_MAX);
         let reply = Reply::seal(NodeId(u64::MAX), 2, Ok(Bytes::from(vec![7; PAYLOAD_MAX])));
         let down = Response { request_id: u64::MAX, message: Ok(PeerResponse::Call(reply)) };
         let frame = Pin::new(&mut PeerCodec).serialize(&down).expect("encodes");
@@ -163,8 +163,8 @@ mod tests {
     #[test]
     fn fuzz_frames() {
         let sent = [
-            codec::encode(&Up::RequestContext { id: 9, envelope: envelope(40) }),
-            codec::encode(&Up::Cancel { id: 9 }),
+            plain::encode(&Up::RequestContext { id: 9, envelope: envelope(40) }),
+            plain::encode(&Up::Cancel { id: 9 }),
         ];
         proptest::proptest!(|(frame in fuzz::corrupted(sent.to_vec()))| {
             let frame = BytesMut::from(&frame[..]);

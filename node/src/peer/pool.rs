@@ -22,7 +22,8 @@ use proto::units::Clock;
 use proto::{NodeId, codec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// A broken link without calls for this long is removed.
@@ -108,38 +109,38 @@ impl Pool {
     /// Returns true if the last dial of a peer has failed, so that calls to it fail at once.
     pub fn is_down(&self, node: NodeId, at: SocketAddr) -> bool {
         let address = Address { node, at, lane: Lane::Calls };
-        self.links().get(&address).is_some_and(|link| link.is_down())
+        self.links.lock().get(&address).is_some_and(|link| link.is_down())
     }
 
     /// Dials the broken links of a node now, because it has just started or is live again. Callers
     /// wait for that dial.
     pub fn wake(&self, node: NodeId) {
-        self.links().iter().filter(|(address, _)| address.node == node).for_each(|(_, link)| {
+        self.links.lock().iter().filter(|(address, _)| address.node == node).for_each(|(_, link)| {
             link.wake();
         });
     }
 
     /// Removes all peers and cuts all connections.
     pub fn close(&self) {
-        self.links().clear();
+        self.links.lock().clear();
     }
 
     /// Returns the number of connected links, and of all links.
     pub fn counts(&self) -> (usize, usize) {
-        let links = self.links();
+        let links = self.links.lock();
         (links.values().filter(|link| link.is_up()).count(), links.len())
     }
 
     /// Returns the number of peers with a connected link.
     pub fn peers_connected(&self) -> usize {
-        let links = self.links();
+        let links = self.links.lock();
         let up = links.iter().filter(|(_, link)| link.is_up()).map(|(address, _)| address.node);
         up.collect::<BTreeSet<NodeId>>().len()
     }
 
     fn link(self: &Arc<Self>, address: Address) -> Arc<Link> {
         let now = self.dialler.clock.mono();
-        let mut links = self.links();
+        let mut links = self.links.lock();
         let link = links.entry(address).or_insert_with(|| {
             let dialler = Arc::clone(&self.dialler);
             let pool = Arc::downgrade(self);
@@ -154,7 +155,7 @@ impl Pool {
     /// Removes a link if it had no calls for a while. Returns true if it is gone.
     fn forget_unasked(&self, address: Address) -> bool {
         let now = self.dialler.clock.mono();
-        let mut links = self.links();
+        let mut links = self.links.lock();
         let unasked =
             links.get(&address).is_none_or(|link| now.since(link.asked_at()) > FORGET_AFTER_MS);
         if unasked {
@@ -163,7 +164,4 @@ impl Pool {
         unasked
     }
 
-    fn links(&self) -> MutexGuard<'_, BTreeMap<Address, Arc<Link>>> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }

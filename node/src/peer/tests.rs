@@ -325,7 +325,7 @@ async fn a_frame_goes_there_and_back_before_there_are_actors() {
     let early = peers.call(TWO, ledger::Lane::Consensus, frame()).await.unwrap_err();
     assert!(early.to == TWO && early.why.starts_with("NOT_READY"), "{early}");
 
-    router.attach_ledger(Arc::new(Mirror::default()));
+    router.services().ledger.attach(Arc::new(Mirror::default()));
     assert!(!router.serves());
     for lane in [ledger::Lane::Consensus, ledger::Lane::Snapshots] {
         assert_eq!(peers.call(TWO, lane, frame()).await, Ok(b"emarf".to_vec()), "{lane:?}");
@@ -340,7 +340,7 @@ async fn a_frame_goes_there_and_back_before_there_are_actors() {
     assert!(nowhere.why.starts_with("RETRY"), "{nowhere}");
     assert_eq!(one.pool.counts(), (2, 2));
 
-    router.detach();
+    router.services().detach();
     let late = peers.call(TWO, ledger::Lane::Consensus, frame()).await.unwrap_err();
     assert!(late.why.starts_with("NOT_READY"), "{late}");
 
@@ -361,7 +361,7 @@ async fn a_frame_for_another_node_is_refused_and_goes_no_farther() {
     let one = Dialling::new();
     let (router, _) = one.router(TWO).await;
     let ledger = Arc::new(Mirror::default());
-    router.attach_ledger(Arc::clone(&ledger) as Arc<dyn Receive>);
+    router.services().ledger.attach(Arc::clone(&ledger) as Arc<dyn Receive>);
     let send = async |route, node| {
         let payload = codec::encode(&Consensus { node, frame: Bytes::new() }.wrap()).into();
         let envelope = Envelope::seal(route, Subject::Node(ONE), 1, 1_000, payload).unwrap();
@@ -380,7 +380,7 @@ async fn what_the_ledger_has_begun_it_ends_though_the_caller_gives_up() {
     let one = Dialling::new();
     let (router, _) = one.router(TWO).await;
     let ledger = Arc::new(Mirror::default());
-    router.attach_ledger(Arc::clone(&ledger) as Arc<dyn Receive>);
+    router.services().ledger.attach(Arc::clone(&ledger) as Arc<dyn Receive>);
     let (peers, metrics) = one.peers();
     let given_up =
         timeout(Duration::from_millis(50), peers.call(TWO, ledger::Lane::Consensus, vec![])).await;

@@ -11,7 +11,8 @@ use proto::{DriverId, NodeId};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 
@@ -114,13 +115,9 @@ impl Outbox {
         Arc::new(Self { node, waiting, some, now, failures: AtomicUsize::new(0), metrics })
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a ping for which no client waits.
     pub(super) fn add(&self, ping: Ping) {
-        let mut waiting = self.waiting();
+        let mut waiting = self.waiting.lock();
         let lost = waiting.add(Waiter { ping, ticket: None });
         let enough = waiting.queue.len() >= FLUSH_AT;
         drop(waiting);
@@ -140,13 +137,13 @@ impl Outbox {
     pub(super) fn add_all(&self, pings: &[Ping], items: &[u32], awaited: &Arc<Awaited>) {
         if self.failures.load(Ordering::Relaxed) >= CALLS_MAX {
             self.count(items.iter().map(|_| PingFate::Lost));
-            if let Some(first) = items.first().filter(|_| self.waiting().queue.is_empty()) {
+            if let Some(first) = items.first().filter(|_| self.waiting.lock().queue.is_empty()) {
                 self.add(pings[*first as usize]);
             }
             return;
         }
         awaited.left.fetch_add(items.len(), Ordering::AcqRel);
-        let mut waiting = self.waiting();
+        let mut waiting = self.waiting.lock();
         let mut lost = Vec::new();
         for item in items {
             let ticket = Some(Ticket(Arc::clone(awaited), *item));
@@ -172,7 +169,7 @@ impl Outbox {
             let _ = tokio::time::timeout(FLUSH_EVERY, self.now.notified()).await;
             loop {
                 let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-                let Some(batch) = self.waiting().take() else { break };
+                let Some(batch) = self.waiting.lock().take() else { break };
                 let outbox = Arc::clone(&self);
                 let router = Arc::clone(&router);
                 tokio::spawn(async move {
@@ -308,7 +305,7 @@ mod tests {
         let pings = [ping(1, 1), ping(2, 1), ping(1, 2)];
         outbox.add_all(&pings, &[0, 1, 2], &awaited);
         assert_eq!(awaited.fate(0), PingFate::Stale, "replaced by a newer ping of the same driver");
-        let batch = outbox.waiting().take().expect("two pings");
+        let batch = outbox.waiting.lock().take().expect("two pings");
         assert_eq!(batch.len(), 2);
         for Waiter { ticket, .. } in batch {
             let Some(Ticket(awaited, item)) = ticket else { panic!("it was awaited") };

@@ -23,7 +23,7 @@ use proto::record::ask::{DrillCounts, GetDrill, SettleTrip};
 use proto::record::{CityId, Commitment, Driver, Key};
 use proto::{DriverId, RegionId, TripId, WallMs, codec};
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -133,7 +133,7 @@ impl RegionService {
 
     /// Returns what this node has counted in a round. `None` if it is not done.
     pub(super) fn counts(&self, began_at: WallMs) -> Option<DrillCounts> {
-        let counted = self.counted.lock().unwrap_or_else(PoisonError::into_inner);
+        let counted = self.counted.lock();
         counted.filter(|(round, _)| *round == began_at).map(|(_, counts)| counts)
     }
 
@@ -159,7 +159,7 @@ impl RegionService {
             // A node that has just started has nothing to say about an old round.
             if now.since(round.ends_at()) <= COUNT_WITHIN_MS {
                 let counts = self.tell_others(round).await;
-                let mut counted = self.counted.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut counted = self.counted.lock();
                 *counted = Some((round.began_at, counts));
             }
         }
@@ -198,7 +198,7 @@ impl RegionService {
     async fn tell_others(&self, round: Round) -> DrillCounts {
         let began = self.clock.mono();
         let table = self.store.table();
-        let mut copies = self.phones().take(round.began_at);
+        let mut copies = self.phones.lock().take(round.began_at);
         let mut counts = DrillCounts::default();
         let mut by_region: BTreeMap<RegionId, Vec<NamedTrip>> = BTreeMap::new();
         for (driver, city, trip) in self.trips_under_way().await {

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use proto::RegionId;
 use proto::api::Regions;
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -91,7 +91,7 @@ impl RegionService {
             Ok(false) => Heard::Other,
             Err(_) => Heard::Nothing,
         };
-        let mut all = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.heard.lock();
         if all.insert(region, heard) == Some(heard) {
             return;
         }

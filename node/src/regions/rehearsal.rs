@@ -9,7 +9,7 @@ use actors::trip::earned;
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::Trip;
-use proto::record::ask::{GetTrip, Rehearse};
+use proto::record::ask::{GetTrip, Submit};
 use proto::record::backup::Backup;
 use proto::record::command::Command;
 use proto::record::trip::Ended;
@@ -63,7 +63,8 @@ impl RegionService {
         let readmit = Command::Readmit { driver, offer: Box::new(offer), trip };
         let restore = Command::Restore { copy: ride, region: self.region };
         for command in [readmit, restore] {
-            let ask = Rehearse { command: Box::new(command) };
+            let command = Box::new(Command::Rehearse { command: Box::new(command) });
+            let ask = Submit { command, idempotency: None };
             if let Err(refusal) = self.router.served(ask, context).await.result {
                 return Fate::Refused(refusal.code);
             }

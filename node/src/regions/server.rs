@@ -5,78 +5,71 @@
 
 use super::RegionService;
 use super::phones::SentCopies;
-use crate::router::Local;
+use crate::router::Service;
 use actors::runtime::deps::{Context, Vault as _};
-use actors::runtime::{NearbyQuery, NearbyResult};
 use futures_util::future::BoxFuture;
 use proto::code::{Code, Refusal};
-use proto::record::ask::{Ask, BackUp, GetDriver, GetTrip, Request};
+use proto::record::ask::{Ask, BackUp, ExchangeCopies, GetDriver, GetTrip, RegionRequest};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, KEYS_MAX};
-use proto::record::{CityId, Commitment, Driver};
-use proto::{TripId, codec};
+use proto::record::{CityId, Commitment};
+use proto::TripId;
 use std::sync::Arc;
 
-/// The actors of this node, and its part of drills.
+/// Serves the requests that depend on other regions.
 pub(crate) struct RegionServer {
-    inner: Arc<dyn Local>,
     service: Arc<RegionService>,
 }
 
-impl Local for RegionServer {
-    fn serve(&self, request: Request, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
-        if let Request::BackUp(ask) = request {
-            return Box::pin(self.back_up(ask, context));
-        }
-        if let Request::GetDrill(ask) = request {
-            let counts = self.service.counts(ask.began_at);
-            return Box::pin(async move { Ok(codec::encode(&counts)) });
-        }
-        self.inner.serve(request, context)
-    }
-
-    fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult> {
-        self.inner.nearby(wanted)
+impl Service<RegionRequest> for RegionServer {
+    fn serve(&self, request: RegionRequest, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+        Box::pin(async move {
+            match request {
+                RegionRequest::BackUp(ask) => ask.responder().encode(self.back_up(ask, context).await),
+                RegionRequest::GetDrill(ask) => ask.responder().encode(Ok(self.service.counts(ask.began_at))),
+            }
+        })
     }
 }
 
 impl RegionServer {
-    pub(crate) fn new(inner: Arc<dyn Local>, service: Arc<RegionService>) -> Self {
-        Self { inner, service }
+    pub(crate) const fn new(service: Arc<RegionService>) -> Self {
+        Self { service }
     }
 
-    async fn back_up(&self, mut ask: BackUp, context: Context) -> Result<Vec<u8>, Refusal> {
+    async fn back_up(&self, mut ask: BackUp, context: Context) -> Result<BackupOrders, Refusal> {
         let elsewhere = self.admit(&mut ask, context).await?;
         let ended = self.ended_elsewhere(&ask, context).await;
         if !ended.is_empty() {
-            return Ok(codec::encode(&BackupOrders { delete: ended, ..BackupOrders::default() }));
+            return Ok(BackupOrders { delete: ended, ..BackupOrders::default() });
         }
-        let answer = self.exchange(ask, context).await?;
-        let is_done = answer == codec::encode(&BackupOrders::default());
-        elsewhere.filter(|_| is_done).map_or(Ok(answer), Err)
+        let orders = self.exchange(ask, context).await?;
+        let is_done = orders == BackupOrders::default();
+        elsewhere.filter(|_| is_done).map_or(Ok(orders), Err)
     }
 
     /// Has the exchange. During a drill, asks a phone that has nothing else to do for its copies.
-    async fn exchange(&self, ask: BackUp, context: Context) -> Result<Vec<u8>, Refusal> {
+    async fn exchange(&self, phone: BackUp, context: Context) -> Result<BackupOrders, Refusal> {
+        let router = &self.service.router;
         let Some(round) = self.service.asking() else {
-            return self.inner.serve(ask.wrap(), context).await;
+            return router.served(ExchangeCopies { phone }, context).await.result;
         };
-        let BackUp { driver, keys, values, .. } = &ask;
+        let BackUp { driver, keys, values, .. } = &phone;
         let sent = SentCopies { driver: *driver, keys: keys.clone(), values: values.clone() };
-        let answer = match self.inner.serve(ask.wrap(), context).await {
+        let mut orders = match router.served(ExchangeCopies { phone }, context).await.result {
             Err(refusal) if refusal.code == Code::BadRequest => {
-                self.service.phones().note_unreadable(round, &sent);
+                self.service.phones.lock().note_unreadable(round, &sent);
                 return Err(refusal);
             }
-            answer => answer?,
+            orders => orders?,
         };
-        let Ok(mut orders) = codec::decode::<BackupOrders>(&answer) else { return Ok(answer) };
-        if orders != BackupOrders::default() {
-            return Ok(answer); // the phone repeats the exchange
+        // With other orders, the phone repeats the exchange.
+        if orders == BackupOrders::default() {
+            let vault = &self.service.vault;
+            let opens =
+                |key: &BackupKey, value: &[u8]| vault.open(sent.driver, key, value).is_some();
+            orders.get = self.service.phones.lock().note(round, &sent, opens);
         }
-        let vault = &self.service.vault;
-        let opens = |key: &BackupKey, value: &[u8]| vault.open(sent.driver, key, value).is_some();
-        orders.get = self.service.phones().note(round, &sent, opens);
-        Ok(codec::encode(&orders))
+        Ok(orders)
     }
 
     /// Refuses the phone of a driver whose city another region serves, unless this one knows the
@@ -90,8 +83,7 @@ impl RegionServer {
             return Ok(None);
         }
         let read = GetDriver { driver: ask.driver };
-        let driver = self.inner.serve(read.wrap(), context).await;
-        let driver = driver.ok().and_then(|bytes| codec::decode::<Driver>(&bytes).ok());
+        let driver = self.service.router.served(read, context).await.result.ok();
         // An unknown driver comes back with the first trip.
         let city = driver.as_ref().map(|driver| driver.city).or_else(|| self.city_in(ask));
         let Some(Err(elsewhere)) = city.map(|city| self.service.store.serves_city(city)) else {

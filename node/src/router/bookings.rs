@@ -11,7 +11,6 @@ use proto::record::command::Idempotency;
 use proto::record::{Booking, Key};
 use proto::{MonoMs, NodeId, RiderId};
 use std::collections::BTreeMap;
-use std::sync::{MutexGuard, PoisonError};
 
 /// How long a refusal holds for other bookings at most, in milliseconds. The overloaded node saves
 /// its unused admissions for twice this time, so it still admits as many bookings as it can serve.
@@ -51,7 +50,7 @@ impl NodeRouter {
     /// not refused.
     pub fn may_book(&self, rider: RiderId, asked: Option<Idempotency>) -> Result<(), Refusal> {
         let Some(leader) = self.leader_of(rider) else { return Ok(()) };
-        let refusal = self.overloaded().refusal(self.clock.mono(), leader);
+        let refusal = self.overloaded.lock().refusal(self.clock.mono(), leader);
         match refusal.filter(|_| self.is_new(rider, asked)) {
             Some(refusal) => {
                 self.count_refusal(&refusal);
@@ -69,7 +68,7 @@ impl NodeRouter {
         {
             // A node that has too many calls to the owner names the owner.
             let node = refusal.owner.unwrap_or(served.by);
-            self.overloaded().refused(self.clock.mono(), node, refusal);
+            self.overloaded.lock().refused(self.clock.mono(), node, refusal);
         }
         served
     }
@@ -94,9 +93,6 @@ impl NodeRouter {
             && matches!(partitions.ledger().read_stale(partitions.group(slot), &key), Ok(None))
     }
 
-    fn overloaded(&self) -> MutexGuard<'_, OverloadedNodes> {
-        self.overloaded.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 #[cfg(test)]

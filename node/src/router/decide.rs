@@ -12,7 +12,6 @@ pub enum Owner {
     Me,
     /// Another node.
     Other {
-        /// The node.
         id: NodeId,
         /// The node's peer address; `None` if it is not a live member.
         at: Option<SocketAddr>,
@@ -30,12 +29,10 @@ pub enum Decision {
     Local,
     /// Forward it to another node.
     Forward {
-        /// The node.
         to: NodeId,
         /// The node's peer address.
         at: SocketAddr,
     },
-    /// Refuse it.
     Refuse(Refusal),
 }
 

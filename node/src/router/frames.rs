@@ -2,12 +2,12 @@
 //! through the partitions, the actors and their admission. A cluster that is overloaded or has no
 //! actors yet must still be able to elect leaders.
 
-use arc_swap::ArcSwapOption;
+use super::attached::Attached;
 use bytes::Bytes;
 use ledger::{FRAME_MAX, Receive};
 use proto::code::{Code, Refusal};
-use proto::record::ask::Consensus;
-use proto::{NodeId, codec};
+use proto::record::ask::{Ask, Consensus};
+use proto::NodeId;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -18,49 +18,41 @@ const RECEIVING_MAX: usize = 4_096;
 
 /// The access to this node's ledger.
 #[derive(Debug)]
-pub(super) struct Frames {
+pub struct Frames {
     me: NodeId,
-    ledger: ArcSwapOption<Attached>,
+    ledger: Attached<dyn Receive>,
     admission: Arc<Semaphore>,
-}
-
-struct Attached(Arc<dyn Receive>);
-
-impl std::fmt::Debug for Attached {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Attached")
-    }
 }
 
 impl Frames {
     pub(super) fn new(me: NodeId) -> Self {
         let admission = Arc::new(Semaphore::new(RECEIVING_MAX));
-        Self { me, ledger: ArcSwapOption::empty(), admission }
+        Self { me, ledger: Attached::empty(), admission }
     }
-    pub(super) fn attach(&self, ledger: Arc<dyn Receive>) {
-        self.ledger.store(Some(Arc::new(Attached(ledger))));
+    /// Lets this ledger receive frames from now on.
+    pub fn attach(&self, ledger: Arc<dyn Receive>) {
+        self.ledger.attach(ledger);
     }
     pub(super) fn detach(&self) {
-        self.ledger.store(None);
+        self.ledger.detach();
     }
 
     /// Returns the ledger's answer to a frame.
     pub(super) async fn take(&self, ask: Consensus) -> Result<Vec<u8>, Refusal> {
+        let responder = ask.responder();
         let Consensus { node, frame } = ask;
         if node != self.me {
             let detail = format!("the frame is for {node}, this is {}", self.me);
             return Err(Refusal::new(Code::BadPeer, detail));
         }
-        let Some(ledger) = self.ledger.load_full() else {
-            return Err(Refusal::new(Code::NotReady, "the ledger is starting or stopping"));
-        };
+        let ledger = self.ledger.get()?;
         let Ok(permit) = Arc::clone(&self.admission).try_acquire_owned() else {
             let detail = format!("{RECEIVING_MAX} frames are in progress");
             return Err(Refusal::new(Code::Overloaded, detail));
         };
         // The ledger's deadlines are short, and a caller that gives up must not interrupt a frame.
         let received = tokio::spawn(async move {
-            let answer = ledger.0.receive(frame.into()).await;
+            let answer = ledger.receive(frame.into()).await;
             drop(permit);
             answer
         });
@@ -70,6 +62,6 @@ impl Frames {
             let detail = format!("the answer has {} bytes, the limit is {FRAME_MAX}", answer.len());
             return Err(Refusal::new(Code::TooLarge, detail));
         }
-        Ok(codec::encode(&Bytes::from(answer)))
+        responder.encode(Ok(Bytes::from(answer)))
     }
 }

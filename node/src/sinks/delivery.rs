@@ -9,7 +9,8 @@ use proto::record::sink::SinkCursor;
 use proto::units::Clock;
 use proto::{GroupId, MonoMs, WallMs};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{sleep, timeout};
@@ -54,12 +55,12 @@ impl Default for Room {
 impl Room {
     /// Notes a success. Returns true if the sink failed before.
     fn recovers(&self) -> bool {
-        self.warned_at.lock().unwrap_or_else(PoisonError::into_inner).take().is_some()
+        self.warned_at.lock().take().is_some()
     }
 
     /// Notes a failure. Returns true if it must be logged.
     pub(super) fn must_warn(&self, now: MonoMs) -> bool {
-        let mut warned_at = self.warned_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warned_at = self.warned_at.lock();
         let is_due = warned_at.is_none_or(|at| now.since(at) >= WARN_EVERY_MS);
         if is_due {
             *warned_at = Some(now);
@@ -88,7 +89,7 @@ impl Progress {
 
     /// Returns how far the sink has everything.
     pub(super) fn cursor(&self) -> SinkCursor {
-        self.lock().clone()
+        self.cursor.lock().clone()
     }
 
     /// Returns how long the oldest event that the sink lacks has waited, in milliseconds.
@@ -99,12 +100,8 @@ impl Progress {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, SinkCursor> {
-        self.cursor.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn moved(&self, cursor: &SinkCursor, messages: usize) {
-        self.lock().clone_from(cursor);
+        self.cursor.lock().clone_from(cursor);
         let messages = messages as u64;
         if self.unstored.fetch_add(messages, Ordering::Relaxed) + messages >= UNSTORED_MAX {
             self.unstored.store(0, Ordering::Relaxed);

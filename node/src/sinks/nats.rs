@@ -25,7 +25,8 @@ use proto::units::{Clock, MonoMs};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// An idle connection is closed after this time, in milliseconds. The server checks it every two
 /// minutes, and nobody would answer.
@@ -57,13 +58,9 @@ impl Nats {
         Self { servers, opened: AtomicUsize::new(0), clock, idle: Mutex::new(Vec::new()) }
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<(Connection, MonoMs)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn take_idle(&self) -> Option<Connection> {
         let now = self.clock.mono();
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         idle.retain(|(_, used)| now.since(*used) < IDLE_MAX_MS);
         idle.pop().map(|(connection, _)| connection)
     }
@@ -91,7 +88,7 @@ impl Nats {
         let subject = format!("hansom.{}.{}", message.event_type, id.partition.0);
         let body = serde_json::to_vec(message).map_err(failed)?;
         connection.publish(&subject, &id.to_string(), &body).await?;
-        self.idle().push((connection, self.clock.mono()));
+        self.idle.lock().push((connection, self.clock.mono()));
         Ok(())
     }
 }

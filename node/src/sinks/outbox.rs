@@ -12,7 +12,8 @@ use proto::GroupId;
 use proto::units::Clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
@@ -113,14 +114,14 @@ impl Outbox {
         let now = self.clock.wall();
         let names = self.sinks.names().into_iter().map(|name| (name, 0));
         let mut lags: BTreeMap<String, u64> = names.collect();
-        let progresses = self.progresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let progresses = self.progresses.lock();
         for ((_, sink), progress) in &*progresses {
             if let Some(lag_ms) = lags.get_mut(sink) {
                 *lag_ms = progress.lag_ms(now).max(*lag_ms);
             }
         }
         drop(progresses);
-        let mut measured = self.measured.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut measured = self.measured.lock();
         set_lags(&self.metrics, &mut measured, lags);
     }
 }

@@ -12,7 +12,8 @@ use proto::record::event::Mark;
 use proto::record::sink::{CursorMove, Cursors, SINKS_MAX, SinkCursor};
 use proto::{GroupId, Slot, WallMs};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet};
@@ -70,7 +71,7 @@ impl Drop for Partition {
         let is_own = |known: &Arc<Progress>| {
             self.running.values().any(|running| Arc::ptr_eq(&running.progress, known))
         };
-        let mut progresses = self.progresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut progresses = self.progresses.lock();
         progresses.retain(|_, known| !is_own(known));
     }
 }
@@ -192,7 +193,7 @@ impl Partition {
     fn start(&mut self, target: Target, room: Arc<Room>, cursor: &SinkCursor) {
         let name = target.name.clone();
         let progress = Arc::new(Progress::new(cursor.clone(), Arc::clone(&self.store)));
-        let mut progresses = self.progresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut progresses = self.progresses.lock();
         progresses.insert((self.group, name.clone()), Arc::clone(&progress));
         drop(progresses);
         let means = self.means.clone();

@@ -16,7 +16,8 @@ use proto::EventId;
 use proto::api::Event;
 use proto::units::{Clock, MonoMs};
 use rustls::ClientConfig;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tls::Tls;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -148,13 +149,9 @@ impl Postgres {
         Self { config, tls, clock, room, idle: Mutex::new(Vec::new()) }
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<(Connection, MonoMs)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn take_idle(&self) -> Option<Connection> {
         let now = self.clock.mono();
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         idle.retain(|(connection, used)| {
             now.since(*used) < IDLE_MAX_MS && !connection.client.is_closed()
         });
@@ -168,7 +165,7 @@ impl Postgres {
             None => Connection::open(&self.config, &self.tls).await?,
         };
         connection.store(messages).await?;
-        self.idle().push((connection, self.clock.mono()));
+        self.idle.lock().push((connection, self.clock.mono()));
         Ok(())
     }
 }

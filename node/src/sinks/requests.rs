@@ -2,21 +2,20 @@
 //! its actors.
 
 use super::feed::{Feed, predecessors};
-use crate::router::Local;
+use crate::router::Service;
 use actors::machine::system;
 use actors::runtime::deps::Context;
-use actors::runtime::{NearbyQuery, NearbyResult, Runtime, refusal};
+use actors::runtime::refusal;
 use futures_util::future::BoxFuture;
 use proto::code::{Code, Refusal};
 use proto::record::Key;
 use proto::record::ask::{
-    EventPage, ForgetSink, GetSink, ReadEvents, Request, RewindSink, SinkState,
+    Ask, EventPage, EventRequest, ForgetSink, GetSink, ReadEvents, RewindSink, SinkState,
 };
-use proto::record::command::{Command, Entity, Outcome};
+use proto::record::command::{Command, Outcome};
 use proto::record::sink::{CursorMove, Cursors, SinkCursor};
 use proto::units::Clock;
 use proto::{Slot, codec};
-use serde::Serialize;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -34,47 +33,33 @@ const ANSWER_MAX: usize = 700_000;
 /// How often a cursor is moved again, if its sender moves it at the same time.
 const TRIES: usize = 3;
 
-/// The actors of this node, and its event logs.
+/// The event logs of this node.
 pub(crate) struct EventServer {
-    actors: Runtime,
     feed: Feed,
     clock: Arc<dyn Clock>,
     room: Semaphore,
-}
-
-fn encoded<T: Serialize>(answer: Result<T, Refusal>) -> Result<Vec<u8>, Refusal> {
-    answer.map(|answer| codec::encode(&answer))
 }
 
 fn malformed(error: impl std::fmt::Display) -> Refusal {
     Refusal::new(Code::Retry, format!("unexpected answer from the ledger: {error}"))
 }
 
-impl Local for EventServer {
-    fn serve(&self, request: Request, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
-        if let Request::ReadEvents(ask) = request {
-            return Box::pin(async move { encoded(self.read(ask).await) });
-        }
-        if let Request::GetSink(ask) = request {
-            return Box::pin(async move { encoded(self.sink(ask).await) });
-        }
-        if let Request::RewindSink(ask) = request {
-            return Box::pin(async move { encoded(self.rewind(ask).await) });
-        }
-        if let Request::ForgetSink(ask) = request {
-            return Box::pin(async move { encoded(self.forget(ask).await) });
-        }
-        Local::serve(&self.actors, request, context)
-    }
-
-    fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult> {
-        Local::nearby(&self.actors, wanted)
+impl Service<EventRequest> for EventServer {
+    fn serve(&self, request: EventRequest, _: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+        Box::pin(async move {
+            match request {
+                EventRequest::ReadEvents(ask) => ask.responder().encode(self.read(ask).await),
+                EventRequest::GetSink(ask) => ask.responder().encode(self.sink(ask).await),
+                EventRequest::RewindSink(ask) => ask.responder().encode(self.rewind(ask).await),
+                EventRequest::ForgetSink(ask) => ask.responder().encode(self.forget(ask).await),
+            }
+        })
     }
 }
 
 impl EventServer {
-    pub(crate) fn new(actors: Runtime, feed: Feed, clock: Arc<dyn Clock>) -> Self {
-        Self { actors, feed, clock, room: Semaphore::new(AT_ONCE) }
+    pub(crate) fn new(feed: Feed, clock: Arc<dyn Clock>) -> Self {
+        Self { feed, clock, room: Semaphore::new(AT_ONCE) }
     }
 
     async fn read(&self, ask: ReadEvents) -> Result<EventPage, Refusal> {
@@ -122,8 +107,7 @@ impl EventServer {
         let proposed = partitions.ledger().propose(partitions.group(slot), system(command));
         let committed = proposed.await.map_err(refusal)?;
         let outcome: Outcome = codec::decode(&committed.outcome).map_err(malformed)?;
-        let Entity::Cursors(cursors) = outcome? else { return Err(malformed("not the cursors")) };
-        Ok(*cursors)
+        outcome?.try_into()
     }
 
     async fn sink(&self, ask: GetSink) -> Result<Option<SinkState>, Refusal> {

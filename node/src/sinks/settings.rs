@@ -28,7 +28,6 @@ pub enum BadSinks {
     /// The file can't be read.
     #[error("cannot read {path}: {why}")]
     Unread {
-        /// The file.
         path: String,
         /// The error of the operating system.
         why: io::Error,
@@ -36,7 +35,6 @@ pub enum BadSinks {
     /// The file is not a list of sinks.
     #[error("{path} is not a JSON list of sinks: {why}")]
     Syntax {
-        /// The file.
         path: String,
         /// The error and its place.
         why: serde_json::Error,
@@ -44,13 +42,11 @@ pub enum BadSinks {
     /// There are too many sinks.
     #[error("{path} may have at most {SINKS_MAX} sinks")]
     Count {
-        /// The file.
         path: String,
     },
     /// A value is not valid.
     #[error("{path}, sink {number}: {problem}")]
     Value {
-        /// The file.
         path: String,
         /// The number of the sink, from 1.
         number: usize,

@@ -62,7 +62,6 @@ pub struct Target {
     pub topics: BTreeSet<String>,
     /// From where on it gets events.
     pub start: Start,
-    /// The sink.
     pub sink: Arc<dyn Sink>,
 }
 

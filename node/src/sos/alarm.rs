@@ -12,7 +12,6 @@ use proto::record::incident::{Caller, Entry, EntryKey, EntryKind, Fix, PHONE, Ra
 use proto::record::party::Party;
 use proto::slot::frozen_hash;
 use proto::{IncidentId, TripId};
-use std::sync::PoisonError;
 
 /// The author of notes about the answers of riders.
 const AUTHOR: &str = "safety check";
@@ -63,7 +62,7 @@ impl Sos {
     /// Notes that a rider does not answer. Returns false if too many such incidents are open.
     fn may_report(&self, id: IncidentId) -> bool {
         let table = self.store.table();
-        let mut unanswered = self.unanswered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unanswered = self.unanswered.lock();
         unanswered.retain(|id| table.get(*id).is_some_and(Known::is_open));
         unanswered.len() < UNANSWERED_MAX && unanswered.insert(id)
     }

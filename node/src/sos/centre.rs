@@ -68,7 +68,8 @@ mod tests {
     use proto::WallMs;
     use serde_json::{Value, json};
     use std::future::ready;
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
+    use parking_lot::Mutex;
     use tokio::net::TcpListener;
 
     type Taken = Arc<Mutex<Vec<(String, String, Value)>>>;
@@ -80,7 +81,7 @@ mod tests {
         let router = Router::new().fallback(move |headers: HeaderMap, body: String| {
             let header = |name: &str| headers[name].to_str().unwrap().to_owned();
             let body = serde_json::from_str(&body).unwrap();
-            let mut taken = requests.lock().unwrap();
+            let mut taken = requests.lock();
             taken.push((header("idempotency-key"), header("authorization"), body));
             let status = statuses[taken.len() - 1];
             let body = if status == 404 { "404 page not found" } else { "{}" };
@@ -104,7 +105,7 @@ mod tests {
         for may_repeat in [true, true, true, false] {
             assert_eq!(deliver().await.unwrap_err().may_repeat(), may_repeat);
         }
-        let taken = taken.lock().unwrap();
+        let taken = taken.lock();
         assert_eq!(taken[0].0, "sos_1/0");
         assert_eq!(
             (taken[0].1.as_str(), &taken[0].2["incident_id"]),

@@ -7,16 +7,18 @@
 use super::Sos;
 use super::store::{Held, Numbered};
 use crate::peer::pool::{Lane, Pool};
-use crate::router::Incidents;
+use crate::router::Service;
+use actors::runtime::deps::Context;
 use futures_util::future::BoxFuture;
 use ledger::restarted;
 use membership::{Membership, View};
 use proto::code::{Code, Refusal};
-use proto::record::ask::{Ask, CompareIncidents, FetchEntries, Request, StoreEntries};
+use proto::record::ask::{Ask, CompareIncidents, FetchEntries, SosRequest, StoreEntries};
 use proto::record::incident::{Entry, SentEntries};
-use proto::{IncidentId, NodeId, codec};
+use proto::{IncidentId, NodeId};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -107,10 +109,6 @@ impl Peers {
         Self { me, membership, pool, members: Mutex::default() }
     }
 
-    fn members(&self) -> MutexGuard<'_, BTreeMap<NodeId, Member>> {
-        self.members.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the live members, including this one.
     pub(super) fn live(&self) -> Vec<NodeId> {
         self.membership.view().members().iter().map(|member| member.id).collect()
@@ -118,7 +116,7 @@ impl Peers {
 
     /// Sends entries to all live members. Returns how many there are.
     pub(super) fn send(&self, entries: &Arc<[Entry]>, copies: Option<&Copies>) -> usize {
-        let members = self.members();
+        let members = self.members.lock();
         for member in members.values() {
             let held = copies.map_or_else(|| Box::new(|_: bool| {}) as Held, Copies::holder);
             // If the queue is full, the member fetches the entries.
@@ -133,7 +131,7 @@ impl Peers {
             let view = Arc::clone(&views.borrow_and_update());
             let Some(sos) = sos.upgrade() else { return };
             if let Some(peers) = sos.peers() {
-                let mut members = peers.members();
+                let mut members = peers.members.lock();
                 members.retain(|id, _| view.member(*id).is_some());
                 for member in view.members().iter().filter(|member| member.id != peers.me) {
                     members.entry(member.id).or_insert_with(|| Member::new(&sos, member.id));
@@ -215,29 +213,24 @@ async fn fetch(sos: &Sos, from: NodeId) -> Result<(), Refusal> {
 }
 
 /// Requests of other nodes.
-impl Incidents for Sos {
-    fn serve(&self, request: Request) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+impl Service<SosRequest> for Sos {
+    fn serve(&self, request: SosRequest, _: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
         Box::pin(async move {
-            let name = request.name();
-            if let Request::StoreEntries(ask) = request {
-                return self.store_entries(&ask.entries).await;
+            match request {
+                SosRequest::StoreEntries(ask) => ask.responder().encode(self.store_entries(&ask.entries).await),
+                SosRequest::CompareIncidents(ask) => ask.responder().encode(Ok(self.store.differing(&ask.hashes))),
+                SosRequest::FetchEntries(ask) => {
+                    let entries = self.store.lacking(ask.incident, &ask.known).await?;
+                    ask.responder().encode(Ok(SentEntries::new(&entries)))
+                }
             }
-            if let Request::CompareIncidents(ask) = request {
-                return Ok(codec::encode(&self.store.differing(&ask.hashes)));
-            }
-            if let Request::FetchEntries(ask) = request {
-                let entries = self.store.lacking(ask.incident, &ask.known).await?;
-                return Ok(codec::encode(&SentEntries::new(&entries)));
-            }
-            let detail = format!("{name} is no request for incidents");
-            Err(Refusal::new(Code::BadPeer, detail))
         })
     }
 }
 
 impl Sos {
     /// Stores entries of another node, and answers once they are on disk.
-    async fn store_entries(&self, sent: &SentEntries) -> Result<Vec<u8>, Refusal> {
+    async fn store_entries(&self, sent: &SentEntries) -> Result<u32, Refusal> {
         let (entries, unknown) = sent.read();
         let (told, held) = oneshot::channel();
         let holder: Held = Box::new(move |is_held| {
@@ -249,7 +242,7 @@ impl Sos {
                 let detail = format!("this build does not know {unknown} of the entries");
                 Err(Refusal::new(Code::BadPeer, detail))
             }
-            Ok(true) => Ok(codec::encode(&u32::try_from(new).unwrap_or(u32::MAX))),
+            Ok(true) => Ok(u32::try_from(new).unwrap_or(u32::MAX)),
             Ok(false) | Err(_) => {
                 Err(Refusal::new(Code::Retry, "the disk of this node has failed"))
             }

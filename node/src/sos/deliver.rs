@@ -16,7 +16,7 @@ use proto::record::incident::{
 };
 use proto::{IncidentId, MonoMs, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -97,7 +97,7 @@ fn look(sos: &Arc<Sos>) {
     }
     sos.metrics.sos.open_incidents.set(crate::metrics::gauge(open.len()));
     sos.metrics.sos.anonymous_incidents.set(crate::metrics::gauge(table.anonymous()));
-    let mut attempts = sos.attempts();
+    let mut attempts = sos.attempts.lock();
     attempts.retain(|(id, ..), _| open.contains(id));
     let all = within_limits(all, &table, &attempts, sos.clock.wall());
     drop(table);
@@ -128,7 +128,7 @@ fn representative(table: &Table) -> Option<IncidentId> {
 
 /// Starts to read the records of callers, unless that is under way or has just failed.
 fn read_records(sos: &Arc<Sos>, unread: &[IncidentId], now: MonoMs) {
-    let mut lookups = sos.lookups.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut lookups = sos.lookups.lock();
     lookups.retain(|id, next_at| next_at.is_none() || unread.contains(id));
     for id in unread.iter().copied() {
         let next_at = lookups.entry(id).or_insert(Some(now));
@@ -141,7 +141,7 @@ fn read_records(sos: &Arc<Sos>, unread: &[IncidentId], now: MonoMs) {
                 tracing::debug!(incident = %id, %refusal, "cannot read the records of a caller yet");
             }
             let next_at = sos.clock.mono().plus_ms(PAUSES_MS[0]);
-            sos.lookups.lock().unwrap_or_else(PoisonError::into_inner).insert(id, Some(next_at));
+            sos.lookups.lock().insert(id, Some(next_at));
         });
     }
 }
@@ -193,7 +193,7 @@ async fn act(sos: Arc<Sos>, id: IncidentId, due: Due) {
     let job = (id, action, recipient.clone(), turn);
     let is_first_failure = {
         let now = sos.clock.mono();
-        let mut attempts = sos.attempts();
+        let mut attempts = sos.attempts.lock();
         let Some(attempt) = attempts.get_mut(&job) else { return }; // the incident is closed
         let pause_ms = match &result {
             Ok(_) => None,
@@ -218,7 +218,7 @@ async fn act(sos: Arc<Sos>, id: IncidentId, due: Due) {
         let noted = sos.write(id, |_| Ok(vec![EntryKind::Delivery(delivery)])).await;
         if let Err(refusal) = noted {
             tracing::warn!(incident = %id, %refusal, "cannot store a delivery, it may be repeated");
-            if let Some(attempt) = sos.attempts().get_mut(&job) {
+            if let Some(attempt) = sos.attempts.lock().get_mut(&job) {
                 attempt.next_at = Some(sos.clock.mono().plus_ms(PAUSES_MS[0]));
             }
         }

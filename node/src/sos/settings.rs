@@ -31,7 +31,6 @@ pub enum BadSosSettings {
     /// The file can't be read.
     #[error("cannot read {path}: {why}")]
     Unread {
-        /// The file.
         path: String,
         /// The error of the operating system.
         why: io::Error,
@@ -39,7 +38,6 @@ pub enum BadSosSettings {
     /// The file has a wrong form.
     #[error("{path} is not valid: line {line}, column {column}; see docs/emergencies.md")]
     Syntax {
-        /// The file.
         path: String,
         /// The line of the error.
         line: usize,
@@ -49,7 +47,6 @@ pub enum BadSosSettings {
     /// A value is not valid.
     #[error("{path}: {problem}")]
     Value {
-        /// The file.
         path: String,
         /// What is wrong.
         problem: String,

@@ -26,7 +26,8 @@ use proto::record::incident::{Entry, EntryKey, EntryKind, Incident, Numbers, PHO
 use proto::units::Clock;
 use proto::{IncidentId, codec};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -206,7 +207,7 @@ impl IncidentStore {
     }
 
     pub(super) fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 
     /// Waits for a place in the queue. What follows needs no further wait, so that a caller who

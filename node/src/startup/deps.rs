@@ -19,7 +19,6 @@ use std::time::Duration;
 pub struct NodeDeps {
     /// Streams and datagrams.
     pub net: Arc<dyn Net>,
-    /// The clock.
     pub clock: Arc<dyn Clock>,
     /// Randomness, including the nonces of handshakes and gossip. The operating system seeds it,
     /// except in a simulation.

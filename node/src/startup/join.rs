@@ -15,7 +15,7 @@ use crate::peer::probe::ServeProbes;
 use crate::peer::replicas::LedgerPeers;
 use crate::peer::service::{self, Services};
 use crate::random::SeededRandom;
-use crate::router::{Incidents, NodeRouter};
+use crate::router::NodeRouter;
 use crate::sos::Sos;
 use crate::startup::listeners::{address, bind};
 use crate::startup::stores::{Stores, ThisStart, open_ledger};
@@ -222,7 +222,7 @@ async fn join_here(
         Arc::clone(&metrics),
     );
     // Incidents are copied before the ledger is open.
-    router.attach_incidents(Arc::clone(&sos) as Arc<dyn Incidents>);
+    router.services().sos.attach(Arc::<Sos>::clone(&sos));
     sos.attach_records(
         Arc::downgrade(&router) as std::sync::Weak<dyn actors::runtime::deps::Router>
     );
@@ -242,7 +242,7 @@ async fn join_here(
 
     let lines = LedgerPeers::new(addresses, Arc::clone(&pool), metrics);
     let ledger = open_ledger(&config, stores, &membership, lines, &clock, &mint, build).await?;
-    router.attach_ledger(Arc::new(ledger.clone()));
+    router.services().ledger.attach(Arc::new(ledger.clone()));
     discovery.attach_ledger(ledger.clone());
     let following = contacts.follow_addresses(ledger.clone(), bound, last);
     tasks.spawn(monitor.must_run("lookups of names", following));

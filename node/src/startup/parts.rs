@@ -130,9 +130,10 @@ impl NodeParts {
         // while the current owners of their cells still accept them.
         self.membership.take_weight(WEIGHT).await;
         let clock = Arc::clone(&self.clock);
-        let events = Arc::new(EventServer::new(runtime.clone(), feed, clock));
-        let regions = Arc::clone(&self.regions);
-        self.router.attach(Arc::new(RegionServer::new(events, regions)));
+        let services = self.router.services();
+        services.events.attach(Arc::new(EventServer::new(feed, clock)));
+        services.regions.attach(Arc::new(RegionServer::new(Arc::clone(&self.regions))));
+        services.actors.attach(Arc::new(runtime.clone()));
         let _ = self.runtime.set(runtime);
     }
 

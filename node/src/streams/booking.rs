@@ -136,10 +136,10 @@ fn has_ended((booking, _): &Records) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::streams::samples::{self, booking, trip};
     use proto::WallMs;
     use proto::record::event::EventKind;
     use proto::record::{BookingState, TripState};
+    use samples::{booking, nth_offer, trip};
 
     const fn at(index: u64) -> Mark {
         Mark { index, n: 0 }
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn a_phone_without_gps_gives_no_reason_to_ask_the_rider() {
         let booking = booking(BookingState::Open);
-        let offer = samples::offer(&booking);
+        let offer = nth_offer(1);
         let mut story = BookingStream::new(&booking, Some(at(1)));
         story.now = Some((booking, Some(Trip { state: TripState::Arrived, ..trip(&offer) })));
         // A kilometre from the pickup.

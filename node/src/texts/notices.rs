@@ -22,7 +22,6 @@ pub(crate) struct Wording {
     pub(crate) language: String,
     /// The heading of a push, or the subject of a mail.
     pub(crate) title: String,
-    /// The text.
     pub(crate) text: String,
 }
 

@@ -2,7 +2,7 @@
 //! keys takes the trip back.
 
 use crate::support::{
-    Disks, ask, config, driver, insist, own_address, ping, rider, start, text, until, wish,
+    Disks, accept, alone, ask, driver, insist, ping, rider, start, text, until, until_ready, wish,
 };
 use node::Node;
 use serde_json::{Value, json};
@@ -22,16 +22,9 @@ pub(crate) fn seal_keys() -> NamedTempFile {
 
 /// Starts a region of one node on an empty disk.
 async fn region(number: u16, keys: &NamedTempFile) -> Node {
-    let peer = own_address();
-    let keys = keys.path().display();
-    let flags =
-        format!("--single --http 127.0.0.1:0 --peer {peer} --region {number} --seal-keys {keys}");
-    let node = start(config(&flags).unwrap(), &Disks::default(), 1).await;
-    let http = node.http();
-    until("a node is ready", || async move {
-        ask(http, "GET", "/readyz", &[], "").await.status() == 200
-    })
-    .await;
+    let flags = format!("--region {number} --seal-keys {}", keys.path().display());
+    let node = start(alone(&flags), &Disks::default(), 1).await;
+    until_ready(node.http()).await;
     node
 }
 
@@ -40,16 +33,7 @@ pub(crate) async fn accepted(at: SocketAddr, rider: &str, driver: &str) -> Strin
     let me = [("x-user-id", rider)];
     let (status, booking) = insist(at, "POST", "/v1/bookings", &me, wish(HERE.0, HERE.1)).await;
     assert_eq!(status, 201, "{booking}");
-    let path = format!("/v1/drivers/{driver}/offers");
-    let offer = || async {
-        insist(at, "GET", &path, &[], Value::Null).await.1["offers"][0]["offer_id"].clone()
-    };
-    until("an offer", || async { offer().await.is_string() }).await;
-    let body = json!({ "offer_id": offer().await });
-    let me = [("x-driver-id", driver)];
-    let (status, trip) = insist(at, "POST", "/v1/trips/accept", &me, body).await;
-    assert_eq!(status, 201, "{trip}");
-    text(&trip["trip_id"])
+    text(&accept(at, driver).await["trip_id"])
 }
 
 pub(crate) async fn steps(at: SocketAddr, driver: &str, trip: &str, steps: &[&str]) {

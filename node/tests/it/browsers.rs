@@ -1,6 +1,6 @@
 //! Tests of web apps on other hosts: what a node permits them, and that it refuses all others.
 
-use crate::support::{Disks, ask, config, insist, own_address, start, until};
+use crate::support::{Disks, alone, ask, insist, start, until_ready};
 use proto::RiderId;
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -19,13 +19,9 @@ async fn preflight(at: SocketAddr, origin: &str) -> reqwest::Response {
 
 #[tokio::test]
 async fn only_listed_apps_get_permission_also_to_read_errors() {
-    let flags = format!("--single --http 127.0.0.1:0 --peer {} --web-origins {APP}", own_address());
-    let node = start(config(&flags).unwrap(), &Disks::default(), 1).await;
+    let node = start(alone(&format!("--web-origins {APP}")), &Disks::default(), 1).await;
     let at = node.http();
-    until("the node is ready", || async {
-        ask(at, "GET", "/readyz", &[], "").await.status() == 200
-    })
-    .await;
+    until_ready(at).await;
 
     let permitted = preflight(at, APP).await;
     assert_eq!(permitted.status(), 200);

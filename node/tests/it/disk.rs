@@ -1,16 +1,13 @@
 //! Tests of the data directory: it belongs to one node, and keeps acknowledged changes.
 
-use crate::support::{config, insist, own_address, rider, solo, text, until};
+use crate::support::{alone, insist, rider, solo, text, until};
 use ledger::replicated::NewDocument;
 use node::{Config, Node, NodeDeps};
 use serde_json::{Value, json};
 use std::path::Path;
 
 fn in_directory(directory: &Path, flags: &str) -> Config {
-    let directory = directory.display();
-    let peer = own_address();
-    config(&format!("--single --http 127.0.0.1:0 --peer {peer} --data-dir {directory} {flags}"))
-        .unwrap()
+    alone(&format!("--data-dir {} {flags}", directory.display()))
 }
 
 #[tokio::test]

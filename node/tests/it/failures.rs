@@ -1,6 +1,6 @@
 //! Tests of a node that loses a task. It must fail, but a stop must raise no false alarm.
 
-use crate::support::{Disks, PATIENCE, ask, config, environment, own_address, until};
+use crate::support::{Disks, PATIENCE, alone, environment, until_ready};
 use ledger::TaskMonitor;
 use node::Node;
 use node::clock::SystemClock;
@@ -11,15 +11,10 @@ use tokio::time::timeout;
 
 /// Returns a node that serves clients, and what watches its tasks.
 async fn watched() -> (Node, TaskMonitor) {
-    let flags = format!("--single --http 127.0.0.1:0 --peer {}", own_address());
     let environment = environment(Arc::new(SystemClock::new()), None, &Disks::default(), 1);
     let monitor = environment.monitor.clone();
-    let node = Node::start(config(&flags).unwrap(), environment).await.unwrap();
-    let http = node.http();
-    until("the node is ready", || async move {
-        ask(http, "GET", "/readyz", &[], "").await.status() == 200
-    })
-    .await;
+    let node = Node::start(alone(""), environment).await.unwrap();
+    until_ready(node.http()).await;
     (node, monitor)
 }
 

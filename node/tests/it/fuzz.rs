@@ -6,7 +6,7 @@
 
 use crate::backup::seal_keys;
 use crate::support::{
-    Disks, PATIENCE, ask, config, driver, insist, own_address, rider, start, text, until, wish,
+    Disks, PATIENCE, alone, ask, driver, insist, rider, start, text, until, until_ready, wish,
 };
 use fuzz::corrupted;
 use proptest::collection::vec;
@@ -212,12 +212,12 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
     assert_eq!(status, 201, "{booking}");
     let booking = text(&booking["booking_id"]);
     let offers = format!("/v1/drivers/{driver}/offers");
-    let seen = std::sync::Mutex::new(Value::Null);
+    let seen = parking_lot::Mutex::new(Value::Null);
     until("an offer comes", || async {
         let offer =
             insist(at, "GET", &offers, &[(d.0, d.1.as_str())], Value::Null).await.1["offers"][0]
                 .clone();
-        *seen.lock().unwrap() = offer.clone();
+        *seen.lock() = offer.clone();
         offer.is_object()
     })
     .await;
@@ -463,18 +463,13 @@ fn fuzz_no_request_that_is_almost_right_ends_a_handler_or_gets_an_answer_that_me
     let runtime = runtime.unwrap();
     let keys = seal_keys();
     let flags = format!(
-        "--single --http 127.0.0.1:0 --peer {} --rate-per-subject 1000000 \
-         --backups-per-minute 60000000 --seal-keys {}",
-        own_address(),
+        "--rate-per-subject 1000000 --backups-per-minute 60000000 --seal-keys {}",
         keys.path().display()
     );
     let (node, good) = runtime.block_on(async {
-        let node = start(config(&flags).unwrap(), &Disks::default(), 1).await;
+        let node = start(alone(&flags), &Disks::default(), 1).await;
         let at = node.http();
-        until("the node is ready", || async move {
-            ask(at, "GET", "/readyz", &[], "").await.status() == 200
-        })
-        .await;
+        until_ready(at).await;
         let good = good_requests(at).await;
         assert_eq!(forgotten(at, &good).await, BTreeSet::new(), "endpoints without a request");
         (node, good)

@@ -6,9 +6,8 @@ use crate::support::{
 };
 use node::peer::pool::Pool;
 use proto::envelope::{Envelope, Subject, decode_answer};
-use proto::record::Offer;
 use proto::record::ask::{Ask, Claim, ClaimAnswer, HoldAnswer, HoldDriver};
-use proto::{BookingId, NodeId, OfferId, Point, Slot, WallMs, codec};
+use proto::{BookingId, NodeId, OfferId, Slot, WallMs, codec};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -146,22 +145,7 @@ async fn a_recorded_offer_reaches_a_driver_who_is_reserved_for_another_booking()
     let claim =
         Claim { driver, booking: next, cost_ms: 0, priority_ms: 0, contended: false, soon: false };
     assert_eq!(call(&pool, peer, claim).await, ClaimAnswer::Granted);
-    let point = Point::from_degrees(40.75, -73.98).unwrap();
-    let offer = Offer {
-        id: OfferId::mint(Slot(1), WallMs(1), 1),
-        booking: first,
-        driver,
-        attempt: 1,
-        rank: 1,
-        distance_m: 0,
-        eta_s: 0,
-        cost_ms: 0,
-        pickup: point,
-        destination: point,
-        created_at: WallMs(1),
-        ttl_ms: 15_000,
-        shown_ms: 10_000,
-    };
+    let offer = samples::offer(OfferId::mint(Slot(1), WallMs(1), 1), first, driver);
     assert_eq!(call(&pool, peer, HoldDriver { offer }).await, HoldAnswer::Held);
     node.stop().await;
 }

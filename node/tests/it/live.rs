@@ -1,22 +1,7 @@
 //! Tests of the live map on one node.
 
-use crate::support::{PATIENCE, ask, driver, solo, text};
-use reqwest::Response;
+use crate::support::{ask, driver, solo, text, told};
 use serde_json::{Value, json};
-use tokio::time::timeout;
-
-/// Reads a stream until it has told this. Returns all of its text so far.
-async fn told(stream: &mut Response, what: &str) -> String {
-    let mut told = String::new();
-    let reading = async {
-        while !told.contains(what) {
-            let chunk = stream.chunk().await.unwrap().expect("the stream goes on");
-            told.push_str(std::str::from_utf8(&chunk).unwrap());
-        }
-    };
-    assert!(timeout(PATIENCE, reading).await.is_ok(), "not told: {what}");
-    told
-}
 
 #[tokio::test]
 async fn a_tab_gets_the_events_that_it_names() {

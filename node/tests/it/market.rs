@@ -1,6 +1,6 @@
 //! Tests of the surge table: from bookings on a node to the answers of its API.
 
-use crate::support::{ask, driver, insist, rider, solo_by, text, until, wish};
+use crate::support::{accept, ask, driver, get, insist, rider, solo_by, text, until, wish};
 use node::clock::SystemClock;
 use proto::units::Clock;
 use proto::{MonoMs, WallMs};
@@ -29,12 +29,6 @@ impl Clock for Hands {
     fn precise_us(&self) -> u64 {
         self.clock.precise_us()
     }
-}
-
-async fn get(at: SocketAddr, path: &str) -> Value {
-    let (status, answer) = insist(at, "GET", path, &[], Value::Null).await;
-    assert_eq!(status, 200, "{path}: {answer}");
-    answer
 }
 
 /// Returns true if a node has served a request of this kind.
@@ -85,13 +79,7 @@ async fn riders_without_a_car_make_a_hotspot_and_surge_in_the_next_minute() {
             insist(at, "POST", "/v1/bookings", &me, wish(40.7501, -73.98)).await;
         assert_eq!(status, 201, "{booking}");
     }
-    let path = format!("/v1/drivers/{driver}/offers");
-    let offer = || async { get(at, &path).await["offers"][0]["offer_id"].clone() };
-    until("an offer", || async { offer().await.is_string() }).await;
-    let me = [("x-driver-id", driver.as_str())];
-    let accept = json!({ "offer_id": offer().await });
-    let (status, trip) = insist(at, "POST", "/v1/trips/accept", &me, accept).await;
-    assert_eq!(status, 201, "{trip}");
+    accept(at, &driver).await;
     until("the cell knows that a rider has a driver", || served(at, "Withdraw")).await;
     until("the cell has counted the others too", || async {
         let supply = get(at, "/v1/supply?lat=40.7501&lng=-73.98&rings=0").await;

@@ -10,7 +10,8 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 const HOSTS: [&str; 3] = ["a", "b", "c"];
 
@@ -20,7 +21,7 @@ struct NameServer(Mutex<BTreeMap<String, SocketAddr>>);
 
 impl NameServer {
     fn set(&self, host: &str, at: SocketAddr) {
-        self.0.lock().unwrap().insert(host.to_owned(), at);
+        self.0.lock().insert(host.to_owned(), at);
     }
 
     /// Starts a node that listens at `at`, and advertises the name `host`.
@@ -54,7 +55,7 @@ impl Net for NameServer {
     fn resolve<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         let found = match address {
             Address::Ip(at) => Some(*at),
-            Address::Name { host, .. } => self.0.lock().unwrap().get(host).copied(),
+            Address::Name { host, .. } => self.0.lock().get(host).copied(),
         };
         Box::pin(async move { found.map(|at| vec![at]).ok_or(io::Error::other("no such host")) })
     }
@@ -98,7 +99,7 @@ async fn nodes_follow_names_that_move_and_need_no_name_server_for_a_restart() {
     }
     join_all(nodes.into_iter().map(Node::stop)).await;
 
-    names.0.lock().unwrap().clear();
+    names.0.lock().clear();
     let nodes = start_all(second, 3).await;
     until_together(&nodes, second).await;
     assert_eq!(insist(nodes[2].http(), "GET", &path, &[], Value::Null).await.0, 200);

@@ -3,7 +3,7 @@
 
 use crate::backup::{accepted, steps};
 use crate::support::{
-    ClockAhead, complete, driver, insist, rider, solo_by, solo_with, text, until, wish,
+    ClockAhead, accept, complete, driver, get, insist, rider, solo_by, solo_with, text, until, wish,
 };
 use ledger::BoxFuture;
 use node::Node;
@@ -17,7 +17,8 @@ use proto::{PaymentId, RiderId};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 const HERE: (f64, f64) = (40.7501, -73.98);
 
@@ -52,23 +53,19 @@ fn now<'a, T: Send + 'a>(result: Result<T, ProviderError>) -> Reply<'a, T> {
 }
 
 impl Bank {
-    fn accounts(&self) -> MutexGuard<'_, Accounts> {
-        self.0.lock().unwrap()
-    }
-
     fn about(&self, of: IntentRef) -> Result<Intent, ProviderError> {
         let number: usize = of.intent.parse().unwrap();
-        Ok(Intent { reference: of.intent, state: self.accounts().intents[number].1.clone() })
+        Ok(Intent { reference: of.intent, state: self.0.lock().intents[number].1.clone() })
     }
 
     fn set(&self, of: &IntentRef, state: IntentState) {
         let number: usize = of.intent.parse().unwrap();
-        self.accounts().intents[number].1 = state;
+        self.0.lock().intents[number].1 = state;
     }
 
     fn charge(&self, of: IntentRef) -> Result<Intent, ProviderError> {
         let number: usize = of.intent.parse().unwrap();
-        let mut accounts = self.accounts();
+        let mut accounts = self.0.lock();
         let declines = accounts.declines;
         let authenticates = accounts.authenticates;
         let (minor, state) = &mut accounts.intents[number];
@@ -91,7 +88,7 @@ impl Bank {
 
 impl Provider for Bank {
     fn create(&self, new: NewIntent) -> Reply<'_, Intent> {
-        let mut accounts = self.accounts();
+        let mut accounts = self.0.lock();
         accounts.intents.push((new.minor, IntentState::Ready));
         accounts.payers.push(new.card.customer);
         let reference = (accounts.intents.len() - 1).to_string();
@@ -99,7 +96,7 @@ impl Provider for Bank {
     }
     fn set_card(&self, intent: IntentRef, card: Card) -> Reply<'_, Intent> {
         let number: usize = intent.intent.parse().unwrap();
-        if self.accounts().payers[number] != card.customer {
+        if self.0.lock().payers[number] != card.customer {
             return now(Err(ProviderError::Refused("a card of another customer".to_owned())));
         }
         self.set(&intent, IntentState::Ready);
@@ -109,7 +106,7 @@ impl Provider for Bank {
         now(self.charge(intent))
     }
     fn look_up(&self, intent: IntentRef) -> Reply<'_, Intent> {
-        if std::mem::take(&mut self.accounts().loses_look_up) {
+        if std::mem::take(&mut self.0.lock().loses_look_up) {
             return now(Err(ProviderError::Lost("the answer".to_owned())));
         }
         now(self.about(intent))
@@ -119,7 +116,7 @@ impl Provider for Bank {
         now(self.about(intent))
     }
     fn refund(&self, new: NewRefund) -> Reply<'_, RefundState> {
-        let mut accounts = self.accounts();
+        let mut accounts = self.0.lock();
         if accounts.refuses {
             return now(Err(ProviderError::Refused("no refunds".to_owned())));
         }
@@ -132,22 +129,22 @@ impl Provider for Bank {
         _: PaymentId,
         number: u16,
     ) -> Reply<'_, Option<RefundState>> {
-        let is_known = self.accounts().refunds.iter().any(|(known, _)| *known == number);
+        let is_known = self.0.lock().refunds.iter().any(|(known, _)| *known == number);
         now(Ok(is_known.then_some(RefundState::Refunded)))
     }
     fn returned(&self, _: IntentRef) -> Reply<'_, Returned> {
-        let refunded_minor = self.accounts().refunds.iter().map(|(_, minor)| minor).sum();
+        let refunded_minor = self.0.lock().refunds.iter().map(|(_, minor)| minor).sum();
         now(Ok(Returned { refunded_minor, disputed_minor: 0 }))
     }
     fn payment_of(&self, _: IntentRef) -> Reply<'_, Option<PaymentId>> {
         now(Ok(None))
     }
     fn start_setup(&self, _: RiderId, card: Option<Card>) -> Reply<'_, Setup> {
-        if self.accounts().refuses {
+        if self.0.lock().refuses {
             return now(Err(ProviderError::Refused("no cards".to_owned())));
         }
         if card.is_none() {
-            self.accounts().customers += 1;
+            self.0.lock().customers += 1;
         }
         let text = |text: &str| text.to_owned();
         let client_secret = text("secret");
@@ -156,7 +153,7 @@ impl Provider for Bank {
     }
     fn finish_setup(&self, _: RiderId, setup: String) -> Reply<'_, Option<Card>> {
         let text = |text: &str| text.to_owned();
-        let customer = format!("cus_{}", self.accounts().customers);
+        let customer = format!("cus_{}", self.0.lock().customers);
         now(Ok((setup == "seti_1").then(|| Card {
             provider: text("bank"),
             customer,
@@ -194,9 +191,7 @@ impl City {
     }
 
     async fn get(&self, path: &str) -> Value {
-        let (status, answer) = insist(self.at, "GET", path, &[], Value::Null).await;
-        assert_eq!(status, 200, "{path}: {answer}");
-        answer
+        get(self.at, path).await
     }
 
     /// Sends a change for ada. Returns the status, and the code of a refusal.
@@ -252,13 +247,8 @@ impl City {
 
     /// Accepts the offer of ada's booking, and drives.
     async fn drive(&self) -> Value {
-        let path = format!("/v1/drivers/{}/offers", self.dee);
-        let offer = || async { self.get(&path).await["offers"][0]["offer_id"].clone() };
-        until("an offer", || async { offer().await.is_string() }).await;
+        let mut trip = accept(self.at, &self.dee).await;
         let me = [("x-driver-id", self.dee.as_str())];
-        let accept = json!({ "offer_id": offer().await });
-        let (status, mut trip) = insist(self.at, "POST", "/v1/trips/accept", &me, accept).await;
-        assert_eq!(status, 201, "{trip}");
         for step in ["start", "end"] {
             let path = format!("/v1/trips/{}/{step}", text(&trip["trip_id"]));
             (_, trip) = insist(self.at, "POST", &path, &me, json!({})).await;
@@ -278,7 +268,7 @@ impl City {
 #[tokio::test]
 async fn a_rider_whose_card_the_service_refuses_is_not_asked_to_try_again() {
     let city = City::start().await;
-    city.bank.accounts().refuses = true;
+    city.bank.0.lock().refuses = true;
     let path = format!("/v1/riders/{}/card", city.ada);
     let (status, problem) = city.asks("POST", &path, Value::Null).await;
     let said = (status, &problem["code"], &problem["retryable"]);
@@ -298,7 +288,7 @@ async fn a_ride_is_charged_once_although_the_answer_is_lost() {
     let total = trip["fare"]["total_minor"].as_u64().unwrap();
     let (payment, paid) = city.payment(&trip, "PAID").await;
     assert_eq!((&paid["total_minor"], &paid["card"]["brand"]), (&json!(total), &json!("visa")));
-    assert_eq!(bank.accounts().charges, [total]);
+    assert_eq!(bank.0.lock().charges, [total]);
 
     let trip_path = format!("/v1/trips/{}", text(&trip["trip_id"]));
     assert_eq!(city.get(&trip_path).await["payment_status"], "PAID");
@@ -341,7 +331,7 @@ async fn a_ride_is_charged_once_although_the_answer_is_lost() {
     let all = json!({ "amount_minor": total });
     let (status, problem) = insist(*at, "POST", &refunds, &[("idempotency-key", "two")], all).await;
     assert_eq!((status, &problem["code"]), (409, &json!("REFUND_TOO_LARGE")));
-    assert_eq!(bank.accounts().refunds, [(1, 100)]);
+    assert_eq!(bank.0.lock().refunds, [(1, 100)]);
     assert_eq!(city.get(&payment).await["refunded_minor"], 100);
     assert_eq!(city.get(&format!("{trip_path}/receipt")).await["refunded_minor"], 100);
     let days = city.get(&format!("/v1/riders/{ada}/totals?days=2&time_zone=Europe/Berlin")).await;
@@ -381,15 +371,15 @@ async fn a_repeated_request_gets_the_result_of_its_own_refund_after_later_ones()
         assert_eq!(status, 201, "{refund}");
         json!([refund["refund"], refund["amount_minor"], refund["status"]])
     };
-    city.bank.accounts().refuses = true;
+    city.bank.0.lock().refuses = true;
     assert_eq!(refund("one", 30).await, json!([1, 30, "REFUSED"]));
-    city.bank.accounts().refuses = false;
+    city.bank.0.lock().refuses = false;
     for _ in 0..2 {
         assert_eq!(refund("two", 40).await, json!([2, 40, "REFUNDED"]));
         assert_eq!(refund("three", 50).await, json!([3, 50, "REFUNDED"]));
         assert_eq!(refund("one", 30).await, json!([1, 30, "REFUSED"]));
     }
-    assert_eq!(city.bank.accounts().refunds, [(2, 40), (3, 50)]);
+    assert_eq!(city.bank.0.lock().refunds, [(2, 40), (3, 50)]);
     city.node.stop().await;
 }
 
@@ -397,7 +387,7 @@ async fn a_repeated_request_gets_the_result_of_its_own_refund_after_later_ones()
 async fn after_a_decline_the_rider_pays_before_the_next_booking() {
     let city = City::start().await;
     city.save_card().await;
-    city.bank.accounts().declines = true;
+    city.bank.0.lock().declines = true;
     let trip = city.ride().await;
     let (payment, failed) = city.payment(&trip, "FAILED").await;
     assert_eq!(failed["reason"], "CARD_DECLINED");
@@ -417,11 +407,11 @@ async fn after_a_decline_the_rider_pays_before_the_next_booking() {
     let (status, declined) = city.asks("POST", &pay, json!({})).await;
     assert_eq!((status, &declined["status"]), (200, &json!("FAILED")));
 
-    city.bank.accounts().declines = false;
+    city.bank.0.lock().declines = false;
     // The answer to this charge is lost, so the payment may still be processing.
     assert_eq!(city.asks("POST", &pay, json!({})).await.0, 200);
     city.payment(&trip, "PAID").await;
-    assert_eq!(city.bank.accounts().charges.len(), 1);
+    assert_eq!(city.bank.0.lock().charges.len(), 1);
     let (status, problem) = city.asks("POST", &pay, json!({})).await;
     assert_eq!((status, &problem["code"]), (409, &json!("PAYMENT_SETTLED")));
     assert_eq!(city.book().await.0, 201);
@@ -432,16 +422,16 @@ async fn after_a_decline_the_rider_pays_before_the_next_booking() {
 async fn a_lost_answer_after_an_authentication_delays_the_result_by_seconds() {
     let city = City::start().await;
     city.save_card().await;
-    city.bank.accounts().declines = true;
+    city.bank.0.lock().declines = true;
     let trip = city.ride().await;
     let (payment, _) = city.payment(&trip, "FAILED").await;
-    city.bank.accounts().declines = false;
-    city.bank.accounts().authenticates = true;
+    city.bank.0.lock().declines = false;
+    city.bank.0.lock().authenticates = true;
     let (status, asked) = city.asks("POST", &format!("{payment}/pay"), json!({})).await;
     assert_eq!((status, &asked["client_secret"]), (200, &json!("secret")), "{asked}");
 
-    city.bank.accounts().intents[0].1 = IntentState::Succeeded;
-    city.bank.accounts().loses_look_up = true;
+    city.bank.0.lock().intents[0].1 = IntentState::Succeeded;
+    city.bank.0.lock().loses_look_up = true;
     let (status, shown) = city.asks("POST", &format!("{payment}/look-up"), json!({})).await;
     assert_eq!((status, &shown["status"]), (200, &json!("PROCESSING")), "{shown}");
     // While the payer authenticates, the node itself looks every five minutes only.
@@ -453,16 +443,16 @@ async fn a_lost_answer_after_an_authentication_delays_the_result_by_seconds() {
 async fn a_rider_who_has_removed_the_declined_card_pays_with_a_new_one() {
     let city = City::start().await;
     city.save_card().await;
-    city.bank.accounts().declines = true;
+    city.bank.0.lock().declines = true;
     let trip = city.ride().await;
     let (payment, _) = city.payment(&trip, "FAILED").await;
     let card = format!("/v1/riders/{}/card", city.ada);
     assert_eq!(city.asks("DELETE", &card, Value::Null).await.0, 200);
     city.save_card().await;
-    city.bank.accounts().declines = false;
+    city.bank.0.lock().declines = false;
     assert_eq!(city.asks("POST", &format!("{payment}/pay"), json!({})).await.0, 200);
     city.payment(&trip, "PAID").await;
-    assert_eq!(city.bank.accounts().charges.len(), 1);
+    assert_eq!(city.bank.0.lock().charges.len(), 1);
     city.node.stop().await;
 }
 
@@ -504,7 +494,7 @@ async fn a_driver_collects_cash_and_owes_the_part_of_the_platform() {
     let key = [("idempotency-key", "one")];
     let (status, problem) = insist(*at, "POST", &refunds, &key, json!({})).await;
     assert_eq!((status, &problem["code"]), (409, &json!("PAID_IN_CASH")));
-    assert!(city.bank.accounts().intents.is_empty(), "the payment service has no part in it");
+    assert!(city.bank.0.lock().intents.is_empty(), "the payment service has no part in it");
     city.node.stop().await;
 }
 
@@ -538,7 +528,7 @@ async fn a_rider_who_does_not_pay_in_cash_pays_by_card_before_the_next_booking()
     assert_eq!(failed["reason"], "CASH_NOT_PAID");
     let (status, problem) = city.book_in_cash().await;
     assert_eq!((status, &problem["code"]), (402, &json!("PAYMENT_DUE")));
-    assert!(city.bank.accounts().intents.is_empty(), "a driver's word charges no card");
+    assert!(city.bank.0.lock().intents.is_empty(), "a driver's word charges no card");
     assert_eq!(city.asks("POST", &format!("{payment}/pay"), json!({})).await.0, 200);
     city.payment(&unpaid, "PAID").await;
     assert_eq!(city.book_in_cash().await.0, 201);
@@ -624,7 +614,7 @@ async fn the_card_of_the_booking_pays_although_the_rider_has_removed_it() {
     assert_eq!(city.asks("DELETE", &card, Value::Null).await.0, 200);
     let trip = city.drive().await;
     city.payment(&trip, "PAID").await;
-    assert_eq!(city.bank.accounts().charges, [trip["fare"]["total_minor"].as_u64().unwrap()]);
+    assert_eq!(city.bank.0.lock().charges, [trip["fare"]["total_minor"].as_u64().unwrap()]);
     let paid = complete(city.at, "GET", "/v1/bookings?state=PAID", Value::Null).await;
     assert_eq!(paid["bookings"][0]["booking_id"], trip["booking_id"], "{paid}");
     city.node.stop().await;

@@ -1,27 +1,22 @@
 //! The emergency service of one node: what phones send, whom it informs, and what support sees.
 
 use crate::support::{
-    Disks, PATIENCE, TS, ask, config, driver, environment, insist, own_address, rider, solo, start,
-    text, until, wish,
+    Disks, PATIENCE, TS, accept, alone, ask, driver, environment, insist, rider, solo, start, text,
+    told, until, wish,
 };
 use ledger::BoxFuture;
 use node::channel::{Channel, Delivered, Failed, Notice, Recipient};
 use node::clock::SystemClock;
-use node::{Config, Node, NodeDeps};
+use node::{Node, NodeDeps};
 use proto::WallMs;
 use proto::record::Phone;
-use reqwest::Response;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::future::ready;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::time::timeout;
-
-fn alone(flags: &str) -> Config {
-    let peer = own_address();
-    config(&format!("--single --http 127.0.0.1:0 --peer {peer} {flags}")).unwrap()
-}
 
 /// Sends a request, and returns the status and the body.
 async fn say(at: SocketAddr, what: &str, body: &Value) -> (u16, Value) {
@@ -101,18 +96,6 @@ async fn support_reads_the_whole_trail_and_bad_requests_change_nothing() {
     node.stop().await;
 }
 
-/// Waits until a stream sends a text.
-async fn until_heard(stream: &mut Response, text: &str) {
-    let mut heard = String::new();
-    let hearing = async {
-        while !heard.contains(text) {
-            let piece = stream.chunk().await.unwrap().expect("the stream goes on");
-            heard += std::str::from_utf8(&piece).unwrap();
-        }
-    };
-    timeout(PATIENCE, hearing).await.unwrap_or_else(|_| panic!("not heard: {text}"));
-}
-
 #[tokio::test]
 async fn a_stream_begins_with_open_incidents_and_continues_with_changes() {
     let node = start(alone(""), &Disks::default(), 1).await;
@@ -120,13 +103,13 @@ async fn a_stream_begins_with_open_incidents_and_continues_with_changes() {
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
     assert_eq!(say(at, "POST /v1/sos/1", &tap).await.0, 201);
     let mut stream = ask(at, "GET", "/v1/sos/stream", &[], "").await;
-    until_heard(&mut stream, r#""state":"OPEN""#).await;
+    told(&mut stream, r#""state":"OPEN""#).await;
     assert_eq!(say(at, "POST /v1/sos/1/acknowledge", &json!({})).await.0, 201);
-    until_heard(&mut stream, r#""state":"ACKNOWLEDGED""#).await;
+    told(&mut stream, r#""state":"ACKNOWLEDGED""#).await;
     drop(stream);
     assert_eq!(say(at, "POST /v1/sos/1/close", &json!({ "taps": 1 })).await.0, 201);
     let mut next = ask(at, "GET", "/v1/sos/stream", &[], "").await;
-    until_heard(&mut next, r#""state":"CLOSED""#).await;
+    told(&mut next, r#""state":"CLOSED""#).await;
     node.stop().await;
 }
 
@@ -214,22 +197,13 @@ async fn a_rider_who_is_not_safe_has_an_emergency_with_what_the_cluster_knows() 
     let ada = rider(at, "ada").await;
     let dee = driver(at, "dee", 40.0, -73.0).await;
     let by_ada = [("x-user-id", ada.as_str())];
-    let by_dee = [("x-driver-id", dee.as_str())];
     let contacts = json!({ "emergency_contacts": [{ "name": "bob", "phone": "+351 4" }] });
     let path = format!("/v1/riders/{ada}/contact");
     assert_eq!(insist(at, "PUT", &path, &by_ada, contacts).await.0, 200);
     let (status, booking) = insist(at, "POST", "/v1/bookings", &by_ada, wish(40.0, -73.0)).await;
     assert_eq!(status, 201, "{booking}");
-    let path = format!("/v1/drivers/{dee}/offers");
-    let offer = || async {
-        insist(at, "GET", &path, &by_dee, Value::Null).await.1["offers"][0]["offer_id"].clone()
-    };
-    until("an offer", || async { offer().await.is_string() }).await;
-    let accept = json!({ "offer_id": offer().await });
-    let (status, trip) = insist(at, "POST", "/v1/trips/accept", &by_dee, accept).await;
-    assert_eq!(status, 201, "{trip}");
+    let trip = text(&accept(at, &dee).await["trip_id"]);
 
-    let trip = text(&trip["trip_id"]);
     let path = format!("/v1/trips/{trip}/safety-check");
     let answer =
         async |safe: Value| insist(at, "POST", &path, &by_ada, json!({ "safe": safe })).await;
@@ -267,7 +241,7 @@ impl Channel for Desk {
         key: &'a str,
         notice: &'a Notice,
     ) -> BoxFuture<'a, Result<Delivered, Failed>> {
-        let mut taken = self.0.lock().unwrap();
+        let mut taken = self.0.lock();
         let is_first = taken.iter().all(|(known, _)| known != key);
         taken.push((key.to_owned(), notice.clone()));
         Box::pin(ready(match notice.recipient {
@@ -305,7 +279,7 @@ async fn centre_contacts_and_support_are_informed_once_and_a_lost_message_is_rep
         outcomes == ["FAILED", "CONFIRMED"] && deliveries.len() >= 4
     })
     .await;
-    let taken = desk.0.lock().unwrap();
+    let taken = desk.0.lock();
     let to = |recipient: Recipient| -> Vec<&(String, Notice)> {
         taken.iter().filter(|(_, notice)| notice.recipient == recipient).collect()
     };
@@ -335,7 +309,7 @@ async fn a_caller_who_names_new_contacts_with_each_tap_has_ten_informed() {
         assert!([200, 201].contains(&status), "{receipt}");
     };
     let informed = |incident: &str| {
-        let taken = desk.0.lock().unwrap();
+        let taken = desk.0.lock();
         let phones = taken.iter().filter_map(|(_, notice)| match &notice.recipient {
             Recipient::Phone(Phone(phone)) => Some(phone.clone()),
             Recipient::Centre(_) | Recipient::Device(_) | Recipient::Mail(_) => None,

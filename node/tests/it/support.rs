@@ -36,6 +36,11 @@ pub(crate) fn config(flags: &str) -> Result<Config, ConfigError> {
     args(flags).into_config()
 }
 
+/// Returns the configuration of a cluster of one node, with further flags.
+pub(crate) fn alone(flags: &str) -> Config {
+    config(&format!("--single --http 127.0.0.1:0 --peer {} {flags}", own_address())).unwrap()
+}
+
 pub(crate) fn args(flags: &str) -> Args {
     // No earlier cluster knows the addresses of a test, so its seeds need not wait for a call.
     Line::try_parse_from(
@@ -168,14 +173,17 @@ async fn solo_of(
     provider: Option<Arc<dyn Provider>>,
     disks: &Disks,
 ) -> Node {
-    let flags = format!("--single --http 127.0.0.1:0 --peer {}", own_address());
-    let node = start_by(clock, provider, config(&flags).unwrap(), disks, 1).await;
-    let http = node.http();
-    until("a node is ready", || async move {
-        ask(http, "GET", "/readyz", &[], "").await.status() == 200
+    let node = start_by(clock, provider, alone(""), disks, 1).await;
+    until_ready(node.http()).await;
+    node
+}
+
+/// Waits until a node serves clients.
+pub(crate) async fn until_ready(at: SocketAddr) {
+    until("the node is ready", || async move {
+        ask(at, "GET", "/readyz", &[], "").await.status() == 200
     })
     .await;
-    node
 }
 
 /// Returns what sends requests to the nodes of a cluster, as its node 9 would.
@@ -229,6 +237,26 @@ pub(crate) async fn insist(
     };
     let answered = tokio::time::timeout(PATIENCE, asking).await;
     answered.unwrap_or_else(|_| panic!("{method} {path} is still refused: {refusal}"))
+}
+
+/// Reads a resource that must exist.
+pub(crate) async fn get(at: SocketAddr, path: &str) -> Value {
+    let (status, answer) = insist(at, "GET", path, &[], Value::Null).await;
+    assert_eq!(status, 200, "{path}: {answer}");
+    answer
+}
+
+/// Reads a stream until it has told this. Returns all of its text so far.
+pub(crate) async fn told(stream: &mut Response, what: &str) -> String {
+    let mut told = String::new();
+    let reading = async {
+        while !told.contains(what) {
+            let chunk = stream.chunk().await.unwrap().expect("the stream goes on");
+            told.push_str(std::str::from_utf8(&chunk).unwrap());
+        }
+    };
+    assert!(tokio::time::timeout(PATIENCE, reading).await.is_ok(), "not told: {what}");
+    told
 }
 
 /// Repeats a request until its answer is complete. An answer lacks partitions that take longer than
@@ -298,6 +326,18 @@ pub(crate) async fn ping(at: SocketAddr, driver: &str, lat: f64, lng: f64) {
         async move { insist(at, "POST", &path, &[], body).await.1["applied"] == 1 }
     })
     .await;
+}
+
+/// Waits for an offer to a driver, and accepts it. Returns the trip.
+pub(crate) async fn accept(at: SocketAddr, driver: &str) -> Value {
+    let path = format!("/v1/drivers/{driver}/offers");
+    let offer = || async { get(at, &path).await["offers"][0]["offer_id"].clone() };
+    until("an offer", || async { offer().await.is_string() }).await;
+    let body = json!({ "offer_id": offer().await });
+    let me = [("x-driver-id", driver)];
+    let (status, trip) = insist(at, "POST", "/v1/trips/accept", &me, body).await;
+    assert_eq!(status, 201, "{trip}");
+    trip
 }
 
 pub(crate) fn wish(lat: f64, lng: f64) -> Value {

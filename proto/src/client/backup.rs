@@ -18,7 +18,7 @@ use crate::units::WallMs;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// The most requests of one exchange. A restoration takes three: the keys, the values, and the
 /// check that nothing is left to do. The others are for changes that happen meanwhile.
@@ -83,25 +83,19 @@ pub struct BackedUp {
 #[derive(Debug, Default)]
 pub struct InMemory(Mutex<BTreeMap<BackupKey, Vec<u8>>>);
 
-impl InMemory {
-    fn copies(&self) -> MutexGuard<'_, BTreeMap<BackupKey, Vec<u8>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Store for InMemory {
     fn list(&self) -> Result<Vec<BackupKey>, StoreError> {
-        Ok(self.copies().keys().cloned().collect())
+        Ok(self.0.lock().keys().cloned().collect())
     }
     fn get(&self, key: &BackupKey) -> Result<Option<Vec<u8>>, StoreError> {
-        Ok(self.copies().get(key).cloned())
+        Ok(self.0.lock().get(key).cloned())
     }
     fn set(&self, key: &BackupKey, value: &[u8]) -> Result<(), StoreError> {
-        self.copies().entry(key.clone()).or_insert_with(|| value.to_vec());
+        self.0.lock().entry(key.clone()).or_insert_with(|| value.to_vec());
         Ok(())
     }
     fn delete(&self, key: &BackupKey) -> Result<(), StoreError> {
-        self.copies().remove(key);
+        self.0.lock().remove(key);
         Ok(())
     }
 }

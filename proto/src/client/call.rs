@@ -8,6 +8,7 @@ use crate::client::observer::CallObserver;
 pub use crate::record::party::Party;
 use crate::slot::Slot;
 use bytes::Bytes;
+use http::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
@@ -30,6 +31,7 @@ pub(super) enum Verb {
 #[derive(Debug, Clone)]
 pub(super) struct Request {
     pub(super) verb: Verb,
+    pub(super) method: Method,
     pub(super) path: String,
     pub(super) party: Option<Party>,
     /// The slot of the record that the request is about. `None` if no single partition serves it.
@@ -44,7 +46,7 @@ impl Request {
     pub(super) fn read(path: impl Into<String>) -> Self {
         let verb = Verb::Read;
         let path = path.into();
-        Self { verb, path, party: None, slot: None, body: None, key: Key(0), within_ms: None }
+        Self { verb, method: Method::GET, path, party: None, slot: None, body: None, key: Key(0), within_ms: None }
     }
 
     pub(super) fn follow(path: impl Into<String>) -> Self {
@@ -53,11 +55,11 @@ impl Request {
 
     pub(super) fn change(path: impl Into<String>, body: &impl Serialize) -> Self {
         let body = serde_json::to_vec(body).expect("request types have only strings as map keys");
-        Self { verb: Verb::Change, body: Some(body.into()), ..Self::read(path) }
+        Self { verb: Verb::Change, method: Method::POST, body: Some(body.into()), ..Self::read(path) }
     }
 
     pub(super) fn report(path: impl Into<String>, body: &impl Serialize) -> Self {
-        Self { verb: Verb::Report, ..Self::change(path, body) }
+        Self { verb: Verb::Report, method: Method::PUT, ..Self::change(path, body) }
     }
 
     pub(super) fn of(self, slot: Slot) -> Self {
@@ -138,12 +140,7 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
 
     /// Returns method and path, for logs.
     pub fn name(&self) -> String {
-        let method = match self.request.verb {
-            Verb::Read | Verb::Follow => "GET",
-            Verb::Change => "POST",
-            Verb::Report => "PUT",
-        };
-        format!("{method} {}", self.request.path)
+        format!("{} {}", self.request.method, self.request.path)
     }
 
     /// Tries until the answer is definite or the timeout of the client has passed.

@@ -35,7 +35,6 @@ impl Failure {
 pub struct Refused {
     /// The HTTP status.
     pub status: u16,
-    /// The reason.
     pub code: Reason,
     /// A sentence about this particular request.
     pub detail: String,

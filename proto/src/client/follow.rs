@@ -28,7 +28,6 @@ pub enum Said {
     Booking(Box<BookingEvent>),
     /// A change of the booking's trip.
     Trip(Box<BookingEvent>),
-    /// The driver's position.
     Position(DriverPosition),
     /// The booking has ended; this is the last event.
     End(Box<BookingEvent>),
@@ -140,7 +139,8 @@ mod tests {
     use axum::Router;
     use axum::http::{StatusCode, Uri};
     use axum::response::IntoResponse;
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
+    use parking_lot::Mutex;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
     use tokio::time::timeout;
@@ -173,7 +173,7 @@ mod tests {
                     return StatusCode::NOT_FOUND.into_response();
                 }
                 let count = {
-                    let mut asked = asked.lock().unwrap();
+                    let mut asked = asked.lock();
                     asked.push(uri.query().unwrap_or("").to_owned());
                     asked.len()
                 };
@@ -225,7 +225,7 @@ mod tests {
             });
         }
         assert_eq!(told, ["Snapshot", "Moved", "9 s", "?", "End"]);
-        assert_eq!(*queries.lock().unwrap(), ["", "cursor=4.0", "cursor=4.0"]);
+        assert_eq!(*queries.lock(), ["", "cursor=4.0", "cursor=4.0"]);
         assert_eq!(follow.next().await.unwrap(), None);
         assert_eq!(follow.cursor(), Some("6.0"));
         // A refusal is returned unchanged.

@@ -1,14 +1,17 @@
-//! Sends one request to one node over HTTP. Only this file of the client uses the HTTP library.
+//! Sends one request to one node over HTTP. The connections come from a [`Transport`]: reqwest in
+//! real programs, and a simulated network in the deterministic simulation.
 
 use super::call::{Party, Request, Verb};
 use crate::client::node_selector::IN_FLIGHT_PER_NODE;
 use crate::client::observer::NoAnswer;
 use crate::ids::NodeId;
 use bytes::Bytes;
-use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
-use reqwest::{Method, Response};
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream, StreamExt};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// How long it may take to open a connection.
@@ -64,56 +67,83 @@ pub(super) struct Answered {
 }
 
 /// A response body that arrives piece by piece until the node ends it.
-#[derive(Debug)]
-pub(super) struct Stream(Response);
+pub struct Stream(BoxStream<'static, Result<Bytes, NoAnswer>>);
 
 impl Stream {
+    /// Creates a body from its pieces.
+    pub fn new(pieces: impl stream::Stream<Item = Result<Bytes, NoAnswer>> + Send + 'static) -> Self {
+        Self(pieces.boxed())
+    }
+
     /// Returns the next piece. `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, NoAnswer> {
-        self.0.chunk().await.map_err(|error| why(&error))
+        self.0.next().await.transpose()
     }
 }
 
-/// The pool of HTTP connections, and the token for all requests.
+impl fmt::Debug for Stream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Stream")
+    }
+}
+
+/// Carries HTTP requests. It neither retries nor follows redirects.
+pub trait Transport: fmt::Debug + Send + Sync + 'static {
+    /// Sends a request to the host in its URI. Returns when the head of the response has arrived.
+    fn send(&self, request: http::Request<Bytes>) -> BoxFuture<'_, Result<http::Response<Stream>, NoAnswer>>;
+}
+
+impl Transport for reqwest::Client {
+    fn send(&self, request: http::Request<Bytes>) -> BoxFuture<'_, Result<http::Response<Stream>, NoAnswer>> {
+        Box::pin(async move {
+            let mut response = self.execute(request.try_into().map_err(why)?).await.map_err(why)?;
+            let mut head = http::Response::new(());
+            *head.status_mut() = response.status();
+            *head.headers_mut() = std::mem::take(response.headers_mut());
+            let pieces = stream::try_unfold(response, async |mut response| {
+                Ok(response.chunk().await.map_err(why)?.map(|piece| (piece, response)))
+            });
+            Ok(head.map(|()| Stream::new(pieces)))
+        })
+    }
+}
+
+/// Returns a pool of real connections.
+fn connections() -> Result<Arc<dyn Transport>, BuildError> {
+    let pool = reqwest::Client::builder()
+        // Requests go to the chosen node only, never through a proxy from the environment or a
+        // redirect.
+        .no_proxy()
+        .redirect(reqwest::redirect::Policy::none())
+        .tcp_nodelay(true)
+        .connect_timeout(CONNECT_WITHIN)
+        .pool_max_idle_per_host(IN_FLIGHT_PER_NODE)
+        .build()?;
+    Ok(Arc::new(pool))
+}
+
+/// The transport, and the token for all requests.
 #[derive(Debug)]
 pub(super) struct HttpTransport {
-    http: reqwest::Client,
+    http: Arc<dyn Transport>,
     token: Mutex<Option<Token>>,
 }
 
 impl HttpTransport {
-    pub(super) fn new(token: Option<Token>) -> Result<Self, BuildError> {
-        let http = reqwest::Client::builder()
-            // Requests go to the chosen node only, never through a proxy from the environment or a
-            // redirect.
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .tcp_nodelay(true)
-            .connect_timeout(CONNECT_WITHIN)
-            .pool_max_idle_per_host(IN_FLIGHT_PER_NODE)
-            .build()?;
-        Ok(Self { http, token: Mutex::new(token) })
-    }
-
-    fn token(&self) -> MutexGuard<'_, Option<Token>> {
-        self.token.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn new(http: Option<Arc<dyn Transport>>, token: Option<Token>) -> Result<Self, BuildError> {
+        Ok(Self { http: http.map_or_else(connections, Ok)?, token: Mutex::new(token) })
     }
 
     /// Replaces the token for the requests that follow.
     pub(super) fn set_token(&self, token: Token) {
-        *self.token() = Some(token);
+        *self.token.lock() = Some(token);
     }
 
     /// Sends a request to a node once. The caller must set a timeout.
     pub(super) async fn send(&self, to: &str, request: &Request) -> Result<Answered, NoAnswer> {
-        let method = match request.verb {
-            Verb::Read | Verb::Follow => Method::GET,
-            Verb::Change => Method::POST,
-            Verb::Report => Method::PUT,
-        };
         let scheme = if to.starts_with("https://") { "" } else { "http://" };
-        let mut sent = self.http.request(method, format!("{scheme}{to}{}", request.path));
-        let token = self.token().clone();
+        let mut sent = http::Request::builder().method(&request.method).uri(format!("{scheme}{to}{}", request.path));
+        let token = self.token.lock().clone();
         if let Some(Token(token)) = token {
             sent = sent.header(AUTHORIZATION, token);
         }
@@ -125,32 +155,35 @@ impl HttpTransport {
         if request.verb == Verb::Change {
             sent = sent.header("idempotency-key", request.key.to_string());
         }
-        if let Some(body) = &request.body {
-            sent = sent.header(CONTENT_TYPE, "application/json").body(body.clone());
+        if request.body.is_some() {
+            sent = sent.header(CONTENT_TYPE, "application/json");
         }
-        let response = sent.send().await.map_err(|error| why(&error))?;
-        let header = |name: &str| response.headers().get(name)?.to_str().ok();
+        let sent = sent.body(request.body.clone().unwrap_or_default());
+        // An address that is no URI can't be connected to.
+        let response = self.http.send(sent.map_err(|_| NoAnswer::NoConnection)?).await?;
+        let (head, pieces) = response.into_parts();
+        let header = |name: &str| head.headers.get(name)?.to_str().ok();
         let seconds = header(RETRY_AFTER.as_str()).and_then(|text| text.parse::<u64>().ok());
         let mut answered = Answered {
-            status: response.status().as_u16(),
+            status: head.status.as_u16(),
             served_by: header("x-hansom-served-by").and_then(|node| node.parse().ok()),
             hops: header("x-hansom-hops").and_then(|hops| hops.parse().ok()),
             retry_after_ms: seconds.map(|seconds| seconds.saturating_mul(1_000)),
             body: None,
             stream: None,
         };
-        if request.verb == Verb::Follow && response.status().is_success() {
-            answered.stream = Some(Stream(response));
+        if request.verb == Verb::Follow && head.status.is_success() {
+            answered.stream = Some(pieces);
         } else {
-            answered.body = read(response).await?;
+            answered.body = read(pieces).await?;
         }
         Ok(answered)
     }
 }
 
-async fn read(mut response: Response) -> Result<Option<Vec<u8>>, NoAnswer> {
+async fn read(mut pieces: Stream) -> Result<Option<Vec<u8>>, NoAnswer> {
     let mut body = Vec::new();
-    while let Some(part) = response.chunk().await.map_err(|error| why(&error))? {
+    while let Some(part) = pieces.next().await? {
         if body.len() + part.len() > ANSWER_MAX {
             return Ok(None);
         }
@@ -159,7 +192,7 @@ async fn read(mut response: Response) -> Result<Option<Vec<u8>>, NoAnswer> {
     Ok(Some(body))
 }
 
-fn why(error: &reqwest::Error) -> NoAnswer {
+fn why(error: reqwest::Error) -> NoAnswer {
     if error.is_connect() {
         NoAnswer::NoConnection
     } else if error.is_timeout() {

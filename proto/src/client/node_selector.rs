@@ -9,7 +9,8 @@ use crate::units::MonoMs;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 /// The most concurrent requests to one node: an eighth of what a node accepts by default. While the
@@ -112,10 +113,6 @@ impl NodeSelector {
         Self { seeds, way, known: Mutex::default() }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the node for a request of this slot: the one that served it last, else a random one.
     /// The random choice excludes the last node and nodes that just refused a connection, if there
     /// are others. `None` if no node is known.
@@ -126,7 +123,7 @@ impl NodeSelector {
         chance: u64,
         now: MonoMs,
     ) -> Option<Arc<Node>> {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         if let Some(straight) = slot.and_then(|slot| known.straight(slot))
             && Some(straight) != last
             && let Some(node) = known.nodes.get(straight)
@@ -154,7 +151,7 @@ impl NodeSelector {
         if self.way == Routing::LastOwner
             && let (Some(slot), Some(by)) = (slot, by)
         {
-            self.known().served.insert(slot, by);
+            self.known.lock().served.insert(slot, by);
         }
     }
 
@@ -167,7 +164,7 @@ impl NodeSelector {
         why: Option<NoAnswer>,
         now: MonoMs,
     ) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         if let Some(slot) = slot
             && known.straight(slot) == Some(&node.address)
         {
@@ -183,7 +180,7 @@ impl NodeSelector {
     /// Returns true if the caller must now request the list of members. It must then call
     /// [`Self::learnt`].
     pub(super) fn learn(&self, failed: bool, now: MonoMs) -> bool {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         let pause_ms = if failed { LEARN_AFTER_MS } else { LEARN_EVERY_MS };
         let due = known.asked.is_none_or(|asked| now.since(asked) >= pause_ms);
         let proxy = || self.seeds.addresses().iter().any(|seed| seed.starts_with("https://"));
@@ -197,7 +194,7 @@ impl NodeSelector {
     /// Stores the list of members, if the request succeeded. Nodes that are not ready are ignored,
     /// because their view is incomplete.
     pub(super) fn learnt(&self, cluster: Option<Addresses>) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         known.learning = false;
         if let Some(cluster) = cluster.filter(|cluster| cluster.ready) {
             let members = cluster.members.into_iter();

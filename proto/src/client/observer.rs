@@ -30,7 +30,7 @@ pub struct CallAttempt<'a> {
 }
 
 /// The answer to a try, or why there is none.
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 pub enum AttemptResult<'a> {
     /// The node answered.
     Answer {

@@ -19,7 +19,8 @@ use crate::code::Code;
 use crate::ids::RegionId;
 use crate::units::MonoMs;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// The region of the seeds, until it has said its number. No region has this number.
 const UNKNOWN: u16 = 0;
@@ -220,26 +221,22 @@ impl RegionSelector {
         Self { home, way, known: Mutex::default() }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the nodes for the next try of a call.
     pub(super) fn place(&self, turn: &mut Turn) -> Arc<NodeSelector> {
-        let known = self.known();
+        let known = self.known.lock();
         turn.at = turn.next.unwrap_or(known.choice.current);
         Arc::clone(known.others.get(&turn.at).unwrap_or(&self.home))
     }
 
     /// Returns true if a call follows `WRONG_REGION`. Otherwise it returns the refusal.
     pub(super) fn follows(&self) -> bool {
-        let known = self.known();
+        let known = self.known.lock();
         known.chooses && (known.list.is_none() || !known.others.is_empty())
     }
 
     /// Takes the result of a try.
     pub(super) fn tried(&self, turn: &mut Turn, heard: Heard, now: MonoMs) -> Next {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         if !known.chooses {
             return Next::Here;
         }
@@ -261,7 +258,7 @@ impl RegionSelector {
     /// Returns true if the caller must now read the list of regions. It must then call
     /// [`Self::learnt`].
     pub(super) fn learn(&self, now: MonoMs) -> bool {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         let pause_ms = if known.fresh { LEARN_EVERY_MS } else { LEARN_AFTER_MS };
         let due = known.requested.is_none_or(|requested| now.since(requested) >= pause_ms);
         let learns = known.chooses && due && !known.learning;
@@ -274,7 +271,7 @@ impl RegionSelector {
 
     /// Stores the list that a region returned, if it did.
     fn learnt(&self, from: u16, list: Option<Regions>) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         known.learning = false;
         known.fresh = list.is_some();
         let Some(list) = list else { return };
@@ -331,7 +328,7 @@ impl Client {
     pub fn with_regions(self, policy: RegionPolicy) -> Self {
         let RegionPolicy { known: list, leave_after_ms } = policy;
         {
-            let mut known = self.0.regions.known();
+            let mut known = self.0.regions.known.lock();
             known.chooses = true;
             known.choice.leave_after_ms = leave_after_ms;
             if let Some(list) = list {
@@ -347,13 +344,13 @@ impl Client {
 
     /// Returns the region in use. `None` if the client does not know its number yet.
     pub fn region(&self) -> Option<RegionId> {
-        RegionId::new(self.0.regions.known().choice.current)
+        RegionId::new(self.0.regions.known.lock().choice.current)
     }
 
     /// Returns the list of regions, in which `this` is the region in use. An app stores it for
     /// [`RegionPolicy::known`], because the region may be lost while the app is closed.
     pub fn regions(&self) -> Option<Regions> {
-        let known = self.0.regions.known();
+        let known = self.0.regions.known.lock();
         Some(Regions { this: known.choice.current, ..known.list.clone()? })
     }
 
@@ -488,17 +485,17 @@ mod tests {
         let seeds = Box::new(vec!["a:1".to_owned()]);
         let selector = RegionSelector::new(seeds, Routing::LastOwner);
         selector.learnt(UNKNOWN, Some(list("a:1", "b:1")));
-        let nodes = || selector.known().others[&2].clone();
+        let nodes = || selector.known.lock().others[&2].clone();
         let before = nodes();
-        assert_eq!(selector.known().all(), [1, 2]);
-        assert_eq!(selector.known().choice.current, 1);
+        assert_eq!(selector.known.lock().all(), [1, 2]);
+        assert_eq!(selector.known.lock().choice.current, 1);
         selector.learnt(1, Some(list("a:2", "b:1")));
         assert!(Arc::ptr_eq(&before, &nodes()));
         selector.learnt(1, Some(list("a:2", "b:2")));
         assert!(!Arc::ptr_eq(&before, &nodes()));
         // A region that was founded again has another number and no list.
         selector.learnt(1, Some(Regions { this: 3, ..Regions::default() }));
-        assert_eq!(selector.known().all(), [2, 3]);
-        assert_eq!(selector.known().choice.current, 3);
+        assert_eq!(selector.known.lock().all(), [2, 3]);
+        assert_eq!(selector.known.lock().choice.current, 3);
     }
 }

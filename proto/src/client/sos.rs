@@ -312,7 +312,7 @@ impl SosSender {
             url.strip_prefix("http://").unwrap_or(url).trim_end_matches('/').to_owned()
         };
         Ok(Self {
-            http: Arc::new(HttpTransport::new(token)?),
+            http: Arc::new(HttpTransport::new(None, token)?),
             listeners: listeners.iter().map(plain).collect(),
             party,
             answers: JoinSet::new(),

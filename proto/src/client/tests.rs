@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde_json::{Value, json};
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::AtomicUsize;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
@@ -80,7 +80,7 @@ impl Nodes {
 
     /// Returns the received requests, except those for the list of members.
     fn heard(&self) -> Vec<Heard> {
-        let heard = self.heard.lock().unwrap();
+        let heard = self.heard.lock();
         heard.iter().filter(|heard| heard.what != "GET /v1/cluster").cloned().collect()
     }
 
@@ -105,7 +105,7 @@ async fn take(State((nodes, node)): State<(Shared, usize)>, got: Got) -> Respons
     let key = header("idempotency-key");
     let token = header("authorization");
     let rider = header("x-user-id");
-    nodes.heard.lock().unwrap().push(Heard { node, what: what.clone(), key, token, rider });
+    nodes.heard.lock().push(Heard { node, what: what.clone(), key, token, rider });
     if what == "GET /v1/cluster" { nodes.members() } else { (nodes.answers)(node, &what) }
 }
 
@@ -536,7 +536,7 @@ async fn a_token_goes_with_every_try_and_is_shown_nowhere() {
     assert!(!shown.contains("secret"), "{shown}");
     for _ in 0..500 {
         // These are two tries and the request for the list of members.
-        let heard = nodes.heard.lock().unwrap().clone();
+        let heard = nodes.heard.lock().clone();
         assert!(heard.iter().all(|heard| heard.token == "Bearer very.secret"), "{heard:?}");
         if heard.len() >= 3 {
             return;

@@ -219,7 +219,6 @@ pub struct Found {
 /// A driver in a [`Found`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Spotted {
-    /// The driver.
     pub driver: DriverId,
     /// The last known position.
     pub point: Point,

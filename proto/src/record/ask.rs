@@ -1,5 +1,6 @@
-//! Requests between nodes and their answers. Each request defines its route and the type of its
-//! answer. So `router.ask(Accept { .. })` returns a trip or a refusal, and nothing else.
+//! The remote procedure calls (RPCs) between nodes. One table gives each request its service, its
+//! fields, the type of its response, and its route. So `router.ask(GetTrip { .. })` returns a trip
+//! or a refusal, and the compiler checks that the serving node returns nothing else.
 
 mod answers;
 mod table;
@@ -10,22 +11,23 @@ pub use answers::{
     PaymentReply, Push, Session, SinkState, Turn,
 };
 
-pub use table::Ask;
+pub use table::{Ask, Responder};
 
 use super::backup::{BackupKey, BackupOrders, PhoneState, RideCopy};
-use super::booking::{Need, Terms};
+use super::booking::{BookingDetails, Need, Terms};
 use super::cell::{Candidate, Demand, PingFates, Seek};
-use super::command::{Command, DriverChanges, Idempotency, RiderChanges, TripStep};
-use super::driver::Kyc;
+use super::command::{Command, Entity, Idempotency, TripStep};
+use super::contact::Reach;
+use super::incident::{Numbers, SentEntries};
+use super::map::{MapQuery, MapView};
 use super::explain::Explanation;
 use super::list::{ListPage, ListQuery};
 use super::market::Market;
 use super::party::Party;
-use super::payment::{BalanceChange, Books, Card, DayTotal, PastAdjustment, Refunds, Signature};
+use super::payment::{Books, DayTotal, PastAdjustment, Refunds};
 use super::people::{FoundPeople, SearchText};
-use super::rider::OwedRating;
 use super::trail::TrailPiece;
-use super::{Actor, Ban, Booking, CityId, Driver, Offer, Place, Profile, Queue, Rider, Trip};
+use super::{Booking, CityId, Driver, Offer, Queue, Rider, Trip};
 use crate::code::Code;
 use crate::envelope::Route;
 use crate::ids::{
@@ -34,55 +36,76 @@ use crate::ids::{
 use crate::record::driver::DriverAvailability;
 use crate::record::pings::PingBatch;
 use crate::record::trip::{DriverCard, Ended, PastTrip};
-use crate::record::vehicle::Vehicle;
 use crate::slot::Slot;
 use crate::units::{Point, WallMs};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-// New requests go to the end of the list, because peers know a request by its position.
+impl Request {
+    /// Returns the name for logs and metrics. A submitted command has its own name.
+    pub fn name(&self) -> &'static str {
+        if let Self::Actors(ActorRequest::Submit(submit)) = self {
+            return submit.command.name();
+        }
+        self.row_name()
+    }
+}
+
+// A new request goes to the end of its service, because peers know a request by its position.
 table::asks! {
-    // The driver's partition.
-    /// Registers a driver.
-    RegisterDriver {
-        /// The new id. If there is an `external_id`, it is the hash of that.
-        driver: DriverId,
-        /// The operator's own key for this person.
-        external_id: Option<String>,
-        /// The name that riders see.
-        name: String,
-        /// The city.
-        city: CityId,
-        /// The vehicle.
-        vehicle: Vehicle,
-        /// The verification, if there is one.
-        kyc: Option<Kyc>,
-        /// The driver's phone number and code.
-        profile: Profile,
-        /// The client's idempotency key.
+
+/// Requests to the ledger. It serves them before there are partitions, and under overload.
+Ledger(LedgerRequest) {
+    /// Carries a frame of one node's ledger to another's. Returns the other ledger's frame.
+    Consensus {
+        node: NodeId,
+        /// The frame, which only ledgers can read.
+        frame: Bytes,
+    } -> Bytes, |ask| Route::Node(ask.node);
+}
+
+/// Requests to the actors.
+Actors(ActorRequest) {
+    // Commands.
+    /// Proposes a command as it is, and returns the entity that it has changed. This serves each
+    /// command that needs nothing from the leader, such as a new id, and starts no further work.
+    Submit {
+        command: Box<Command>,
         idempotency: Option<Idempotency>,
-    } -> Driver, |ask| Route::Slot(ask.driver.slot());
+    } -> Entity, |ask| Route::Slot(ask.command.subject().slot());
+
+    // People.
+    /// Reads a rider.
+    GetRider {
+        rider: RiderId,
+    } -> Rider, |ask| Route::Slot(ask.rider.slot());
     /// Reads a driver.
     GetDriver {
-        /// The driver.
         driver: DriverId,
     } -> Driver, |ask| Route::Slot(ask.driver.slot());
-    /// Sets the driver on or off duty.
-    SetDuty {
-        /// The driver.
-        driver: DriverId,
-        /// True for on duty.
-        online: bool,
-        /// The client's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Driver, |ask| Route::Slot(ask.driver.slot());
+    /// Searches the riders and drivers of the partitions that the node leads.
+    FindPeople {
+        node: NodeId,
+        /// A phone number, a number plate or a name.
+        text: SearchText,
+    } -> FoundPeople, |ask| Route::Node(ask.node);
+    /// Returns how a party can be reached now.
+    GetReach {
+        /// The rider or driver.
+        party: Party,
+    } -> Reach, |ask| Route::Slot(ask.party.slot());
+    /// Lists live records of one partition.
+    ListRecords {
+        /// Which records.
+        query: ListQuery,
+    } -> ListPage, |ask| Route::Slot(ask.query.slot);
+
+    // Rides: the driver's partition.
     /// Claims a driver for a booking. If granted, the driver is reserved for a moment; nothing is
     /// stored.
     Claim {
-        /// The driver.
         driver: DriverId,
-        /// The booking.
         booking: BookingId,
         /// The cost of this driver for the booking, in milliseconds; less is better.
         cost_ms: i64,
@@ -99,112 +122,79 @@ table::asks! {
         /// The offer; names the driver.
         offer: Offer,
     } -> HoldAnswer, |ask| Route::Slot(ask.offer.driver.slot());
-    /// Accepts an offer. Returns the trip.
+    /// Sends a driver on a trip an offer for the next ride.
+    HoldNext {
+        /// The offer; names the driver.
+        offer: Offer,
+    } -> HoldAnswer, |ask| Route::Slot(ask.offer.driver.slot());
+    /// Accepts an offer. Returns the trip, or that it follows the current ride.
     Accept {
-        /// The driver.
         driver: DriverId,
-        /// The offer.
         offer: OfferId,
-        /// The client's idempotency key.
         idempotency: Option<Idempotency>,
-    } -> Trip, |ask| Route::Slot(ask.driver.slot());
+    } -> AcceptReply, |ask| Route::Slot(ask.driver.slot());
     /// Declines an offer.
     Decline {
-        /// The driver.
         driver: DriverId,
-        /// The offer.
         offer: OfferId,
-        /// The client's idempotency key.
         idempotency: Option<Idempotency>,
     } -> Driver, |ask| Route::Slot(ask.driver.slot());
     /// Frees the driver from this offer only.
     ReleaseDriver {
-        /// The driver.
         driver: DriverId,
-        /// The offer.
         offer: OfferId,
         /// The trip that came from the offer, and how it ended. `None` if there was no trip.
         ended: Option<Ended>,
+        /// Whether the driver has cancelled the trip, which counts as a strike.
+        with_strike: bool,
     } -> (), |ask| Route::Slot(ask.driver.slot());
-    /// Registers the socket of a driver. Returns the driver's pending offer, so that a reconnecting
-    /// phone misses nothing.
-    RegisterSession {
-        /// The driver.
+    /// Reports that a rider got in with a driver, or that the ride was paused. The report
+    /// may be lost: that costs no ride.
+    SetRiderAboard {
         driver: DriverId,
-        /// The socket.
-        session: Session,
-    } -> Vec<Push>, |ask| Route::Slot(ask.driver.slot());
-    /// Registers all sockets of a node at once. The node repeats this, because sessions are lost
-    /// when the process that stores them stops. Returns the pending offers of these drivers.
-    RefreshSessions {
-        /// The receiving node.
-        node: NodeId,
-        /// The drivers and their sockets.
-        sessions: Vec<(DriverId, Session)>,
-    } -> Vec<(DriverId, Push)>, |ask| Route::Node(ask.node);
-    /// Sends the leader of driver partitions the cells in which drivers were seen. Returns the
-    /// drivers' availability. Drivers are missing in the answer if the node has no replica of their
-    /// partition.
-    GetAvailability {
-        /// The receiving node.
-        node: NodeId,
-        /// Drivers, the ring keys of their cells, and the phone times of their last pings there.
-        seen: Vec<(DriverId, u64, WallMs)>,
-    } -> AvailabilityReply, |ask| Route::Node(ask.node);
+        /// The offer that the ride came from.
+        offer: OfferId,
+        /// Whether the ride is in progress.
+        aboard: bool,
+    } -> (), |ask| Route::Slot(ask.driver.slot());
+    /// Returns the past trips of a driver, newest first.
+    DriverTrips {
+        driver: DriverId,
+        /// Only return trips that ended before this one.
+        before: Option<(WallMs, TripId)>,
+        /// The most trips to return.
+        max: u16,
+    } -> Vec<PastTrip>, |ask| Route::Slot(ask.driver.slot());
 
-    // The rider's partition.
-    /// Registers a rider.
-    RegisterRider {
-        /// The new id. If there is an `external_id`, it is the hash of that.
-        rider: RiderId,
-        /// The operator's own key for this person.
-        external_id: Option<String>,
-        /// The name that drivers see.
-        name: String,
-        /// The rider's phone number and code.
-        profile: Profile,
-        /// The client's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Rider, |ask| Route::Slot(ask.rider.slot());
-    /// Reads a rider.
-    GetRider {
-        /// The rider.
-        rider: RiderId,
-    } -> Rider, |ask| Route::Slot(ask.rider.slot());
+    // Rides: the rider's partition.
     /// Creates a booking and starts the search for a driver.
     CreateBooking {
-        /// The rider.
         rider: RiderId,
-        /// The pickup.
-        pickup: Place,
-        /// The destination.
-        destination: Place,
-        /// How the rider pays.
-        payment_method: String,
+        details: BookingDetails,
         /// City, price and requirements, or why the booking is refused.
         terms: Result<Terms, Code>,
-        /// The client's idempotency key.
         idempotency: Option<Idempotency>,
     } -> Booking, |ask| Route::Slot(ask.rider.slot());
     /// Reads a booking.
     GetBooking {
-        /// The booking.
         booking: BookingId,
     } -> Booking, |ask| Route::Slot(ask.booking.slot());
     /// Cancels a booking.
     CancelBooking {
-        /// The booking.
         booking: BookingId,
         /// The rider who cancels. The booking must be theirs. `None` if an operator cancels.
         rider: Option<RiderId>,
-        /// The reason.
         reason: String,
-        /// The client's idempotency key.
+        idempotency: Option<Idempotency>,
+    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    /// Offers a booking to a driver whom an operator has chosen.
+    OfferTo {
+        booking: BookingId,
+        driver: DriverId,
         idempotency: Option<Idempotency>,
     } -> Booking, |ask| Route::Slot(ask.booking.slot());
     /// Asks the booking to assign the driver who accepted. A refusal is final and frees the driver.
     AssignBooking {
-        /// The booking.
         booking: BookingId,
         /// The accepted offer.
         offer: OfferId,
@@ -213,51 +203,142 @@ table::asks! {
         /// The driver's details, for the rider.
         card: DriverCard,
     } -> Trip, |ask| Route::Slot(ask.booking.slot());
+    /// Asks the booking to wait for a driver who accepted it as their next ride. A refusal
+    /// is final and frees the driver.
+    PromiseBooking {
+        booking: BookingId,
+        /// The accepted offer.
+        offer: OfferId,
+        /// The driver who accepted.
+        driver: DriverId,
+    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    /// Reports that a promised driver does not come; the booking continues its search.
+    /// Refused if the driver already has the trip.
+    EndPromise {
+        booking: BookingId,
+        offer: OfferId,
+    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    /// Asks a booking to give up its driver, who is on the way, for a booking that no other
+    /// driver can reach in time. The booking agrees if another driver arrives not much
+    /// later. No caller waits for the result, and the request may be lost.
+    YieldDriver {
+        booking: BookingId,
+        /// The driver. Nothing happens if the booking has another driver.
+        driver: DriverId,
+    } -> (), |ask| Route::Slot(ask.booking.slot());
     /// Reports to the booking that an offer ended at the driver.
     TellBooking {
-        /// The booking.
         booking: BookingId,
-        /// The offer.
         offer: OfferId,
         /// How the offer ended.
         news: OfferNews,
     } -> (), |ask| Route::Slot(ask.booking.slot());
-    /// Reports a driver who became free near waiting bookings.
-    Wake {
-        /// The node that leads the bookings' partitions.
-        node: NodeId,
-        /// The bookings, each with the driver as a candidate for it.
-        woken: Vec<(BookingId, Candidate)>,
-    } -> (), |ask| Route::Node(ask.node);
     /// Reads a trip.
     GetTrip {
-        /// The trip.
         trip: TripId,
     } -> Trip, |ask| Route::Slot(ask.trip.slot());
     /// Changes the state of a trip at the driver's request.
     DriverStep {
-        /// The trip.
         trip: TripId,
-        /// The driver.
         driver: DriverId,
-        /// The step.
         step: TripStep,
-        /// The client's idempotency key.
         idempotency: Option<Idempotency>,
     } -> Trip, |ask| Route::Slot(ask.trip.slot());
     /// Cancels a trip at the rider's request.
     RiderStep {
-        /// The trip.
         trip: TripId,
-        /// The rider.
         rider: RiderId,
-        /// The step.
         step: TripStep,
-        /// The client's idempotency key.
         idempotency: Option<Idempotency>,
     } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    /// Changes the state of a trip at an operator's request, without a start code.
+    OperatorStep {
+        trip: TripId,
+        step: TripStep,
+        idempotency: Option<Idempotency>,
+    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    /// Adds points to a trip's trail. Returns the trip, once the points are durable.
+    AddTrail {
+        trip: TripId,
+        /// The driver whose phone recorded the points.
+        driver: DriverId,
+        /// The points.
+        piece: TrailPiece,
+    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    /// Returns a trip's trail, newest piece first.
+    ReadTrail {
+        trip: TripId,
+        /// Only return pieces that arrived before this time.
+        before: Option<WallMs>,
+        /// The most pieces to return.
+        max: u16,
+    } -> Vec<(WallMs, TrailPiece)>, |ask| Route::Slot(ask.trip.slot());
+    /// Rates the other party of a trip.
+    RateTrip {
+        trip: TripId,
+        /// The party that rates the other one.
+        by: Party,
+        /// 1 to 5 stars.
+        stars: u8,
+        idempotency: Option<Idempotency>,
+    } -> (), |ask| Route::Slot(ask.trip.slot());
+    /// Takes the answer of a rider to the question whether they are safe. If they are not,
+    /// begins an incident and returns it.
+    AnswerSafetyCheck {
+        trip: TripId,
+        /// The rider. The trip must be theirs.
+        rider: RiderId,
+        /// False if the rider needs help.
+        safe: bool,
+    } -> Option<IncidentId>, |ask| Route::Slot(ask.trip.slot());
+    /// Returns a rider's bookings, newest first.
+    RiderBookings {
+        rider: RiderId,
+        /// Only return bookings created before this one.
+        before: Option<BookingId>,
+        /// The most bookings to return.
+        max: u16,
+    } -> Vec<Booking>, |ask| Route::Slot(ask.rider.slot());
 
-    // Cells.
+    // Sockets and streams.
+    /// Registers the socket of a driver. Returns the driver's pending offer, so that a reconnecting
+    /// phone misses nothing.
+    RegisterSession {
+        driver: DriverId,
+        /// The socket.
+        session: Session,
+    } -> Vec<Push>, |ask| Route::Slot(ask.driver.slot());
+    /// Registers all sockets of a node at once. The node repeats this, because sessions are lost
+    /// when the process that stores them stops. Returns the pending offers of these drivers.
+    RefreshSessions {
+        node: NodeId,
+        /// The drivers and their sockets.
+        sessions: Vec<(DriverId, Session)>,
+    } -> Vec<(DriverId, Push)>, |ask| Route::Node(ask.node);
+    /// Sends a message through a socket that the node holds. Returns false if the socket is closed.
+    /// The connection number alone could be another driver's, because a restarted node counts from
+    /// the beginning again.
+    PushDown {
+        /// The socket.
+        session: Session,
+        /// The message.
+        push: Push,
+    } -> bool, |ask| Route::Node(ask.session.node);
+    /// Returns whether a socket is still open.
+    HasSocket {
+        /// The socket.
+        session: Session,
+    } -> bool, |ask| Route::Node(ask.session.node);
+    /// Returns new events of bookings and drivers that clients of the asking node follow. The
+    /// answers are in the order of the questions. An answer is `None` if this node can't give it.
+    Follow {
+        /// The node that leads the partitions.
+        node: NodeId,
+        /// The questions, at most a few hundred.
+        follows: Vec<Following>,
+    } -> Vec<Option<Followed>>, |ask| Route::Node(ask.node);
+
+    // Positions.
     /// Sends positions to the node that owns their cells.
     Pings {
         /// The node that owns the cells, according to the sender's hash ring.
@@ -267,7 +348,6 @@ table::asks! {
     } -> PingFates, |ask| Route::Node(ask.node);
     /// Searches the cells that the node owns for the nearest drivers within a circle.
     Search {
-        /// The receiving node.
         node: NodeId,
         /// The centre of the circle.
         center: Point,
@@ -295,9 +375,7 @@ table::asks! {
     } -> Found, |ask| Route::Node(ask.node);
     /// Removes a booking from the demand boards of the node.
     Withdraw {
-        /// The receiving node.
         node: NodeId,
-        /// The booking.
         booking: BookingId,
         /// The booking's pickup.
         pickup: Point,
@@ -306,11 +384,25 @@ table::asks! {
         /// Whether the booking found a driver.
         found: bool,
     } -> (), |ask| Route::Node(ask.node);
+    /// Reports a driver who became free near waiting bookings.
+    Wake {
+        /// The node that leads the bookings' partitions.
+        node: NodeId,
+        /// The bookings, each with the driver as a candidate for it.
+        woken: Vec<(BookingId, Candidate)>,
+    } -> (), |ask| Route::Node(ask.node);
+    /// Sends the leader of driver partitions the cells in which drivers were seen. Returns the
+    /// drivers' availability. Drivers are missing in the answer if the node has no replica of their
+    /// partition.
+    GetAvailability {
+        node: NodeId,
+        /// Drivers, the ring keys of their cells, and the phone times of their last pings there.
+        seen: Vec<(DriverId, u64, WallMs)>,
+    } -> AvailabilityReply, |ask| Route::Node(ask.node);
     /// Sends a driver's changed availability to their cell.
     UpdateAvailability {
         /// The ring key of the cell in which the driver was last seen.
         ring_key: u64,
-        /// The driver's availability.
         standing: DriverAvailability,
     } -> (), |ask| Route::Cell(ask.ring_key);
     /// Removes drivers from cells after they were seen in cells of other ring keys.
@@ -321,62 +413,19 @@ table::asks! {
         /// position in the cell is kept.
         moved: Vec<(u64, DriverId, WallMs)>,
     } -> (), |ask| Route::Node(ask.node);
-
-    // Sockets.
-    /// Sends a message through a socket that the node holds. Returns false if the socket is closed.
-    /// The connection number alone could be another driver's, because a restarted node counts from
-    /// the beginning again.
-    PushDown {
-        /// The socket.
-        session: Session,
-        /// The message.
-        push: Push,
-    } -> bool, |ask| Route::Node(ask.session.node);
-
-    // Consensus.
-    /// Carries a frame of one node's ledger to another's. Returns the other ledger's frame.
-    Consensus {
-        /// The receiving node.
+    /// Sends changes of another node's cells to a node that keeps copies of them.
+    ReplicateCells {
         node: NodeId,
-        /// The frame, which only ledgers can read.
-        frame: Bytes,
-    } -> Bytes, |ask| Route::Node(ask.node);
-
-    // History.
-    /// Returns a rider's bookings, newest first.
-    RiderBookings {
-        /// The rider.
-        rider: RiderId,
-        /// Only return bookings created before this one.
-        before: Option<BookingId>,
-        /// The most bookings to return.
-        max: u16,
-    } -> Vec<Booking>, |ask| Route::Slot(ask.rider.slot());
-    /// Returns the past trips of a driver, newest first.
-    DriverTrips {
-        /// The driver.
-        driver: DriverId,
-        /// Only return trips that ended before this one.
-        before: Option<(WallMs, TripId)>,
-        /// The most trips to return.
-        max: u16,
-    } -> Vec<PastTrip>, |ask| Route::Slot(ask.driver.slot());
-
-    // Streams.
-    /// Returns new events of bookings and drivers that clients of the asking node follow. The
-    /// answers are in the order of the questions. An answer is `None` if this node can't give it.
-    Follow {
-        /// The node that leads the partitions.
-        node: NodeId,
-        /// The questions, at most a few hundred.
-        follows: Vec<Following>,
-    } -> Vec<Option<Followed>>, |ask| Route::Node(ask.node);
+        /// The pings that were applied.
+        pings: PingBatch,
+        /// Changed availability of drivers, with the ring keys of their cells.
+        standings: Vec<(u64, DriverAvailability)>,
+    } -> (), |ask| Route::Node(ask.node);
     /// Returns the cells in which drivers were last seen, as ring keys, in the order of the
     /// question.
     GetDriverCells {
         /// The node that leads the drivers' partitions.
         node: NodeId,
-        /// The drivers.
         drivers: Vec<DriverId>,
     } -> Vec<Option<u64>>, |ask| Route::Node(ask.node);
     /// Returns the last known positions of drivers. Drivers who are not in the given cell are
@@ -387,100 +436,28 @@ table::asks! {
         /// Drivers, and the ring keys of the cells in which they were seen.
         sought: Vec<(DriverId, u64)>,
     } -> Vec<LastPosition>, |ask| Route::Node(ask.node);
-
-    // Trips, further.
-    /// Changes the state of a trip at an operator's request, without a start code.
-    OperatorStep {
-        /// The trip.
-        trip: TripId,
-        /// The step.
-        step: TripStep,
-        /// The operator's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Trip, |ask| Route::Slot(ask.trip.slot());
-    /// Adds points to a trip's trail. Returns the trip, once the points are durable.
-    AddTrail {
-        /// The trip.
-        trip: TripId,
-        /// The driver whose phone recorded the points.
-        driver: DriverId,
-        /// The points.
-        piece: TrailPiece,
-    } -> Trip, |ask| Route::Slot(ask.trip.slot());
-    /// Returns a trip's trail, newest piece first.
-    ReadTrail {
-        /// The trip.
-        trip: TripId,
-        /// Only return pieces that arrived before this time.
-        before: Option<WallMs>,
-        /// The most pieces to return.
-        max: u16,
-    } -> Vec<(WallMs, TrailPiece)>, |ask| Route::Slot(ask.trip.slot());
-
-    // Explanations.
-    /// Returns how the node searched for a booking's driver, one explanation per term that it has
-    /// stored.
-    Explain {
-        /// The receiving node.
-        node: NodeId,
-        /// The booking.
-        booking: BookingId,
-    } -> Vec<Explanation>, |ask| Route::Node(ask.node);
-
-    // Bans.
-    /// Bans a rider, or lifts the ban.
-    BanRider {
-        /// The rider.
-        rider: RiderId,
-        /// End and reason of the ban. `None` lifts it.
-        ban: Option<Ban>,
-        /// The operator's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Rider, |ask| Route::Slot(ask.rider.slot());
-    /// Bans a driver, or lifts the ban.
-    BanDriver {
-        /// The driver.
-        driver: DriverId,
-        /// End and reason of the ban. `None` lifts it.
-        ban: Option<Ban>,
-        /// The operator's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Driver, |ask| Route::Slot(ask.driver.slot());
-
-    // Copies.
-    /// Sends changes of another node's cells to a node that keeps copies of them.
-    ReplicateCells {
-        /// The receiving node.
-        node: NodeId,
-        /// The pings that were applied.
-        pings: PingBatch,
-        /// Changed availability of drivers, with the ring keys of their cells.
-        standings: Vec<(u64, DriverAvailability)>,
-    } -> (), |ask| Route::Node(ask.node);
-
-    // Areas.
     /// Returns supply and demand in some areas, as counted by the node's cells.
     Areas {
-        /// The receiving node.
         node: NodeId,
-        /// The areas.
         of: AreaSet,
     } -> Vec<AreaCount>, |ask| Route::Node(ask.node);
-
-    // Loads.
     /// Returns the load of the node's cells since the last request: r8 cells and their weight per
     /// second. At most 8,192 are returned, the heaviest.
     Loads {
-        /// The receiving node.
         node: NodeId,
     } -> Vec<(u64, u64)>, |ask| Route::Node(ask.node);
+    /// Returns what a member shows of its own cells, and its figures.
+    GetMapView {
+        /// The member.
+        node: NodeId,
+        /// What to show.
+        query: MapQuery,
+    } -> MapView, |ask| Route::Node(ask.node);
 
-    // Queues.
+    // Matching.
     /// Returns the next drivers in a queue zone for a booking with its pickup there.
     NextInQueue {
-        /// The zone.
         zone: ZoneId,
-        /// The booking.
         booking: BookingId,
         /// The booking's pickup.
         pickup: Point,
@@ -494,169 +471,30 @@ table::asks! {
     } -> Turn, |ask| Route::Slot(ask.zone.slot());
     /// Reads the queue of a zone.
     GetQueue {
-        /// The zone.
         zone: ZoneId,
     } -> Queue, |ask| Route::Slot(ask.zone.slot());
-    // Rides.
-    /// Reports that a rider got in with a driver, or that the ride was paused. The report
-    /// may be lost: that costs no ride.
-    SetRiderAboard {
-        /// The driver.
-        driver: DriverId,
-        /// The offer that the ride came from.
-        offer: OfferId,
-        /// Whether the ride is in progress.
-        aboard: bool,
-    } -> (), |ask| Route::Slot(ask.driver.slot());
-
-    // Next rides.
-    /// Sends a driver on a trip an offer for the next ride.
-    HoldNext {
-        /// The offer; names the driver.
-        offer: Offer,
-    } -> HoldAnswer, |ask| Route::Slot(ask.offer.driver.slot());
-    /// Accepts an offer. Returns the trip, or that it follows the current ride. In the
-    /// second case, `Accept` is answered with `RETRY` until there is a trip.
-    AcceptNowOrNext {
-        /// The driver.
-        driver: DriverId,
-        /// The offer.
-        offer: OfferId,
-        /// The client's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> AcceptReply, |ask| Route::Slot(ask.driver.slot());
-    /// Asks the booking to wait for a driver who accepted it as their next ride. A refusal
-    /// is final and frees the driver.
-    PromiseBooking {
-        /// The booking.
+    /// Returns how the node searched for a booking's driver, one explanation per term that it has
+    /// stored.
+    Explain {
+        node: NodeId,
         booking: BookingId,
-        /// The accepted offer.
-        offer: OfferId,
-        /// The driver who accepted.
-        driver: DriverId,
-    } -> Booking, |ask| Route::Slot(ask.booking.slot());
-    /// Reports that a promised driver does not come; the booking continues its search.
-    /// Refused if the driver already has the trip.
-    EndPromise {
-        /// The booking.
-        booking: BookingId,
-        /// The offer.
-        offer: OfferId,
-    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    } -> Vec<Explanation>, |ask| Route::Node(ask.node);
 
-    /// Asks a booking to give up its driver, who is on the way, for a booking that no other
-    /// driver can reach in time. The booking agrees if another driver arrives not much
-    /// later. No caller waits for the result, and the request may be lost.
-    YieldDriver {
-        /// The booking.
-        booking: BookingId,
-        /// The driver. Nothing happens if the booking has another driver.
-        driver: DriverId,
-    } -> (), |ask| Route::Slot(ask.booking.slot());
-
-    // Details of riders and drivers.
-    /// Changes the details of a rider.
-    ChangeRider {
-        /// The rider.
-        rider: RiderId,
-        /// The new values.
-        changes: RiderChanges,
-        /// The client's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Rider, |ask| Route::Slot(ask.rider.slot());
-    /// Changes the details of a driver.
-    ChangeDriver {
-        /// The driver.
-        driver: DriverId,
-        /// The new values.
-        changes: DriverChanges,
-        /// The party that changes them.
-        by: Actor,
-        /// The client's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Driver, |ask| Route::Slot(ask.driver.slot());
-    /// Verifies a driver, or ends the verification.
-    SetKyc {
-        /// The driver.
-        driver: DriverId,
-        /// The new verification.
-        kyc: Option<Kyc>,
-        /// The client's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Driver, |ask| Route::Slot(ask.driver.slot());
-
-    // Requests of operators.
-    /// Lists live records of one partition.
-    ListRecords {
-        /// Which records.
-        query: ListQuery,
-    } -> ListPage, |ask| Route::Slot(ask.query.slot);
-    /// Offers a booking to a driver whom an operator has chosen.
-    OfferTo {
-        /// The booking.
-        booking: BookingId,
-        /// The driver.
-        driver: DriverId,
-        /// The operator's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Booking, |ask| Route::Slot(ask.booking.slot());
-    // Surge tables.
+    // Pricing.
     /// Returns surge tables of a city, newest first.
     GetMarkets {
-        /// The city.
         city: CityId,
         /// Only return tables of minutes before this one.
         before: Option<u64>,
         /// The most tables to return.
         max: u16,
     } -> Vec<Market>, |ask| Route::Slot(ask.city.slot());
-
-    // Ratings and strikes.
-    /// Rates the other party of a trip.
-    RateTrip {
-        /// The trip.
+    /// Returns what a trip's cancellation by its rider would cost now, in minor units.
+    GetCancellationFee {
         trip: TripId,
-        /// The party that rates the other one.
-        by: Party,
-        /// 1 to 5 stars.
-        stars: u8,
-        /// The client's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> (), |ask| Route::Slot(ask.trip.slot());
-    /// Adds a rating to those of its driver.
-    AddRating {
-        /// The rating.
-        rating: OwedRating,
-    } -> (), |ask| Route::Slot(ask.rating.driver.slot());
-    /// Frees the driver of a trip that they have cancelled. That is a strike.
-    ReleaseWithStrike {
-        /// The driver.
-        driver: DriverId,
-        /// The offer.
-        offer: OfferId,
-        /// The trip, and how it ended.
-        ended: Ended,
-    } -> (), |ask| Route::Slot(ask.driver.slot());
-
-    // The search for people.
-    /// Searches the riders and drivers of the partitions that the node leads.
-    FindPeople {
-        /// The receiving node.
-        node: NodeId,
-        /// A phone number, a number plate or a name.
-        text: SearchText,
-    } -> FoundPeople, |ask| Route::Node(ask.node);
+    } -> u64, |ask| Route::Slot(ask.trip.slot());
 
     // Payments.
-    /// Stores or removes the saved card of a rider.
-    SetCard {
-        /// The rider.
-        rider: RiderId,
-        /// The card.
-        card: Option<Card>,
-        /// The client's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Rider, |ask| Route::Slot(ask.rider.slot());
     /// Reads payments of one rider. Those that do not exist are missing in the answer.
     GetPayments {
         /// The slot of the rider.
@@ -667,16 +505,13 @@ table::asks! {
     /// Charges the rider's card again after a failure. Answers after the provider, or after
     /// 8 seconds.
     PayAgain {
-        /// The payment.
         payment: PaymentId,
         /// The rider. The payment must be theirs.
         rider: RiderId,
-        /// The client's idempotency key.
         idempotency: Option<Idempotency>,
     } -> PaymentReply, |ask| Route::Slot(ask.payment.slot());
     /// Asks the provider for the state of a payment.
     LookUpPayment {
-        /// The payment.
         payment: PaymentId,
         /// Whether to read the refunds and disputes of a paid payment too. That takes two more
         /// requests to the provider.
@@ -684,31 +519,16 @@ table::asks! {
     } -> PaymentReply, |ask| Route::Slot(ask.payment.slot());
     /// Cancels the payment intent and gives up the amount.
     WriteOff {
-        /// The payment.
         payment: PaymentId,
-        /// The operator's idempotency key.
         idempotency: Option<Idempotency>,
     } -> PaymentReply, |ask| Route::Slot(ask.payment.slot());
     /// Refunds a payment, or a part of it. Answers after the provider, or after 8 seconds.
     RefundPayment {
-        /// The payment.
         payment: PaymentId,
         /// The amount. `None` refunds all that is left.
         minor: Option<u64>,
-        /// The operator's idempotency key.
         idempotency: Option<Idempotency>,
     } -> Refunds, |ask| Route::Slot(ask.payment.slot());
-    /// Changes the balance of a driver.
-    AdjustBalance {
-        /// The driver.
-        driver: DriverId,
-        /// The change.
-        change: BalanceChange,
-        /// Who decides it, and why.
-        signature: Signature,
-        /// The operator's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> Driver, |ask| Route::Slot(ask.driver.slot());
     /// Returns the accounts of a partition.
     GetBooks {
         /// A slot of the partition.
@@ -720,32 +540,63 @@ table::asks! {
         party: Party,
         /// The beginnings of the days in ascending order, and the end of the last one.
         days: Vec<WallMs>,
-    } -> Vec<DayTotal>, |ask| Route::Slot(match ask.party {
-        Party::Rider(rider) => rider.slot(),
-        Party::Driver(driver) => driver.slot(),
-    });
+    } -> Vec<DayTotal>, |ask| Route::Slot(ask.party.slot());
+    /// Returns what a rider pays for some of their trips, in minor units with tax. Trips
+    /// without a bill are missing in the answer.
+    GetBills {
+        /// The slot of the rider.
+        slot: Slot,
+        /// The trips, at most as many as a page has entries.
+        trips: Vec<TripId>,
+    } -> Vec<(TripId, u64)>, |ask| Route::Slot(ask.slot);
+    /// Returns the adjustments of a driver's balance, newest first.
+    DriverAdjustments {
+        driver: DriverId,
+        /// Only return adjustments with a lower number.
+        before: Option<u32>,
+        /// The most adjustments to return.
+        max: u16,
+    } -> Vec<PastAdjustment>, |ask| Route::Slot(ask.driver.slot());
 
-    // The live map.
-    /// Returns what a member shows of its own cells, and its figures.
-    GetMapView {
-        /// The member.
-        node: NodeId,
-        /// What to show.
-        query: crate::record::map::MapQuery,
-    } -> crate::record::map::MapView, |ask| Route::Node(ask.node);
+    // Copies of trips on phones.
+    /// The actors' part of [`BackUp`], after the checks that concern other regions.
+    ExchangeCopies {
+        phone: BackUp,
+    } -> BackupOrders, |ask| Route::Slot(ask.phone.driver.slot());
+    /// Returns what the last exchange with a driver's phone said. `None` if the leader of
+    /// the driver's partition has seen none.
+    GetPhone {
+        driver: DriverId,
+    } -> Option<PhoneState>, |ask| Route::Slot(ask.driver.slot());
+    /// Returns the records of a trip that its driver's phone stores.
+    GetRideCopy {
+        trip: TripId,
+    } -> RideCopy, |ask| Route::Slot(ask.trip.slot());
+    /// Takes back a trip, or joins both versions. Returns the trip as it is now.
+    RestoreTrip {
+        /// The copy of the phone.
+        copy: Box<RideCopy>,
+    } -> Trip, |ask| Route::Slot(ask.copy.trip.id.slot());
+    /// Ends a trip that another region has ended. Returns the trip.
+    SettleTrip {
+        /// The trip, and how it ended.
+        ended: Ended,
+        /// The region that ended it.
+        region: RegionId,
+    } -> Trip, |ask| Route::Slot(ask.ended.trip.slot());
+}
 
-    // Emergencies. They go to the emergency service of the node, and not to its actors.
+/// Requests to the emergency service. It needs neither partitions nor actors.
+Sos(SosRequest) {
     /// Stores entries of incidents. Returns how many were new, once they are on disk.
     StoreEntries {
-        /// The receiving node.
         node: NodeId,
         /// The entries, at most 1,000.
-        entries: crate::record::incident::SentEntries,
+        entries: SentEntries,
     } -> u32, |ask| Route::Node(ask.node);
     /// Returns the incidents of a node that may differ from those of the sender, each with
     /// the hash of its entries.
     CompareIncidents {
-        /// The receiving node.
         node: NodeId,
         /// A hash for each last byte of incident ids.
         hashes: Vec<u64>,
@@ -753,36 +604,15 @@ table::asks! {
     /// Returns entries of an incident that the sender lacks, some of them if there are
     /// many.
     FetchEntries {
-        /// The receiving node.
         node: NodeId,
-        /// The incident.
         incident: IncidentId,
         /// The numbers of the entries that the sender has, by source.
-        known: BTreeMap<u64, crate::record::incident::Numbers>,
-    } -> crate::record::incident::SentEntries, |ask| Route::Node(ask.node);
+        known: BTreeMap<u64, Numbers>,
+    } -> SentEntries, |ask| Route::Node(ask.node);
+}
 
-    // Notifications.
-    /// Changes how a party is reached.
-    ChangeContacts {
-        /// The rider or driver.
-        party: Party,
-        /// The change.
-        change: crate::record::contact::ContactsChange,
-        /// The client's idempotency key.
-        idempotency: Option<Idempotency>,
-    } -> crate::record::contact::Contacts, |ask| Route::Slot(ask.party.slot());
-    /// Returns how a party can be reached now.
-    GetReach {
-        /// The rider or driver.
-        party: Party,
-    } -> crate::record::contact::Reach, |ask| Route::Slot(ask.party.slot());
-    /// Returns whether a socket is still open.
-    HasSocket {
-        /// The socket.
-        session: Session,
-    } -> bool, |ask| Route::Node(ask.session.node);
-
-    // Events to other systems.
+/// Requests about the event log and its sinks.
+Events(EventRequest) {
     /// Reads messages of a partition's event log, oldest first.
     ReadEvents {
         /// A slot of the partition.
@@ -809,7 +639,6 @@ table::asks! {
         slot: Slot,
         /// The name of the sink.
         sink: String,
-        /// The time.
         at: WallMs,
     } -> bool, |ask| Route::Slot(ask.slot);
     /// Forgets how far a sink has received the events of a partition. Returns false if
@@ -820,12 +649,13 @@ table::asks! {
         /// The name of the sink.
         sink: String,
     } -> bool, |ask| Route::Slot(ask.slot);
+}
 
-    // Copies of trips on phones.
+/// Requests that depend on other regions.
+Regions(RegionRequest) {
     /// Compares the copies on a driver's phone with the trips of this region, and takes
     /// back those that only the phone has.
     BackUp {
-        /// The driver.
         driver: DriverId,
         /// Name and version of the driver's app.
         app: String,
@@ -836,84 +666,12 @@ table::asks! {
         /// trip is empty if the phone has none.
         values: BTreeMap<TripId, Vec<(BackupKey, Vec<u8>)>>,
     } -> BackupOrders, |ask| Route::Slot(ask.driver.slot());
-    /// Returns what the last exchange with a driver's phone said. `None` if the leader of
-    /// the driver's partition has seen none.
-    GetPhone {
-        /// The driver.
-        driver: DriverId,
-    } -> Option<PhoneState>, |ask| Route::Slot(ask.driver.slot());
-    /// Returns the records of a trip that its driver's phone stores.
-    GetRideCopy {
-        /// The trip.
-        trip: TripId,
-    } -> RideCopy, |ask| Route::Slot(ask.trip.slot());
-    /// Takes back a trip, or joins both versions. Returns the trip as it is now.
-    RestoreTrip {
-        /// The copy of the phone.
-        copy: Box<RideCopy>,
-    } -> Trip, |ask| Route::Slot(ask.copy.trip.id.slot());
-    /// Ends a trip that another region has ended. Returns the trip.
-    SettleTrip {
-        /// The trip, and how it ended.
-        ended: Ended,
-        /// The region that ended it.
-        region: RegionId,
-    } -> Trip, |ask| Route::Slot(ask.ended.trip.slot());
-    /// Applies a restoration to an empty partition and forgets the result.
-    Rehearse {
-        /// `Readmit` or `Restore`.
-        command: Box<Command>,
-    } -> (), |ask| Route::Slot(ask.command.subject().slot());
     /// Returns what a node has counted in a drill. `None` if it has not finished its part.
     GetDrill {
-        /// The node.
         node: NodeId,
         /// When the drill began.
         began_at: WallMs,
     } -> Option<DrillCounts>, |ask| Route::Node(ask.node);
+}
 
-    // Safety checks.
-    /// Takes the answer of a rider to the question whether they are safe. If they are not,
-    /// begins an incident and returns it.
-    AnswerSafetyCheck {
-        /// The trip.
-        trip: TripId,
-        /// The rider. The trip must be theirs.
-        rider: RiderId,
-        /// False if the rider needs help.
-        safe: bool,
-    } -> Option<IncidentId>, |ask| Route::Slot(ask.trip.slot());
-
-    // Past rides.
-    /// Returns what a rider pays for some of their trips, in minor units with tax. Trips
-    /// without a bill are missing in the answer.
-    GetBills {
-        /// The slot of the rider.
-        slot: Slot,
-        /// The trips, at most as many as a page has entries.
-        trips: Vec<TripId>,
-    } -> Vec<(TripId, u64)>, |ask| Route::Slot(ask.slot);
-
-    // Held earnings.
-    /// Reports that the rider of a trip has paid, after the release of its driver.
-    Collected {
-        /// The driver.
-        driver: DriverId,
-        /// The trip.
-        trip: TripId,
-    } -> (), |ask| Route::Slot(ask.driver.slot());
-    /// Returns the adjustments of a driver's balance, newest first.
-    DriverAdjustments {
-        /// The driver.
-        driver: DriverId,
-        /// Only return adjustments with a lower number.
-        before: Option<u32>,
-        /// The most adjustments to return.
-        max: u16,
-    } -> Vec<PastAdjustment>, |ask| Route::Slot(ask.driver.slot());
-    /// Returns what a trip's cancellation by its rider would cost now, in minor units.
-    GetCancellationFee {
-        /// The trip.
-        trip: TripId,
-    } -> u64, |ask| Route::Slot(ask.trip.slot());
 }

@@ -52,7 +52,6 @@ pub struct Attempt {
     pub node: NodeId,
     /// The term in which the node led the booking's partition.
     pub term: u64,
-    /// The status.
     pub status: AttemptStatus,
     /// Why the attempt found no driver. `None` if it found one, was cancelled, or is still running.
     pub error: Option<AttemptError>,

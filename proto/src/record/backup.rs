@@ -56,9 +56,7 @@ impl fmt::Display for Version {
 /// 128 characters, and is a legal file name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BackupKey {
-    /// The trip.
     pub trip: TripId,
-    /// Its version.
     pub version: Version,
     /// Whether the trip has ended.
     pub over: bool,
@@ -102,11 +100,8 @@ impl FromStr for BackupKey {
 /// accepted offer only. The trip has no measured distance, because the phone has the trail.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RideCopy {
-    /// The rider.
     pub rider: Rider,
-    /// The booking.
     pub booking: Booking,
-    /// The trip.
     pub trip: Trip,
 }
 
@@ -117,7 +112,6 @@ pub enum Backup {
     UnderWay {
         /// The driver, without commitments and without the lists of past offers and ratings.
         driver: Box<Driver>,
-        /// The ride.
         ride: Box<RideCopy>,
     },
     /// How a trip ended. The phone keeps it for 14 days, so that no region takes the trip up again.

@@ -34,6 +34,15 @@ impl Need {
     }
 }
 
+/// What a rider asks for, as the node that received it has validated it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BookingDetails {
+    pub pickup: Place,
+    pub destination: Place,
+    /// How the rider pays, as the client named it.
+    pub payment_method: String,
+}
+
 /// What the node that receives a booking has found out about it: city, price and limits. It reads
 /// the configuration for that, which the partition of the booking does not have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,9 +60,7 @@ pub struct Terms {
 /// An offer of a booking to one driver.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
-    /// The offer's id.
     pub id: OfferId,
-    /// The booking.
     pub booking: BookingId,
     /// The driver who receives the offer.
     pub driver: DriverId,
@@ -120,9 +127,7 @@ pub enum BookingState {
     Assigned {
         /// The accepted offer.
         offer: OfferId,
-        /// The driver.
         driver: DriverId,
-        /// The trip.
         trip: TripId,
     },
     /// The booking ended before a trip was completed.
@@ -142,7 +147,6 @@ pub enum BookingState {
     Promised {
         /// The accepted offer.
         offer: OfferId,
-        /// The driver.
         driver: DriverId,
         /// When the driver was promised.
         since: WallMs,
@@ -167,13 +171,9 @@ impl BookingState {
 /// A booking as stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Booking {
-    /// The booking's id.
     pub id: BookingId,
-    /// The rider.
     pub rider: RiderId,
-    /// The pickup.
     pub pickup: Place,
-    /// The destination.
     pub destination: Place,
     /// What it needs.
     pub need: Need,
@@ -210,4 +210,41 @@ pub struct Booking {
     /// The card that the rider had saved when they booked. It is charged even if they remove or
     /// replace it during the ride.
     pub card: Option<Card>,
+}
+
+impl Booking {
+    /// Creates a booking whose search has not begun.
+    pub fn new(
+        id: BookingId,
+        rider: RiderId,
+        details: BookingDetails,
+        terms: Terms,
+        at: WallMs,
+    ) -> Self {
+        let BookingDetails { pickup, destination, payment_method } = details;
+        let Terms { need, quote, tier, payment } = terms;
+        Self {
+            id,
+            rider,
+            pickup,
+            destination,
+            need,
+            payment_method,
+            method: payment.method,
+            tier,
+            state: BookingState::Open,
+            attempt: 0,
+            offers: Vec::new(),
+            trip: None,
+            created_at: at,
+            updated_at: at,
+            quote,
+            replaces: None,
+            replaced_by: None,
+            replacements: 0,
+            passed_over: Vec::new(),
+            attempts: Vec::new(),
+            card: None,
+        }
+    }
 }

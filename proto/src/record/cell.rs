@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 /// A driver's position at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ping {
-    /// The driver.
     pub driver: DriverId,
     /// The position.
     pub point: Point,
@@ -63,7 +62,6 @@ impl PingFates {
 /// The number of pings in a batch for each result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PingCounts {
-    /// Applied pings.
     pub applied: u32,
     /// Pings older than the known position, and repetitions.
     pub stale: u32,
@@ -96,7 +94,6 @@ impl FromIterator<PingFate> for PingCounts {
 /// A booking that waits for a driver, as posted on a demand board.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Demand {
-    /// The booking.
     pub booking: BookingId,
     /// Where the rider waits.
     pub pickup: Point,
@@ -154,7 +151,6 @@ impl Seek {
 /// A driver found by a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Candidate {
-    /// The driver.
     pub driver: DriverId,
     /// The last known position.
     pub point: Point,

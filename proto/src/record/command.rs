@@ -6,7 +6,6 @@ mod changes;
 mod idempotency;
 mod outcome;
 mod steps;
-mod subject;
 
 pub use changes::{DriverChanges, RiderChanges};
 pub use idempotency::{Answer, DRIVERS, Idempotency, is_drivers};
@@ -14,7 +13,7 @@ pub use outcome::{Entity, Outcome};
 pub use steps::{CodeRule, OfferFate, TripStep};
 
 use super::backup::RideCopy;
-use super::booking::{Offer, Terms};
+use super::booking::{BookingDetails, Offer, Terms};
 use super::contact::ContactsChange;
 use super::driver::Kyc;
 use super::market::Market;
@@ -25,7 +24,7 @@ use super::rider::OwedRating;
 use super::sink::CursorMove;
 use super::trail::{TrailPiece, TrailPoint};
 use super::trip::{DriverCard, Ended};
-use super::{Actor, Attempt, Ban, CityId, Driver, Payment, Place, Profile};
+use super::{Actor, Attempt, Ban, CityId, Driver, Key, Payment, Profile};
 use crate::code::Code;
 use crate::ids::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId};
 use crate::record::vehicle::Vehicle;
@@ -39,13 +38,43 @@ pub struct Proposal {
     /// The client's idempotency key. A repeated request gets the first outcome. `None` if no client
     /// sent the command.
     pub idempotency: Option<Idempotency>,
-    /// The command.
     pub command: Command,
 }
 
-/// All commands. The first group belongs to the rider's partition, the second to the driver's.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Command {
+/// Declares [`Command`] from a table. Each row has the name, the fields, and after `=>` the key of
+/// the entity that the command changes.
+macro_rules! commands {
+    ($($(#[doc = $doc:literal])* $name:ident {
+        $($(#[doc = $field_doc:literal])* $field:ident: $type:ty,)*
+    } => $subject:expr;)*) => {
+        /// A change of the replicated state.
+        #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+        pub enum Command {
+            $($(#[doc = $doc])* $name { $($(#[doc = $field_doc])* $field: $type,)* },)*
+        }
+
+        impl Command {
+            /// Returns the command's name, for logs and metrics.
+            pub const fn name(&self) -> &'static str {
+                match self { $(Self::$name { .. } => stringify!($name),)* }
+            }
+            /// Returns the entity that the command changes, which also determines its partition. It
+            /// must exist, unless the command creates it. For a new booking, this is the rider.
+            #[expect(unused_variables, reason = "each row names the fields that it needs")]
+            pub fn subject(&self) -> Key {
+                match self { $(Self::$name { $($field,)* } => $subject,)* }
+            }
+        }
+    };
+}
+
+/// Returns the subject of a batch. An empty batch is never proposed; its key belongs to no trip.
+fn first_trip(trip: Option<TripId>) -> Key {
+    Key::Trip(trip.unwrap_or(TripId::from_raw(0)))
+}
+
+// New commands go to the end, because the log knows a command by its position.
+commands! {
     /// Registers a rider. Repeating it changes nothing.
     RegisterRider {
         /// The new id. If there is an `external_id`, it is the hash of that.
@@ -56,23 +85,17 @@ pub enum Command {
         name: String,
         /// The rider's phone number and code.
         profile: Profile,
-    },
+    } => Key::Rider(*rider);
     /// Opens a booking for a rider who has none.
     CreateBooking {
         /// The new id.
         booking: BookingId,
-        /// The rider.
         rider: RiderId,
-        /// The pickup.
-        pickup: Place,
-        /// The destination.
-        destination: Place,
-        /// How the rider pays.
-        payment_method: String,
+        details: BookingDetails,
         /// City, price and requirements, or why the booking is refused. The refusal is part of the
         /// command, so that a repeated request gets its first answer.
         terms: Result<Terms, Code>,
-    },
+    } => Key::Rider(*rider);
     /// Records the intent to offer, before a driver is held. Refused for a past attempt, and for a
     /// driver who was offered the booking before.
     OfferStart {
@@ -80,37 +103,30 @@ pub enum Command {
         offer: Offer,
         /// The attempts so far.
         attempts: Vec<Attempt>,
-    },
+    } => Key::Booking(offer.booking);
     /// Ends a pending offer.
     OfferEnd {
-        /// The booking.
         booking: BookingId,
-        /// The offer.
         offer: OfferId,
         /// The reason.
         fate: OfferFate,
-    },
+    } => Key::Booking(*booking);
     /// Ends the search without a driver.
     ExpireBooking {
-        /// The booking.
         booking: BookingId,
-        /// The attempts.
         attempts: Vec<Attempt>,
-    },
+    } => Key::Booking(*booking);
     /// Cancels a booking before it has a driver.
     CancelBooking {
-        /// The booking.
         booking: BookingId,
         /// The party that cancels.
         by: Actor,
-        /// The reason.
         reason: String,
         /// The attempts, if available.
         attempts: Vec<Attempt>,
-    },
+    } => Key::Booking(*booking);
     /// Assigns the driver who accepted, and creates the trip, in one log entry.
     Assign {
-        /// The booking.
         booking: BookingId,
         /// The accepted offer.
         offer: OfferId,
@@ -124,12 +140,10 @@ pub enum Command {
         code: CodeRule,
         /// The highest mean speed of the ride, in km/h; 0 for no limit.
         top_speed_kmh: u32,
-    },
+    } => Key::Booking(*booking);
     /// Changes the state of a trip.
     StepTrip {
-        /// The trip.
         trip: TripId,
-        /// The step.
         step: TripStep,
         /// The party that sends the step. It must belong to the trip.
         by: Actor,
@@ -143,12 +157,11 @@ pub enum Command {
         car: Option<Point>,
         /// The region of this cluster.
         region: RegionId,
-    },
+    } => Key::Trip(*trip);
     /// Records that the driver of a finished trip was released.
     Released {
-        /// The trip.
         trip: TripId,
-    },
+    } => Key::Trip(*trip);
 
     /// Registers a driver. Repeating it changes nothing.
     RegisterDriver {
@@ -158,97 +171,82 @@ pub enum Command {
         external_id: Option<String>,
         /// The name that riders see.
         name: String,
-        /// The city.
         city: CityId,
-        /// The vehicle.
         vehicle: Vehicle,
         /// The verification, if there is one.
         kyc: Option<Kyc>,
         /// The driver's phone number and code.
         profile: Profile,
-    },
+    } => Key::Driver(*driver);
     /// Sets the driver on or off duty. Going off duty declines a pending offer; during a trip it is
     /// refused.
     SetDuty {
-        /// The driver.
         driver: DriverId,
         /// True for on duty.
         online: bool,
-    },
+    } => Key::Driver(*driver);
     /// Sends an offer to a free driver.
     Hold {
         /// The offer; names the driver.
         offer: Offer,
-    },
+    } => Key::Driver(offer.driver);
     /// Expires an offer. Frees a driver who has not answered it, never one who accepted it.
     ExpireHold {
-        /// The driver.
         driver: DriverId,
-        /// The offer.
         offer: OfferId,
-    },
+    } => Key::Driver(*driver);
     /// Declines an offer.
     Decline {
-        /// The driver.
         driver: DriverId,
-        /// The offer.
         offer: OfferId,
-    },
+    } => Key::Driver(*driver);
     /// Accepts an offer. From now on, only the booking's answer frees the driver.
     Accept {
-        /// The driver.
         driver: DriverId,
-        /// The offer.
         offer: OfferId,
         /// The client's idempotency key, hashed.
         key: Option<u64>,
-    },
+    } => Key::Driver(*driver);
     /// Stores the trip after the booking has confirmed the driver.
     Confirm {
-        /// The driver.
         driver: DriverId,
-        /// The offer.
         offer: OfferId,
-        /// The trip.
         trip: TripId,
-    },
+    } => Key::Driver(*driver);
     /// Frees the driver from this offer only: the booking refused them, or the trip is over.
     Release {
-        /// The driver.
         driver: DriverId,
-        /// The offer.
         offer: OfferId,
         /// The trip that came from the offer, and how it ended. `None` if there was no trip.
         ended: Option<Ended>,
-    },
+        /// Whether the driver has cancelled the trip, which counts as a strike.
+        with_strike: bool,
+    } => Key::Driver(*driver);
 
     /// Adds points to the trails of trips: all that arrived since the last batch.
     TrailBatch {
         /// Trips of one partition, their drivers and the recorded points; never empty.
         pieces: Vec<(TripId, DriverId, TrailPiece)>,
-    },
+    } => first_trip(pieces.first().map(|piece| piece.0));
     /// Bans a rider from booking, or lifts the ban.
     BanRider {
-        /// The rider.
         rider: RiderId,
         /// End and reason of the ban. `None` lifts it.
         ban: Option<Ban>,
-    },
+    } => Key::Rider(*rider);
     /// Bans a driver from working, or lifts the ban. A pending offer is declined; a trip continues.
     BanDriver {
-        /// The driver.
         driver: DriverId,
         /// End and reason of the ban. `None` lifts it.
         ban: Option<Ban>,
-    },
+    } => Key::Driver(*driver);
 
     /// Changes places in the queue of a zone, one after the other. Belongs to the zone's partition.
     MoveQueue {
-        /// The zone.
         zone: ZoneId,
         /// The changes, in order.
         steps: Vec<QueueStep>,
-    },
+    } => Key::Queue(*zone);
 
     /// Records the intent to change to a better driver, before that driver is held. Belongs to the
     /// rider's partition. Refused unless the current driver is still on the way to the pickup. If
@@ -260,100 +258,89 @@ pub enum Command {
         max: u16,
         /// How long the booking must have had its current driver, in milliseconds.
         rest_ms: u32,
-    },
+    } => Key::Booking(offer.booking);
 
     /// Sends a driver on a trip an offer for the next ride. Works like `Hold` if the trip is over
     /// by now.
     HoldNext {
         /// The offer; names the driver.
         offer: Offer,
-    },
+    } => Key::Driver(offer.driver);
     /// Records that the booking waits for a driver who accepted it as their next ride. `Assign`
     /// creates the trip when the driver's current ride has ended.
     Promise {
-        /// The booking.
         booking: BookingId,
         /// The accepted offer.
         offer: OfferId,
         /// The driver who accepted.
         driver: DriverId,
-    },
+    } => Key::Booking(*booking);
     /// Ends what `Promise` recorded, or the offer if `Promise` has not arrived. The search
     /// continues. Refused once there is a trip.
     EndPromise {
-        /// The booking.
         booking: BookingId,
-        /// The offer.
         offer: OfferId,
-    },
+    } => Key::Booking(*booking);
     /// Cancels an accepted next ride. Belongs to the driver's partition, and follows after the
     /// booking has released the driver.
     CallOff {
-        /// The driver.
         driver: DriverId,
-        /// The offer.
         offer: OfferId,
-    },
+    } => Key::Driver(*driver);
     /// Adds live positions of drivers to the measured distances of their trips.
     Sighted {
         /// Trips of one partition, and the positions of their drivers; never empty.
         seen: Vec<(TripId, TrailPoint)>,
-    },
+    } => first_trip(seen.first().map(|point| point.0));
     /// Changes the details of a rider.
     ChangeRider {
-        /// The rider.
         rider: RiderId,
         /// The new values.
         changes: RiderChanges,
-    },
+    } => Key::Rider(*rider);
     /// Changes the details of a driver. Vehicle and city stay as they are while the driver has an
     /// offer or a trip.
     ChangeDriver {
-        /// The driver.
         driver: DriverId,
         /// The new values.
         changes: DriverChanges,
         /// The party that changes them. If it is the driver, a new vehicle ends the verification.
         by: Actor,
-    },
+    } => Key::Driver(*driver);
     /// Verifies a driver, or ends the verification. The driver then goes off duty, after the trip
     /// if there is one.
     SetKyc {
-        /// The driver.
         driver: DriverId,
         /// The new verification.
         kyc: Option<Kyc>,
-    },
+    } => Key::Driver(*driver);
     /// Stores the surge table of a city. A table that is not later than the last one changes
     /// nothing. Belongs to the city's partition.
     SetMarket {
         /// The table.
         market: Market,
-    },
+    } => Key::Market(market.city, market.minute);
     /// Stores a rating of a rider's last completed trip. Each side can rate it once. The rating of
     /// the driver is stored as owed, because it belongs to the driver's partition.
     Rate {
         /// The rider of the trip.
         rider: RiderId,
-        /// The trip.
         trip: TripId,
         /// True if the driver rates the rider, false if the rider rates the driver.
         by_driver: bool,
         /// 1 to 5 stars.
         stars: u8,
-    },
+    } => Key::Rider(*rider);
     /// Adds a rating to those of its driver, unless the trip was rated before.
     AddRating {
-        /// The rating.
         rating: OwedRating,
-    },
+    } => Key::Driver(rating.driver);
     /// Records that the driver's partition has a rating, so that the rider owes it no more.
     RatingSent {
-        /// The rider.
         rider: RiderId,
         /// The rated trip.
         trip: TripId,
-    },
+    } => Key::Rider(*rider);
     /// Bans a party who has this many strikes, and sets the strikes back to 0. A longer ban stays.
     Penalise {
         /// The rider or driver.
@@ -362,92 +349,71 @@ pub enum Command {
         strikes_max: u8,
         /// Duration of the ban, in seconds.
         ban_s: u32,
-    },
-    /// Frees the driver of a trip that they have cancelled. That is a strike.
-    ReleaseWithStrike {
-        /// The driver.
-        driver: DriverId,
-        /// The offer.
-        offer: OfferId,
-        /// The trip, and how it ended.
-        ended: Ended,
-    },
+    } => Key::of_party(*party);
     /// Takes a driver off duty whose phone sends no positions. That is a strike. Refused during a
     /// trip.
     EndSilentDuty {
-        /// The driver.
         driver: DriverId,
-    },
+    } => Key::Driver(*driver);
     /// Stores or removes the saved card of a rider.
     SetCard {
-        /// The rider.
         rider: RiderId,
-        /// The card.
         card: Option<Card>,
-    },
+    } => Key::Rider(*rider);
     /// Stores the payment intent of a payment. If the payment has another one, that one stays, and
     /// the outcome contains it.
     SetIntent {
-        /// The payment.
         payment: PaymentId,
         /// The provider's reference.
         intent: String,
         /// The intent that this one replaces, because it was cancelled.
         replaces: Option<String>,
-    },
+    } => Key::Payment(*payment);
     /// Stores the result of an attempt to charge the card.
     SettlePayment {
-        /// The payment.
         payment: PaymentId,
-        /// The result.
         result: Charge,
-    },
+    } => Key::Payment(*payment);
     /// Begins the next attempt, with the rider's saved card.
     PayAgain {
-        /// The payment.
         payment: PaymentId,
         /// The payment's intent, if it was cancelled. The attempt then needs a new one.
         cancelled: Option<String>,
-    },
+    } => Key::Payment(*payment);
     /// Gives up the amount of an unpaid payment. Its intent must have been cancelled before.
     WriteOff {
-        /// The payment.
         payment: PaymentId,
         /// The cancelled intent.
         intent: Option<String>,
-    },
-    /// Begins a refund. Belongs to the payer's partition.
+    } => Key::Payment(*payment);
+    /// Begins a refund. The payment has left the state, so the response is stored with its payer.
     StartRefund {
         /// The paid payment. It is in the archive and never changes.
         payment: Box<Payment>,
         /// The amount. `None` refunds all that is left.
         minor: Option<u64>,
-    },
+    } => Key::Rider(payment.payer);
     /// Stores the provider's decision about a refund.
     SettleRefund {
-        /// The payment.
         payment: PaymentId,
         /// The number of the refund.
         number: u16,
         /// Whether the provider has confirmed it.
         refunded: bool,
-    },
+    } => Key::Refunds(*payment);
     /// Changes the balance of a driver.
     AdjustBalance {
-        /// The driver.
         driver: DriverId,
-        /// The change.
         change: BalanceChange,
         /// Who decides it, and why.
         signature: Signature,
-    },
+    } => Key::Driver(*driver);
     /// Changes how a party is reached.
     ChangeContacts {
         /// The rider or driver.
         party: Party,
-        /// The change.
         change: Box<ContactsChange>,
-    },
+    } => Key::of_party(*party);
     /// Moves cursors of sinks, each only if it is where its sender expects it. The outcome has all
     /// cursors of the partition.
     MoveCursors {
@@ -455,14 +421,14 @@ pub enum Command {
         slot: Slot,
         /// The moves, at most one for each sink.
         moves: Vec<CursorMove>,
-    },
+    } => Key::Cursors(*slot);
     /// Forgets the cursor of a sink.
     RemoveCursor {
         /// The first slot of the partition.
         slot: Slot,
         /// The name of the sink.
         sink: String,
-    },
+    } => Key::Cursors(*slot);
     /// Binds a driver to a trip that their phone has brought back. Belongs to the driver's
     /// partition, and comes before `Restore`.
     Readmit {
@@ -470,9 +436,8 @@ pub enum Command {
         driver: Box<Driver>,
         /// The offer that the driver accepted.
         offer: Box<Offer>,
-        /// The trip.
         trip: TripId,
-    },
+    } => Key::Driver(driver.id);
     /// Takes back a trip from the copy of the driver's phone, or joins both versions. The outcome
     /// is the trip. If the rider has another trip by now, it is cancelled.
     Restore {
@@ -480,7 +445,7 @@ pub enum Command {
         copy: Box<RideCopy>,
         /// The region of this cluster, for the trips that it cancels.
         region: RegionId,
-    },
+    } => Key::Rider(copy.rider.id);
     /// Ends a trip that another region has ended. It has no bill here, because that region charges
     /// it.
     Settle {
@@ -488,40 +453,34 @@ pub enum Command {
         ended: Ended,
         /// The region that ended it.
         region: RegionId,
-    },
+    } => Key::Trip(ended.trip);
     /// Applies a `Readmit` or `Restore` to an empty partition and forgets the result. So a drill
     /// has the work of a real restoration. The outcome is that of the command.
     Rehearse {
-        /// The command.
-        command: Box<Self>,
-    },
+        command: Box<Command>,
+    } => command.subject();
     /// Lets the app ask the rider of a trip whether they are safe. The trip stays as it is.
     AskRider {
-        /// The trip.
         trip: TripId,
         /// Why.
         sign: super::safety::Sign,
-    },
+    } => Key::Trip(*trip);
     /// Records that the rider of a trip has paid, so that the held earnings of its driver move to
     /// the balance. Belongs to the driver's partition, and follows the driver's release.
     Collected {
-        /// The driver.
         driver: DriverId,
-        /// The trip.
         trip: TripId,
-    },
+    } => Key::Driver(*driver);
     /// Removes a trip from the rider's outbox, because the driver's partition has `Collected`.
     CollectedSent {
-        /// The rider.
         rider: RiderId,
-        /// The trip.
         trip: TripId,
-    },
+    } => Key::Rider(*rider);
     /// Makes the refunds and disputes of a paid payment equal to those of the provider.
     CorrectRefunds {
         /// What the cluster had before it asked the provider. The record may be in the archive.
         known: Refunds,
         /// What the provider has.
         returned: Returned,
-    },
+    } => Key::Refunds(known.payment);
 }

@@ -30,13 +30,11 @@ pub enum Duty {
 pub enum Commitment {
     /// The driver has an offer to answer. A timer can free them.
     Offered {
-        /// The offer.
         offer: Offer,
     },
     /// The driver accepted. Only the booking's answer or the end of the trip frees them; no timer
     /// does.
     Accepted {
-        /// The offer.
         offer: Offer,
         /// The idempotency key of the accept request, hashed.
         accept_key: Option<u64>,
@@ -78,7 +76,6 @@ pub struct Driver {
     pub name: String,
     /// The city in which the driver works.
     pub city: CityId,
-    /// The driver's vehicle.
     pub vehicle: Vehicle,
     /// The verification of identity and vehicle. Without one in force, the driver cannot work.
     pub kyc: Option<Kyc>,
@@ -178,23 +175,19 @@ pub struct Aboard {
 /// What the cell index needs of a driver besides their position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DriverAvailability {
-    /// The driver.
     pub driver: DriverId,
     /// Whether the driver can be matched.
     pub status: DriverStatus,
     /// The city in which the driver works.
     pub city: CityId,
-    /// The vehicle type.
     pub kind: VehicleType,
     /// The capabilities of vehicle and driver.
     pub capabilities: Capabilities,
-    /// Free seats.
     pub seats_free: u8,
     /// The version of the driver's record that these values come from. The highest wins.
     pub version: u64,
     /// [`Driver::acceptance_bp`] in whole percent; 100 if the driver has answered no offer yet.
     pub accepts_pct: u8,
-    /// [`Driver::idle_since`].
     pub idle_since: WallMs,
     /// Where the driver is going. `None` if they have no ride. If bookings may count on the driver
     /// there, `seats_free` counts the seats that are free there. The driver's record does not say

@@ -53,7 +53,6 @@ pub enum EventKind {
     BookingCreated,
     /// An offer was made.
     OfferMade {
-        /// The offer.
         offer: OfferId,
         /// The driver who received it.
         driver: DriverId,
@@ -66,7 +65,6 @@ pub enum EventKind {
     },
     /// An offer ended without a trip.
     OfferEnded {
-        /// The offer.
         offer: OfferId,
         /// How the offer ended.
         how: OfferEnd,
@@ -75,7 +73,6 @@ pub enum EventKind {
     BookingAssigned {
         /// The driver whose offer was accepted.
         driver: DriverId,
-        /// The trip.
         trip: TripId,
     },
     /// A booking was cancelled.
@@ -120,7 +117,6 @@ pub enum EventKind {
     },
     /// An offer for a next ride ended before the current ride did.
     NextEnded {
-        /// The offer.
         offer: OfferId,
         /// The offer's booking.
         booking: BookingId,
@@ -129,14 +125,12 @@ pub enum EventKind {
     },
     /// A booking has a driver who comes after their current ride.
     BookingPromised {
-        /// The driver.
         driver: DriverId,
         /// The accepted offer.
         offer: OfferId,
     },
     /// The promised driver does not come, and the search continues.
     PromiseEnded {
-        /// The driver.
         driver: DriverId,
         /// The offer that was promised.
         offer: OfferId,
@@ -158,7 +152,6 @@ pub enum EventKind {
     /// A booking ended an offer that has not become a trip. Each offer of a booking either becomes
     /// a trip or has one such event.
     OfferClosed {
-        /// The offer.
         offer: OfferId,
         /// The driver who had it.
         driver: DriverId,

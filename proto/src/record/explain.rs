@@ -85,7 +85,6 @@ impl Filter {
 /// A driver who was seen but could not be offered the booking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
-    /// The driver.
     pub driver: DriverId,
     /// The first filter that applies.
     pub filter: Filter,
@@ -96,7 +95,6 @@ pub struct Dropped {
 /// A node that owns cells within the radius and was searched.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asked {
-    /// The node.
     pub node: NodeId,
     /// The cells that were searched, as ring keys.
     pub ring_keys: Vec<u64>,
@@ -126,7 +124,6 @@ pub enum Fate {
 /// A driver who could be offered the booking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Considered {
-    /// The driver.
     pub driver: DriverId,
     /// The driver's rank in the search, from 1.
     pub rank: u16,
@@ -170,7 +167,6 @@ pub struct Searched {
 /// What one node recorded about its search for a booking's driver.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explanation {
-    /// The node.
     pub node: NodeId,
     /// The term in which the node led the booking's partition.
     pub term: u64,

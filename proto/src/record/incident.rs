@@ -28,7 +28,6 @@ pub const DETAIL_MAX: usize = 200;
 /// The name of an entry. One name never has two contents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EntryKey {
-    /// The incident.
     pub incident: IncidentId,
     /// [`PHONE`], or a random number that a node has drawn when it started.
     pub source: u64,
@@ -82,7 +81,6 @@ pub enum EntryKind {
     Note {
         /// The agent. `None` for the caller.
         agent: Option<String>,
-        /// The text.
         text: Private,
     },
     /// The caller says that they are safe. An agent must still close the incident.
@@ -96,16 +94,13 @@ pub enum EntryKind {
     Delivery(Delivery),
     /// An agent has taken over the incident.
     Acknowledged {
-        /// The agent.
         agent: String,
         /// The number of taps that the agent has seen.
         taps: u32,
     },
     /// An agent has closed the incident.
     Closed {
-        /// The agent.
         agent: String,
-        /// The reason.
         reason: String,
         /// The number of taps that the agent has seen.
         taps: u32,
@@ -146,13 +141,11 @@ pub struct Raised {
 /// Details of the caller and their trip, as the phone shows them. Texts may be empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Caller {
-    /// The name of the caller.
     pub name: Private,
     /// The phone number of the caller.
     pub phone: Phone,
     /// The name of the other party of the trip.
     pub other_name: Private,
-    /// The id of the trip.
     pub trip: String,
     /// Colour and model of the car.
     pub vehicle: String,
@@ -274,7 +267,6 @@ pub struct Decision {
     pub taps: u32,
     /// When.
     pub at: WallMs,
-    /// The agent.
     pub agent: String,
     /// The reason; may be empty.
     pub reason: String,
@@ -287,7 +279,6 @@ pub struct Numbered<T> {
     pub n: u32,
     /// When, by the phone's clock.
     pub at: WallMs,
-    /// The value.
     pub value: T,
 }
 
@@ -311,7 +302,6 @@ pub struct Incident {
     pub party: Option<Party>,
     /// True if nobody may call the phone.
     pub silent: bool,
-    /// The last tap.
     pub last_tap: Option<Numbered<()>>,
     /// The last time that the caller was safe.
     pub safe: Option<Numbered<()>>,

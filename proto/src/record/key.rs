@@ -13,13 +13,9 @@ use std::fmt;
 /// The key of a stored entity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Key {
-    /// A rider.
     Rider(RiderId),
-    /// A driver.
     Driver(DriverId),
-    /// A booking.
     Booking(BookingId),
-    /// A trip.
     Trip(TripId),
     /// The first answer to a client's idempotency key, stored in the rider's partition.
     RiderAnswer(RiderId, u64),
@@ -35,13 +31,10 @@ pub enum Key {
     OldDriverAnswer(DriverId, u64),
     /// A piece of a trip's trail, and when it arrived. Sorts in order of arrival.
     TripTrail(TripId, WallMs),
-    /// The queue of a zone.
     Queue(ZoneId),
     /// The surge table of a city in one minute since 1970. Sorts by minute, oldest first.
     Market(CityId, u64),
-    /// A payment.
     Payment(PaymentId),
-    /// The refunds of a payment.
     Refunds(PaymentId),
     /// The accounts of a slot.
     Books(Slot),
@@ -73,6 +66,13 @@ impl Key {
             Self::Payment(id) | Self::Refunds(id) => id.slot(),
             Self::Books(slot) | Self::Cursors(slot) => slot,
             Self::Contacts(party) => party.slot(),
+        }
+    }
+    /// Returns the key of a rider or driver.
+    pub const fn of_party(party: Party) -> Self {
+        match party {
+            Party::Rider(id) => Self::Rider(id),
+            Party::Driver(id) => Self::Driver(id),
         }
     }
     /// Returns the key as stored: a kind byte and the id, big-endian, so that byte order is id

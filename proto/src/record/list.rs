@@ -44,11 +44,8 @@ impl From<&BookingState> for BookingPhase {
 /// The kind of the listed records, and their states. No states mean all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Listed {
-    /// Bookings.
     Bookings(Vec<BookingPhase>),
-    /// Trips.
     Trips(Vec<TripState>),
-    /// Drivers.
     Drivers(Vec<DriverStatus>),
     /// Drivers with held earnings.
     Holds,
@@ -76,7 +73,6 @@ pub struct ListQuery {
 /// Rows of one partition, in the order of their ids.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListPage {
-    /// The rows.
     pub rows: Vec<ListRow>,
     /// The lowest id of the next page. `None` if the partition has no more records.
     pub next: Option<u128>,
@@ -85,11 +81,8 @@ pub struct ListPage {
 /// A row of a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ListRow {
-    /// A booking.
     Booking(BookingRow),
-    /// A trip.
     Trip(TripRow),
-    /// A driver.
     Driver(DriverRow),
     /// The held earnings of a driver.
     Holds(HoldsRow),
@@ -100,7 +93,6 @@ pub enum ListRow {
 /// The held earnings of one driver in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldsRow {
-    /// The driver.
     pub driver: DriverId,
     /// The driver's name.
     pub name: String,
@@ -111,11 +103,8 @@ pub struct HoldsRow {
 /// A booking in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BookingRow {
-    /// The booking.
     pub id: BookingId,
-    /// The rider.
     pub rider: RiderId,
-    /// The rider's name.
     pub rider_name: Option<String>,
     /// The state.
     pub phase: BookingPhase,
@@ -129,45 +118,33 @@ pub struct BookingRow {
     pub driver: Option<DriverId>,
     /// The current or last trip.
     pub trip: Option<TripId>,
-    /// The pickup.
     pub pickup: Place,
-    /// The destination.
     pub destination: Place,
 }
 
 /// A trip in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TripRow {
-    /// The trip.
     pub id: TripId,
     /// The booking it serves.
     pub booking: BookingId,
-    /// The rider.
     pub rider: RiderId,
-    /// The rider's name.
     pub rider_name: String,
-    /// The driver.
     pub driver: DriverId,
-    /// The driver's name.
     pub driver_name: String,
-    /// The state.
     pub state: TripState,
     /// When the state last changed.
     pub since: WallMs,
     /// The city of the pickup.
     pub city: CityId,
-    /// The pickup.
     pub pickup: Place,
-    /// The destination.
     pub destination: Place,
 }
 
 /// A driver in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DriverRow {
-    /// The driver.
     pub id: DriverId,
-    /// The name.
     pub name: String,
     /// Whether the driver can be matched.
     pub status: DriverStatus,
@@ -175,7 +152,6 @@ pub struct DriverRow {
     pub since: Option<WallMs>,
     /// The city in which the driver works.
     pub city: CityId,
-    /// The vehicle type.
     pub kind: VehicleType,
     /// The offer that the driver has not answered yet.
     pub offer: Option<OfferId>,

@@ -135,7 +135,6 @@ pub enum CarState {
 /// A car on the map.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MapCar {
-    /// The driver.
     pub driver: DriverId,
     /// The position.
     pub point: Point,
@@ -219,7 +218,6 @@ impl fmt::Debug for MapCars {
 /// A waiting booking on the map. Its id has the time of its creation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapBooking {
-    /// The booking.
     pub booking: BookingId,
     /// Where its rider waits.
     pub pickup: Point,
@@ -241,7 +239,6 @@ pub struct MapCell {
 /// The smallest box around the cars and waiting bookings of one cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapPlace {
-    /// The box.
     pub within: MapBox,
     /// The number of cars and bookings.
     pub count: u32,
@@ -262,7 +259,6 @@ pub struct MapView {
     pub cells: Vec<MapCell>,
     /// Where all cars and bookings of the node are, the fullest places first.
     pub places: Vec<MapPlace>,
-    /// The figures of the node.
     pub figures: Option<NodeFigures>,
 }
 

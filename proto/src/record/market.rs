@@ -9,7 +9,6 @@ pub const ROWS_MAX: usize = 4_096;
 /// The surge table of a city in one minute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Market {
-    /// The city.
     pub city: CityId,
     /// The minute in which the table applies, in minutes since 1970-01-01 UTC.
     pub minute: u64,
@@ -20,7 +19,6 @@ pub struct Market {
 /// Riders and cars of one vehicle type in an area, and the surge there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarketRow {
-    /// The vehicle type.
     pub kind: VehicleType,
     /// The r7 cell.
     pub area: u64,

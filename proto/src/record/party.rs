@@ -9,9 +9,7 @@ use std::fmt;
 /// A rider or a driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Party {
-    /// A rider.
     Rider(RiderId),
-    /// A driver.
     Driver(DriverId),
 }
 

@@ -100,7 +100,6 @@ impl PaymentState {
 /// A payment as stored, in the partition of its payer. A settled payment is in the archive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payment {
-    /// The payment's id.
     pub id: PaymentId,
     /// The rider who pays.
     pub payer: RiderId,
@@ -108,7 +107,6 @@ pub struct Payment {
     pub payee: DriverId,
     /// The total of the bill, tax included.
     pub total_minor: u64,
-    /// The currency.
     pub currency: Currency,
     /// The card of the current attempt. `None` if the rider had none.
     pub card: Option<Card>,
@@ -116,7 +114,6 @@ pub struct Payment {
     pub intent: Option<String>,
     /// The number of the current attempt, from 1.
     pub attempt: u16,
-    /// The state.
     pub state: PaymentState,
     /// When the trip ended.
     pub opened_at: WallMs,
@@ -129,7 +126,6 @@ pub struct Payment {
 /// An unpaid payment, as its payer's record has it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unpaid {
-    /// The payment.
     pub payment: PaymentId,
     /// When the trip ended.
     pub opened_at: WallMs,
@@ -146,7 +142,6 @@ pub enum Charge {
     Failed {
         /// The number of the attempt.
         attempt: u16,
-        /// Why.
         why: Failure,
     },
 }
@@ -166,13 +161,11 @@ pub enum RefundState {
 /// most one refund is under way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refunds {
-    /// The payment.
     pub payment: PaymentId,
     /// When it was paid.
     pub paid_at: WallMs,
     /// The amount that was paid.
     pub paid_minor: u64,
-    /// The currency.
     pub currency: Currency,
     /// The sum of the confirmed refunds.
     pub refunded_minor: u64,
@@ -199,11 +192,9 @@ pub struct Returned {
 /// when the fare is collected and there is no doubt, or when staff release them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {
-    /// The trip.
     pub trip: TripId,
     /// The driver's part of the fare.
     pub minor: u64,
-    /// The currency.
     pub currency: Currency,
     /// Whether the rider has paid.
     pub is_collected: bool,
@@ -260,7 +251,6 @@ impl Account {
 /// sums of a currency are 0 together.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Books {
-    /// The sums.
     pub sums: BTreeMap<(Account, Currency), i64>,
 }
 
@@ -288,7 +278,6 @@ pub struct Adjustment {
     pub kind: AdjustmentKind,
     /// The amount.
     pub minor: u64,
-    /// The currency.
     pub currency: Currency,
 }
 
@@ -337,7 +326,6 @@ pub struct PastAdjustment {
 pub struct DayTotal {
     /// The number of the day among those that were requested, from 0.
     pub day: u16,
-    /// The currency.
     pub currency: Currency,
     /// The number of rides and cancellations with a bill.
     pub rides: u32,

@@ -26,7 +26,6 @@ pub enum MatchedField {
     Phone,
     /// The number plate.
     Plate,
-    /// The name.
     Name,
 }
 
@@ -35,7 +34,6 @@ pub enum MatchedField {
 pub struct FoundPerson {
     /// What matched.
     pub matched: MatchedField,
-    /// The name.
     pub name: String,
     /// The rider or driver.
     pub person: Party,

@@ -11,7 +11,6 @@ pub const QUEUE_MAX: usize = 1_024;
 /// A driver's place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueuePlace {
-    /// The driver.
     pub driver: DriverId,
     /// When the driver took the place, by the partition's clock: on arrival, or when moved to the
     /// tail.
@@ -24,7 +23,6 @@ pub struct QueuePlace {
 /// The queue of a zone as stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Queue {
-    /// The zone.
     pub zone: ZoneId,
     /// The places in order, each driver once, at most [`QUEUE_MAX`].
     pub places: Vec<QueuePlace>,
@@ -51,7 +49,6 @@ pub enum QueueStep {
     /// The driver's total number of refused offers. After `limit` refusals at one place, the driver
     /// moves to the tail, and the count starts again.
     Refused {
-        /// The driver.
         driver: DriverId,
         /// The total from the driver's record.
         refused: u32,

@@ -42,9 +42,7 @@ pub struct Rider {
 /// A rider's last completed trip, and who has rated it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastTrip {
-    /// The trip.
     pub trip: TripId,
-    /// Its driver.
     pub driver: DriverId,
     /// Whether the rider has rated the driver.
     pub rated_by_rider: bool,
@@ -57,7 +55,6 @@ pub struct LastTrip {
 pub struct OwedRating {
     /// The rated trip.
     pub trip: TripId,
-    /// Its driver.
     pub driver: DriverId,
     /// 1 to 5 stars.
     pub stars: u8,

@@ -15,7 +15,6 @@ pub const DEAD_LETTERS_MAX: usize = 16;
 /// The cursors of a partition's sinks, by name of the sink, at most [`SINKS_MAX`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursors {
-    /// The cursors.
     pub sinks: BTreeMap<String, SinkCursor>,
 }
 

@@ -65,15 +65,12 @@ pub struct Transition {
 /// A past trip in the history of its driver, stored in the driver's partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastTrip {
-    /// The trip.
     pub trip: TripId,
     /// The booking it served.
     pub booking: BookingId,
     /// The final state.
     pub ended: TripState,
-    /// The pickup.
     pub pickup: Point,
-    /// The destination.
     pub destination: Point,
     /// When the driver was released from the trip, by the clock of the driver's partition.
     pub at: WallMs,
@@ -100,7 +97,6 @@ pub struct Earned {
 /// How a trip ended, as sent to its driver's partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ended {
-    /// The trip.
     pub trip: TripId,
     /// The final state.
     pub state: TripState,
@@ -123,18 +119,15 @@ pub struct StartCode {
 /// The driver and their vehicle, as they were when the driver accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DriverCard {
-    /// The driver's name.
     pub name: String,
     /// The driver's phone number.
     pub phone: Option<Phone>,
-    /// The driver's vehicle.
     pub vehicle: Vehicle,
 }
 
 /// The rider, as they were when a driver was found. All but the name follows later changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RiderCard {
-    /// The rider's name.
     pub name: String,
     /// The rider's phone number.
     pub phone: Option<Phone>,
@@ -145,19 +138,14 @@ pub struct RiderCard {
 /// A trip as stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trip {
-    /// The trip's id.
     pub id: TripId,
     /// The booking it serves.
     pub booking: BookingId,
     /// The offer it came from.
     pub offer: OfferId,
-    /// The rider.
     pub rider: RiderId,
-    /// The driver.
     pub driver: DriverId,
-    /// The pickup.
     pub pickup: Place,
-    /// The destination.
     pub destination: Place,
     /// The current state.
     pub state: TripState,

@@ -144,11 +144,9 @@ impl Capabilities {
 /// The vehicle of a driver.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vehicle {
-    /// The vehicle type.
     pub kind: VehicleType,
     /// Seats for riders.
     pub seats: u8,
-    /// The capabilities.
     pub capabilities: Capabilities,
     /// The number plate.
     pub plate: String,

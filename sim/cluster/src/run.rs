@@ -27,7 +27,8 @@ use serde::{Deserialize, Serialize};
 use sim_harness::checker::{self, Violation, judge};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError};
+use std::sync::{Arc, Once, OnceLock};
+use parking_lot::Mutex;
 use std::time::{Duration, SystemTime};
 use tracing_subscriber::layer::SubscriberExt;
 
@@ -132,7 +133,6 @@ impl Job {
 pub struct Run {
     /// The log of the run.
     pub trace: Trace,
-    /// The plan of the run.
     pub plan: Schedule,
     /// Answers that asked clients for a retry, with their times.
     pub told_to: Vec<(Duration, String)>,
@@ -191,7 +191,7 @@ static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// Runs one job. A panic counts as a broken law.
 pub fn run(job: &Job) -> Run {
-    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = ONE_AT_A_TIME.lock();
     // The first run in a process creates some state that later runs share, such as ractor's tables
     // with their hash keys. A run that does not count creates it here, or the first run would
     // differ from all others. Nodes with a dispatch centre create more of it.
@@ -449,7 +449,7 @@ pub fn visit_with_crashes(
     off: fn(Duration) -> Option<usize>,
     visitor: impl FnOnce() -> Pin<Box<dyn Future<Output = turmoil::Result>>> + Send + 'static,
 ) -> Duration {
-    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = ONE_AT_A_TIME.lock();
     let thread = std::thread::spawn(move || {
         begin(seed);
         let mut sim = network(seed, longest);

@@ -16,26 +16,21 @@
 use actors::booking::reassign::former;
 use actors::fault::Faults;
 use actors::machine::{Machine, system};
-use actors::policy::Policy;
 use proto::machine::{Level, StateMachine};
 use proto::record::attempt::ATTEMPTS_MAX;
-use proto::record::booking::Terms;
-use proto::record::booking::{Need, OfferState};
-use proto::record::command::{CodeRule, Command, Entity, OfferFate, Outcome, TripStep};
-use proto::record::driver::Kyc;
-use proto::record::payment::PaymentTerms;
-use proto::record::trip::{DriverCard, Ended, Ending};
-use proto::record::vehicle::{Capabilities, Vehicle, VehicleType};
+use proto::record::booking::OfferState;
+use proto::record::command::{Command, Entity, OfferFate, Outcome, TripStep};
+use proto::record::trip::{Ended, Ending};
 use proto::record::{
-    Actor, Attempt, AttemptStatus, Booking, BookingState, CityId, Commitment, Driver, Key, Offer,
-    Place, Profile, Trip, TripState,
+    Actor, Attempt, AttemptStatus, Booking, BookingState, Commitment, Driver, Key, Offer, Trip,
+    TripState,
 };
 use proto::{
-    BookingId, Code, DriverId, NodeId, OfferId, Point, RegionId, RiderId, Slot, TripId, WallMs,
-    codec,
+    BookingId, Code, DriverId, NodeId, OfferId, RegionId, RiderId, Slot, TripId, WallMs, codec,
 };
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
+use samples::{assign, register_driver, register_rider, release, step_trip_with};
 use std::collections::{BTreeMap, BTreeSet};
 
 const BOOKINGS: u64 = 3;
@@ -90,27 +85,11 @@ impl World {
         };
         for n in 0..BOOKINGS {
             let name = format!("rider {n}");
-            world.deliver(
-                To::Rider,
-                Command::RegisterRider {
-                    rider: rider(n),
-                    external_id: None,
-                    name,
-                    profile: Profile::default(),
-                },
-            );
+            world.deliver(To::Rider, register_rider(samples::rider(rider(n), &name)));
             world.deliver(To::Rider, create(n));
         }
         for n in 0..DRIVERS {
-            let register = Command::RegisterDriver {
-                driver: driver(n),
-                external_id: None,
-                name: format!("driver {n}"),
-                city: CityId(1),
-                vehicle: vehicle(VehicleType::Sedan),
-                kyc: Some(Kyc { until: WallMs(u64::MAX), by: "test".into() }),
-                profile: Profile::default(),
-            };
+            let register = register_driver(samples::driver(driver(n), &format!("driver {n}")));
             world.deliver(To::Driver, register);
             world.deliver(To::Driver, Command::SetDuty { driver: driver(n), online: true });
         }
@@ -135,18 +114,14 @@ impl World {
                     known.id == *offer && matches!(state, OfferState::Lapsed { .. })
                 };
                 if booking.offers.iter().any(lapsed) {
-                    let driver = *driver;
-                    let offer = *offer;
-                    self.sent.push((To::Driver, Command::Release { driver, offer, ended: None }));
+                    self.sent.push((To::Driver, release(*driver, *offer, None)));
                 }
             }
             (
                 Command::Promise { offer, driver, .. },
                 Err(Code::OfferTaken | Code::OfferExpired),
             ) => {
-                let driver = *driver;
-                let offer = *offer;
-                self.sent.push((To::Driver, Command::Release { driver, offer, ended: None }));
+                self.sent.push((To::Driver, release(*driver, *offer, None)));
             }
             (Command::EndPromise { offer, .. }, Ok(Entity::Booking(booking))) => {
                 let made = booking.offers.iter().find(|(known, _)| known.id == *offer);
@@ -162,7 +137,7 @@ impl World {
                     self.sent.push((To::Driver, Command::Confirm { driver, offer, trip: trip.id }));
                 }
                 Err(Code::OfferTaken | Code::OfferExpired) => {
-                    self.sent.push((To::Driver, Command::Release { driver, offer, ended: None }));
+                    self.sent.push((To::Driver, release(driver, offer, None)));
                 }
                 _ => {}
             }
@@ -224,7 +199,7 @@ impl World {
                     }
                     OfferState::Cancelled | OfferState::Lapsed { .. } => {
                         let Offer { id, driver, .. } = offer;
-                        all.push((To::Driver, Command::Release { driver, offer: id, ended: None }));
+                        all.push((To::Driver, release(driver, id, None)));
                     }
                     OfferState::Accepted
                     | OfferState::Declined
@@ -267,10 +242,8 @@ impl World {
                 }
                 Some(Commitment::Accepted { offer, .. }) => {
                     let trip = TripId::mint(Slot(1), WallMs(1), self.rng.random());
-                    let booking = offer.booking;
-                    let offer = offer.id;
-                    all.push((To::Rider, assign(booking, offer, driver, trip)));
-                    all.push((To::Driver, Command::ExpireHold { driver, offer }));
+                    all.push((To::Rider, assign(&offer, trip)));
+                    all.push((To::Driver, Command::ExpireHold { driver, offer: offer.id }));
                 }
                 None => {}
             }
@@ -281,30 +254,13 @@ impl World {
                 1 => TripStep::End(Ending::default()),
                 _ => TripStep::Cancel { reason: String::new() },
             };
-            let id = trip.id;
-            let by = Actor::Driver;
-            let driver = Some(trip.driver);
             // If a driver cancels, the booking continues as a new one.
             let rebook = Some(booking(1_000 + self.rng.random_range(0..1_000_000)));
-            let rider = None;
-            all.push((
-                To::Rider,
-                Command::StepTrip {
-                    trip: id,
-                    step,
-                    by,
-                    driver,
-                    rider,
-                    rebook,
-                    region: RegionId::FIRST,
-                    car: None,
-                },
-            ));
+            let step = step_trip_with(trip.id, trip.driver, step, rebook, RegionId::FIRST);
+            all.push((To::Rider, step));
             if trip.release_due {
-                let driver = trip.driver;
-                let offer = trip.offer;
                 let ended = Some(Ended { trip: trip.id, state: trip.state, earned: None });
-                all.push((To::Driver, Command::Release { driver, offer, ended }));
+                all.push((To::Driver, release(trip.driver, trip.offer, ended)));
             }
         }
         for n in 0..BOOKINGS {
@@ -409,63 +365,15 @@ impl World {
 }
 
 fn create(n: u64) -> Command {
-    let point = Point::from_e7(0, 0).unwrap();
-    let place = Place { point, address: String::new() };
-    Command::CreateBooking {
-        booking: booking(n),
-        rider: rider(n % BOOKINGS),
-        pickup: place.clone(),
-        destination: place,
-        payment_method: String::new(),
-        terms: Ok(Terms {
-            need: Need::seat(VehicleType::Sedan),
-            quote: Policy::default().quote(point, point),
-            tier: 0,
-            payment: PaymentTerms::default(),
-        }),
-    }
-}
-
-fn vehicle(kind: VehicleType) -> Vehicle {
-    Vehicle {
-        kind,
-        seats: 4,
-        capabilities: Capabilities(0),
-        plate: String::new(),
-        make: String::new(),
-        model: String::new(),
-        color: String::new(),
-    }
-}
-
-fn assign(booking: BookingId, offer: OfferId, driver: DriverId, trip: TripId) -> Command {
-    let name = String::new();
-    let phone = None;
-    let kind = VehicleType::Sedan;
-    let card = DriverCard { name, phone, vehicle: vehicle(kind) };
-    Command::Assign { booking, offer, driver, trip, card, code: CodeRule::None, top_speed_kmh: 0 }
+    samples::create_booking(booking(n), rider(n % BOOKINGS), samples::terms())
 }
 
 /// The offer of this booking to this driver in this attempt. It always has the same id.
 fn offer(booking: BookingId, driver: DriverId, attempt: u16) -> Offer {
     let name = format!("{booking} {driver} {attempt}");
     let number = proto::slot::frozen_hash(name.as_bytes());
-    let point = Point::from_e7(0, 0).unwrap();
-    Offer {
-        id: OfferId::mint(Slot(1), WallMs(1), number),
-        booking,
-        driver,
-        attempt,
-        rank: 1,
-        distance_m: 1,
-        eta_s: 1,
-        cost_ms: 1,
-        pickup: point,
-        destination: point,
-        created_at: WallMs(0),
-        ttl_ms: 1,
-        shown_ms: 1,
-    }
+    let id = OfferId::mint(Slot(1), WallMs(1), number);
+    Offer { attempt, created_at: WallMs(0), ..samples::offer(id, booking, driver) }
 }
 
 /// The attempt of an offer, as one of three leaders records it.

@@ -1,13 +1,12 @@
-//! `hansom bench ingest`, `nearby`, `live`, `rides` and `incidents`: put load on real node
-//! processes through their public listeners. All benchmarks share the medians of several runs, a
-//! table, JSON, a plot, and the description of the machine.
+//! `hansom bench ingest`, `nearby` and `rides`: put load on real node processes through their
+//! public listeners. All benchmarks share the medians of several runs, a table, JSON, a plot, and
+//! the description of the machine.
 //!
 //! The load generators are cheap on purpose, because they share the machine with the nodes. Bytes
 //! are written by hand (`edge` and `line`), one loop (`converse`) serves every protocol, and moving
 //! a car (`traffic`) only takes additions.
 //!
-//! * [`mod@ingest`], [`mod@nearby`], [`mod@live`], [`mod@rides`], [`mod@incidents`]: the
-//!   benchmarks. [`output`]: their results.
+//! * [`mod@ingest`], [`mod@nearby`], [`mod@rides`]: the benchmarks. [`output`]: their results.
 //! * `stage`: nodes with registered drivers. `load`, `converse`: connections under load.
 //! * `verify`: checks that every driver is found at their last position. `redis`, `line`, `helper`:
 //!   the servers for comparison.
@@ -16,10 +15,8 @@
 mod converse;
 mod edge;
 mod helper;
-pub mod incidents;
 pub mod ingest;
 mod line;
-pub mod live;
 mod load;
 pub mod machine;
 mod median;
@@ -94,32 +91,12 @@ pub async fn nearby(
     measured.show(&output, nearby::Report::table)
 }
 
-/// Measures what an open live map costs, and prints the result.
-pub async fn live(
-    args: live::LiveArgs,
-    output: output::Output,
-    clock: Arc<dyn Clock>,
-) -> Result<(), BenchError> {
-    let measured = unless_stopped(live::run(&args, output.runs, clock)).await?;
-    measured.show(&output, live::Report::table)
-}
-
 /// Measures how many rides a second a cluster completes, and whether it recovers. Prints the
 /// result.
 pub async fn rides(args: rides::RidesArgs, clock: Arc<dyn Clock>) -> Result<(), BenchError> {
     let measured = unless_stopped(Box::pin(rides::run(&args, clock))).await?;
     let output = output::Output { runs: args.runs, json: args.json, plot: args.plot };
     measured.show(&output, rides::Report::table)
-}
-
-/// Measures whether emergencies slow down ride requests, and prints the result.
-pub async fn incidents(
-    args: incidents::IncidentsArgs,
-    clock: Arc<dyn Clock>,
-) -> Result<(), BenchError> {
-    let measured = unless_stopped(incidents::run(&args, clock)).await?;
-    let output = output::Output { runs: args.runs, json: args.json, plot: None };
-    measured.show(&output, incidents::Report::table)
 }
 
 /// Runs a benchmark until it is done, or until ctrl-c or SIGTERM. Its nodes end with it.

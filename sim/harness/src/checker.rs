@@ -88,7 +88,6 @@ pub enum Violation {
         second: TripId,
         /// Start of the overlap, in milliseconds of the evidence's clock.
         from_ms: u64,
-        /// The evidence.
         evidence: Evidence,
     },
     /// Law 3: a booking had two drivers.
@@ -100,7 +99,6 @@ pub enum Violation {
         first: String,
         /// The second driver, with the trip.
         second: String,
-        /// The evidence.
         evidence: Evidence,
     },
     /// Law 4: a booking did not end.
@@ -119,7 +117,6 @@ pub enum Violation {
     },
     /// Law 5: an answer showed an older state than an earlier answer.
     WentBack {
-        /// The record.
         record: String,
         /// The state in the earlier answer.
         first: String,
@@ -160,12 +157,10 @@ pub enum Violation {
     },
     /// The cluster could not show a record for a minute.
     Unreadable {
-        /// The record.
         record: String,
     },
     /// A law of payments.
     Payment {
-        /// The law.
         rule: PaymentLaw,
         /// The evidence.
         what: String,
@@ -187,14 +182,12 @@ pub enum Violation {
     },
     /// A law of emergencies.
     Incident {
-        /// The law.
         rule: IncidentLaw,
         /// The evidence.
         what: String,
     },
     /// A law of the copies on drivers' phones.
     Phone {
-        /// The law.
         rule: PhoneLaw,
         /// The evidence.
         what: String,

@@ -19,7 +19,6 @@ use std::collections::BTreeMap;
 pub struct Request {
     /// When the rider books.
     pub at: CityMs,
-    /// The pickup.
     pub pickup: Point,
     /// The destination.
     pub dropoff: Point,

@@ -83,7 +83,8 @@ pub async fn run(
     let stays = settings.stays;
     let page = match settings.page {
         Some(at) => {
-            let page = Page::open(at, check, Timeline::new(Arc::clone(&clock))).await?;
+            let timeline = Timeline::new(Arc::clone(&clock));
+            let page = Page::open(at, check, settings.console_dir.clone(), timeline).await?;
             say(&page.url());
             Some(page)
         }
@@ -145,6 +146,8 @@ pub(crate) struct Settings {
     pub(crate) json: Option<PathBuf>,
     /// Where the page is served. `None` for no page.
     pub(crate) page: Option<PageAddress>,
+    /// The directory of the console's files. `None` for those in the nodes' binary.
+    pub(crate) console_dir: Option<PathBuf>,
     /// Whether the nodes and the page stay after the report.
     pub(crate) stays: bool,
     pub(crate) program: PathBuf,
@@ -187,7 +190,7 @@ impl Finished {
 /// node is down. The default of a minute is right where an operator may only have unplugged a node.
 const REPLACE_AFTER_MS: u64 = 7_000;
 /// The name of the nodes' file of sinks, in the directory of a run.
-pub(crate) const SINKS_FILE: &str = "sinks.json";
+const SINKS_FILE: &str = "sinks.json";
 /// How long nodes may take to become ready, in wall time.
 pub(crate) const READY_WITHIN_S: u64 = 30;
 

@@ -22,7 +22,8 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -80,13 +81,9 @@ impl Bus {
         json!([sink]).to_string()
     }
 
-    fn received(&self) -> MutexGuard<'_, Received> {
-        self.received.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns when each event happened that has arrived, in milliseconds since 1970.
     pub(crate) fn times(&self) -> BTreeMap<EventId, f64> {
-        let received = self.received();
+        let received = self.received.lock();
         let time = |taken: &Taken| (taken.event.event_id, taken.at_ms as f64 - taken.after_ms);
         received.taken.iter().map(time).collect()
     }
@@ -97,7 +94,7 @@ impl Bus {
         let mut next = 0;
         loop {
             let new: Vec<Event> = {
-                let received = self.received();
+                let received = self.received.lock();
                 let new = received.taken.iter().skip(next).map(|taken| taken.event.clone());
                 let first = new.filter(|event| shown.insert(event.event_type.clone())).collect();
                 next = received.taken.len();
@@ -114,12 +111,12 @@ impl Bus {
     pub(crate) async fn finish(&self, at_end: &AtEnd) -> (EventFigures, Vec<Violation>) {
         let rounds = LAST_WITHIN.as_millis() / EVERY.as_millis();
         for _ in 0..rounds {
-            if judge_events(&self.received(), at_end).is_empty() {
+            if judge_events(&self.received.lock(), at_end).is_empty() {
                 break;
             }
             sleep(EVERY).await;
         }
-        let received = self.received();
+        let received = self.received.lock();
         (EventFigures::of(&received), judge_events(&received, at_end))
     }
 }
@@ -140,6 +137,6 @@ async fn read(
         }
         *last = sequence;
         let event: Event = serde_json::from_slice(&body)?;
-        to.lock().unwrap_or_else(PoisonError::into_inner).take(event, clock.wall().0);
+        to.lock().take(event, clock.wall().0);
     }
 }

@@ -10,7 +10,8 @@ use proto::units::{Clock, MonoMs};
 use proto::{BookingId, DriverId, IncidentId, OfferId, PaymentId, RiderId, TripId};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// A step of a trip that its driver requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -43,7 +44,6 @@ const LAPSES_MAX: u64 = 1;
 /// An answer that showed the state of a record: to a read, or to a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Shown {
-    /// The record.
     pub record: String,
     /// When the request was first sent, in milliseconds of the run.
     pub asked_ms: u64,
@@ -164,7 +164,6 @@ pub enum What {
         /// The driver.
         #[serde(serialize_with = "as_text")]
         driver: DriverId,
-        /// The step.
         step: Step,
     },
     /// A step of a trip was acknowledged.
@@ -175,7 +174,6 @@ pub enum What {
         /// The driver.
         #[serde(serialize_with = "as_text")]
         driver: DriverId,
-        /// The step.
         step: Step,
     },
     /// An answer showed the state of a record.
@@ -204,7 +202,6 @@ pub enum What {
         /// The surge of the booking, in basis points.
         surge_bp: u32,
     },
-    /// A payment.
     Payment(PaymentSeen),
     /// An emergency.
     Incident(IncidentSeen),
@@ -415,7 +412,7 @@ impl History {
         if !self.keeps {
             return;
         }
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         // Read under the lock, so that times never fall.
         let at_ms = self.now_ms();
         seen.push(Seen { at_ms, what });
@@ -428,7 +425,7 @@ impl History {
 
     /// Returns the observations after the first `known` ones.
     pub fn after(&self, known: usize) -> Vec<Seen> {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = self.seen.lock();
         seen.get(known..).unwrap_or_default().to_vec()
     }
 }
@@ -468,11 +465,8 @@ pub struct AtEnd {
 /// A booking at the end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BookingAtEnd {
-    /// Its status.
     pub status: BookingStatus,
-    /// Its driver.
     pub driver: Option<DriverId>,
-    /// Its trip.
     pub trip: Option<TripId>,
     /// How often it changed to a better driver before the pickup.
     pub changes: u64,
@@ -499,11 +493,8 @@ impl From<&Booking> for BookingAtEnd {
 /// A trip at the end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TripAtEnd {
-    /// Its booking.
     pub booking: BookingId,
-    /// Its driver.
     pub driver: DriverId,
-    /// Its status.
     pub status: TripStatus,
     /// Its states in order, each with the time of the cluster's clocks in milliseconds since 1970.
     pub path: Vec<(TripStatus, u64)>,

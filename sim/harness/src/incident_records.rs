@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// An incident, as one node shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IncidentAtEnd {
-    /// Its state.
     pub state: IncidentState,
     /// The number of taps.
     pub taps: u32,
@@ -31,7 +30,6 @@ impl IncidentAtEnd {
 /// An emergency that the dispatch centre has taken over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AlarmLine {
-    /// The incident.
     pub incident: IncidentId,
     /// The number of taps that support had closed before.
     pub round: u32,

@@ -16,7 +16,6 @@ mod support;
 
 pub use agent::{Act, Agent, Outcome};
 pub use caller::{CALLER_PHONE, Caller, CallerPlan, SosAnswer, Step};
-pub(crate) use readback::read_nodes;
 
 use crate::centre::{Alarm, CentreServer};
 use crate::city::synthetic::middles;
@@ -29,10 +28,12 @@ use proto::client::BuildError;
 use proto::units::{Clock, MonoMs, Point};
 use proto::{IncidentId, TripId};
 use reach::ReachWatch;
+use readback::read_nodes;
 use rides::{Rides, spy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use support::Support;
 use tokio::sync::watch;
@@ -100,7 +101,7 @@ impl Emergencies {
             never = self.support.work() => match never {},
             never = self.reach.watch() => match never {},
         }
-        let mut finished = self.finished.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut finished = self.finished.lock();
         *finished = Some(self.clock.mono());
     }
 
@@ -168,7 +169,7 @@ impl Emergencies {
 
     /// Reads everything back, after all faults have ended. `names` has the nodes' names by seat.
     pub(crate) async fn records(&self, names: Vec<String>) -> IncidentsAtEnd {
-        let finished = *self.finished.lock().unwrap_or_else(PoisonError::into_inner);
+        let finished = *self.finished.lock();
         let gone_ms = finished.map_or(0, |at| self.clock.mono().since(at));
         sleep(Duration::from_millis(MERGED_WITHIN_MS.saturating_sub(gone_ms))).await;
         let incidents = tapped(&self.history.read());

@@ -26,8 +26,6 @@ pub mod clients;
 pub mod demo;
 pub mod event_records;
 mod events;
-#[cfg(test)]
-mod fake;
 pub mod history;
 mod http_server;
 pub mod incident_records;
@@ -41,3 +39,4 @@ pub mod report;
 mod rounding;
 mod scheduler_delay;
 pub mod stats;
+mod svg;

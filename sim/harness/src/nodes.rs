@@ -3,6 +3,6 @@
 pub(super) mod flags;
 pub mod metrics;
 pub mod partitions;
-pub(super) mod ports;
+pub mod ports;
 pub mod process;
 pub mod takeover;

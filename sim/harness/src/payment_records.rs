@@ -47,9 +47,7 @@ pub struct RefundLine {
 /// Everything that the provider has charged and refunded.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Statement {
-    /// The charges.
     pub charges: Vec<ChargeLine>,
-    /// The refunds.
     pub refunds: Vec<RefundLine>,
     /// The refunds that have failed after they had succeeded.
     pub failed_refunds: Vec<RefundLine>,

@@ -120,7 +120,6 @@ pub struct CityRides {
     pub rides: usize,
     /// The sum of their bills, tax included, in minor units of the currency.
     pub total_minor: u64,
-    /// The currency.
     pub currency: String,
 }
 
@@ -232,7 +231,6 @@ pub struct Sources<'a> {
     pub harm: Harm,
     /// How riders and drivers behaved.
     pub habits: Habits,
-    /// The clients' counters.
     pub tally: &'a ClientCounters,
     /// What the clients observed.
     pub seen: &'a [Seen],
@@ -405,5 +403,17 @@ fn traffic(tally: &ClientCounters) -> Traffic {
         pings: tally.pings.get(),
         sockets_lost: tally.sockets_lost.get(),
         late_ms: tally.late_ms.get(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_holds_are_counted_for_each_assignment() {
+        let of = |text: &str| Nodes::of(&Counters::parse(text)).refused_per_assignment();
+        assert_eq!(of("hansom_holds_refused_total 3\nhansom_assignments_total 30\n"), Some(0.1));
+        assert_eq!(of("hansom_holds_refused_total 3\nhansom_assignments_total 0\n"), None);
     }
 }

@@ -4,7 +4,8 @@
 
 use crate::stats::Spread;
 use proto::units::Clock;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -31,7 +32,7 @@ impl SchedulerDelay {
                 let before = clock.mono();
                 tokio::time::sleep(Duration::from_millis(NAP_MS)).await;
                 let late = clock.mono().since(before).saturating_sub(NAP_MS);
-                notes.lock().unwrap_or_else(PoisonError::into_inner).push(late as f64);
+                notes.lock().push(late as f64);
             }
         });
         Self { late_ms, _watch: watch }
@@ -39,6 +40,6 @@ impl SchedulerDelay {
 
     /// Returns the distribution of all delays so far.
     pub(crate) fn so_far(&self) -> Spread {
-        Spread::of(self.late_ms.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        Spread::of(self.late_ms.lock().clone())
     }
 }

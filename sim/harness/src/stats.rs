@@ -7,7 +7,6 @@ use serde::Serialize;
 pub struct Spread {
     /// Number of values.
     pub n: usize,
-    /// Mean.
     pub mean: f64,
     /// Median.
     pub p50: f64,

@@ -13,7 +13,7 @@ use proto::units::Clock;
 use roads::Matrix;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The first seed for tuning, far from the seeds that are compared.
@@ -271,14 +271,14 @@ pub fn runs(
                     let Draw { requests, stands, draws } = &draws[which];
                     let city = (roads, requests.as_slice(), stands.as_slice());
                     let score = contender.run(city, terms, *draws, clock);
-                    scores.lock().unwrap_or_else(std::sync::PoisonError::into_inner)[who][which] =
+                    scores.lock()[who][which] =
                         score;
                     bar.inc(1);
                 }
             });
         }
     });
-    scores.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner)
+    scores.into_inner()
 }
 
 /// Returns the number of threads for long work.

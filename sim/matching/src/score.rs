@@ -144,7 +144,6 @@ fn gini(mut values: Vec<u64>) -> f64 {
 /// A mean of paired differences, with half the width of its 95 % confidence interval.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Difference {
-    /// The mean.
     pub mean: f64,
     /// Half the width of the 95 % confidence interval; `None` for fewer than two pairs.
     pub half: Option<f64>,

@@ -88,7 +88,6 @@ impl fmt::Display for Rule {
 /// A rule, and how riders react to it.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Surge {
-    /// The rule.
     pub rule: Rule,
     /// By how many percent bookings fall if the price rises by one percent.
     pub elasticity: f64,
@@ -142,7 +141,6 @@ pub struct Prices {
 /// The cars that a table counts, as the junctions where they are or will be.
 #[derive(Debug, Clone, Default)]
 pub struct Cars {
-    /// Free cars.
     pub free: Vec<u32>,
     /// Cars whose ride ends within [`SOON_MS`].
     pub soon: Vec<u32>,

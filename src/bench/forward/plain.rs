@@ -3,7 +3,7 @@
 use super::{ANSWER_BYTES, ForwardError, REQUEST_BYTES};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
-use proto::codec;
+use proto::codec::plain;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io;
@@ -39,14 +39,14 @@ struct Through;
 impl<T: Serialize> Serializer<T> for Through {
     type Error = io::Error;
     fn serialize(self: Pin<&mut Self>, item: &T) -> Result<Bytes, io::Error> {
-        Ok(codec::encode(item).into())
+        Ok(plain::encode(item).into())
     }
 }
 
 impl<T: DeserializeOwned> Deserializer<T> for Through {
     type Error = io::Error;
     fn deserialize(self: Pin<&mut Self>, frame: &BytesMut) -> Result<T, io::Error> {
-        codec::decode(frame).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+        plain::decode(frame).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     }
 }
 

@@ -15,11 +15,12 @@ use node::peer::handshake::Identity;
 use node::peer::pool::Pool;
 use node::peer::service;
 use node::random::SeededRandom;
-use node::router::{Local, NodeRouter};
+use node::router::{Actors, NodeRouter, Service};
 use proto::code::Refusal;
 use proto::envelope::Subject;
 use proto::record::Ban;
-use proto::record::ask::{Ask as _, BanRider, Request};
+use proto::record::ask::{ActorRequest, Ask as _, Submit};
+use proto::record::command::Command;
 use proto::record::cell::Crowd;
 use proto::slot::SlotMap;
 use proto::units::Clock;
@@ -73,7 +74,7 @@ pub(super) async fn start(clock: Arc<SystemClock>) -> Result<Two, ForwardError> 
         let membership = Membership::fixed(view(me, &members));
         let router = NodeRouter::new(membership, pool, clock, Arc::new(Metrics::default()));
         router.place(Partitions::new(SlotMap::even(2), Arc::new(Leaders)));
-        router.attach(Arc::new(Constant));
+        router.services().actors.attach(Arc::new(Constant));
         Ok((router, identity, mint))
     };
     let (second, identity, mint) = node(NodeId(2))?;
@@ -100,13 +101,14 @@ pub(super) async fn start(clock: Arc<SystemClock>) -> Result<Two, ForwardError> 
 
 /// Sends a request about a rider to the first node. Returns true if there was an answer.
 pub(super) async fn ask(router: Arc<NodeRouter>, rider: RiderId) -> bool {
-    router.send(request(rider), context()).await.is_ok_and(|answer| answer.len() == ANSWER_BYTES)
+    router.send(request(rider).wrap(), context()).await.is_ok_and(|answer| answer.len() == ANSWER_BYTES)
 }
 
 /// Returns a request of the size of a booking.
-fn request(rider: RiderId) -> Request {
+fn request(rider: RiderId) -> Submit {
     let reason = "a reason that fills the request ".repeat(REQUEST_BYTES / 32);
-    BanRider { rider, ban: Some(Ban { until: WallMs(0), reason }), idempotency: None }.wrap()
+    let ban = Some(Ban { until: WallMs(0), reason });
+    Submit { command: Box::new(Command::BanRider { rider, ban }), idempotency: None }
 }
 
 fn context() -> Context {
@@ -120,10 +122,13 @@ fn view(me: NodeId, members: &[(NodeId, SocketAddr)]) -> View {
 /// Answers every request with the same bytes.
 struct Constant;
 
-impl Local for Constant {
-    fn serve(&self, _: Request, _: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+impl Service<ActorRequest> for Constant {
+    fn serve(&self, _: ActorRequest, _: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
         Box::pin(async { Ok(vec![7; ANSWER_BYTES]) })
     }
+}
+
+impl Actors for Constant {
     fn nearby(&self, _: NearbyQuery) -> BoxFuture<'_, NearbyResult> {
         Box::pin(async {
             let candidates = Vec::new();
@@ -209,8 +214,7 @@ mod tests {
     async fn one_is_served_at_home_and_the_other_is_forwarded() {
         let two = start(Arc::new(SystemClock::new())).await.unwrap();
         for (rider, hops) in [(two.at_home, 0), (two.elsewhere, 1)] {
-            let Request::BanRider(asked) = request(rider) else { panic!("another request") };
-            assert_eq!(two.router.served(asked, context()).await.hops, hops);
+            assert_eq!(two.router.served(request(rider), context()).await.hops, hops);
             assert!(ask(Arc::clone(&two.router), rider).await);
         }
     }

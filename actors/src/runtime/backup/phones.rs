@@ -6,7 +6,7 @@ use proto::DriverId;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{BackupKey, BackupOrders, PhoneState};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// Maximum number of exchanges at once: a quarter of the requests in progress. Requests about trips
 /// can use the rest.
@@ -61,22 +61,14 @@ pub(super) struct Place<'a> {
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        self.of.busy().remove(&self.driver);
+        self.of.busy.lock().remove(&self.driver);
     }
 }
 
 impl Backups {
-    fn busy(&self) -> MutexGuard<'_, BTreeSet<DriverId>> {
-        self.busy.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn phones(&self) -> MutexGuard<'_, Phones> {
-        self.phones.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Begins an exchange. Refuses it if the driver has another one, or if there are too many.
     pub(super) fn begin(&self, driver: DriverId) -> Result<Place<'_>, Refusal> {
-        let mut busy = self.busy();
+        let mut busy = self.busy.lock();
         let detail = if busy.len() >= EXCHANGES_MAX {
             "too many phones back up at once; nothing was changed; try again"
         } else if busy.insert(driver) {
@@ -91,7 +83,7 @@ impl Backups {
     /// Compares the keys of a phone with those that it should have after its last exchange. Returns
     /// a result for each of these.
     pub(super) fn check(&self, driver: DriverId, keys: &[BackupKey]) -> Vec<Checked> {
-        let phones = self.phones();
+        let phones = self.phones.lock();
         let ordered = phones.get(driver).into_iter().flat_map(|phone| &phone.ordered);
         let found = ordered.map(|ordered| {
             if keys.contains(ordered) {
@@ -110,17 +102,17 @@ impl Backups {
         let kept = state.keys.iter().filter(|key| !orders.delete.contains(key));
         let new = orders.set.iter().map(|(key, _)| key).filter(|key| !key.over);
         let ordered = kept.chain(new).cloned().collect();
-        self.phones().set(driver, Phone { state, ordered });
+        self.phones.lock().set(driver, Phone { state, ordered });
     }
 
     /// Returns what a phone said last.
     pub(in crate::runtime) fn phone(&self, driver: DriverId) -> Option<PhoneState> {
-        self.phones().get(driver).map(|phone| phone.state.clone())
+        self.phones.lock().get(driver).map(|phone| phone.state.clone())
     }
 
     /// Forgets the phones of some drivers, whose partition has another leader.
     pub(in crate::runtime) fn forget_those(&self, which: impl Fn(&DriverId) -> bool) {
-        let mut phones = self.phones();
+        let mut phones = self.phones.lock();
         phones.recent.retain(|driver, _| !which(driver));
         phones.older.retain(|driver, _| !which(driver));
     }

@@ -60,7 +60,7 @@ impl Runtime {
         let rider: Option<Rider> = self.applied(Key::Rider(copy.rider.id));
         let before = rider.and_then(|rider| rider.active);
         let region = self.world().region;
-        let trip = self.propose_trip(id.slot(), None, Command::Restore { copy, region }).await?;
+        let trip = self.propose::<Trip>(None, Command::Restore { copy, region }).await?;
         if let Some(before) = before.filter(|before| *before != trip.booking) {
             let runtime = self.clone();
             tokio::spawn(async move { runtime.follow_cancel(before).await });
@@ -74,7 +74,7 @@ impl Runtime {
     pub(in crate::runtime) async fn settle_trip(&self, ask: SettleTrip) -> Result<Trip, Refusal> {
         let SettleTrip { ended, region } = ask;
         let id = ended.trip;
-        let trip = self.propose_trip(id.slot(), None, Command::Settle { ended, region }).await?;
+        let trip = self.propose::<Trip>(None, Command::Settle { ended, region }).await?;
         self.tell_trip(id, trip::Message::Recover);
         Ok(trip)
     }

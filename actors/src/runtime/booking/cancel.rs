@@ -34,7 +34,7 @@ impl Runtime {
             false => Vec::new(),
         };
         let command = Command::CancelBooking { booking: id, by, reason, attempts };
-        let cancelled = self.propose_booking(id.slot(), idempotency, command).await?;
+        let cancelled = self.propose::<Booking>(idempotency, command).await?;
         self.0.bookings.shells.send_if_running(id, booking::Message::Settled(None));
         self.0.bookings.promises.send_if_running(id, promise::Message::Look);
         if by == Actor::Rider {

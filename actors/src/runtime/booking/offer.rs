@@ -115,7 +115,7 @@ impl Runtime {
     ) -> Result<Booking, Refusal> {
         let Offer { booking, driver, .. } = *offer;
         let began_us = self.stage_begins();
-        let propose = || self.propose_booking(booking.slot(), idempotency, command.clone());
+        let propose = || self.propose::<Booking>(idempotency, command.clone());
         let recorded = until_known(propose, here).await;
         self.stage_ended(booking, Part::Record(driver), began_us, outcome(&recorded));
         recorded

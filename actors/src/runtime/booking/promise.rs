@@ -112,7 +112,7 @@ impl Runtime {
         id: BookingId,
         offer: OfferId,
     ) -> Result<Booking, Refusal> {
-        let promised = self.propose_booking(id.slot(), None, command).await?;
+        let promised = self.propose::<Booking>(None, command).await?;
         if matches!(promised.state, BookingState::Promised { .. }) {
             let settled = booking::Message::Settled(Some(offer));
             self.0.bookings.shells.send_if_running(id, settled);
@@ -128,7 +128,7 @@ impl Runtime {
     ) -> Result<Booking, Refusal> {
         let EndPromise { booking: id, offer } = ask;
         let command = Command::EndPromise { booking: id, offer };
-        let ended = self.propose_booking(id.slot(), None, command).await?;
+        let ended = self.propose::<Booking>(None, command).await?;
         if ended.state.is_searching() {
             // If the booking's shell still searches, it did not receive that the driver had
             // accepted.

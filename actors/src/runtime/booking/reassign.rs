@@ -261,7 +261,7 @@ impl Shell {
     async fn end_offer(&self, myself: &ActorRef<Message>, offer: OfferId, fate: OfferFate) {
         let command = Command::OfferEnd { booking: self.id, offer, fate };
         let ended: Result<Booking, Refusal> =
-            self.runtime.propose_booking(self.id.slot(), None, command).await;
+            self.runtime.propose::<Booking>(None, command).await;
         if let Err(refusal) = ended {
             debug!(booking = %self.id, %offer, %refusal, "failed to end an offer");
             later(myself);

@@ -40,7 +40,7 @@ impl Runtime {
     /// Frees a driver from an offer that became no trip, and retries until that succeeds.
     async fn release_offer(&self, driver: DriverId, offer: OfferId) {
         let release = || {
-            let ask = ReleaseDriver { driver, offer, ended: None };
+            let ask = ReleaseDriver { driver, offer, ended: None, with_strike: false };
             self.world().router.ask(ask, self.background())
         };
         let again = |refusal: &Refusal| refusal.code != Code::DriverNotFound;

@@ -83,7 +83,7 @@ impl Shell {
         let valid = is_key(&view, self.cell.ring_key);
         let owns = valid && keepers.first() == Some(&world.node);
         let keeps = valid && keepers.contains(&world.node);
-        let Look { hands_on, leaves } = self.cell.state().whose.look(owns, keeps, now);
+        let Look { hands_on, leaves } = self.cell.state.lock().whose.look(owns, keeps, now);
         if hands_on {
             let runtime = self.runtime.clone();
             let cell = Arc::clone(&self.cell);
@@ -108,7 +108,7 @@ fn is_key(view: &View, ring_key: u64) -> bool {
 async fn hand_on(runtime: &Runtime, cell: &Cell) {
     let world = runtime.world();
     let fresh =
-        cell.state().supply.positions(world.clock.mono(), world.policy.load().fresh_ms.into());
+        cell.state.lock().supply.positions(world.clock.mono(), world.policy.load().fresh_ms.into());
     let mut by_owner: BTreeMap<NodeId, Vec<Ping>> = BTreeMap::new();
     let view = world.membership.view();
     for ping in fresh {

@@ -52,7 +52,7 @@ impl Runtime {
     }
 
     fn figures(&self, cells: &[Arc<Cell>]) -> NodeFigures {
-        let cars: usize = cells.iter().map(|cell| cell.state().supply.len()).sum();
+        let cars: usize = cells.iter().map(|cell| cell.state.lock().supply.len()).sum();
         let lag_ms = self.gauges().lag_us / 1_000;
         NodeFigures {
             cars: u32::try_from(cars).unwrap_or(u32::MAX),
@@ -92,7 +92,7 @@ impl Reader<'_> {
         loop {
             let to = from + SLOTS_AT_ONCE;
             let slots = {
-                let state = cell.state();
+                let state = cell.state.lock();
                 let cars = state.supply.on_duty(from..to, within, self.now, self.fresh_ms);
                 cars.for_each(&mut take);
                 state.supply.slots()
@@ -124,7 +124,7 @@ impl Reader<'_> {
     /// bookings are on the cell's board because their circle touches it.
     async fn waiting(&mut self, cell: &Cell, within: Option<&MapBox>) -> Vec<MapBooking> {
         let posted: Vec<MapBooking> = {
-            let state = cell.state();
+            let state = cell.state.lock();
             let posted = state.board.waiting(self.now);
             let posted = posted.map(|it| MapBooking { booking: it.booking, pickup: it.pickup });
             posted.filter(|it| within.is_none_or(|within| within.holds(it.pickup))).collect()
@@ -159,7 +159,7 @@ impl Reader<'_> {
             for booking in self.waiting(cell, None).await {
                 sums.add(cell_of(booking.pickup), |sum| sum.waiting += 1);
             }
-            let state = cell.state();
+            let state = cell.state.lock();
             for area in state.supply.areas() {
                 for tally in &area.by_kind {
                     sums.add(area.cell, |sum| sum.free += tally.drivers.saturating_sub(tally.busy));

@@ -6,7 +6,8 @@ use crate::runtime::Runtime;
 use proto::{MonoMs, Slot};
 use ractor::{ActorRef, ActorRuntime, ActorStatus};
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tracing::error;
 
 /// Maximum number of cells on one node, enough for a country. Invented places can't create more.
@@ -17,7 +18,7 @@ const CELLS_MAX: usize = 8_192;
 pub(super) struct CellRegistry {
     living: RwLock<BTreeMap<u64, Living>>,
     /// When the loads were last read.
-    load_taken: std::sync::Mutex<Option<MonoMs>>,
+    load_taken: parking_lot::Mutex<Option<MonoMs>>,
 }
 
 struct Living {
@@ -27,11 +28,11 @@ struct Living {
 
 impl CellRegistry {
     fn read(&self) -> RwLockReadGuard<'_, BTreeMap<u64, Living>> {
-        self.living.read().unwrap_or_else(PoisonError::into_inner)
+        self.living.read()
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, BTreeMap<u64, Living>> {
-        self.living.write().unwrap_or_else(PoisonError::into_inner)
+        self.living.write()
     }
 
     /// Returns the cell of a ring key, or `None` if there is none.
@@ -69,7 +70,7 @@ impl CellRegistry {
     pub(super) fn ask_about(&self, runtime: &Runtime, which: impl Fn(Slot) -> bool) {
         let now = runtime.world().clock.mono();
         for cell in self.those(|_| true) {
-            let mut state = cell.state();
+            let mut state = cell.state.lock();
             state.supply.ask_about(now, |driver| which(driver.slot()));
             cell.verify(runtime, &mut state, now);
         }
@@ -80,7 +81,7 @@ impl CellRegistry {
     fn bury(&self) {
         self.write().retain(|_, Living { cell, shell }| {
             let lives = shell.get_status() <= ActorStatus::Running;
-            cell.state().left |= !lives;
+            cell.state.lock().left |= !lives;
             lives
         });
     }
@@ -94,7 +95,7 @@ impl CellRegistry {
         really: impl FnOnce(&State) -> bool,
     ) {
         let mut living = self.write();
-        let mut state = cell.state();
+        let mut state = cell.state.lock();
         if !really(&state) {
             return;
         }
@@ -114,7 +115,7 @@ impl CellRegistry {
     /// Stops all shells.
     pub(super) fn stop(&self) {
         for (_, Living { cell, shell }) in std::mem::take(&mut *self.write()) {
-            cell.state().left = true;
+            cell.state.lock().left = true;
             shell.stop(None);
         }
     }
@@ -155,13 +156,13 @@ impl Runtime {
         let now = self.world().clock.mono();
         let last = {
             let taken = &self.0.cells.registry.load_taken;
-            taken.lock().unwrap_or_else(PoisonError::into_inner).replace(now)
+            taken.lock().replace(now)
         };
         let passed_ms = last.map_or(0, |last| now.since(last));
         let view = self.world().membership.view();
         let owned = |key| view.cell_owner(key) == Some(self.world().node);
         let cells = self.0.cells.registry.those(owned);
-        let loads = cells.iter().flat_map(|cell| cell.state().supply.take_load());
+        let loads = cells.iter().flat_map(|cell| cell.state.lock().supply.take_load());
         let rate = |load: u64| load.saturating_mul(1_000).checked_div(passed_ms);
         loads.filter_map(|(cell, load)| Some((u64::from(cell), rate(load)?))).collect()
     }

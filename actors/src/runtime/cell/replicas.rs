@@ -11,7 +11,7 @@ use proto::record::cell::{Ping, PingFate};
 use proto::record::driver::DriverAvailability;
 use proto::record::pings::PingBatch;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// Interval at which copies are sent. A copy lags by this much, and by half a round trip.
@@ -36,13 +36,9 @@ struct Waiting {
 }
 
 impl ReplicaQueue {
-    fn waiting(&self) -> MutexGuard<'_, BTreeMap<NodeId, Waiting>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds applied pings to the queues of these nodes.
     pub(super) fn add(&self, nodes: &[NodeId], pings: impl Iterator<Item = Ping> + Clone) {
-        let mut waiting = self.waiting();
+        let mut waiting = self.0.lock();
         for node in nodes {
             let queue = &mut waiting.entry(*node).or_default().pings;
             if queue.len() >= WAITING_MAX {
@@ -74,7 +70,7 @@ impl Runtime {
         if nodes.is_empty() {
             return;
         }
-        let mut waiting = self.0.cells.replicas.waiting();
+        let mut waiting = self.0.cells.replicas.0.lock();
         for node in nodes {
             let queue = &mut waiting.entry(node).or_default().standings;
             let room = WAITING_MAX.saturating_sub(queue.len());
@@ -86,7 +82,7 @@ impl Runtime {
     pub(in crate::runtime) async fn mirror(self) {
         loop {
             tokio::time::sleep(FLUSH_EVERY).await;
-            let waiting = std::mem::take(&mut *self.0.cells.replicas.waiting());
+            let waiting = std::mem::take(&mut *self.0.cells.replicas.0.lock());
             let sends = waiting.into_iter().map(|(node, waiting)| self.send_copies(node, waiting));
             futures_util::future::join_all(sends).await;
         }

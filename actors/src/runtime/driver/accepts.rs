@@ -24,7 +24,6 @@ const PROMISE_CHECK_MS: u64 = 15_000;
 /// What a driver's shell asks the booking for after an accept.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Asks {
-    /// A trip for this driver.
     Trip(DriverCard),
     /// That it waits for the driver, who is on another ride.
     Promise,
@@ -79,7 +78,7 @@ impl Shell {
         let accept = Command::Accept { driver, offer, key };
         // The result contains the booking even if the record has changed since. A repeat of an old
         // accept gets the first result again.
-        let accepted = match self.runtime.propose_driver(driver, idempotency, accept).await {
+        let accepted: proto::record::Driver = match self.runtime.propose(idempotency, accept).await {
             Ok(accepted) => accepted,
             Err(refusal) => {
                 self.refresh(state).await;
@@ -193,7 +192,7 @@ impl Shell {
         let command = match &decision {
             Ok(Decision::Trip(trip)) => Some(Command::Confirm { driver, offer, trip: trip.id }),
             Ok(Decision::Promise(_)) if stands => None,
-            Ok(_) | Err(_) => Some(Command::Release { driver, offer, ended: None }),
+            Ok(_) | Err(_) => Some(Command::Release { driver, offer, ended: None, with_strike: false }),
         };
         if let Ok(Decision::Trip(trip)) = &decision {
             self.runtime.note_new_trip(trip);

@@ -135,11 +135,7 @@ impl Shell {
         if is_over && !self.runtime.world().faults.make(Fault::ReleasePostsAgain) {
             return Ok(()); // An end is final, so an old record of it is enough.
         }
-        let command = match ended {
-            Some(ended) if with_strike => Command::ReleaseWithStrike { driver, offer, ended },
-            ended => Command::Release { driver, offer, ended },
-        };
-        self.propose(state, None, command).await?;
+        self.propose(state, None, Command::Release { driver, offer, ended, with_strike }).await?;
         if was_held {
             // Also sent after a finished ride, so that the phone shows what comes next even if it
             // reads the log late.

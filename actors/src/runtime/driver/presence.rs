@@ -7,7 +7,7 @@ use proto::record::ask::Session;
 use proto::record::driver::{Aboard, DriverStatus};
 use proto::{DriverId, MonoMs, OfferId, WallMs};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// If two cells report the same driver within this many milliseconds, the phone's time decides. A
 /// cell reports its drivers every 15 s at least. After a phone's clock was set back, the cell that
@@ -59,15 +59,9 @@ pub(super) struct DriverPresence {
 }
 
 impl DriverPresence {
-    fn drivers(&self) -> MutexGuard<'_, BTreeMap<DriverId, Entry>> {
-        // Each critical section leaves the map consistent, so the data behind a poisoned lock is
-        // valid.
-        self.drivers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Stores a session that its node reports. Of those with recent reports, the newest epoch wins.
     pub(super) fn attach(&self, driver: DriverId, session: Session, now: MonoMs) {
-        let mut drivers = self.drivers();
+        let mut drivers = self.drivers.lock();
         let entry = drivers.entry(driver).or_default();
         let gives_way = |(known, reported): (Session, MonoMs)| {
             known <= session || now.since(reported) >= REPORTED_MS
@@ -79,7 +73,7 @@ impl DriverPresence {
 
     /// Removes a session that has ended, unless a newer one has replaced it.
     pub(super) fn detach(&self, driver: DriverId, session: Session) {
-        if let Some(entry) = self.drivers().get_mut(&driver)
+        if let Some(entry) = self.drivers.lock().get_mut(&driver)
             && entry.session.is_some_and(|(known, _)| known == session)
         {
             entry.session = None;
@@ -89,11 +83,11 @@ impl DriverPresence {
     /// Removes drivers whose partition has another leader. Sockets and cells send their part to the
     /// new leader.
     pub(super) fn forget_those(&self, which: impl Fn(&DriverId) -> bool) {
-        self.drivers().retain(|driver, _| !which(driver));
+        self.drivers.lock().retain(|driver, _| !which(driver));
     }
 
     pub(super) fn session(&self, driver: DriverId) -> Option<Session> {
-        self.drivers().get(&driver)?.session.map(|(session, _)| session)
+        self.drivers.lock().get(&driver)?.session.map(|(session, _)| session)
     }
 
     /// Stores where a driver was seen. If two ring keys report the driver, returns the one that is
@@ -105,7 +99,7 @@ impl DriverPresence {
         at: WallMs,
         now: MonoMs,
     ) -> Option<(u64, WallMs)> {
-        let mut drivers = self.drivers();
+        let mut drivers = self.drivers.lock();
         let entry = drivers.entry(driver).or_default();
         entry.heard = Some(now);
         let seen = &mut entry.seen;
@@ -122,7 +116,7 @@ impl DriverPresence {
 
     /// Begins to wait for a report about a driver, unless this node already waits.
     pub(super) fn expect_position(&self, driver: DriverId, now: MonoMs) {
-        self.drivers().entry(driver).or_default().heard.get_or_insert(now);
+        self.drivers.lock().entry(driver).or_default().heard.get_or_insert(now);
     }
 
     /// Does the same for a driver on duty whose status was `before`. Off duty and during a ride, a
@@ -134,7 +128,7 @@ impl DriverPresence {
         now: MonoMs,
     ) {
         if matches!(before, Some(DriverStatus::Offline | DriverStatus::Accepted)) {
-            self.drivers().entry(driver).or_default().heard = Some(now);
+            self.drivers.lock().entry(driver).or_default().heard = Some(now);
         } else {
             self.expect_position(driver, now);
         }
@@ -142,7 +136,7 @@ impl DriverPresence {
 
     /// Returns at most `max` drivers without a report for this long, and no longer waits for them.
     pub(super) fn take_silent(&self, now: MonoMs, for_ms: u64, max: usize) -> Vec<DriverId> {
-        let mut drivers = self.drivers();
+        let mut drivers = self.drivers.lock();
         let silent = drivers.iter_mut().filter_map(|(driver, entry)| {
             entry.heard.take_if(|heard| now.since(*heard) >= for_ms).map(|_| *driver)
         });
@@ -153,13 +147,13 @@ impl DriverPresence {
     pub(super) fn set_aboard(&self, driver: DriverId, aboard: Aboard) -> bool {
         let Aboard { offer, paused } = aboard;
         let now = Some((offer, Ride::Aboard { paused }));
-        let before = std::mem::replace(&mut self.drivers().entry(driver).or_default().aboard, now);
+        let before = std::mem::replace(&mut self.drivers.lock().entry(driver).or_default().aboard, now);
         before != now
     }
 
     /// Returns what is known of the rider on board.
     pub(super) fn aboard(&self, driver: DriverId) -> Option<Aboard> {
-        match self.drivers().get(&driver)?.aboard? {
+        match self.drivers.lock().get(&driver)?.aboard? {
             (offer, Ride::Aboard { paused }) => Some(Aboard { offer, paused }),
             (_, Ride::NotAboard) => None,
         }
@@ -168,7 +162,7 @@ impl DriverPresence {
     /// Stores that the rider of an offer is not on board, as far as this node knows. Returns false
     /// if something was known about this offer, which stays.
     pub(super) fn expect_aboard(&self, driver: DriverId, offer: OfferId) -> bool {
-        let mut drivers = self.drivers();
+        let mut drivers = self.drivers.lock();
         let known = &mut drivers.entry(driver).or_default().aboard;
         let unknown = known.is_none_or(|(other, _)| other != offer);
         if unknown {
@@ -179,7 +173,7 @@ impl DriverPresence {
 
     /// Removes what [`expect_aboard`](Self::expect_aboard) stored, because the trip did not answer.
     pub(super) fn forget_unanswered(&self, driver: DriverId, offer: OfferId) {
-        if let Some(entry) = self.drivers().get_mut(&driver)
+        if let Some(entry) = self.drivers.lock().get_mut(&driver)
             && entry.aboard == Some((offer, Ride::NotAboard))
         {
             entry.aboard = None;
@@ -188,18 +182,18 @@ impl DriverPresence {
 
     /// Stores when the time to answer an offer ends.
     pub(super) fn set_timer(&self, driver: DriverId, offer: OfferId, ends_at: MonoMs) {
-        self.drivers().entry(driver).or_default().timer = Some((offer, ends_at));
+        self.drivers.lock().entry(driver).or_default().timer = Some((offer, ends_at));
     }
 
     /// Returns the time left to answer an offer, in milliseconds. `None` if this node has
     /// started no timer for it.
     pub(super) fn left_ms(&self, driver: DriverId, offer: OfferId, now: MonoMs) -> Option<u64> {
-        let (timed, ends_at) = self.drivers().get(&driver)?.timer?;
+        let (timed, ends_at) = self.drivers.lock().get(&driver)?.timer?;
         (timed == offer).then(|| ends_at.since(now))
     }
 
     pub(super) fn ring_key(&self, driver: DriverId) -> Option<u64> {
-        Some(self.drivers().get(&driver)?.seen?.ring_key)
+        Some(self.drivers.lock().get(&driver)?.seen?.ring_key)
     }
 }
 

@@ -85,26 +85,12 @@ impl Page {
         let mut told = Vec::new();
         let first = self.events.partition_point(|(at, ..)| *at <= mark(after));
         for (mark, at, Event { subject, what }) in &self.events[first..] {
+            #[expect(clippy::wildcard_enum_match_arm, reason = "no other records are followed")]
             let concerned = match *subject {
                 Key::Booking(id) => booking == Some(id),
                 Key::Trip(id) => trip == Some(id),
                 Key::Driver(id) => of == Followee::Driver(id),
-                Key::Rider(_)
-                | Key::RiderAnswer(..)
-                | Key::DriverAnswer(..)
-                | Key::RiderBooking(..)
-                | Key::DriverTrip(..)
-                | Key::Adjustment(..)
-                | Key::OldRiderAnswer(..)
-                | Key::OldDriverAnswer(..)
-                | Key::TripTrail(..)
-                | Key::Queue(_)
-                | Key::Market(..)
-                | Key::Payment(_)
-                | Key::Refunds(_)
-                | Key::Books(_)
-                | Key::Contacts(_)
-                | Key::Cursors(_) => false,
+                _ => false,
             };
             if !concerned {
                 continue;

@@ -54,7 +54,7 @@ impl Shell {
     ) -> Result<(Payment, Refunds), Refusal> {
         let payment = self.runtime.payment(self.id).await?;
         let command = Command::StartRefund { payment: Box::new(payment.clone()), minor };
-        let started = self.runtime.propose_refund(self.id, idempotency, command).await?;
+        let started = self.runtime.propose::<Refunds>(idempotency, command).await?;
         let last = self.runtime.refunds(self.id).await?.unwrap_or(started);
         let own = match last.number == started.number {
             true => last,
@@ -97,7 +97,7 @@ impl Shell {
         if corrected(known, &known, returned) != known {
             warn!(payment = %self.id, ?returned, "the provider has other refunds or disputes");
             let command = Command::CorrectRefunds { known, returned };
-            self.runtime.propose_refund(self.id, None, command).await?;
+            self.runtime.propose::<Refunds>(None, command).await?;
         }
         Ok(())
     }
@@ -130,7 +130,7 @@ impl Shell {
         };
         let Refunds { number, .. } = refunds;
         let command = Command::SettleRefund { payment: self.id, number, refunded };
-        Ok((self.runtime.propose_refund(self.id, None, command).await?, None))
+        Ok((self.runtime.propose::<Refunds>(None, command).await?, None))
     }
 
     async fn refund(

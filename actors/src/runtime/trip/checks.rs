@@ -14,7 +14,7 @@ use proto::record::party::Party;
 use proto::record::{Key, Trip};
 use proto::{DriverId, IncidentId, TripId};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::sleep;
 use tracing::{debug, warn};
@@ -29,35 +29,29 @@ const AT_ONCE: usize = 16;
 pub(super) struct Checks(Mutex<BTreeMap<TripId, Check>>);
 
 impl Checks {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<TripId, Check>> {
-        // Each critical section leaves the map consistent, so the data behind a poisoned lock is
-        // valid.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Forgets the checks of some trips.
     pub(super) fn forget_those(&self, which: impl Fn(&TripId) -> bool) {
-        self.all().retain(|trip, _| !which(trip));
+        self.0.lock().retain(|trip, _| !which(trip));
     }
 
     /// Changes the check of a trip, or begins it.
     fn with<T>(&self, trip: TripId, change: impl FnOnce(&mut Check) -> T) -> T {
-        change(self.all().entry(trip).or_default())
+        change(self.0.lock().entry(trip).or_default())
     }
 
     /// Returns the trips whose riders have not answered.
     fn open(&self) -> Vec<TripId> {
-        self.all().iter().filter(|(_, check)| check.is_open()).map(|(trip, _)| *trip).collect()
+        self.0.lock().iter().filter(|(_, check)| check.is_open()).map(|(trip, _)| *trip).collect()
     }
 
     /// Returns why the rider of a trip was asked, if they have not answered.
     fn asked_for(&self, trip: TripId) -> Option<Sign> {
-        self.all().get(&trip)?.asked_for()
+        self.0.lock().get(&trip)?.asked_for()
     }
 
     /// Ends the check of a trip.
     fn end(&self, trip: TripId) {
-        if let Some(check) = self.all().get_mut(&trip) {
+        if let Some(check) = self.0.lock().get_mut(&trip) {
             check.end();
         }
     }
@@ -82,7 +76,7 @@ impl Runtime {
             sleep(EVERY).await;
             let answer_ms = self.world().policy.load().safety_answer_ms;
             match answer_ms {
-                0 => self.0.trips.checks.all().clear(),
+                0 => self.0.trips.checks.0.lock().clear(),
                 _ => self.check_rides_once(answer_ms).await,
             }
         }
@@ -122,7 +116,7 @@ impl Runtime {
     /// Lets the app ask the rider. After a failure, the next look tries it again.
     async fn ask_rider(&self, trip: &Trip, sign: Sign) {
         let command = Command::AskRider { trip: trip.id, sign };
-        if self.propose_trip(trip.id.slot(), None, command).await.is_ok() {
+        if self.propose::<Trip>(None, command).await.is_ok() {
             let now = self.world().clock.mono();
             self.0.trips.checks.with(trip.id, |check| check.asked(sign, now));
             self.0.counters.safety_questions.add(1);

@@ -16,7 +16,7 @@ use proto::record::trail::TrailPoint;
 use proto::record::{Trip, TripState};
 use proto::{DriverId, GroupId, TripId, WallMs};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// Interval between requests for the drivers' positions. A car in a city drives 20 m in that time.
@@ -58,44 +58,38 @@ impl Car {
 pub(super) struct Live(Mutex<BTreeMap<TripId, Car>>);
 
 impl Live {
-    fn trips(&self) -> MutexGuard<'_, BTreeMap<TripId, Car>> {
-        // Each critical section leaves the list consistent, so the data behind a poisoned lock is
-        // valid.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a trip that is under way, and removes one that is not.
     pub(super) fn note(&self, trip: &Trip) {
         match trip.state {
             TripState::InProgress | TripState::Paused => {
                 let car = Car { driver: trip.driver, late_ms: i64::MAX };
-                self.trips().entry(trip.id).or_insert(car);
+                self.0.lock().entry(trip.id).or_insert(car);
             }
             TripState::Assigned
             | TripState::Arrived
             | TripState::Completed
             | TripState::Cancelled => {
-                self.trips().remove(&trip.id);
+                self.0.lock().remove(&trip.id);
             }
         }
     }
 
     pub(super) fn has(&self, trip: TripId) -> bool {
-        self.trips().contains_key(&trip)
+        self.0.lock().contains_key(&trip)
     }
 
     /// Returns all trips under way with their drivers.
     pub(super) fn under_way(&self) -> BTreeMap<TripId, DriverId> {
-        self.trips().iter().map(|(trip, car)| (*trip, car.driver)).collect()
+        self.0.lock().iter().map(|(trip, car)| (*trip, car.driver)).collect()
     }
 
     /// Returns when the car of a trip was at a position, as [`Car::recorded_at`] does.
     fn recorded_at(&self, trip: TripId, at: WallMs, now: WallMs) -> WallMs {
-        self.trips().get_mut(&trip).map_or(at, |car| car.recorded_at(at, now))
+        self.0.lock().get_mut(&trip).map_or(at, |car| car.recorded_at(at, now))
     }
 
     pub(super) fn forget_those(&self, which: impl Fn(TripId) -> bool) {
-        self.trips().retain(|trip, _| !which(*trip));
+        self.0.lock().retain(|trip, _| !which(*trip));
     }
 }
 
@@ -141,8 +135,7 @@ impl Runtime {
 
     async fn add_live(&self, seen: &[(TripId, TrailPoint)]) {
         for seen in seen.chunks(SEEN_MAX) {
-            let slot = seen[0].0.slot();
-            let stored = self.propose_for_all(slot, Command::Sighted { seen: seen.to_vec() }).await;
+            let stored = self.commit(None, Command::Sighted { seen: seen.to_vec() }).await;
             if matches!(stored, Err(refusal) if refusal.code == Code::NotOwner) {
                 // The next leader recovers these trips. If that is this node, they are added again.
                 self.0.trips.live.forget_those(|trip| seen.iter().any(|(lost, _)| *lost == trip));

@@ -109,9 +109,10 @@ impl Shell {
         state.flushed_at = Some(self.runtime.world().clock.mono());
         state.bytes = 0;
         let pieces = std::mem::take(&mut state.pieces);
-        let Some((first, ..)) = pieces.first() else { return };
-        let slot = first.slot();
-        let stored = self.runtime.propose_for_all(slot, Command::TrailBatch { pieces }).await;
+        if pieces.is_empty() {
+            return;
+        }
+        let stored = self.runtime.commit(None, Command::TrailBatch { pieces }).await.map(drop);
         for waiter in state.waiters.drain(..) {
             let _caller_gone = waiter.send(stored.clone());
         }

@@ -28,7 +28,8 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 const ENTRY: &[u8] = b"l";
 const VOTE: &[u8] = b"v";
@@ -226,29 +227,25 @@ impl GroupLog {
         Self { group, journal, tail: Arc::new(Mutex::new(tail)), faults }
     }
 
-    fn tail(&self) -> MutexGuard<'_, StoredLog> {
-        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the index of the last entry.
     pub(crate) fn last(&self) -> u64 {
-        self.tail().last().map_or(0, |id| id.index)
+        self.tail.lock().last().map_or(0, |id| id.index)
     }
 
     /// Returns the term and index of the last entry.
     pub(crate) fn last_of_term(&self) -> (Term, u64) {
-        let last = self.tail().last();
+        let last = self.tail.lock().last();
         last.map_or((Term(0), 0), |id| (Term(id.committed_leader_id().term), id.index))
     }
 
     /// Returns the index up to which the log was purged.
     pub(crate) fn purged(&self) -> u64 {
-        self.tail().purged.map_or(0, |id| id.index)
+        self.tail.lock().purged.map_or(0, |id| id.index)
     }
 
     /// Returns the number of entries in memory and on disk.
     pub(crate) fn len(&self) -> usize {
-        self.tail().entries.len()
+        self.tail.lock().entries.len()
     }
 
     /// Returns true if a replica removed from this node had a longer log than one that ends with
@@ -256,20 +253,20 @@ impl GroupLog {
     /// replica here has forgotten its entries, so its vote could elect a leader without entries
     /// that a majority had acknowledged.
     pub(crate) fn knew_more_than(&self, last: Option<&LogId>) -> bool {
-        self.tail().gone.as_ref() > last
+        self.tail.lock().gone.as_ref() > last
     }
 
     /// Returns true if this log is shorter than that of a replica removed from this node. While it
     /// is sent the log again, its last list of members may be long out of date. Two such replicas
     /// could elect each other, and lead a group that has moved to other nodes.
     pub(crate) fn lacks(&self) -> bool {
-        let tail = self.tail();
+        let tail = self.tail.lock();
         tail.gone > tail.last()
     }
 
     /// Returns true if a replica of the group was removed from this node.
     pub(crate) fn was_removed(&self) -> bool {
-        self.tail().was_removed()
+        self.tail.lock().was_removed()
     }
 
     /// Deletes the group's log from disk, except for two values. The vote stays, because a replica
@@ -279,7 +276,7 @@ impl GroupLog {
     pub(crate) async fn forget(&self) -> io::Result<StoredLog> {
         let mut batch = Batch::default();
         let left = {
-            let mut tail = self.tail();
+            let mut tail = self.tail.lock();
             let gone = tail.gone.max(tail.last());
             tail.gone = gone;
             for index in std::mem::take(&mut tail.entries).into_keys() {
@@ -301,11 +298,11 @@ impl RaftLogReader<Types> for GroupLog {
         &mut self,
         range: R,
     ) -> Result<Vec<EntryOf<Types>>, io::Error> {
-        Ok(self.tail().entries.range(range).map(|(_, entry)| entry.clone()).collect())
+        Ok(self.tail.lock().entries.range(range).map(|(_, entry)| entry.clone()).collect())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.tail().vote)
+        Ok(self.tail.lock().vote)
     }
 }
 
@@ -313,7 +310,7 @@ impl RaftLogStorage<Types> for GroupLog {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
-        let tail = self.tail();
+        let tail = self.tail.lock();
         Ok(LogState { last_purged_log_id: tail.purged, last_log_id: tail.last() })
     }
 
@@ -322,7 +319,7 @@ impl RaftLogStorage<Types> for GroupLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        self.tail().vote = Some(*vote);
+        self.tail.lock().vote = Some(*vote);
         if self.faults.make(Fault::VoteNotWritten) {
             return Ok(());
         }
@@ -336,7 +333,7 @@ impl RaftLogStorage<Types> for GroupLog {
     {
         let mut batch = Batch::default();
         {
-            let mut tail = self.tail();
+            let mut tail = self.tail.lock();
             for entry in entries {
                 let index = entry.log_id().index;
                 batch.put(entry_key(self.group, index), codec::encode(&entry));
@@ -351,7 +348,7 @@ impl RaftLogStorage<Types> for GroupLog {
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let from = last.map_or(0, |last| last.index + 1);
         let mut batch = Batch::default();
-        for index in self.tail().entries.split_off(&from).into_keys() {
+        for index in self.tail.lock().entries.split_off(&from).into_keys() {
             batch.delete(entry_key(self.group, index));
         }
         // The next append is durable only together with this, because the journal keeps the order.
@@ -361,7 +358,7 @@ impl RaftLogStorage<Types> for GroupLog {
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         let mut batch = Batch::default();
         {
-            let mut tail = self.tail();
+            let mut tail = self.tail.lock();
             let kept = tail.entries.split_off(&(upto.index + 1));
             for index in std::mem::replace(&mut tail.entries, kept).into_keys() {
                 batch.delete(entry_key(self.group, index));

@@ -24,7 +24,8 @@ use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -95,7 +96,7 @@ impl PeerSender {
     }
 
     fn queue(self: &Arc<Self>, to: NodeId, urgent: bool) -> mpsc::Sender<Outgoing> {
-        let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queues = self.queues.lock();
         let queue = queues.entry((to, urgent)).or_insert_with(|| {
             let (queue, said) = mpsc::channel(QUEUE_MAX);
             let sending = Arc::clone(self).send_frames(to, said);

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 pub(crate) const SNAPSHOTS_IN: usize = 8;
 
@@ -66,11 +66,7 @@ pub(crate) struct IncomingSnapshots(Mutex<BTreeMap<GroupId, Arrival>>, AtomicU64
 impl IncomingSnapshots {
     /// Drops the unfinished snapshot of a group whose replica is removed.
     pub(in crate::replicated) fn forget(&self, group: GroupId) {
-        self.arrivals().remove(&group);
-    }
-
-    fn arrivals(&self) -> MutexGuard<'_, BTreeMap<GroupId, Arrival>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().remove(&group);
     }
 
     /// Stores a part of a snapshot. The last part installs the snapshot before this returns.
@@ -91,7 +87,7 @@ impl IncomingSnapshots {
                 let meta = codec::decode(&meta).map_err(|error| text(&error))?;
                 let order = self.1.fetch_add(1, Ordering::Relaxed);
                 let arrival = Arrival { order, from, transfer, next: 0, vote, meta, assembly };
-                let mut arrivals = self.arrivals();
+                let mut arrivals = self.0.lock();
                 // The newest transfer of a group replaces one that was interrupted.
                 arrivals.insert(group, arrival);
                 let oldest = arrivals.iter().min_by_key(|(_, one)| one.order).map(|(at, _)| *at);
@@ -104,7 +100,7 @@ impl IncomingSnapshots {
             }
             Part::Segment { transfer, id, bytes } => {
                 let segment = {
-                    let arrivals = self.arrivals();
+                    let arrivals = self.0.lock();
                     let known = arrivals.get(&group);
                     let known = known.filter(|it| (it.from, it.transfer) == (from, transfer));
                     let known = known.ok_or("no such transfer")?;
@@ -116,7 +112,7 @@ impl IncomingSnapshots {
             }
             Part::Pieces { transfer, number, pieces } => {
                 let missing = replica.keeper().segments().missing(group, &listed(&pieces));
-                let mut arrivals = self.arrivals();
+                let mut arrivals = self.0.lock();
                 let known = arrivals.get_mut(&group).filter(|known| {
                     (known.from, known.transfer, known.next) == (from, transfer, number)
                 });
@@ -126,7 +122,7 @@ impl IncomingSnapshots {
                 return Ok(codec::encode(&missing).into());
             }
             Part::End { transfer } => {
-                let known = self.arrivals().remove(&group);
+                let known = self.0.lock().remove(&group);
                 known
                     .filter(|known| (known.from, known.transfer) == (from, transfer))
                     .ok_or("no such transfer")?

@@ -13,7 +13,8 @@ use crate::store::Pair;
 use proto::machine::{Level, StateMachine};
 use proto::{GroupId, WallMs, codec};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 
 /// Creates the empty state machine of a group.
 pub(crate) type NewMachine = Arc<dyn Fn(GroupId) -> Box<dyn StateMachine> + Send + Sync>;
@@ -77,7 +78,7 @@ impl StateMachineStore {
     }
 
     pub(in crate::replicated) fn held(&self) -> MutexGuard<'_, Held> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+        self.held.lock()
     }
 
     pub(crate) const fn segments(&self) -> &Segments {

@@ -16,7 +16,8 @@ use crate::replicated::state::values::{Piece, Segment, SegmentId, SegmentList, T
 use crate::store::{Batch, Pages, Pair, Store, StoreError};
 use proto::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 const SEGMENT: &[u8] = b"h";
 const INDEXED: &[u8] = b"i";
@@ -119,10 +120,6 @@ impl Segments {
         Self { journal, pages, shelf: Arc::new(Mutex::new(shelf)) }
     }
 
-    fn shelf(&self) -> MutexGuard<'_, SegmentIndex> {
-        self.shelf.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Writes a segment and indexes its records, unless that is already done.
     pub(crate) async fn save(
         &self,
@@ -134,14 +131,14 @@ impl Segments {
         if !segment.is(&bytes) {
             return Err(SegmentError::Damaged(id, group));
         }
-        if self.shelf().get(&group).and_then(|all| all.get(&id)) == Some(&segment) {
+        if self.shelf.lock().get(&group).and_then(|all| all.get(&id)) == Some(&segment) {
             return Ok(());
         }
         self.journal.put(segment_key(group, id), bytes.clone()).await?;
         if id.track != Track::Events {
             index(&*self.pages, group, id, &bytes)?;
         }
-        self.shelf().entry(group).or_default().insert(id, segment);
+        self.shelf.lock().entry(group).or_default().insert(id, segment);
         Ok(())
     }
 
@@ -158,7 +155,7 @@ impl Segments {
 
     /// Returns those segments of a group that are not on this disk.
     pub(crate) fn missing(&self, group: GroupId, segments: &SegmentList) -> Vec<SegmentId> {
-        let shelf = self.shelf();
+        let shelf = self.shelf.lock();
         let here = shelf.get(&group);
         let is_here = |id: &SegmentId, segment: &Segment| {
             here.and_then(|all| all.get(id)).is_some_and(|known| known == segment)
@@ -197,7 +194,7 @@ impl Segments {
     ) -> Result<(), SegmentError> {
         let mut old: Vec<SegmentId> = Vec::new();
         {
-            let mut shelf = self.shelf();
+            let mut shelf = self.shelf.lock();
             let here = shelf.entry(group).or_default();
             for track in [Track::Events, Track::Temporary] {
                 let first = named.iter().find(|id| id.track == track);
@@ -240,7 +237,7 @@ impl Segments {
     /// Deletes the segments of a group that this node no longer holds, and their index. After an
     /// interruption, another call deletes the rest of the index.
     pub(crate) async fn forget(&self, group: GroupId) -> Result<(), SegmentError> {
-        let all = self.shelf().remove(&group).unwrap_or_default();
+        let all = self.shelf.lock().remove(&group).unwrap_or_default();
         let mut batch = Batch::default();
         all.into_keys().for_each(|id| batch.delete(segment_key(group, id)));
         self.journal.write_through(batch).await?;

@@ -15,7 +15,8 @@ use crate::store::{Batch, Store, StoreError};
 use proto::{GroupId, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// Approximate size of a chunk, in bytes. Large enough that one sync per chunk costs little. Small
 /// enough that a snapshot being written needs a few hundred kilobytes of memory, not a copy of the
@@ -185,10 +186,6 @@ impl Snapshots {
         Self { journal, shelf: Arc::new(Mutex::new(shelf)) }
     }
 
-    fn shelf(&self) -> MutexGuard<'_, SnapshotIndex> {
-        self.shelf.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Writes a snapshot and deletes the oldest ones beyond [`KEPT`]. The snapshot is durable when
     /// this returns.
     pub(crate) async fn save(
@@ -199,7 +196,7 @@ impl Snapshots {
         image: &StateSnapshot,
     ) -> Result<(), JournalFailed> {
         let number =
-            self.shelf().get(&group).and_then(|all| all.last()).map_or(1, |last| last.number + 1);
+            self.shelf.lock().get(&group).and_then(|all| all.last()).map_or(1, |last| last.number + 1);
         let mut chunks = 0;
         for pieces in image.chunks(CHUNK_BYTES) {
             self.journal.put(chunk_key(group, number, chunks), codec::encode(&pieces)).await?;
@@ -209,7 +206,7 @@ impl Snapshots {
         let manifest = Manifest { meta, index, header, chunks };
         self.journal.put(key(MANIFEST, group, number), codec::encode(&manifest)).await?;
         let old = {
-            let mut shelf = self.shelf();
+            let mut shelf = self.shelf.lock();
             let all = shelf.entry(group).or_default();
             let segments = image.archive().segments().clone();
             all.push(SnapshotEntry { number, index, chunks, segments });
@@ -226,7 +223,7 @@ impl Snapshots {
 
     /// Lists a snapshot that was not written. Used only by a deliberate bug.
     pub(crate) fn pretend(&self, group: GroupId, index: u64) {
-        let mut shelf = self.shelf();
+        let mut shelf = self.shelf.lock();
         let all = shelf.entry(group).or_default();
         let segments = SegmentList::default();
         all.push(SnapshotEntry { number: index, index, chunks: 0, segments });
@@ -237,28 +234,28 @@ impl Snapshots {
     /// Returns the log index that the older of the kept snapshots covers. The log is needed from
     /// there.
     pub(crate) fn needed_from(&self, group: GroupId) -> Option<u64> {
-        let shelf = self.shelf();
+        let shelf = self.shelf.lock();
         let all = shelf.get(&group)?;
         all.first().filter(|_| all.len() >= KEPT).map(|oldest| oldest.index)
     }
 
     /// Returns the segments that the kept snapshots refer to.
     pub(crate) fn named(&self, group: GroupId) -> BTreeSet<SegmentId> {
-        let shelf = self.shelf();
+        let shelf = self.shelf.lock();
         let all = shelf.get(&group).into_iter().flatten();
         all.flat_map(|one| one.segments.keys().copied()).collect()
     }
 
     /// Returns the log index that the newest snapshot covers.
     pub(crate) fn newest(&self, group: GroupId) -> Option<u64> {
-        self.shelf().get(&group)?.last().map(|newest| newest.index)
+        self.shelf.lock().get(&group)?.last().map(|newest| newest.index)
     }
 
     /// Deletes all snapshots of a group that this node no longer holds. The deletion is durable: a
     /// snapshot that reappeared after a power cut would start a replica without entries that it had
     /// acknowledged.
     pub(crate) async fn forget(&self, group: GroupId) -> Result<(), JournalFailed> {
-        let all = self.shelf().remove(&group).unwrap_or_default();
+        let all = self.shelf.lock().remove(&group).unwrap_or_default();
         let mut batch = Batch::default();
         all.iter().for_each(|one| take_down(group, one, &mut batch));
         self.journal.write_through(batch).await

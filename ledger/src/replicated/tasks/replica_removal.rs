@@ -14,7 +14,7 @@ use crate::replicated::messages::{Body, Reply};
 use crate::replicated::shared::LocalReplica;
 use proto::{GroupId, MonoMs, NodeId};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
@@ -102,7 +102,7 @@ impl Replicated {
         let core = &self.0;
         let _turn = core.changing.lock().await;
         {
-            let mut all = core.here.write().unwrap_or_else(PoisonError::into_inner);
+            let mut all = core.here.write();
             // Another pass may have removed the replica and started a new one in the meantime.
             let same = all.get(&group).is_some_and(|now| Arc::ptr_eq(now, &here));
             if !same || here.given.load(Ordering::Relaxed) != given {

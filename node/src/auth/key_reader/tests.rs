@@ -34,7 +34,7 @@ impl Issuer {
         let answer: Answer = Arc::new(Mutex::new(answer));
         let now = Arc::clone(&answer);
         let respond = async move || {
-            let (status, body) = now.lock().unwrap().clone();
+            let (status, body) = now.lock().clone();
             let to: HeaderMap = [(LOCATION, "/elsewhere".parse().unwrap())].into_iter().collect();
             (status, to, body)
         };
@@ -43,7 +43,7 @@ impl Issuer {
         Self { url, answer }
     }
     fn answers(&self, status: Status, body: String) {
-        *self.answer.lock().unwrap() = (status, body);
+        *self.answer.lock() = (status, body);
     }
 }
 

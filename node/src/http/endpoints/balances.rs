@@ -13,7 +13,8 @@ use axum::response::IntoResponse;
 use futures_util::future::join_all;
 use proto::api::{AdjustmentsPage, Books, DriverBalances, NewAdjustment};
 use proto::code::{Code, Refusal};
-use proto::record::ask::{AdjustBalance, DriverAdjustments, GetBooks};
+use proto::record::ask::{DriverAdjustments, GetBooks};
+use proto::record::command::Command;
 use proto::record::payment::{BalanceChange, PastAdjustment, Signature};
 use proto::{DriverId, GroupId};
 
@@ -80,8 +81,8 @@ pub(in crate::http) async fn adjust(
         call.identity().settles()?;
     }
     let signature = Signature { by: call.author().to_owned(), reason };
-    let ask = AdjustBalance { driver, change, signature, idempotency };
-    show(StatusCode::CREATED, app.router.served(ask, call.context()).await, views::balances)
+    let command = Command::AdjustBalance { driver, change, signature };
+    show(StatusCode::CREATED, app.router.submit(command, idempotency, call.context()).await, views::balances)
 }
 
 /// Lists the adjustments of a driver's balance, newest first.

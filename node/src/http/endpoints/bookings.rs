@@ -5,7 +5,7 @@ use crate::http::endpoints::{payments, quotes};
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::privacy::{self, Shown};
 use crate::http::problem::Problem;
-use crate::http::requests::{self, Wish};
+use crate::http::requests::{self};
 use crate::http::stale::{self, Freshness};
 use crate::http::views::{self, BookingOrOffer};
 use crate::http::{App, fares, openapi};
@@ -46,8 +46,8 @@ pub(in crate::http) async fn create(
     app.router.may_book(rider, idempotency)?;
     let tier = quotes::tier(&app, &call, Some(rider)).await?;
     let agreed = quotes::terms(&app, rider, tier, &mut wish).await;
-    let Wish { pickup, destination, payment_method, .. } = wish;
-    let way = (pickup.point, destination.point);
+    let details = wish.details;
+    let way = (details.pickup.point, details.destination.point);
     // The partition stores the code of a refusal, so that a repeated request gets its first answer.
     // It does not store `RETRY`, because the city can open again, or come back to this region.
     let is_temporary =
@@ -56,7 +56,7 @@ pub(in crate::http) async fn create(
         .as_ref()
         .cloned()
         .map_err(|problem| if is_temporary(problem) { Code::Retry } else { problem.refusal.code });
-    let ask = CreateBooking { rider, pickup, destination, payment_method, terms, idempotency };
+    let ask = CreateBooking { rider, details, terms, idempotency };
     let served = app.router.book(ask, call.context()).await;
     show(StatusCode::CREATED, served, views::booking).map_err(|problem| match agreed {
         // The partition has no earlier answer, and maybe does not even know the rider.

@@ -12,7 +12,8 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use proto::api::{CardSetup, Empty, Rider, SavedCard};
 use proto::code::Refusal;
-use proto::record::ask::{GetRider, SetCard};
+use proto::record::ask::{GetRider};
+use proto::record::command::Command;
 use proto::{Code, RiderId};
 
 /// Returns the answer to a rider whose request a payment service has not served. A repeat does not
@@ -80,8 +81,8 @@ pub(in crate::http) async fn use_card(
     let card = app.provider.finish_setup(rider, sent.value.setup).await;
     let card = card.map_err(|error| problem(rider, error))?;
     let card = Some(card.ok_or(Refusal::from(Code::CardNotReady))?);
-    let ask = SetCard { rider, card, idempotency };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::rider)
+    let command = Command::SetCard { rider, card };
+    show(StatusCode::OK, app.router.submit(command, idempotency, call.context()).await, views::rider)
 }
 
 /// Removes a rider's saved card.
@@ -101,6 +102,6 @@ pub(in crate::http) async fn remove_card(
     sent: JsonBody<Empty>,
 ) -> Reply {
     call.acts_as().owns_rider(rider)?;
-    let ask = SetCard { rider, card: None, idempotency: call.idempotency(&sent) };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::rider)
+    let command = Command::SetCard { rider, card: None };
+    show(StatusCode::OK, app.router.submit(command, call.idempotency(&sent), call.context()).await, views::rider)
 }

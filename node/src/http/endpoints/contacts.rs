@@ -9,8 +9,8 @@ use axum::extract::{FromRequestParts, Path, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use proto::api::{Contacts, Empty, NewContact, NewDevice};
-use proto::record::ask::{ChangeContacts, GetReach};
-use proto::record::command::Idempotency;
+use proto::record::ask::{GetReach};
+use proto::record::command::{Command, Idempotency};
 use proto::record::contact::{Contact, ContactsChange, Private};
 use proto::record::party::Party;
 use proto::{DriverId, RiderId};
@@ -43,8 +43,8 @@ async fn change(
     change: ContactsChange,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    let ask = ChangeContacts { party, change, idempotency };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::contacts)
+    let command = Command::ChangeContacts { party, change: Box::new(change) };
+    show(StatusCode::OK, app.router.submit(command, idempotency, call.context()).await, views::contacts)
 }
 
 /// Returns how a rider is reached.

@@ -8,8 +8,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use proto::api::{Driver, DriverMeta, Eligibility, Empty, NewBan, Rider};
 use proto::record::Ban;
-use proto::record::ask::{BanDriver, BanRider, GetDriver, GetRider};
-use proto::record::command::Idempotency;
+use proto::record::ask::{GetDriver, GetRider};
+use proto::record::command::{Command, Idempotency};
 use proto::record::party::is_banned;
 use proto::{Code, DriverId, RiderId, WallMs};
 
@@ -141,8 +141,8 @@ async fn set_rider(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     call.identity().operates()?;
-    let ask = BanRider { rider, ban, idempotency };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::rider)
+    let command = Command::BanRider { rider, ban };
+    show(StatusCode::OK, app.router.submit(command, idempotency, call.context()).await, views::rider)
 }
 
 /// Bans a driver for a while.
@@ -195,6 +195,6 @@ async fn set_driver(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     call.identity().operates()?;
-    let ask = BanDriver { driver, ban, idempotency };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::driver)
+    let command = Command::BanDriver { driver, ban };
+    show(StatusCode::OK, app.router.submit(command, idempotency, call.context()).await, views::driver)
 }

@@ -12,10 +12,8 @@ use proto::api::{
     Driver, DriverChanges, Empty, NewDriver, NewRider, NewVerification, Offers, Rider, RiderChanges,
 };
 use proto::code::{Code, Refusal};
-use proto::record::ask::{
-    ChangeDriver, ChangeRider, GetDriver, GetRider, RegisterDriver, RegisterRider, SetDuty, SetKyc,
-};
-use proto::record::command::Idempotency;
+use proto::record::ask::{GetDriver, GetRider};
+use proto::record::command::{Command, Idempotency};
 use proto::record::driver::Kyc;
 use proto::record::{Actor, CityId, Key};
 use proto::{DriverId, RiderId};
@@ -46,8 +44,8 @@ pub(in crate::http) async fn register_rider(
         None => RiderId::from_raw(fresh_id(&app, &call, idempotency)?),
     };
     call.acts_as().owns_rider(rider)?;
-    let ask = RegisterRider { rider, external_id, name, profile, idempotency };
-    show(StatusCode::CREATED, app.router.served(ask, call.context()).await, views::rider)
+    let command = Command::RegisterRider { rider, external_id, name, profile };
+    show(StatusCode::CREATED, app.router.submit(command, idempotency, call.context()).await, views::rider)
 }
 
 /// Returns the id of a new person without an external id. It follows from the idempotency key, so
@@ -105,8 +103,8 @@ pub(in crate::http) async fn change_rider(
     }
     let idempotency = call.idempotency(&sent);
     let changes = requests::rider_changes(sent.value)?;
-    let ask = ChangeRider { rider, changes, idempotency };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::rider)
+    let command = Command::ChangeRider { rider, changes };
+    show(StatusCode::OK, app.router.submit(command, idempotency, call.context()).await, views::rider)
 }
 
 /// Changes the details of a driver.
@@ -141,8 +139,8 @@ pub(in crate::http) async fn change_driver(
     }
     let idempotency = call.idempotency(&sent);
     let changes = requests::driver_changes(sent.value)?;
-    let ask = ChangeDriver { driver, changes, by, idempotency };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::driver)
+    let command = Command::ChangeDriver { driver, changes, by };
+    show(StatusCode::OK, app.router.submit(command, idempotency, call.context()).await, views::driver)
 }
 
 /// Verifies a driver.
@@ -166,8 +164,8 @@ pub(in crate::http) async fn verify(
     let idempotency = call.idempotency(&sent);
     let by = call.author().to_owned();
     let kyc = Some(requests::verification(&sent.value, by, app.clock.wall())?);
-    let ask = SetKyc { driver, kyc, idempotency };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::driver)
+    let command = Command::SetKyc { driver, kyc };
+    show(StatusCode::OK, app.router.submit(command, idempotency, call.context()).await, views::driver)
 }
 
 /// Ends the verification of a driver.
@@ -188,8 +186,8 @@ pub(in crate::http) async fn unverify(
     sent: JsonBody<Empty>,
 ) -> Reply {
     call.acts_as().vouches()?;
-    let ask = SetKyc { driver, kyc: None, idempotency: call.idempotency(&sent) };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::driver)
+    let command = Command::SetKyc { driver, kyc: None };
+    show(StatusCode::OK, app.router.submit(command, call.idempotency(&sent), call.context()).await, views::driver)
 }
 
 /// Returns a rider.
@@ -244,9 +242,8 @@ pub(in crate::http) async fn register_driver(
         let until = app.clock.wall().plus_ms(Kyc::LONG_MS);
         kyc = Some(Kyc { until, by: call.author().to_owned() });
     }
-    let ask =
-        RegisterDriver { driver, external_id, name, city, vehicle, kyc, profile, idempotency };
-    show(StatusCode::CREATED, app.router.served(ask, call.context()).await, views::driver)
+    let command = Command::RegisterDriver { driver, external_id, name, city, vehicle, kyc, profile };
+    show(StatusCode::CREATED, app.router.submit(command, idempotency, call.context()).await, views::driver)
 }
 
 /// Returns a driver.
@@ -320,8 +317,8 @@ async fn set_duty(
     if online {
         regional::serves_driver(&app, call.context(), driver, &mut None).await?;
     }
-    let ask = SetDuty { driver, online, idempotency: call.idempotency(&sent) };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::driver)
+    let command = Command::SetDuty { driver, online };
+    show(StatusCode::OK, app.router.submit(command, call.idempotency(&sent), call.context()).await, views::driver)
 }
 
 /// Lists the offers that a driver can answer now.

@@ -116,8 +116,8 @@ pub(super) async fn terms(
     tier: u8,
     wish: &mut Wish,
 ) -> Result<Terms, Problem> {
-    let from = wish.pickup.point;
-    let to = wish.destination.point;
+    let from = wish.details.pickup.point;
+    let to = wish.details.destination.point;
     let book = app.documents.current().policy.load_full();
     let drive = app.eta.drive(&book, from, to);
     let city = open_city(app, &book, (from, to), drive)?;
@@ -125,11 +125,11 @@ pub(super) async fn terms(
     let need = Need { city, ..wish.need };
     let policy = book.for_subject(&book.subject(&need, from, tier, now));
     let need = Need { also: policy.also_vehicles, ..need };
-    let (payment_method, payment) = policy.payment(&wish.payment_method).ok_or_else(|| {
+    let (payment_method, payment) = policy.payment(&wish.details.payment_method).ok_or_else(|| {
         let allowed = policy.payment_methods.join(", ");
         Problem::bad("payment_method", format!("this ride can be paid with {allowed}"))
     })?;
-    wish.payment_method = payment_method;
+    wish.details.payment_method = payment_method;
     let current = Terms { tier, payment, ..price(app, &book, &policy, need, (from, drive)).await };
     if app.faults.make(Fault::QuoteIgnored) {
         return Ok(current);

@@ -9,7 +9,7 @@ use proto::api::{
     Acceptance, Driver, Empty, NextRide, Trip, TripCancellation, TripCash, TripEnd, TripStart,
 };
 use proto::record::Actor;
-use proto::record::ask::{Accept, AcceptNowOrNext, Decline, DriverStep, OperatorStep, RiderStep};
+use proto::record::ask::{Accept, Decline, DriverStep, OperatorStep, RiderStep};
 use proto::record::command::{Idempotency, TripStep};
 use proto::{OfferId, TripId};
 
@@ -44,14 +44,8 @@ pub(in crate::http) async fn accept(
     let idempotency = call.idempotency(&sent);
     let offer = sent.value.offer_id;
     let context = call.context().within_ms(ACCEPT_WITHIN_MS);
-    if app.documents.current().policy.load().next_within_ms > 0 {
-        let ask = AcceptNowOrNext { driver, offer, idempotency };
-        return show_as(app.router.served(ask, context).await, views::accepted);
-    }
-    // Nodes of an earlier build do not know `AcceptNowOrNext`. While the policy has no next rides,
-    // `Accept` does the same.
     let ask = Accept { driver, offer, idempotency };
-    show(StatusCode::CREATED, app.router.served(ask, context).await, views::trip)
+    show_as(app.router.served(ask, context).await, views::accepted)
 }
 
 /// Declines an offer, or gives up an accepted next ride.

@@ -335,7 +335,6 @@ const fn name(what: &EventKind) -> Option<EventName> {
 mod tests {
     use super::*;
     use crate::http::server::SILENCE_MAX;
-    use crate::streams::samples;
     use proto::record::party::Pin;
     use proto::record::trip::StartCode;
     use proto::record::{BookingState, Trip};
@@ -345,7 +344,7 @@ mod tests {
     fn only_the_riders_own_stream_has_the_code_that_starts_the_trip() {
         let booking = samples::booking(BookingState::Open);
         let code = Some(StartCode { pin: Pin(42), wrong: 0 });
-        let trip = Trip { code, ..samples::trip(&samples::offer(&booking)) };
+        let trip = Trip { code, ..samples::trip(&samples::nth_offer(1)) };
         let code_for = |rider| {
             let now = Box::new((booking.clone(), Some(trip.clone())));
             event_of(Some(EventName::Snapshot), Some(now), (rider, WallMs(1))).trip.unwrap().otp

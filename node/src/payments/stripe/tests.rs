@@ -4,9 +4,11 @@ use actors::runtime::provider::IntentRef;
 use axum::extract::Request;
 use proto::{Slot, TripId, WallMs};
 use reqwest::Url;
+use samples::card;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// A service that gives the answers of a test, and notes the requests.
 struct Service {
@@ -49,8 +51,8 @@ impl Service {
             let path = parts.uri.path();
             let form: String = form.map(readable).concat();
             let line = format!("{method} {path}{}{form}", key.unwrap_or_default());
-            noted.lock().unwrap().push(line);
-            let (status, answer) = next.lock().unwrap().pop_front().unwrap();
+            noted.lock().push(line);
+            let (status, answer) = next.lock().pop_front().unwrap();
             (StatusCode::from_u16(status).unwrap(), answer.to_string())
         };
         let router = axum::Router::new().fallback(respond);
@@ -60,13 +62,13 @@ impl Service {
 
     /// Sets the next answers.
     fn answers(&self, answers: impl IntoIterator<Item = (u16, Value)>) {
-        self.answers.lock().unwrap().extend(answers);
+        self.answers.lock().extend(answers);
     }
 
     /// Returns the requests since the last call. All answers must have been used.
     fn asked(&self) -> Vec<String> {
-        assert_eq!(self.answers.lock().unwrap().len(), 0, "some answers were not requested");
-        std::mem::take(&mut *self.asked.lock().unwrap())
+        assert_eq!(self.answers.lock().len(), 0, "some answers were not requested");
+        std::mem::take(&mut *self.asked.lock())
     }
 }
 
@@ -90,16 +92,6 @@ fn not_found() -> (u16, Value) {
 
 fn payment() -> PaymentId {
     PaymentId::of(TripId::mint(Slot(1), WallMs(1), 7))
-}
-
-fn card() -> Card {
-    Card {
-        provider: "stripe".to_owned(),
-        customer: "cus_1".to_owned(),
-        method: "pm_1".to_owned(),
-        brand: "visa".to_owned(),
-        last4: "4242".to_owned(),
-    }
 }
 
 fn new_intent(currency: &str) -> NewIntent {

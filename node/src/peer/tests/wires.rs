@@ -7,7 +7,7 @@ use proto::units::{Clock, MonoMs, WallMs};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
 
@@ -34,15 +34,15 @@ struct Plug {
 impl Wires {
     /// Returns how often an address was dialled.
     pub(super) fn dials(&self, at: SocketAddr) -> usize {
-        self.0.lock().unwrap().get(&at).map_or(0, |port| port.dials)
+        self.0.lock().get(&at).map_or(0, |port| port.dials)
     }
     /// Leaves dials to this address without an answer until a listener is bound there.
     pub(super) fn swallow(&self, at: SocketAddr) {
-        self.0.lock().unwrap().entry(at).or_default().swallows = true;
+        self.0.lock().entry(at).or_default().swallows = true;
     }
     /// Lets the next dial to this address panic.
     pub(super) fn panic_once(&self, at: SocketAddr) {
-        self.0.lock().unwrap().entry(at).or_default().panics = true;
+        self.0.lock().entry(at).or_default().panics = true;
     }
 }
 
@@ -50,7 +50,7 @@ impl Net for Wires {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>> {
         Box::pin(async move {
             let (swallows, panics, listener) = {
-                let mut ports = self.0.lock().unwrap();
+                let mut ports = self.0.lock();
                 let port = ports.entry(to).or_default();
                 port.dials += 1;
                 (port.swallows, std::mem::take(&mut port.panics), port.listener.clone())
@@ -69,7 +69,7 @@ impl Net for Wires {
     fn bind(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
             let (sender, streams) = mpsc::channel(16);
-            let mut ports = self.0.lock().unwrap();
+            let mut ports = self.0.lock();
             let port = ports.entry(at).or_default();
             (port.swallows, port.listener) = (false, Some(sender));
             Ok(Box::new(Plug { at, streams }) as Box<dyn Listener>)

@@ -18,7 +18,6 @@ pub(in crate::sinks) enum Credentials {
     None,
     /// A name and a password.
     User { name: String, password: Secret },
-    /// A token.
     Token(Secret),
     /// A file of `nsc`: a token that is only valid with a signature.
     Signed { jwt: Secret, key: Box<Ed25519KeyPair> },

@@ -2,11 +2,10 @@
 //! that changes nodes.
 
 use super::*;
-use crate::streams::samples;
-use crate::streams::samples::booking;
 use proto::record::trip::Transition;
 use proto::record::{Actor, Booking, BookingState, Duty, OfferState, TripState};
-use proto::{RegionId, Slot, WallMs};
+use proto::{RegionId, WallMs};
+use samples::{booking, booking_id};
 
 /// An event that a phone received, in short.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,30 +46,11 @@ const fn driver() -> DriverId {
 }
 
 fn offer_id(n: u64) -> OfferId {
-    OfferId::mint(Slot(7), WallMs(n), n)
-}
-
-fn booking_id(n: u64) -> BookingId {
-    BookingId::mint(Slot(7), WallMs(n), n)
+    offer(n).id
 }
 
 fn offer(n: u64) -> Offer {
-    let Booking { pickup, destination, .. } = booking(BookingState::Open);
-    Offer {
-        id: offer_id(n),
-        booking: booking_id(n),
-        driver: driver(),
-        attempt: 1,
-        rank: 1,
-        distance_m: 10,
-        eta_s: 4,
-        cost_ms: 5,
-        pickup: pickup.point,
-        destination: destination.point,
-        created_at: WallMs(n),
-        ttl_ms: 15_000,
-        shown_ms: 10_000,
-    }
+    Offer { driver: driver(), ..samples::nth_offer(n) }
 }
 
 fn number(offer: OfferId) -> u64 {
@@ -189,7 +169,7 @@ impl World {
 
     /// Returns the driver's record.
     fn record(&self) -> Driver {
-        let mut record = samples::driver(driver());
+        let mut record = Driver { duty: Duty::Online, ..samples::driver(driver(), "dee") };
         for moment in &self.happened {
             match moment {
                 Moment::Log(EventKind::OfferPut { offer }) => {

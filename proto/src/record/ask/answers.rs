@@ -43,9 +43,7 @@ pub enum AcceptReply {
     Trip(Box<Trip>),
     /// The trip starts when the driver's current ride has ended.
     Next {
-        /// The offer.
         offer: OfferId,
-        /// The booking.
         booking: BookingId,
     },
 }
@@ -53,7 +51,6 @@ pub enum AcceptReply {
 /// A payment and what was refunded of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PaymentReply {
-    /// The payment.
     pub payment: Payment,
     /// The refunds, if there are any.
     pub refunds: Option<Refunds>,
@@ -111,14 +108,12 @@ pub enum Push {
     Offer(Offer),
     /// An offer that can no longer be answered.
     OfferEnded {
-        /// The offer.
         offer: OfferId,
         /// The reason.
         how: OfferEnd,
     },
     /// A trip changed its state.
     Trip {
-        /// The trip.
         trip: TripId,
         /// The new state.
         state: TripState,
@@ -157,19 +152,15 @@ pub struct Found {
 pub enum Followee {
     /// A booking and its trip.
     Booking {
-        /// The booking.
         booking: BookingId,
         /// The trip, if the asking node knows it.
         trip: Option<TripId>,
     },
-    /// A driver.
     Driver(DriverId),
     /// A trip that its booking has left for a better driver. Its answers always contain the
     /// records.
     Former {
-        /// The booking.
         booking: BookingId,
-        /// The trip.
         trip: TripId,
     },
 }
@@ -212,7 +203,6 @@ pub struct Happened {
 pub enum Now {
     /// A booking and its trip.
     Booking(Box<(Booking, Option<Trip>)>),
-    /// A driver.
     Driver(Box<Driver>),
 }
 
@@ -236,9 +226,7 @@ pub struct Followed {
 /// The last known position of a driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastPosition {
-    /// The driver.
     pub driver: DriverId,
-    /// The position.
     pub point: Point,
     /// When the phone measured the position.
     pub at: WallMs,
@@ -262,7 +250,6 @@ pub enum AreaSet {
 pub struct AreaCount {
     /// The r7 cell.
     pub area: u64,
-    /// The vehicle type.
     pub kind: VehicleType,
     /// Drivers on duty with a position from the last minute.
     pub drivers: u32,

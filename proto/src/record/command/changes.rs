@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 /// New values for the details of a rider. `None` keeps a value, and `Some(None)` removes it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RiderChanges {
-    /// The name.
     pub name: Option<String>,
     /// The phone number.
     pub phone: Option<Option<Phone>>,
@@ -25,14 +24,11 @@ pub struct RiderChanges {
 /// New values for the details of a driver. `None` keeps a value, and `Some(None)` removes it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DriverChanges {
-    /// The name.
     pub name: Option<String>,
     /// The phone number.
     pub phone: Option<Option<Phone>>,
     /// The language.
     pub locale: Option<Option<String>>,
-    /// The vehicle.
     pub vehicle: Option<Vehicle>,
-    /// The city.
     pub city: Option<CityId>,
 }

@@ -1,6 +1,6 @@
 //! The results of commands.
 
-use crate::code::Code;
+use crate::code::{Code, Refusal};
 use crate::record::contact::Contacts;
 use crate::record::sink::Cursors;
 use crate::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
@@ -9,13 +9,9 @@ use serde::{Deserialize, Serialize};
 /// The state of the changed entity after a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entity {
-    /// A rider.
     Rider(Box<Rider>),
-    /// A driver.
     Driver(Box<Driver>),
-    /// A booking.
     Booking(Box<Booking>),
-    /// A trip.
     Trip(Box<Trip>),
     /// The idempotency key was answered before. The answer was moved to the archive, under this
     /// key.
@@ -24,7 +20,6 @@ pub enum Entity {
     Nothing,
     /// The queue of a zone.
     Queue(Box<Queue>),
-    /// A payment.
     Payment(Box<Payment>),
     /// The refunds of a payment.
     Refunds(Box<Refunds>),
@@ -36,3 +31,21 @@ pub enum Entity {
 
 /// The result of a command: the entity after it, or a final refusal that changed nothing.
 pub type Outcome = Result<Entity, Code>;
+
+/// Implements the conversion to each type that a command can return.
+macro_rules! entities {
+    ($($name:ident),*) => {$(
+        impl TryFrom<Entity> for $name {
+            type Error = Refusal;
+            fn try_from(entity: Entity) -> Result<Self, Refusal> {
+                let Entity::$name(value) = entity else {
+                    let detail = concat!("the outcome of the command is no ", stringify!($name));
+                    return Err(Refusal::new(Code::Retry, detail));
+                };
+                Ok(*value)
+            }
+        }
+    )*};
+}
+
+entities!(Rider, Driver, Booking, Trip, Queue, Payment, Refunds, Contacts, Cursors);

@@ -48,7 +48,6 @@ pub enum OfferFate {
 pub enum CodeRule {
     /// No code is needed.
     None,
-    /// This code.
     Trip(Pin),
     /// The rider's own code, or this one if the rider has none.
     RiderOr(Pin),

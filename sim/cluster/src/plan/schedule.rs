@@ -81,7 +81,6 @@ pub struct Due {
     pub at: Duration,
     /// How long it lasts.
     pub lasts: Duration,
-    /// The fault.
     pub fault: Fault,
 }
 

@@ -7,7 +7,7 @@ use node::channel::{Channel, Delivered, Failed, Notice, Recipient};
 use proto::{IncidentId, MonoMs};
 use sim_harness::centre::{CentreFaults, CentreReply, DispatchCentre};
 use sim_harness::incident_records::AlarmLine;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -29,18 +29,14 @@ impl SimulatedCentre {
         Self(Mutex::new(centre))
     }
 
-    fn centre(&self) -> MutexGuard<'_, DispatchCentre> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Ends all faults.
     pub fn calm(&self) {
-        self.centre().set_faults(CentreFaults::default());
+        self.0.lock().set_faults(CentreFaults::default());
     }
 
     /// Returns what it has taken over.
     pub fn alarms(&self) -> Vec<AlarmLine> {
-        let centre = self.centre();
+        let centre = self.0.lock();
         let alarms = centre.alarms().map(|alarm| AlarmLine {
             incident: alarm.incident,
             round: alarm.round,
@@ -66,7 +62,7 @@ impl Channel for SimulatedCentre {
             };
             sleep(TRAVELS).await;
             let now = u64::try_from(libc_overrides::now().as_millis()).unwrap_or(u64::MAX);
-            let reply = self.centre().receive(key, incident, MonoMs(now));
+            let reply = self.0.lock().receive(key, incident, MonoMs(now));
             let CentreReply::Answer { status, after_ms } = reply else {
                 return std::future::pending().await; // the node stops waiting
             };

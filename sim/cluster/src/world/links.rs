@@ -17,7 +17,6 @@ pub const LATENCY: (Duration, Duration) = (Duration::from_millis(1), Duration::f
 /// One end of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum End {
-    /// A machine.
     Machine(usize),
     /// The host of the clients.
     City,

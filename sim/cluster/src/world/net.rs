@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -28,15 +29,12 @@ const WAITING_MAX: u32 = 16;
 pub struct PacketLoss(Arc<Mutex<BTreeMap<usize, u32>>>);
 
 impl PacketLoss {
-    fn poor(&self) -> MutexGuard<'_, BTreeMap<usize, u32>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
     /// Sets the packet loss of a machine. 0 means none.
     pub fn set(&self, machine: usize, percent: u32) {
-        self.poor().insert(machine, percent);
+        self.0.lock().insert(machine, percent);
     }
     fn of(&self, machine: usize) -> u32 {
-        self.poor().get(&machine).copied().unwrap_or(0)
+        self.0.lock().get(&machine).copied().unwrap_or(0)
     }
 }
 
@@ -190,7 +188,7 @@ impl SimDatagrams {
         if poor == 0 {
             return 1;
         }
-        let mut dice = self.dice.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut dice = self.dice.lock();
         if dice.percent(poor) { 0 } else { 1 + usize::from(dice.percent(poor)) }
     }
 }

@@ -15,7 +15,7 @@ use sim_harness::payment_records::Statement;
 use sim_harness::provider::{
     Decline, Emulator, Faults, IntentStatus, PROVIDER, Reply, Request, SetupStatus, TestCard,
 };
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -44,26 +44,22 @@ impl SimulatedProvider {
         Self(Mutex::new(emulator))
     }
 
-    fn emulator(&self) -> MutexGuard<'_, Emulator> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Ends all faults.
     pub fn calm(&self) {
-        self.emulator().set_faults(Faults::default(), now());
+        self.0.lock().set_faults(Faults::default(), now());
     }
 
     /// Returns the charges and refunds so far, with times in milliseconds of the run.
     pub fn statement(&self) -> Statement {
         let began = u64::try_from(libc_overrides::EPOCH.as_millis()).unwrap_or(u64::MAX);
-        self.emulator().advance(now());
-        Statement::of(self.emulator().account(), |at| at.0.saturating_sub(began), |_| true)
+        self.0.lock().advance(now());
+        Statement::of(self.0.lock().account(), |at| at.0.saturating_sub(began), |_| true)
     }
 
     /// Handles a request of an app.
     pub fn tap(&self, path: String, form: String) {
         let request = Request { method: "POST".into(), path, form, ..Request::default() };
-        self.emulator().handle(&request, now());
+        self.0.lock().handle(&request, now());
     }
 
     /// Saves a card, as a rider's app does.
@@ -86,7 +82,7 @@ impl SimulatedProvider {
         key: Option<String>,
     ) -> Answer<(u16, Value)> {
         let reply = {
-            let mut emulator = self.emulator();
+            let mut emulator = self.0.lock();
             let request = Request {
                 method: method.to_owned(),
                 path: format!("/v1/{path}"),
@@ -144,7 +140,7 @@ impl SimulatedProvider {
     }
 
     fn intent(&self, id: &str) -> Answer<Intent> {
-        let emulator = self.emulator();
+        let emulator = self.0.lock();
         let known = emulator.account().intent(id);
         let known = known.map_err(|unknown| ProviderError::Refused(unknown.to_string()))?;
         let state = match known.status {
@@ -264,7 +260,7 @@ impl Provider for SimulatedProvider {
             Ok(Setup {
                 reference: text(&setup, "id"),
                 client_secret: text(&setup, "client_secret"),
-                publishable_key: self.emulator().keys().publishable.clone(),
+                publishable_key: self.0.lock().keys().publishable.clone(),
             })
         })
     }
@@ -272,7 +268,7 @@ impl Provider for SimulatedProvider {
     fn finish_setup(&self, rider: RiderId, setup: String) -> BoxFuture<'_, Answer<Option<Card>>> {
         Box::pin(async move {
             self.send("GET", &format!("setup_intents/{setup}"), String::new(), None).await?;
-            let emulator = self.emulator();
+            let emulator = self.0.lock();
             let Ok(setup) = emulator.account().setup(&setup) else { return Ok(None) };
             let theirs = setup.metadata.get("rider") == Some(&rider.to_string());
             let method = setup.card.as_ref();

@@ -11,7 +11,8 @@ use sim_harness::checker::events::judge_events;
 use sim_harness::event_records::Received;
 use sim_harness::history::AtEnd;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -45,13 +46,9 @@ impl SimulatedSink {
         Self(Mutex::new(State { dice, calm: false, received: Received::default() }))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Ends all faults.
     pub fn calm(&self) {
-        self.state().calm = true;
+        self.0.lock().calm = true;
     }
 
     /// Returns the sink as nodes use it.
@@ -62,12 +59,12 @@ impl SimulatedSink {
 
     /// Compares what the consumer has with the records at the end.
     pub fn judge(&self, at_end: &AtEnd) -> Vec<Violation> {
-        judge_events(&self.state().received, at_end)
+        judge_events(&self.0.lock().received, at_end)
     }
 
     /// Stores some messages. Returns the answer, and how long it takes.
     fn store(&self, messages: &[Event]) -> (Duration, Result<(), SinkError>) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let State { dice, calm, received } = &mut *state;
         let mut fault = || !*calm && dice.percent(FAULTS);
         let is_lost = fault();

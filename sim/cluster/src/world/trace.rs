@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id};
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -69,16 +70,12 @@ impl Trace {
         Self { detail, live, lines: Arc::default() }
     }
 
-    fn lines(&self) -> MutexGuard<'_, Lines> {
-        self.lines.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a line.
     fn add(&self, mut line: String) {
         if self.live {
             let _closed = writeln!(std::io::stderr(), "{line}");
         }
-        let mut lines = self.lines();
+        let mut lines = self.lines.lock();
         lines.hash = lines.hash.rotate_left(7) ^ frozen_hash(line.as_bytes());
         if let Some((cut, _)) = line.char_indices().nth(SHOWN_MAX) {
             line.truncate(cut);
@@ -93,20 +90,20 @@ impl Trace {
 
     /// Returns the hash of all lines, and their number.
     pub fn sum(&self) -> (u64, usize) {
-        let lines = self.lines();
+        let lines = self.lines.lock();
         (lines.hash, lines.count)
     }
 
     /// Returns the lines that contain one of these words.
     pub fn grep(&self, words: &[&str]) -> Vec<String> {
-        let lines = self.lines();
+        let lines = self.lines.lock();
         let wanted = lines.lines.iter().filter(|(_, line)| words.iter().any(|w| line.contains(w)));
         wanted.map(|(_, line)| line.to_string()).collect()
     }
 
     /// Writes the lines to a file, for `diff`.
     pub fn write(&self, path: &Path) {
-        let lines: Vec<_> = self.lines().lines.iter().map(|(_, line)| line.clone()).collect();
+        let lines: Vec<_> = self.lines.lock().lines.iter().map(|(_, line)| line.clone()).collect();
         std::fs::write(path, lines.join("\n")).expect("the trace file is writable");
     }
 
@@ -115,8 +112,8 @@ impl Trace {
         if self.sum() == other.sum() {
             return None;
         }
-        let ours = self.lines();
-        let theirs = other.lines();
+        let ours = self.lines.lock();
+        let theirs = other.lines.lock();
         let both = ours.lines.iter().zip(&theirs.lines);
         let same = both.take_while(|(a, b)| a.0 == b.0).count();
         let mut text = format!("equal for {same} lines\n");

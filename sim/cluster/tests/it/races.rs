@@ -12,7 +12,8 @@ use sim_cluster::run::visit;
 use sim_cluster::world::libc_overrides;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::task::spawn_local;
 use tokio::time::sleep;
@@ -56,7 +57,7 @@ where
                     let mut town = Town::found(seed, n, lines).await;
                     for _ in 0..rounds {
                         let (lived, ending) = race(town).await;
-                        *notes.lock().expect("nobody panicked").entry(ending).or_default() += 1;
+                        *notes.lock().entry(ending).or_default() += 1;
                         town = lived;
                     }
                 })
@@ -67,7 +68,7 @@ where
             Ok(())
         })
     });
-    let seen = seen.lock().expect("nobody panicked").clone();
+    let seen = seen.lock().clone();
     println!("{took:?} of simulated time: {seen:?}");
     seen
 }

@@ -35,7 +35,6 @@ enum Mistake {
     TtlFreesTaken,
     /// A `Release` frees the driver of any commitment.
     ReleaseIgnoresOffer,
-    /// A repeated `Assign` is refused.
     RepeatedAssignIsRefused,
     /// A booking accepts an offer that it has ended.
     AssignIgnoresEnd,

@@ -4,9 +4,10 @@
 use super::BenchError;
 use super::machine::Usage;
 use crate::nodes::ports;
+use crate::nodes::process::KillOnDrop;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
@@ -16,7 +17,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The server process.
 pub(super) struct Helper {
-    child: Child,
+    child: KillOnDrop,
     /// Its address.
     pub(super) at: SocketAddr,
 }
@@ -37,7 +38,7 @@ impl Helper {
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
-        let mut helper = Self { child: command.spawn().map_err(failed)?, at };
+        let mut helper = Self { child: KillOnDrop(command.spawn().map_err(failed)?), at };
         let listening = async {
             while TcpStream::connect(at).await.is_err() {
                 if let Ok(Some(status)) = helper.child.try_wait() {
@@ -56,13 +57,5 @@ impl Helper {
     /// The CPU time and memory that it has used so far.
     pub(super) fn usage(&self) -> Usage {
         Usage::of(self.child.id())
-    }
-}
-
-impl Drop for Helper {
-    fn drop(&mut self) {
-        // Both fail only if the process has already ended.
-        let _gone = self.child.kill();
-        let _status = self.child.wait();
     }
 }

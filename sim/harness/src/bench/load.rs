@@ -158,13 +158,14 @@ pub(super) const fn next(number: u32) -> u32 {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use proto::edge::CONNECTION;
     use proto::{DriverId, MonoMs, WallMs};
 
+    /// A clock that does not move.
     #[derive(Debug)]
-    struct Still;
+    pub(in crate::bench) struct Still;
 
     impl Clock for Still {
         fn mono(&self) -> MonoMs {

@@ -1,7 +1,7 @@
-//! Plots throughput and latency over time as SVG. It is written by hand: two panels with lines and
-//! axes need little code, while a plotting crate would add fonts, colours and thirty crates.
+//! Plots throughput and latency over time as SVG, in two panels.
 
 use super::series::{Second, Series};
+use crate::svg::{Axes, escaped, legend_entry, text};
 use std::fmt::Write as _;
 
 const WIDTH: f64 = 900.0;
@@ -56,7 +56,7 @@ pub(crate) fn svg(title: &str, all: &[Series], marks: &[Mark]) -> String {
     let _infallible = writeln!(
         out,
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" \
-         font-family=\"sans-serif\" font-size=\"12\">\n\
+         font-family=\"sans-serif\" font-size=\"12\" color=\"black\">\n\
          <rect width=\"100%\" height=\"100%\" fill=\"white\"/>\n\
          <text x=\"{LEFT}\" y=\"24\" font-size=\"16\">{}</text>",
         escaped(title)
@@ -65,17 +65,7 @@ pub(crate) fn svg(title: &str, all: &[Series], marks: &[Mark]) -> String {
     panel(&mut out, TOP + PANEL + GAP, "ms", &delays, marks);
     let foot = TOP + 2.0 * (PANEL + GAP);
     for (at, series) in all.iter().enumerate() {
-        let y = foot + LEGEND_LINE * at as f64;
-        let _infallible = writeln!(
-            out,
-            "<rect x=\"{LEFT}\" y=\"{}\" width=\"12\" height=\"12\" fill=\"{}\"/>\
-             <text x=\"{}\" y=\"{}\">{}</text>",
-            y - 10.0,
-            colour(at),
-            LEFT + 18.0,
-            y,
-            escaped(&series.label)
-        );
+        legend_entry(&mut out, LEFT, foot + LEGEND_LINE * at as f64, colour(at), &series.label);
     }
     let y = foot + LEGEND_LINE * all.len() as f64;
     let told = "above: answers a second; below: latency in ms, median and (dashed) 99th \
@@ -88,9 +78,9 @@ pub(crate) fn svg(title: &str, all: &[Series], marks: &[Mark]) -> String {
 fn panel(out: &mut String, top: f64, unit: &str, lines: &[Line], marks: &[Mark]) {
     let points = || lines.iter().flat_map(|line| &line.points);
     let last = points().map(|(x, _)| *x).fold(1.0, f64::max);
-    let most = round_up(points().map(|(_, y)| *y).fold(0.0, f64::max));
+    let highest = points().map(|(_, y)| *y).fold(0.0, f64::max);
+    let axes = Axes::new(LEFT..WIDTH - RIGHT, top..top + PANEL, highest);
     let x = |value: f64| LEFT + (WIDTH - LEFT - RIGHT) * value / last;
-    let y = |value: f64| top + PANEL - PANEL * value / most;
     for Mark { from_s, to_s, label } in marks {
         // A single moment is drawn as wide as a line.
         let width = (x(*to_s) - x(*from_s)).max(1.5);
@@ -103,34 +93,15 @@ fn panel(out: &mut String, top: f64, unit: &str, lines: &[Line], marks: &[Mark])
             escaped(label)
         );
     }
-    let mut named = None;
-    for rule in 0..=RULES {
-        let value = most * f64::from(rule) / f64::from(RULES);
-        let _infallible = writeln!(
-            out,
-            "<line x1=\"{LEFT}\" y1=\"{0:.1}\" x2=\"{1}\" y2=\"{0:.1}\" stroke=\"#ddd\"/>\
-             <text x=\"{2}\" y=\"{3:.1}\" text-anchor=\"end\">{4}</text>",
-            y(value),
-            WIDTH - RIGHT,
-            LEFT - 6.0,
-            y(value) + 4.0,
-            short(value)
-        );
-        let second = (last * f64::from(rule) / f64::from(RULES)).round();
-        // A short measurement has fewer seconds than there are ticks.
-        if named.replace(second) != Some(second) {
-            let _infallible = writeln!(
-                out,
-                "<text x=\"{:.1}\" y=\"{}\" text-anchor=\"middle\">{second}</text>",
-                x(second),
-                top + PANEL + 16.0
-            );
-        }
-    }
-    let _infallible = writeln!(out, "<text x=\"6\" y=\"{}\">{unit}</text>", top + 12.0);
+    axes.rules(out, RULES);
+    let seconds = (0..=RULES).map(|tick| (last * f64::from(tick) / f64::from(RULES)).round());
+    axes.ticks(out, seconds.map(|second| (x(second), second.to_string())));
+    text(out, 6.0, top + 12.0, "start", unit);
     for Line { colour, dashed, points } in lines {
-        let places: Vec<String> =
-            points.iter().map(|(at, value)| format!("{:.1},{:.1}", x(*at), y(*value))).collect();
+        let places: Vec<String> = points
+            .iter()
+            .map(|(at, value)| format!("{:.1},{:.1}", x(*at), axes.y(*value)))
+            .collect();
         let dashes = if *dashed { " stroke-dasharray=\"4 3\"" } else { "" };
         let _infallible = writeln!(
             out,
@@ -138,30 +109,6 @@ fn panel(out: &mut String, top: f64, unit: &str, lines: &[Line], marks: &[Mark])
             places.join(" ")
         );
     }
-}
-
-/// Rounds up to 1, 2, 2.5, 5 or 10 times a power of ten. Returns 1 for 0.
-pub(crate) fn round_up(value: f64) -> f64 {
-    if !(value > 0.0 && value.is_finite()) {
-        return 1.0;
-    }
-    let power = 10f64.powf(value.log10().floor());
-    let steps = [1.0, 2.0, 2.5, 5.0, 10.0];
-    let step = steps.into_iter().find(|step| value <= step * power * (1.0 + 1e-9));
-    step.unwrap_or(10.0) * power
-}
-
-/// Formats a number for an axis.
-pub(crate) fn short(value: f64) -> String {
-    match value {
-        big if big >= 1e6 => format!("{} M", big / 1e6),
-        big if big >= 1e3 => format!("{} k", big / 1e3),
-        small => format!("{}", (small * 1e6).round() / 1e6),
-    }
-}
-
-pub(crate) fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
 #[cfg(test)]
@@ -197,16 +144,5 @@ mod tests {
         let middle = LEFT + (WIDTH - LEFT - RIGHT) / 2.0;
         let rect = format!("<rect x=\"{middle:.1}\" ");
         assert_eq!(picture.matches(&rect).count(), 2, "{picture}");
-    }
-
-    #[test]
-    fn axes_end_on_round_numbers() {
-        let of =
-            [(0.0, 1.0), (7.0, 10.0), (10.0, 10.0), (0.3, 0.5), (1_010_000.0, 2e6), (2.2, 2.5)];
-        for (value, end) in of {
-            assert!((round_up(value) / end - 1.0).abs() < 1e-6, "{value}: {}", round_up(value));
-        }
-        assert_eq!(round_up(f64::NAN), 1.0);
-        assert_eq!([short(2e6), short(2_500.0), short(0.25)], ["2 M", "2.5 k", "0.25"]);
     }
 }

@@ -132,20 +132,9 @@ fn odd(said: &str) -> BenchError {
 
 #[cfg(test)]
 mod tests {
+    use super::super::load::tests::Still;
     use super::*;
-    use proto::{DriverId, MonoMs, WallMs};
-
-    #[derive(Debug)]
-    struct Still;
-
-    impl Clock for Still {
-        fn mono(&self) -> MonoMs {
-            MonoMs(0)
-        }
-        fn wall(&self) -> WallMs {
-            WallMs(7)
-        }
-    }
+    use proto::DriverId;
 
     #[test]
     fn a_ping_is_four_commands_and_their_replies_are_one_answer() {

@@ -10,20 +10,16 @@
 //! * `script`: the order of all steps. `search`: chooses the next rate to try. `recovery`: decides
 //!   whether the rate has recovered.
 //! * `ride_log`: the result of each ride. `watch`: figures of nodes, machine and clients in each
-//!   second. `pairs`: the ratios of minutes with something and without it.
-//! * `sinks`: starts and stops the servers of sinks, and computes how fast the sinks catch up.
+//!   second.
 
-mod pairs;
 mod recovery;
 mod ride_log;
 mod script;
 mod search;
-mod sinks;
 mod watch;
 
 pub use script::Disturbance;
-pub use sinks::CatchUp;
-pub use watch::{Second, SinkSecond};
+pub use watch::Second;
 
 use super::BenchError;
 use super::output::{Measured, table};
@@ -34,29 +30,20 @@ use crate::city::synthetic;
 use crate::city::travel::Ways;
 use crate::city::{City, Request};
 use crate::clients::arrivals::{Arrivals, Rate};
-use crate::clients::context::{Habits, Switches};
+use crate::clients::context::Habits;
 use crate::clients::counters::ClientCounters;
-use crate::clients::payments::{CARD, EXTERNAL};
-use crate::clients::register::must;
 use crate::clients::workload::Workload;
 use crate::demo::nemesis::Nemesis;
-use crate::demo::{
-    DemoError, Failure, SINKS_FILE, payments, raise_file_limit, seal_keys, secret, sink_flags,
-};
+use crate::demo::{Failure, raise_file_limit, secret};
 use crate::history::History;
 use crate::nodes::process::{Cluster, Plan};
-use crate::provider::ProviderServer;
-use crate::random::SeededRng;
 use crate::report::progress::say;
 use proto::Point;
 use proto::units::Clock;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
-use sinks::SinkServers;
-use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::sync::{Mutex, watch as channel};
+use tokio::sync::watch as channel;
 
 /// The flags of `hansom bench rides`.
 #[derive(Debug, Clone, clap::Args)]
@@ -67,16 +54,7 @@ Examples:
   hansom bench rides --plot rides.svg
   hansom bench rides --rate 60 --disturb kill,double
   hansom bench rides --rate 60 --disturb none --program ./hansom-before
-                                        CPU per ride of another build, at the same rate
-  hansom bench rides --rate 60 --disturb traced,untraced,traced,untraced \\
-      --node-flags '--otlp http://127.0.0.1:4318 --otlp-ratio 1'
-                                        the effect of traces on the time to an offer
-  hansom bench rides --rate 60 --disturb sink,sink-down,sink --sink-servers tests/sinks/servers
-                                        the same for sinks that are down, and how fast they catch up
-  hansom bench rides --rate 60 --disturb paid,unpaid,paid,unpaid
-                                        the effect of payments on the time to end a trip
-  hansom bench rides --rate 60 --disturb copied,uncopied,copied,uncopied
-                                        the effect of copies on drivers' phones on the steps of a trip")]
+                                        CPU per ride of another build, at the same rate")]
 pub struct RidesArgs {
     /// The capacity in rides a second [default: measured first]
     #[arg(long, value_name = "N", value_parser = positive)]
@@ -99,19 +77,6 @@ pub struct RidesArgs {
     /// How long the load continues after each disturbance, in seconds. The first 15 do not count.
     #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(45..=3_600))]
     pub recover: u64,
-    /// Duration of each compared disturbance, such as `paid` and `unpaid`, in seconds.
-    #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(5..=3_600))]
-    pub compared: u64,
-    /// How long `sink-down` lasts, in seconds.
-    #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(5..=3_600))]
-    pub outage: u64,
-    /// A program that runs servers for the nodes' events. `sink` and `sink-down` need it.
-    ///
-    /// Its argument is a directory for data. When the servers listen, it prints the nodes' file of
-    /// sinks as one line. When its input ends, it stops them. The repository has one for NATS,
-    /// Kafka, PostgreSQL and webhooks: tests/sinks/servers.
-    #[arg(long, value_name = "PROGRAM", required_if_eq_any = [("disturb", "sink"), ("disturb", "sink-down")])]
-    pub sink_servers: Option<PathBuf>,
     /// Number of cars, each with its own WebSocket.
     #[arg(long, default_value_t = 3_000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=20_000))]
     pub cars: u32,
@@ -197,23 +162,13 @@ pub struct Row {
     pub before_per_s: f64,
     /// The same rate during the disturbance.
     pub during_per_s: f64,
-    /// The same rate in the worst 30 seconds, which begin at least 15 seconds after the end. If the
-    /// time is only compared with another one, the rate during it.
+    /// The same rate in the worst 30 seconds, which begin at least 15 seconds after the end.
     pub worst_per_s: f64,
     /// The worst rate in percent of the rate before.
     pub kept_pct: f64,
     /// Time from a booking request to the first offer: the 95th percentile, in milliseconds. Counts
     /// requests from the beginning of the disturbance to 15 seconds after its end.
     pub offer_p95_ms: f64,
-    /// Time from a driver's arrive, start or end to the answer, during the disturbance: the median,
-    /// in milliseconds.
-    pub step_p50_ms: f64,
-    /// The 99th percentile of these times.
-    pub step_p99_ms: f64,
-    /// The median for the ends of trips alone.
-    pub end_p50_ms: f64,
-    /// The 99th percentile for the ends of trips alone.
-    pub end_p99_ms: f64,
     /// Duration of refusals because of overload in the worst second, in milliseconds.
     pub refusal_ms: f64,
     /// Duration of tries that must be repeated for another reason, in the worst second, in
@@ -221,8 +176,6 @@ pub struct Row {
     pub retry_ms: f64,
     /// The most CPU time that other machines took from this one within five seconds, in percent.
     pub stolen_pct: f64,
-    /// Number of committed commands for each ride during the disturbance.
-    pub commands: f64,
 }
 
 /// The results of a run.
@@ -238,8 +191,6 @@ pub struct Report {
     pub held_per_s: f64,
     /// The cost of a ride.
     pub cost: Cost,
-    /// How each sink has caught up after each `sink-down`.
-    pub sinks: Vec<CatchUp>,
     /// The disturbances.
     pub rows: Vec<Row>,
     /// The figures of each second.
@@ -257,8 +208,6 @@ impl Report {
             "worst 30 s after",
             "kept",
             "offer p95 ms",
-            "trip calls p50/p99 ms",
-            "end p50/p99 ms",
             "refusal ms",
             "retry ms",
             "stolen",
@@ -273,21 +222,17 @@ impl Report {
                 format!("{:.1}", row.worst_per_s),
                 format!("{:.0} %{verdict}", row.kept_pct),
                 format!("{:.0}", row.offer_p95_ms),
-                format!("{:.2}/{:.2}", row.step_p50_ms, row.step_p99_ms),
-                format!("{:.2}/{:.2}", row.end_p50_ms, row.end_p99_ms),
                 format!("{:.0}", row.refusal_ms),
                 format!("{:.0}", row.retry_ms),
                 format!("{:.0} %", row.stolen_pct),
             ]
         });
-        let Self { nodes, cars, capacity_per_s, held_per_s, cost, sinks, .. } = self;
-        let events = sinks.iter().fold(String::new(), |text, sink| format!("{text}{sink}\n"));
-        let pairs = pairs::lines(&self.rows);
+        let Self { nodes, cars, capacity_per_s, held_per_s, cost, .. } = self;
         let Cost { cpu_ms, client_cpu_ms, commands, reads, forwards, frames } = cost;
         format!(
             "{nodes} nodes, {cars} cars; capacity {capacity_per_s:.1} rides/s, disturbed at {held_per_s:.1}\n\
              a ride costs {cpu_ms:.2} ms of the nodes' CPU ({client_cpu_ms:.2} of the clients'), {commands:.1} \
-             commands, {reads:.1} reads, {forwards:.1} forwarded requests, {frames:.1} ledger frames\n{events}{pairs}{}",
+             commands, {reads:.1} reads, {forwards:.1} forwarded requests, {frames:.1} ledger frames\n{}",
             table(header, rows)
         )
     }
@@ -360,22 +305,6 @@ async fn once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, BenchE
     let mut flags: Vec<String> = args.node_flags.split_whitespace().map(str::to_owned).collect();
     flags.extend(["--replace-after-ms".to_owned(), REPLACE_AFTER_MS.to_string()]);
     flags.push(format!("--top-speed-kmh={TOP_SPEED_KMH}"));
-    let mut sinks = None;
-    if let Some(program) = &args.sink_servers {
-        sinks = Some(start_sinks(program, directory.path()).await?);
-        flags.extend(sink_flags(directory.path()));
-    }
-    let failed = |error: DemoError| BenchError::Talk(error.to_string());
-    let mut provider = None;
-    if args.disturb.iter().any(|disturbance| disturbance.needs_cards()) {
-        let at = Ipv4Addr::LOCALHOST.into();
-        let started = payments::start(at, directory.path(), args.seed, clock).await;
-        provider = Some(started.map_err(failed)?);
-        flags.extend(payments::flags(directory.path()));
-    }
-    if args.disturb.iter().any(|disturbance| disturbance.needs_copies()) {
-        flags.extend(seal_keys(&program, directory.path()).await.map_err(failed)?);
-    }
     let plan = Plan {
         program,
         nodes: args.nodes.into(),
@@ -385,42 +314,18 @@ async fn once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, BenchE
         edge: false,
     };
     let nemesis = Nemesis::new(Cluster::start(plan)?, Arc::clone(clock));
-    let played = Box::pin(play(args, &nemesis, clock, sinks.as_ref(), provider)).await;
-    if let Some(Sinks { servers, .. }) = sinks {
-        // They must end before their directory is deleted.
-        let _late = servers.into_inner().stop().await;
-    }
+    let played = Box::pin(play(args, &nemesis, clock)).await;
     played.map_err(|failure| BenchError::Failed {
         source: Box::new(BenchError::Talk(failure.to_string())),
         tails: nemesis.tails(),
     })
 }
 
-/// The sinks of a run.
-struct Sinks {
-    servers: Mutex<SinkServers>,
-    names: Vec<String>,
-}
-
-/// Starts the servers of the sinks, and writes the nodes' file of sinks.
-async fn start_sinks(program: &Path, home: &Path) -> Result<Sinks, BenchError> {
-    let what = format!("start the sinks with {}", program.display());
-    let failed = |source| BenchError::System { what: what.clone(), source };
-    let mut servers = SinkServers::new(program, home);
-    let file = servers.start().await.map_err(failed)?;
-    let names = sinks::names(&file).map_err(|error| failed(error.into()))?;
-    std::fs::write(home.join(SINKS_FILE), file).map_err(failed)?;
-    Ok(Sinks { servers: Mutex::new(servers), names })
-}
-
 async fn play(
     args: &RidesArgs,
     nemesis: &Nemesis,
     clock: &Arc<dyn Clock>,
-    sinks: Option<&Sinks>,
-    provider: Option<Arc<ProviderServer>>,
 ) -> Result<Report, Failure> {
-    let switches = Arc::new(Switches::default());
     let tally = Arc::new(ClientCounters::new(args.nodes.into()));
     let history = Arc::new(History::begin(Arc::clone(clock)));
     let rate = Arc::new(Rate::default());
@@ -434,37 +339,22 @@ async fn play(
         HABITS,
         args.seed,
     )?
-    .arriving(Arrivals { riders, rate: Arc::clone(&rate) })
-    .switched(Arc::clone(&switches))
-    .backing_up(args.disturb.iter().any(|disturbance| disturbance.needs_copies()))
-    .paying(provider.clone())?;
+    .arriving(Arrivals { riders, rate: Arc::clone(&rate) });
     let client = workload.client().clone();
     nemesis.all_ready(&client).await?;
-    if let Some(provider) = &provider {
-        let policy = json!({ "base": { "payment_methods": [EXTERNAL, CARD] }, "rules": [] });
-        let set = client.api.set_document("policy", 0, "", &policy);
-        // All nodes have it long before the last rider is registered.
-        let _set = must(&client, set, &mut SeededRng::of(args.seed, "policy")).await?;
-        provider.notify(nemesis.doors(), args.seed);
-    }
     say(&format!("nodes are ready; registering {} drivers and {riders} riders", args.cars));
     let people = workload.register(&city).await?;
     let open = workload.open(city, &people).await?;
-    if let Some(provider) = &provider {
-        provider.emulator().set_answer_ms(payments::ANSWER_MS);
-    }
     let watch = watch::Watch {
         nemesis,
         client: &client,
         tally: &tally,
         history: &history,
         rate: &rate,
-        sinks: sinks.map_or(&[], |sinks| &sinks.names),
-        seconds: std::sync::Mutex::default(),
+        seconds: parking_lot::Mutex::default(),
     };
     let (close, closing) = channel::channel(false);
-    let servers = sinks.map(|sinks| &sinks.servers);
-    let script = script::Script::new(args, &watch, servers, &switches);
+    let script = script::Script::new(args, &watch);
     let played = async {
         let played = script.play().await;
         rate.set(0.0);
@@ -496,13 +386,6 @@ mod tests {
         assert!(Cli::try_parse_from(["x", "--rate", "inf"]).is_err());
         let args = Cli::try_parse_from(["x", "--rate", "2.5", "--disturb", "kill"]).unwrap().args;
         assert_eq!((args.rate, args.disturb), (Some(2.5), vec![Disturbance::Kill]));
-    }
-
-    #[test]
-    fn an_outage_of_sinks_needs_their_servers() {
-        let parse = |line: &str| Cli::try_parse_from(line.split(' ')).is_ok();
-        assert!(!parse("x --disturb kill,sink-down"));
-        assert!(parse("x --disturb kill,sink-down --sink-servers ./servers"));
     }
 
     #[test]

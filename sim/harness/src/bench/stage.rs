@@ -5,7 +5,6 @@ use super::BenchError;
 use super::line::{self, Line};
 use super::machine::Usage;
 use super::progress::Steps;
-use crate::clients::addresses::NodeAddresses;
 use crate::clients::client::client_of;
 use crate::demo::raise_file_limit;
 use crate::nodes::metrics::Counters;
@@ -15,7 +14,8 @@ use proto::client::{Client, RetryPolicy};
 use proto::units::Clock;
 use proto::{DriverId, NodeId, Point};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
@@ -69,14 +69,10 @@ impl Stage {
         Ok(stage)
     }
 
-    fn cluster(&self) -> MutexGuard<'_, Cluster> {
-        self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn ready(&self, seat: usize) -> Result<(), BenchError> {
         let waiting = async {
             while self.text_of(seat, "/readyz").await.is_none() {
-                self.cluster().ended()?;
+                self.cluster.lock().ended()?;
                 tokio::time::sleep(PAUSE).await;
             }
             Ok::<_, ClusterError>(())
@@ -88,39 +84,29 @@ impl Stage {
 
     /// Adds the last lines of the nodes' logs to an error.
     pub(super) fn with_logs(&self, error: BenchError) -> BenchError {
-        BenchError::Failed { source: Box::new(error), tails: self.cluster().tails() }
+        BenchError::Failed { source: Box::new(error), tails: self.cluster.lock().tails() }
     }
 
     async fn text_of(&self, seat: usize, path: &str) -> Option<String> {
-        let door = self.cluster().doors().at(seat).to_string();
+        let door = self.cluster.lock().doors().at(seat).to_string();
         let asked = tokio::time::timeout(LOOK_WITHIN, self.client.text_of(&door, path)).await;
         asked.ok()?.ok().filter(|(status, _)| *status == 200).map(|(_, text)| text)
     }
 
     /// The addresses for phones.
     pub(super) fn doors(&self) -> Vec<SocketAddr> {
-        let doors = self.cluster().doors().clone();
+        let doors = self.cluster.lock().doors().clone();
         (0..doors.seats()).map(|seat| doors.at(seat)).collect()
-    }
-
-    /// The addresses for emergencies.
-    pub(super) fn sos_doors(&self) -> NodeAddresses {
-        self.cluster().sos_doors().clone()
-    }
-
-    /// A client that uses any node.
-    pub(super) const fn client(&self) -> &Client {
-        &self.client
     }
 
     /// The addresses for edge gateways.
     pub(super) fn edges(&self) -> Vec<SocketAddr> {
-        self.cluster().edges()
+        self.cluster.lock().edges()
     }
 
     /// The CPU time and memory that the nodes have used so far.
     pub(super) fn usage(&self) -> Usage {
-        Usage::of_all(&self.cluster().processes())
+        Usage::of_all(&self.cluster.lock().processes())
     }
 
     /// Number of pings that the cells of each node have applied so far.
@@ -136,12 +122,12 @@ impl Stage {
 
     /// Kills a node with SIGKILL.
     pub(super) fn kill(&self, seat: usize) {
-        self.cluster().kill(seat);
+        self.cluster.lock().kill(seat);
     }
 
     /// Restarts a killed node, and waits until it serves.
     pub(super) async fn revive(&self, seat: usize) -> Result<(), BenchError> {
-        self.cluster().spawn(seat)?;
+        self.cluster.lock().spawn(seat)?;
         self.ready(seat).await
     }
 

@@ -66,14 +66,6 @@ impl Area {
         Self::around(middle.0, middle.1, HOT_HALF_M)
     }
 
-    /// Returns the south, west, north and east in degrees, as the live map takes them.
-    pub(super) fn edges(&self) -> String {
-        let degrees = |e7: i32| f64::from(e7) / 1e7;
-        let [south, west, north, east] =
-            [self.south, self.west, self.north, self.east].map(degrees);
-        format!("{south},{west},{north},{east}")
-    }
-
     /// Returns a random place in the area.
     pub(super) fn anywhere(&self, dice: &mut SeededRng) -> (i32, i32) {
         let between = |low: i32, high: i32, dice: &mut SeededRng| {

@@ -29,7 +29,6 @@ impl CentreFaults {
 /// An emergency that the centre has taken over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Alarm {
-    /// The incident.
     pub incident: IncidentId,
     /// The number of taps that support had closed before.
     pub round: u32,

@@ -9,7 +9,8 @@ use proto::api::IncidentDetails;
 use proto::units::Clock;
 use serde_json::json;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -37,7 +38,6 @@ struct Shared {
 #[derive(Debug, thiserror::Error)]
 #[error("cannot listen at {address}: {source}")]
 pub struct ListenError {
-    /// The address.
     address: SocketAddr,
     /// The error of the operating system.
     source: std::io::Error,
@@ -70,15 +70,11 @@ impl CentreServer {
 
     /// Returns the centre. Requests wait while the guard lives.
     pub fn centre(&self) -> MutexGuard<'_, DispatchCentre> {
-        self.shared.centre()
+        self.shared.centre.lock()
     }
 }
 
 impl Shared {
-    fn centre(&self) -> MutexGuard<'_, DispatchCentre> {
-        self.centre.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn answer(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
@@ -91,7 +87,7 @@ impl Shared {
             Ok(details) => {
                 (self.tell)(&details);
                 let incident = details.incident.incident_id;
-                self.centre().receive(key.unwrap_or_default(), incident, arrived)
+                self.centre.lock().receive(key.unwrap_or_default(), incident, arrived)
             }
             Err(_) => CentreReply::Answer { status: 400, after_ms: 0 },
         };
@@ -135,7 +131,7 @@ mod tests {
             let request = http.post(&url).header("Idempotency-Key", &key).body(body);
             assert_eq!(request.send().await.unwrap().status(), status, "{key}");
         }
-        let incidents: Vec<_> = server.centre().alarms().map(|alarm| alarm.incident).collect();
+        let incidents: Vec<_> = server.centre.lock().alarms().map(|alarm| alarm.incident).collect();
         assert_eq!(incidents, [id.parse().unwrap()]);
     }
 }

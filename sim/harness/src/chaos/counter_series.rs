@@ -5,7 +5,8 @@ use crate::clients::counters::ClientCounters;
 use proto::units::{Clock, MonoMs};
 use serde::Serialize;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 const EVERY: Duration = Duration::from_secs(1);
@@ -52,7 +53,7 @@ impl CounterSeries {
 
     /// Returns all readings so far.
     pub(super) fn seconds(&self) -> Vec<Second> {
-        self.seconds.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.seconds.lock().clone()
     }
 
     /// Reads the counters without end.
@@ -67,7 +68,7 @@ impl CounterSeries {
                 std::array::from_fn(|n| now[n] - before[n]);
             before = now;
             let second = Second { at_ms, settled, repeated, late, late_apart, apart, pings };
-            self.seconds.lock().unwrap_or_else(PoisonError::into_inner).push(second);
+            self.seconds.lock().push(second);
         }
     }
 }

@@ -8,7 +8,6 @@ use serde::Serialize;
 /// A fault that occurred, or was skipped. Times are milliseconds of the run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct FaultRecord {
-    /// The kind.
     pub kind: Kind,
     /// The names of the nodes that it hit.
     pub nodes: Vec<String>,

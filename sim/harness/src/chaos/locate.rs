@@ -15,7 +15,8 @@ use proto::{DriverId, Point};
 use serde::Serialize;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// Interval of the checks of each seat.
@@ -36,7 +37,6 @@ const APART_DEGREES: f64 = 0.05;
 pub struct Look {
     /// When it began, in milliseconds of the run.
     pub at_ms: u64,
-    /// The seat.
     pub seat: usize,
     /// Whether the position was accepted.
     pub wrote: bool,
@@ -93,7 +93,7 @@ impl Locator {
 
     /// Returns all results so far. Those of one seat are in order.
     pub(super) fn looks(&self) -> Vec<Look> {
-        self.looks.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.looks.lock().clone()
     }
 
     /// Checks all seats without end.
@@ -122,7 +122,7 @@ impl Locator {
             // If the node went down during the check, the result means nothing.
             if self.away[seat].load(Ordering::Relaxed) == era {
                 let look = Look { at_ms, seat, wrote, read, found };
-                self.looks.lock().unwrap_or_else(PoisonError::into_inner).push(look);
+                self.looks.lock().push(look);
             }
         }
     }

@@ -18,7 +18,7 @@ use proxies::Proxies;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// One direction of a link, as the numbers of the sender and the receiver.
 pub(super) type Link = (usize, usize);
@@ -76,16 +76,12 @@ struct State {
 struct States(Mutex<BTreeMap<Link, State>>);
 
 impl States {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Link, State>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn of(&self, link: Link) -> State {
-        self.lock().get(&link).copied().unwrap_or_default()
+        self.0.lock().get(&link).copied().unwrap_or_default()
     }
 
     fn change(&self, links: &[Link], change: impl Fn(&mut State)) {
-        let mut states = self.lock();
+        let mut states = self.0.lock();
         for link in links {
             change(states.entry(*link).or_default());
         }

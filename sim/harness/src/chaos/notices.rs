@@ -17,7 +17,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -136,16 +137,12 @@ struct Shared {
 }
 
 impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn answer(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
     ) -> Result<Response<Body>, Lost> {
         let request = read(request).await?;
-        let reply = self.state().handle(&request, self.clock.wall());
+        let reply = self.state.lock().handle(&request, self.clock.wall());
         respond(reply).await
     }
 }
@@ -192,12 +189,12 @@ impl NoticeServices {
     /// Changes the faults from now on.
     pub(super) fn set_faults(&self, faults: Faults) {
         let now = self.shared.clock.wall();
-        self.shared.state().fates.set(faults, now);
+        self.shared.state.lock().fates.set(faults, now);
     }
 
     /// Returns what was delivered so far.
     pub(super) fn journal(&self) -> Journal {
-        self.shared.state().journal.clone()
+        self.shared.state.lock().journal.clone()
     }
 }
 

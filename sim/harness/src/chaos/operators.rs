@@ -77,7 +77,6 @@ pub struct Done {
     pub changes: usize,
     /// Offers to drivers whom operators chose.
     pub offers: usize,
-    /// Ratings.
     pub ratings: usize,
     /// Lists of bookings that were read to their end, without a missing part.
     pub lists: usize,

@@ -24,7 +24,6 @@ use std::collections::BTreeMap;
 pub struct Setup {
     /// The command that repeats the run.
     pub command: String,
-    /// The machine.
     pub machine: Machine,
     /// `release`, or `debug` for a build with few optimisations.
     pub build: &'static str,

@@ -22,7 +22,8 @@ use crate::random::SeededRng;
 use crate::report::progress::Voice;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// How long the load runs before the first fault.
@@ -71,10 +72,6 @@ pub(super) struct Board {
     hopeless: AtomicUsize,
 }
 
-fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
-    what.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Board {
     /// Starts the clock of a run whose faults last for this long.
     pub(super) fn new(clock: Arc<dyn proto::units::Clock>, lasts: Duration) -> Self {
@@ -108,24 +105,24 @@ impl Board {
 
     /// Returns the number of faults that occurred.
     pub(super) fn faults(&self) -> usize {
-        lock(&self.records).iter().filter(|record| record.skipped.is_none()).count()
+        self.records.lock().iter().filter(|record| record.skipped.is_none()).count()
     }
 
     /// Returns the names of the active faults.
     pub(super) fn now(&self) -> String {
-        let now: Vec<&str> = lock(&self.now).iter().map(|kind| kind.as_str()).collect();
+        let now: Vec<&str> = self.now.lock().iter().map(|kind| kind.as_str()).collect();
         if now.is_empty() { "nothing".into() } else { now.join(" + ") }
     }
 
     /// Returns all faults so far.
     pub(super) fn records(&self) -> Vec<FaultRecord> {
-        lock(&self.records).clone()
+        self.records.lock().clone()
     }
 
     /// Returns when faults were active, in milliseconds of the run. Each includes the time until
     /// all replicas had caught up.
     pub(super) fn times(&self) -> Vec<std::ops::RangeInclusive<u64>> {
-        let records = lock(&self.records);
+        let records = self.records.lock();
         let done = records.iter().filter(|record| record.skipped.is_none());
         done.map(|record| record.at_ms..=record.healed_ms + record.whole_after_ms.unwrap_or(0))
             .collect()
@@ -133,7 +130,7 @@ impl Board {
 
     /// Returns the nodes that ended by themselves.
     pub(super) fn fallen(&self) -> Vec<String> {
-        lock(&self.fallen).clone()
+        self.fallen.lock().clone()
     }
 
     fn is_over(&self) -> bool {
@@ -174,16 +171,16 @@ impl Stage<'_> {
             }
             seen = deck.is_seen();
             let kind = fault.kind;
-            lock(&self.board.now).push(kind);
+            self.board.now.lock().push(kind);
             let record = self.inflict(fault).await;
-            let mut now = lock(&self.board.now);
+            let mut now = self.board.now.lock();
             if let Some(at) = now.iter().position(|other| *other == kind) {
                 now.remove(at);
             }
             drop(now);
             let record = record?;
             self.tell(&record);
-            lock(&self.board.records).push(record);
+            self.board.records.lock().push(record);
         }
         Ok(())
     }
@@ -353,7 +350,7 @@ impl Stage<'_> {
                 let at_s = self.board.ms() as f64 / 1000.0;
                 let fallen = format!("{name} ended by itself ({status}) at {at_s:.1} s");
                 self.voice.say(&fallen);
-                lock(&self.board.fallen).push(fallen);
+                self.board.fallen.lock().push(fallen);
                 again.extend(seat);
             }
             if !again.is_empty() {

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 /// A booking, with what decides its city.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ride {
-    /// The booking.
     pub booking: BookingId,
     /// The city that the booking has.
     pub city: u16,

@@ -6,7 +6,6 @@ use serde::Deserialize;
 /// A page of a history, newest version first.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct VersionsPage {
-    /// The versions.
     pub versions: Vec<Version>,
     /// The `cursor` of the next page. `None` on the last one.
     pub next_cursor: Option<String>,

@@ -4,7 +4,8 @@
 
 use proto::client::Seeds;
 use std::net::SocketAddr;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
+use parking_lot::RwLock;
 
 /// The addresses of all seats. Clones are cheap, and share all changes.
 #[derive(Debug, Clone)]
@@ -18,23 +19,23 @@ impl NodeAddresses {
 
     /// The number of seats.
     pub fn seats(&self) -> usize {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).len()
+        self.0.read().len()
     }
 
     /// The address of a seat.
     pub fn at(&self, seat: usize) -> SocketAddr {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)[seat]
+        self.0.read()[seat]
     }
 
     /// The seat of an address. `None` if no seat has it.
     pub fn seat_of(&self, address: &str) -> Option<usize> {
-        let doors = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let doors = self.0.read();
         doors.iter().position(|door| door.to_string() == address)
     }
 
     /// Changes the address of a seat, because another node has it now.
     pub fn moved(&self, seat: usize, to: SocketAddr) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner)[seat] = to;
+        self.0.write()[seat] = to;
     }
 }
 
@@ -50,7 +51,7 @@ impl Seeds for Door {
 
 impl Seeds for NodeAddresses {
     fn addresses(&self) -> Vec<String> {
-        let doors = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let doors = self.0.read();
         doors.iter().map(SocketAddr::to_string).collect()
     }
 }

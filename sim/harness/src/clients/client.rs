@@ -56,11 +56,6 @@ impl Client {
         self.clock.mono()
     }
 
-    /// Returns the monotonic time in microseconds, for measurements.
-    pub(crate) fn precise_us(&self) -> u64 {
-        self.clock.precise_us()
-    }
-
     /// Sends a request until it gets a final answer, or until the call's time is over. The
     /// idempotency key comes from `dice`.
     pub(crate) async fn ask<T: DeserializeOwned + Send>(

@@ -12,7 +12,7 @@ use crate::history::History;
 use proto::client::{BuildError, Failure};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 
 /// The shortest ping interval. Even at 60 times the speed, more frequent positions add no
 /// information.
@@ -40,18 +40,6 @@ pub(crate) struct ClientContext {
     /// One permit for each phone that may exchange copies of trips now. `None` if phones store
     /// none.
     pub(crate) exchanges: Option<Semaphore>,
-    /// What clients do only in some minutes. `None` if they always behave the same.
-    pub(crate) switches: Option<Arc<Switches>>,
-}
-
-/// What the clients of a benchmark do only while it is switched on.
-#[derive(Debug, Default)]
-pub(crate) struct Switches {
-    /// Riders pay their next ride by card. While it is off, the cluster does not collect the fare.
-    pub(crate) cards: watch::Sender<bool>,
-    /// Each driver's phone exchanges copies of trips as often as the nodes allow. While it is off,
-    /// none does.
-    pub(crate) copies: watch::Sender<bool>,
 }
 
 /// How riders, drivers and cars behave. Times are in city time unless stated otherwise.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// Number of hop counters: for 0, 1 and 2 forwards, and one for more, which must not happen.
 pub const HOPS: usize = 4;
@@ -39,21 +39,21 @@ impl Count {
 /// and most runs never read them.
 const SAMPLES_MAX: usize = 1 << 16;
 
-/// Durations since they were last taken, in milliseconds unless the counter has another unit.
+/// Durations since they were last taken, in milliseconds.
 #[derive(Debug, Default)]
 pub struct Samples(Mutex<Vec<u64>>);
 
 impl Samples {
     /// Adds a duration. It is dropped if there are too many already.
     pub fn add(&self, duration: u64) {
-        let mut samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut samples = self.0.lock();
         if samples.len() < SAMPLES_MAX {
             samples.push(duration);
         }
     }
     /// Removes and returns all durations.
     pub fn take(&self) -> Vec<u64> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.0.lock())
     }
 }
 
@@ -124,10 +124,6 @@ pub struct ClientCounters {
     pub offer_way: Samples,
     /// Time from a driver's accept to the answer with the trip.
     pub decision_took: Samples,
-    /// Time from a driver's arrive or start to its success, with all tries, in microseconds.
-    pub step_took: Samples,
-    /// The same for the end of a trip.
-    pub end_took: Samples,
     /// Duration of tries that a node refused to execute, because of overload.
     pub refusal_took: Samples,
     /// Duration of other tries that were answered with a request to retry. Most of them reached the
@@ -171,8 +167,6 @@ impl ClientCounters {
             pings_to: per_node(),
             offer_way: Samples::default(),
             decision_took: Samples::default(),
-            step_took: Samples::default(),
-            end_took: Samples::default(),
             refusal_took: Samples::default(),
             retry_took: Samples::default(),
             stable: AtomicBool::new(true),
@@ -181,10 +175,6 @@ impl ClientCounters {
             hops_changing: Default::default(),
             answers: Mutex::default(),
         }
-    }
-
-    fn answers(&self) -> MutexGuard<'_, Answers> {
-        self.answers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns values that change whenever rides progress, or might progress. They distinguish a
@@ -229,7 +219,7 @@ impl ClientCounters {
         let at_rest = stable && self.is_stable();
         let counts = if at_rest { &self.hops_stable } else { &self.hops_changing };
         counts[hops].up();
-        let mut answers = self.answers();
+        let mut answers = self.answers.lock();
         match answers.served.get_mut(served) {
             Some(n) => *n += 1,
             None => {
@@ -240,7 +230,7 @@ impl ClientCounters {
 
     /// Counts the outcome of one try.
     pub fn outcome(&self, outcome: &str) {
-        let mut answers = self.answers();
+        let mut answers = self.answers.lock();
         match answers.outcomes.get_mut(outcome) {
             Some(n) => *n += 1,
             None => {
@@ -256,7 +246,7 @@ impl ClientCounters {
             return;
         }
         self.late.up();
-        let mut answers = self.answers();
+        let mut answers = self.answers.lock();
         if answers.late.len() < LATE_SHOWN {
             answers.late.push(story);
         }
@@ -264,17 +254,17 @@ impl ClientCounters {
 
     /// Returns the descriptions of the first late requests.
     pub fn late_stories(&self) -> Vec<String> {
-        self.answers().late.clone()
+        self.answers.lock().late.clone()
     }
 
     /// Returns the number of tries by outcome.
     pub fn outcomes(&self) -> BTreeMap<String, u64> {
-        self.answers().outcomes.clone()
+        self.answers.lock().outcomes.clone()
     }
 
     /// Returns the number of requests by the node that served them.
     pub fn served(&self) -> BTreeMap<String, u64> {
-        self.answers().served.clone()
+        self.answers.lock().served.clone()
     }
 
     /// Returns the number of requests by forwards: while the ring was stable, and while it changed.

@@ -19,7 +19,8 @@ use proto::api::Trip;
 use proto::units::Point;
 use proto::{DriverId, OfferId, TripId};
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -76,18 +77,18 @@ impl Me {
 
     /// The position of the car.
     fn position(&self, now: CityMs) -> Point {
-        let car = self.car.lock().unwrap_or_else(PoisonError::into_inner);
+        let car = self.car.lock();
         car.leg.position(now.0.saturating_sub(car.left.0))
     }
 
     /// Starts a drive.
     fn drive(&self, leg: Arc<Leg>, left: CityMs) {
-        *self.car.lock().unwrap_or_else(PoisonError::into_inner) = Car { leg, left };
+        *self.car.lock() = Car { leg, left };
     }
 
     /// Whether this offer is new. Remembers it.
     fn is_news(&self, offer: OfferId) -> bool {
-        let mut offers = self.offers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut offers = self.offers.lock();
         if offers.contains(&offer) {
             return false;
         }
@@ -100,28 +101,28 @@ impl Me {
 
     /// Whether this trip is new. Remembers it.
     fn is_new_trip(&self, trip: TripId) -> bool {
-        self.trips.lock().unwrap_or_else(PoisonError::into_inner).insert(trip)
+        self.trips.lock().insert(trip)
     }
 
     /// Sets the trip that the car is on.
     fn set_current(&self, trip: Option<TripId>) {
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = trip;
+        *self.current.lock() = trip;
     }
 
     /// The trip that the car is on.
     fn current_trip(&self) -> Option<TripId> {
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.current.lock()
     }
 
     /// Remembers the trip that a message names.
     fn hear_of(&self, trip: TripId) {
-        *self.named.lock().unwrap_or_else(PoisonError::into_inner) = Some(trip);
+        *self.named.lock() = Some(trip);
     }
 
     /// Returns the trip that the last message named, once, if it was not seen before.
     fn unknown_trip(&self) -> Option<TripId> {
-        let trip = self.named.lock().unwrap_or_else(PoisonError::into_inner).take()?;
-        let trips = self.trips.lock().unwrap_or_else(PoisonError::into_inner);
+        let trip = self.named.lock().take()?;
+        let trips = self.trips.lock();
         (!trips.contains(&trip)).then_some(trip)
     }
 }
@@ -137,13 +138,7 @@ pub(crate) fn start(
     let wheel_dice = dice.fork();
     if world.exchanges.is_some() {
         let dice = SeededRng::of(me.id.to_raw(), "copies");
-        let world = Arc::clone(world);
-        let me = Arc::clone(me);
-        let wanted = world.switches.as_ref().map(|switches| switches.copies.subscribe());
-        match wanted {
-            Some(wanted) => tasks.spawn(copies::repeat(world, me, wanted, dice)),
-            None => tasks.spawn(copies::keep_current(world, me, dice)),
-        };
+        tasks.spawn(copies::keep_current(Arc::clone(world), Arc::clone(me), dice));
     }
     tasks.spawn(phone::carry(Arc::clone(world), Arc::clone(me), dice, jobs));
     tasks.spawn(trips::hold(Arc::clone(world), Arc::clone(me), wheel_dice, to_drive));

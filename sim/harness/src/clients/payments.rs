@@ -18,7 +18,8 @@ use proto::code::Code;
 use proto::units::Clock;
 use proto::{DriverId, PaymentId, RiderId, TripId};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// One card in this many is declined at first, one needs the cardholder's authentication, and one
@@ -26,10 +27,6 @@ use std::time::Duration;
 const ONE_IN: usize = 20;
 /// The method of rides that are paid in cash.
 pub(crate) const CASH: &str = "CASH";
-/// The method of rides that the cluster charges to a card.
-pub(crate) const CARD: &str = "CARD";
-/// The method of rides whose fares the cluster does not collect.
-pub(crate) const EXTERNAL: &str = "EXTERNAL";
 /// One ride in this many is paid in cash. Of those, one in [`ONE_IN`] is not paid at first.
 const CASH_ONE_IN: usize = 4;
 /// How often a driver sends the report about the cash. Each time takes up to a minute.
@@ -74,10 +71,6 @@ impl Payments {
         Ok(Self { client, slow, history, provider, open: Mutex::default() })
     }
 
-    fn open(&self) -> MutexGuard<'_, BTreeMap<PaymentId, RiderId>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn note(&self, what: PaymentSeen) {
         self.history.note(What::Payment(what));
     }
@@ -102,12 +95,6 @@ impl Payments {
     /// Chooses how a rider pays for the next ride. `None` means by card.
     pub(crate) fn method(dice: &mut SeededRng) -> Option<String> {
         (dice.below(CASH_ONE_IN) == 0).then(|| CASH.to_owned())
-    }
-
-    /// Returns the method by card, or the one whose fares the cluster does not collect.
-    pub(crate) fn switched(by_card: bool) -> String {
-        let method = if by_card { CARD } else { EXTERNAL };
-        method.to_owned()
     }
 
     /// Lets a driver collect the fare of a trip that has ended, and report it. Without the report,
@@ -136,7 +123,7 @@ impl Payments {
         dice: &mut SeededRng,
     ) {
         let payment = PaymentId::of(trip);
-        self.open().insert(payment, rider);
+        self.open.lock().insert(payment, rider);
         Box::pin(self.follow(payment, rider, FOLLOWED_MS, Some(next), dice)).await;
     }
 
@@ -150,7 +137,7 @@ impl Payments {
 
     /// Pays everything that all riders still owe, for half a minute at most.
     pub(crate) async fn finish(&self, seed: u64) {
-        let open = self.open().clone();
+        let open = self.open.lock().clone();
         let pay = |(payment, rider): (PaymentId, RiderId)| async move {
             let mut dice = SeededRng::of(seed, &format!("last look at {payment}"));
             self.follow(payment, rider, AT_END_MS, None, &mut dice).await
@@ -199,7 +186,7 @@ impl Payments {
                     | PaymentStatus::Unknown,
                 )
                 | Err(Failure::Refused(_) | Failure::Unreadable(_)) => {
-                    self.open().remove(&payment);
+                    self.open.lock().remove(&payment);
                     if let Ok(paid) = &read
                         && paid.status == PaymentStatus::Paid
                         && dice.below(ONE_IN) == 0

@@ -12,7 +12,8 @@ use proto::client::{BuildError, Client, Config, RegionPolicy};
 use proto::units::Clock;
 use proto::{BookingId, DriverId, TripId};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -82,18 +83,14 @@ impl RegionInUse {
         self.number.send_replace(region);
     }
 
-    fn with_driver(&self) -> MutexGuard<'_, BTreeSet<BookingId>> {
-        self.with_driver.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Notes that a booking has a driver.
     pub(crate) fn found_driver(&self, booking: BookingId) {
-        self.with_driver().insert(booking);
+        self.with_driver.lock().insert(booking);
     }
 
     /// Whether a driver has accepted the booking.
     pub(crate) fn has_driver(&self, booking: BookingId) -> bool {
-        self.with_driver().contains(&booking)
+        self.with_driver.lock().contains(&booking)
     }
 
     /// How long a rider waits until their trip appears in the next region, in milliseconds.

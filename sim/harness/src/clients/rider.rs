@@ -126,10 +126,7 @@ async fn book(
 ) -> Result<BookingId, Ride> {
     let region = world.region.number();
     let mut wish = NewBooking::sedan(request.pickup, request.dropoff);
-    wish.payment_method = world.payments.as_ref().and_then(|_| match &world.switches {
-        Some(switches) => Some(Payments::switched(*switches.cards.borrow())),
-        None => Payments::method(dice),
-    });
+    wish.payment_method = world.payments.as_ref().and_then(|_| Payments::method(dice));
     let mut shown = None;
     for left in (0..PRICES_MAX).rev() {
         let call = world.client.api.book(rider, &wish).within_ms(gives_up_ms);

@@ -3,7 +3,7 @@
 //! booking has ended.
 //!
 //! Everything is a task on one runtime: 4,500 drivers are 9,000 tasks and 4,500 sockets, without
-//! threads. The nodes are real processes, or a fake in tests. Only their addresses are known here.
+//! threads. Only the addresses of the nodes are known here.
 
 use super::driver;
 use super::rider;
@@ -13,7 +13,7 @@ use crate::clients::addresses::NodeAddresses;
 use crate::clients::arrivals::{Arrivals, arrive};
 use crate::clients::client::Client;
 use crate::clients::constant_load::{ConstantLoad, PollInterval};
-use crate::clients::context::{ClientContext, Habits, Switches, WorkloadError};
+use crate::clients::context::{ClientContext, Habits, WorkloadError};
 use crate::clients::counters::ClientCounters;
 use crate::clients::driver::Me;
 use crate::clients::payments::Payments;
@@ -78,7 +78,6 @@ pub struct Workload {
     backs_up: bool,
     /// Whether users can get pushes, and riders SMS.
     is_notified: bool,
-    switches: Option<Arc<Switches>>,
     /// Whether drivers go on duty when they are registered.
     on_duty: bool,
     seed: u64,
@@ -130,7 +129,6 @@ impl Workload {
             region: Arc::new(RegionInUse::new(0)),
             backs_up: false,
             is_notified: false,
-            switches: None,
             on_duty: true,
             seed,
         })
@@ -145,11 +143,6 @@ impl Workload {
     /// Registers all users for pushes, and riders with invented phone numbers for SMS.
     pub(crate) fn notified(self) -> Self {
         Self { is_notified: true, ..self }
-    }
-
-    /// Lets clients pay by card and store copies of trips only while these switches are on.
-    pub(crate) fn switched(self, switches: Arc<Switches>) -> Self {
-        Self { switches: Some(switches), ..self }
     }
 
     /// Lets all clients follow this region to the next one.
@@ -265,8 +258,6 @@ impl Workload {
             Demand::ConstantLoad(steady) => Some(*steady),
             Demand::Once | Demand::Arrivals(_) => None,
         };
-        // With switches, only the nodes limit the exchanges.
-        let exchanges_max = if self.switches.is_some() { wanted } else { EXCHANGES_MAX };
         let world = Arc::new(ClientContext {
             client: self.client,
             doors: self.doors,
@@ -279,8 +270,7 @@ impl Workload {
             looks: PollInterval::of(steady),
             payments: self.payments,
             region: self.region,
-            exchanges: self.backs_up.then(|| Semaphore::new(exchanges_max)),
-            switches: self.switches,
+            exchanges: self.backs_up.then(|| Semaphore::new(EXCHANGES_MAX)),
         });
         let mut fleet = JoinSet::new();
         for ((driver, stands_at), number) in people.drivers.iter().zip(&city.fleet).zip(0usize..) {

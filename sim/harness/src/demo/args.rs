@@ -167,6 +167,11 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["no_page", "policies"], help_heading = "Page")]
     pub stay: bool,
 
+    /// Serve the page's files from this directory, such as node/console, instead of those in the
+    /// binary. An edit then shows after a reload, without a build.
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["no_page", "policies"], help_heading = "Page")]
+    pub console_dir: Option<PathBuf>,
+
     /// Also send the events of the city to a NATS server with JetStream, as in
     /// nats://127.0.0.1:4222, and check what arrives there. The stream HANSOM_DEMO is replaced.
     #[arg(long, value_name = "URL", conflicts_with = "policies")]
@@ -218,6 +223,7 @@ city time.
 Examples:
   hansom demo
   hansom demo --stay
+  hansom demo --stay --console-dir node/console
   hansom demo --details
   hansom demo --sink nats://127.0.0.1:4222
   hansom demo --seed 7 --json -
@@ -291,6 +297,9 @@ impl Args {
                  from another one, forward its port: ssh -L 8000:localhost:8000 HOST",
             );
         }
+        if self.console_dir.as_ref().is_some_and(|dir| !dir.join("index.html").is_file()) {
+            return usage("--console-dir must contain index.html, as node/console does");
+        }
         let orders = self.orders();
         let steady = self.steady();
         let two_towns = self.has_two_towns();
@@ -330,6 +339,7 @@ impl Args {
             keep: self.keep,
             details: self.details,
             page: self.page(),
+            console_dir: self.console_dir,
             stays: self.stay,
             json: self.json,
             program,

@@ -10,7 +10,8 @@ use crate::nodes::process::{Cluster, ClusterError};
 use proto::api::Addresses;
 use proto::units::{Clock, MonoMs};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -37,7 +38,7 @@ impl Nemesis {
     }
 
     pub(crate) fn cluster(&self) -> MutexGuard<'_, Cluster> {
-        self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cluster.lock()
     }
 
     pub(crate) fn doors(&self) -> NodeAddresses {
@@ -60,7 +61,7 @@ impl Nemesis {
     /// Returns the sum of what killed nodes had counted, and of what the first `nodes` nodes behind
     /// `client` count now. A node that returns no metrics is left out.
     pub(crate) async fn counters(&self, client: &Client, nodes: usize) -> Counters {
-        let mut counters = self.before.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut counters = self.before.lock().clone();
         for node in 0..nodes {
             if let Ok(text) = client.text_of(node, "/metrics").await {
                 counters.add(&Counters::parse(&text));
@@ -73,7 +74,7 @@ impl Nemesis {
     pub(crate) async fn remember(&self, seat: usize, client: &Client) {
         if let Ok(Ok(text)) = timeout(LOOK_WITHIN, client.text_of(seat, "/metrics")).await {
             let counters = Counters::parse(&text);
-            self.before.lock().unwrap_or_else(PoisonError::into_inner).add(&counters);
+            self.before.lock().add(&counters);
         }
     }
 

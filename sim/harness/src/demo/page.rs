@@ -1,10 +1,11 @@
 //! The page that shows a run in a browser. The process of the demo serves it, so it survives each
 //! kill. [`timeline`] has the events of the run, for `GET /demo/events`. `proxy` forwards all other
-//! requests to a living node.
+//! requests to a living node, except those for the console's `files` if `--console-dir` is set.
 //!
 //! # Not done
 //! * WebSockets are not forwarded. The page uses none.
 
+mod files;
 mod proxy;
 pub(super) mod timeline;
 
@@ -23,6 +24,7 @@ use proto::Code;
 use proxy::{Proxy, refusal};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use timeline::Timeline;
@@ -46,7 +48,6 @@ pub type LocalCheck = fn(&Parts) -> Result<(), &'static str>;
 pub(crate) enum PageAddress {
     /// Port 8000 of this machine, or a free one.
     Usual,
-    /// This address.
     At(SocketAddr),
 }
 
@@ -62,6 +63,7 @@ pub(super) struct Page {
 #[derive(Debug)]
 struct Site {
     check: LocalCheck,
+    console_dir: Option<PathBuf>,
     proxy: Proxy,
     timeline: Arc<Timeline>,
 }
@@ -71,6 +73,7 @@ impl Page {
     pub(super) async fn open(
         at: PageAddress,
         check: LocalCheck,
+        console_dir: Option<PathBuf>,
         timeline: Arc<Timeline>,
     ) -> Result<Self, DemoError> {
         let failed = |source| DemoError::System {
@@ -80,7 +83,7 @@ impl Page {
         let listener = listen(at).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         let proxy = Proxy::new().map_err(|error| failed(io::Error::other(error)))?;
-        let site = Arc::new(Site { check, proxy, timeline });
+        let site = Arc::new(Site { check, console_dir, proxy, timeline });
         let mut accepts = JoinSet::new();
         accepts
             .spawn(accept(listener, Router::new().fallback(serve).with_state(Arc::clone(&site))));
@@ -146,7 +149,10 @@ async fn serve(State(site): State<Arc<Site>>, request: Request) -> Response {
     if parts.uri.path() == "/demo/events" {
         return timeline::events(&site.timeline).into_response();
     }
-    site.proxy.forward(parts, body).await
+    match &site.console_dir {
+        Some(directory) => files::serve(directory, &site.proxy, parts, body).await,
+        None => site.proxy.forward(parts, body).await,
+    }
 }
 
 #[cfg(test)]

@@ -53,7 +53,6 @@ impl CallerPlan {
 /// What the phone does next.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Step {
-    /// It sends this request.
     Send(SosRequest),
     /// It waits for this many milliseconds, or for an answer.
     Wait(u64),

@@ -6,7 +6,8 @@ use crate::history::History;
 use crate::incident_records::Reach;
 use futures_util::future::select_all;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -32,7 +33,7 @@ impl ReachWatch {
 
     /// Returns the results so far.
     pub(super) fn so_far(&self) -> Reach {
-        self.reach.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.reach.lock().clone()
     }
 
     /// Checks all nodes until it is dropped.
@@ -50,7 +51,7 @@ impl ReachWatch {
             if !answer.is_ok_and(|answer| answer.status().is_success()) {
                 since_ms = None;
             } else if let Some(from_ms) = since_ms.replace(asked_ms) {
-                let mut reach = self.reach.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut reach = self.reach.lock();
                 reach.served(seat, from_ms, asked_ms);
             }
             sleep(PAUSE).await;

@@ -12,7 +12,8 @@ use proto::api::Incident;
 use proto::client::{BuildError, Client, RetryPolicy};
 use proto::units::Clock;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -59,25 +60,21 @@ impl Support {
 
     /// Changes what the agent knows, and records what they see.
     fn with_agent<T>(&self, change: impl FnOnce(&mut Agent) -> T) -> T {
-        let mut agent = self.agent();
+        let mut agent = self.agent.lock();
         let changed = change(&mut agent);
         let seen = agent.take_seen();
         seen.into_iter().for_each(|seen| self.history.note(What::Incident(seen)));
         changed
     }
 
-    fn agent(&self) -> MutexGuard<'_, Agent> {
-        self.agent.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Lets the agent close everything at once.
     pub(super) fn hurry(&self) {
-        self.agent().hurry();
+        self.agent.lock().hurry();
     }
 
     /// Returns true if the agent knows no incident that is not closed.
     pub(super) fn is_idle(&self) -> bool {
-        self.agent().is_idle()
+        self.agent.lock().is_idle()
     }
 
     /// Works until it is dropped.

@@ -71,7 +71,6 @@ pub enum Why {
 /// An incomplete partition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Lacking {
-    /// The group.
     pub group: u16,
     /// The reason.
     pub why: Why,

@@ -3,18 +3,24 @@
 //! run, by default on loopback. Dropping a cluster kills all its processes.
 
 pub(crate) mod ground;
+mod kill_on_drop;
 mod node;
 
-pub(crate) use ground::{Ground, Place};
+pub(crate) use ground::Ground;
+pub use ground::Place;
+pub use kill_on_drop::KillOnDrop;
+pub use node::Node;
 
 use crate::clients::addresses::NodeAddresses;
 use ground::Loopback;
-use node::{Node, tail};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::{Child, ExitStatus};
+use std::process::ExitStatus;
+
+/// The most lines that are shown of each log after a failure.
+const TAIL_LINES: usize = 12;
 
 /// What to start.
 #[derive(Debug, Clone)]
@@ -57,7 +63,6 @@ pub enum ClusterError {
     Ended {
         /// Name of the node.
         node: String,
-        /// Its exit status.
         status: ExitStatus,
     },
     /// A node runs, but did not become ready.
@@ -93,6 +98,11 @@ fn seed_list(nodes: &[Node]) -> String {
     peers.join(",")
 }
 
+/// The flag by which a node finds these nodes.
+pub fn seed_flag(nodes: &[Node]) -> Vec<String> {
+    vec!["--seeds".into(), seed_list(nodes)]
+}
+
 impl Cluster {
     /// Starts all nodes on loopback. They are not ready yet.
     pub fn start(plan: Plan) -> Result<Self, ClusterError> {
@@ -105,8 +115,8 @@ impl Cluster {
         for seat in 0..plan.nodes {
             nodes.push(Node::new((seat + 1, seat), &plan.directory, &mut *ground)?);
         }
-        let seeds = seed_list(&nodes);
-        nodes.iter_mut().for_each(|node| node.seeds.clone_from(&seeds));
+        let seeds = seed_flag(&nodes);
+        nodes.iter_mut().for_each(|node| node.own_flags.clone_from(&seeds));
         let last_id = nodes.len();
         let doors = NodeAddresses::new(nodes.iter().map(|node| node.place.http).collect());
         let sos_doors = NodeAddresses::new(nodes.iter().map(|node| node.place.sos).collect());
@@ -142,7 +152,7 @@ impl Cluster {
 
     /// The process ids of the running nodes, by seat.
     pub fn processes(&self) -> Vec<u32> {
-        self.nodes.iter().filter_map(|node| node.child.as_ref().map(Child::id)).collect()
+        (0..self.nodes.len()).filter_map(|seat| self.process(seat)).collect()
     }
 
     /// The name of the node in a seat.
@@ -216,7 +226,7 @@ impl Cluster {
     fn newcomer(&mut self, seat: usize) -> Result<Node, ClusterError> {
         self.last_id += 1;
         let node = Node::new((self.last_id, seat), &self.plan.directory, &mut *self.ground)?;
-        Ok(Node { seeds: seed_list(&self.nodes), ..node })
+        Ok(Node { own_flags: seed_flag(&self.nodes), ..node })
     }
 
     /// Deletes the disk of the node in a seat.
@@ -241,13 +251,12 @@ impl Cluster {
 
     /// Sends a signal to a node. Returns false if it does not run, or did not get the signal.
     pub(crate) fn signal(&self, seat: usize, signal: Signal) -> bool {
-        let pid = self.process(seat).and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
-        pid.is_some_and(|pid| kill_process(pid, signal).is_ok())
+        self.nodes[seat].child.as_ref().is_some_and(|child| child.signal(signal))
     }
 
     /// The process id of a node, if it runs.
     pub(crate) fn process(&self, seat: usize) -> Option<u32> {
-        self.nodes[seat].child.as_ref().map(Child::id)
+        self.nodes[seat].child.as_ref().map(|child| child.id())
     }
 
     /// Kills a node with SIGKILL, so that it cannot send anything more.
@@ -259,7 +268,7 @@ impl Cluster {
     pub(crate) fn kill_these(&mut self, seats: &[usize]) {
         for seat in seats {
             if let Some(child) = &mut self.nodes[*seat].child {
-                // This fails only if the process has already ended, as below.
+                // This fails only if the process has already ended.
                 let _gone = child.kill();
             }
         }
@@ -313,9 +322,9 @@ impl Cluster {
     pub fn tails(&self) -> String {
         let mut text = String::new();
         for node in self.all() {
+            let tail = node.tail(TAIL_LINES).unwrap_or_else(|error| error.to_string());
             // Writing to a string cannot fail.
-            let _infallible = writeln!(text, "--- {}", node.log.display());
-            text.push_str(&tail(&node.log).unwrap_or_else(|error| format!("{error}\n")));
+            let _infallible = writeln!(text, "--- {}\n{tail}", node.log.display());
         }
         text
     }

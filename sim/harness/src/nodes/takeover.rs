@@ -43,7 +43,6 @@ const TRIES_PER_GROUP: usize = 40;
 /// When a partition first answered again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 pub struct FirstSuccess {
-    /// The group.
     pub group: u16,
     /// Time until the answer, in milliseconds. `None` if there was none within half a minute.
     pub after_ms: Option<u64>,

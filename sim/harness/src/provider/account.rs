@@ -33,9 +33,7 @@ pub struct Customer {
 pub struct SavedCard {
     /// The id (`pm_...`).
     pub id: String,
-    /// The customer.
     pub customer: Option<String>,
-    /// The card.
     pub card: TestCard,
     /// When it was saved.
     pub created: WallMs,
@@ -59,11 +57,9 @@ pub struct Setup {
     pub id: String,
     /// With this secret, the app continues the process.
     pub secret: String,
-    /// The customer.
     pub customer: Option<String>,
     /// The saved card.
     pub card: Option<String>,
-    /// The status.
     pub status: SetupStatus,
     /// The merchant's texts.
     pub metadata: Metadata,
@@ -123,11 +119,9 @@ pub struct Intent {
     pub amount: u64,
     /// The currency, in lower case.
     pub currency: String,
-    /// The customer.
     pub customer: Option<String>,
     /// The card of the next or current attempt.
     pub card: Option<String>,
-    /// The status.
     pub status: IntentStatus,
     /// Why the last attempt was declined. Any update clears it.
     pub declined: Option<Decline>,
@@ -180,7 +174,6 @@ pub struct Dispute {
     pub id: String,
     /// The payment intent.
     pub intent: String,
-    /// The status.
     pub status: DisputeStatus,
     /// When it began.
     pub created: WallMs,
@@ -191,9 +184,7 @@ pub struct Dispute {
 pub struct NewIntent {
     /// The amount, in minor units.
     pub amount: u64,
-    /// The currency.
     pub currency: String,
-    /// The customer.
     pub customer: Option<String>,
     /// The saved card.
     pub card: Option<String>,

@@ -38,15 +38,12 @@ pub enum Refusal {
     /// The path does not exist.
     #[error("unrecognized request URL ({method} {path})")]
     NoPath {
-        /// The method.
         method: String,
-        /// The path.
         path: String,
     },
     /// No object has this id.
     #[error("no such object: '{id}'")]
     Unknown {
-        /// The id.
         id: String,
     },
     /// A parameter is missing or has an invalid value.
@@ -68,7 +65,6 @@ pub enum Refusal {
     State {
         /// The id of the payment intent.
         intent: String,
-        /// Its status.
         status: &'static str,
     },
     /// The card was declined.

@@ -14,7 +14,8 @@ use hyper::body::Incoming;
 use proto::client::Seeds;
 use proto::units::Clock;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -51,7 +52,6 @@ pub enum ServerError {
     /// The address is not available.
     #[error("cannot listen at {address}: {source}")]
     Listen {
-        /// The address.
         address: SocketAddr,
         /// The error of the operating system.
         source: std::io::Error,
@@ -59,10 +59,6 @@ pub enum ServerError {
     /// The HTTP client for webhooks could not be created.
     #[error("cannot create an HTTP client: {0}")]
     Client(#[from] reqwest::Error),
-}
-
-fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
-    what.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl ProviderServer {
@@ -100,7 +96,7 @@ impl ProviderServer {
 
     /// Sends webhooks to these nodes from now on.
     pub fn notify(&self, nodes: impl Seeds + 'static, seed: u64) {
-        *lock(&self.provider.nodes) = Some((Box::new(nodes), SeededRng::of(seed, "webhooks")));
+        *self.provider.nodes.lock() = Some((Box::new(nodes), SeededRng::of(seed, "webhooks")));
     }
 
     /// Changes the faults from now on.
@@ -111,7 +107,7 @@ impl ProviderServer {
 
     /// Returns the emulator. Requests wait while the guard lives.
     pub fn emulator(&self) -> MutexGuard<'_, Emulator> {
-        lock(&self.provider.emulator)
+        self.provider.emulator.lock()
     }
 
     /// Handles a request of an app in this process. Such requests are never lost.
@@ -136,7 +132,7 @@ impl Shared {
 
     /// Handles a request, and sends its webhooks.
     fn handle(self: &Arc<Self>, request: &Request) -> Reply {
-        let Handled { reply, webhooks } = lock(&self.emulator).handle(request, self.clock.wall());
+        let Handled { reply, webhooks } = self.emulator.lock().handle(request, self.clock.wall());
         for webhook in webhooks {
             let Ok(room) = Arc::clone(&self.webhooks).try_acquire_owned() else { break };
             let provider = Arc::clone(self);
@@ -151,7 +147,7 @@ impl Shared {
 
     /// A random node.
     fn node(&self) -> Option<String> {
-        let mut nodes = lock(&self.nodes);
+        let mut nodes = self.nodes.lock();
         let (nodes, dice) = nodes.as_mut()?;
         let mut addresses = nodes.addresses();
         let chosen = dice.below(addresses.len());
@@ -162,7 +158,7 @@ impl Shared {
     async fn send(&self, webhook: &Webhook) {
         let Some(node) = self.node() else { return };
         let signature = {
-            let emulator = lock(&self.emulator);
+            let emulator = self.emulator.lock();
             webhook.signature(&emulator.keys().webhook, self.clock.wall())
         };
         let scheme = if node.contains("://") { "" } else { "http://" };

@@ -27,7 +27,6 @@ pub struct Harm {
 /// One kill of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Kill {
-    /// The node.
     pub node: String,
     /// When it was killed, in milliseconds after the first request.
     pub at_ms: u64,

@@ -12,13 +12,11 @@ use std::collections::BTreeSet;
 pub struct PaymentFigures {
     /// Payments whose card was charged.
     pub paid: usize,
-    /// Payments in cash.
     pub cash: usize,
     /// Payments that were not paid by the end.
     pub unpaid: usize,
     /// Declined attempts.
     pub declines: u64,
-    /// Refunds.
     pub refunds: usize,
     /// Time from the end of a trip until its payment was paid, in milliseconds.
     pub paid_after_ms: Spread,

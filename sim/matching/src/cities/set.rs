@@ -79,9 +79,7 @@ impl Hours {
 pub struct Spec {
     /// What the city is for.
     pub half: Half,
-    /// Its shape.
     pub shape: Shape,
-    /// Its hours.
     pub hours: Hours,
     /// Its width and height, in metres.
     pub size_m: (u32, u32),

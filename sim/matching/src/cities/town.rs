@@ -19,7 +19,6 @@ const SAMPLE: usize = 1_000;
 /// A city with more rides and stands than one run has.
 #[derive(Debug)]
 pub struct Town {
-    /// The city.
     pub city: City,
     /// Number of riders of a run.
     pub riders: usize,

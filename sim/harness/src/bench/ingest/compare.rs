@@ -20,7 +20,6 @@ use tokio::net::TcpStream;
 pub(super) enum Compared {
     /// A handler that parses the ping and returns success.
     Bare,
-    /// A node.
     Node,
 }
 

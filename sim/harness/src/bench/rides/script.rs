@@ -3,20 +3,14 @@
 use super::recovery::{RECOVERS_WITHIN_S, WINDOW_S, rate, worst_window};
 use super::ride_log::{Fared, RideLog};
 use super::search::Search;
-use super::sinks::{CatchUp, SinkServers};
 use super::watch::{Second, Watch};
 use super::{Cost, Report, RidesArgs, Row};
-use crate::clients::context::Switches;
-use crate::clients::counters::Samples;
 use crate::demo::Failure;
 use crate::random::SeededRng;
 use crate::report::progress::say;
-use crate::stats::Spread;
-use serde_json::Value;
 use std::ops::Range;
 use std::process::Command;
 use std::time::Duration;
-use tokio::sync::{Mutex, watch as channel};
 use tokio::time::sleep;
 
 /// A disturbance of a cluster under load.
@@ -34,23 +28,6 @@ pub enum Disturbance {
     Double,
     /// A node loses its disk, and another node replaces it
     Disk,
-    /// Nothing, to compare with `untraced`
-    Traced,
-    /// Traces are off. The nodes need --otlp
-    Untraced,
-    /// Nothing, while the sinks get the events, to compare with `sink-down`
-    Sink,
-    /// The servers of all sinks are down for the time of --outage
-    SinkDown,
-    /// Riders pay by card, to compare with `unpaid`
-    Paid,
-    /// Nothing. The cluster collects no fares
-    Unpaid,
-    /// All drivers' phones exchange copies of trips as often as the nodes allow, to compare with
-    /// `uncopied`
-    Copied,
-    /// Nothing. No phone exchanges copies
-    Uncopied,
 }
 
 /// After the rate is changed, the measurement begins after this time.
@@ -76,11 +53,6 @@ const BURST_TIMES: f64 = 3.0;
 const FREEZE_S: u32 = 3;
 const AWAY: Duration = Duration::from_secs(5);
 const DOUBLE: Duration = Duration::from_secs(60);
-/// Payments and copies are switched on this long before their minute. Most rides that began earlier
-/// have ended by then, and phones have used up the bursts of backups that each node allows.
-const SWITCHED_BEFORE: Duration = Duration::from_secs(40);
-/// Pause after a minute that is compared. Most rides that began in it end within this time.
-const REST: Duration = Duration::from_secs(20);
 /// How long partitions may lack a replica before another node is taken away.
 const WHOLE_WITHIN_MS: u64 = 60_000;
 
@@ -88,19 +60,11 @@ const WHOLE_WITHIN_MS: u64 = 60_000;
 pub(super) struct Script<'a> {
     args: &'a RidesArgs,
     watch: &'a Watch<'a>,
-    /// The servers of the sinks, if there are any.
-    servers: Option<&'a Mutex<SinkServers>>,
-    switches: &'a Switches,
 }
 
 impl<'a> Script<'a> {
-    pub(super) const fn new(
-        args: &'a RidesArgs,
-        watch: &'a Watch<'a>,
-        servers: Option<&'a Mutex<SinkServers>>,
-        switches: &'a Switches,
-    ) -> Self {
-        Self { args, watch, servers, switches }
+    pub(super) const fn new(args: &'a RidesArgs, watch: &'a Watch<'a>) -> Self {
+        Self { args, watch }
     }
 
     /// Finds the capacity, measures the cost of a ride, and disturbs the cluster.
@@ -119,84 +83,25 @@ impl<'a> Script<'a> {
         let mut dice = SeededRng::of(self.args.seed, "disturb");
         let mut done = Vec::new();
         for disturbance in &self.args.disturb {
-            let switch = self.switch(*disturbance);
-            if let Some(switch) = switch {
-                switch.send_replace(true);
-                sleep(SWITCHED_BEFORE).await;
-            }
-            let _earlier = self.trip_calls();
             let from_ms = self.now_ms();
             self.disturb(*disturbance, (held_per_s, capacity_per_s), &mut dice).await?;
-            let to_ms = self.now_ms();
-            let calls = self.trip_calls();
-            if let Some(switch) = switch {
-                switch.send_replace(false);
-            }
-            sleep(self.rest(*disturbance)).await;
             if *disturbance != Disturbance::None {
-                done.push((*disturbance, from_ms..to_ms, calls));
+                done.push((*disturbance, from_ms..self.now_ms()));
+                sleep(Duration::from_secs(self.args.recover)).await;
             }
         }
         let log = self.log(RideLog::default());
         let seconds = self.watch.seconds();
-        let outages = done.iter().filter(|(disturbance, ..)| *disturbance == Disturbance::SinkDown);
-        let sinks = outages.flat_map(|(_, outage, _)| {
-            self.watch.sinks.iter().map(|sink| CatchUp::of(sink, outage, &seconds))
-        });
-        let sinks = sinks.collect();
-        let rows = done.into_iter().map(|(disturbance, when, calls)| {
-            row(disturbance, &when, (held_per_s, self.args.recover), &log, &seconds, calls)
+        let rows = done.into_iter().map(|(disturbance, when)| {
+            row(disturbance, &when, (held_per_s, self.args.recover), &log, &seconds)
         });
         let rows = rows.collect();
         let RidesArgs { nodes, cars, .. } = *self.args;
-        Ok(Report { nodes, cars, capacity_per_s, held_per_s, cost, sinks, rows, seconds })
+        Ok(Report { nodes, cars, capacity_per_s, held_per_s, cost, rows, seconds })
     }
 
     fn now_ms(&self) -> u64 {
         self.watch.history.now_ms()
-    }
-
-    /// Returns how long the load continues after a disturbance.
-    fn rest(&self, disturbance: Disturbance) -> Duration {
-        if disturbance == Disturbance::None {
-            Duration::ZERO
-        } else if disturbance.is_compared() && disturbance != Disturbance::SinkDown {
-            REST
-        } else {
-            Duration::from_secs(self.args.recover)
-        }
-    }
-
-    /// What is switched on during a disturbance.
-    const fn switch(&self, disturbance: Disturbance) -> Option<&'a channel::Sender<bool>> {
-        match disturbance {
-            Disturbance::Paid => Some(&self.switches.cards),
-            Disturbance::Copied => Some(&self.switches.copies),
-            Disturbance::None
-            | Disturbance::Burst
-            | Disturbance::Freeze
-            | Disturbance::Kill
-            | Disturbance::Double
-            | Disturbance::Disk
-            | Disturbance::Traced
-            | Disturbance::Untraced
-            | Disturbance::Sink
-            | Disturbance::SinkDown
-            | Disturbance::Unpaid
-            | Disturbance::Uncopied => None,
-        }
-    }
-
-    /// Returns the durations of drivers' calls since the last time, in milliseconds: of arrive,
-    /// start and end together, and of end alone.
-    fn trip_calls(&self) -> [Spread; 2] {
-        let taken = |samples: &Samples| -> Vec<f64> {
-            samples.take().into_iter().map(|us| us as f64 / 1_000.0).collect()
-        };
-        let ends = taken(&self.watch.tally.end_took);
-        let mut steps = taken(&self.watch.tally.step_took);
-        steps.extend(&ends);
-        [Spread::of(steps), Spread::of(ends)]
     }
 
     fn log(&self, mut log: RideLog) -> RideLog {
@@ -275,7 +180,6 @@ impl<'a> Script<'a> {
         dice: &mut SeededRng,
     ) -> Result<(), Failure> {
         let Watch { nemesis, client, rate, .. } = self.watch;
-        let compared = Duration::from_secs(self.args.compared);
         match disturbance {
             Disturbance::None => {}
             Disturbance::Burst => {
@@ -310,74 +214,12 @@ impl<'a> Script<'a> {
                 let seat = dice.below(nemesis.seats());
                 nemesis.cluster().replace(seat)?;
             }
-            Disturbance::Traced
-            | Disturbance::Sink
-            | Disturbance::Paid
-            | Disturbance::Unpaid
-            | Disturbance::Copied
-            | Disturbance::Uncopied => sleep(compared).await,
-            Disturbance::SinkDown => self.interrupt_sinks().await,
-            Disturbance::Untraced => {
-                self.stop_traces(true, dice).await;
-                sleep(compared).await;
-                self.stop_traces(false, dice).await;
-            }
         }
         Ok(())
-    }
-
-    /// Stops the servers of the sinks, and starts them again after the outage.
-    async fn interrupt_sinks(&self) {
-        let Some(servers) = self.servers else { return };
-        let mut servers = servers.lock().await;
-        if let Err(error) = servers.stop().await {
-            say(&format!("the servers of the sinks do not stop: {error}"));
-        }
-        sleep(Duration::from_secs(self.args.outage)).await;
-        if let Err(error) = servers.start().await {
-            say(&format!("the servers of the sinks do not start again: {error}"));
-        }
-    }
-
-    /// Turns the traces of all nodes off or on, as `hansom off traces` does.
-    async fn stop_traces(&self, off: bool, dice: &mut SeededRng) {
-        let Watch { client, .. } = self.watch;
-        let set = client.api.set_document("off.traces", 0, "", &Value::Bool(off));
-        if let Err(failure) = client.ask(set, dice).await {
-            say(&format!("failed to turn traces off or on: {failure}"));
-        }
     }
 }
 
 impl Disturbance {
-    /// Returns true if its time is compared with that of another one. Only the others have effects
-    /// after their end.
-    const fn is_compared(self) -> bool {
-        match self {
-            Self::Traced
-            | Self::Untraced
-            | Self::Sink
-            | Self::SinkDown
-            | Self::Paid
-            | Self::Unpaid
-            | Self::Copied
-            | Self::Uncopied => true,
-            Self::None | Self::Burst | Self::Freeze | Self::Kill | Self::Double | Self::Disk => {
-                false
-            }
-        }
-    }
-
-    /// Returns true if riders need cards, and the nodes a payment provider.
-    pub(super) fn needs_cards(self) -> bool {
-        matches!(self, Self::Paid | Self::Unpaid)
-    }
-
-    /// Returns true if the nodes need seal keys.
-    pub(super) fn needs_copies(self) -> bool {
-        matches!(self, Self::Copied | Self::Uncopied)
-    }
-
     /// The name in flags, tables and plots.
     const fn as_str(self) -> &'static str {
         match self {
@@ -387,14 +229,6 @@ impl Disturbance {
             Self::Kill => "kill",
             Self::Double => "double",
             Self::Disk => "disk",
-            Self::Traced => "traced",
-            Self::Untraced => "untraced",
-            Self::Sink => "sink",
-            Self::SinkDown => "sink-down",
-            Self::Paid => "paid",
-            Self::Unpaid => "unpaid",
-            Self::Copied => "copied",
-            Self::Uncopied => "uncopied",
         }
     }
 }
@@ -427,25 +261,18 @@ fn row(
     (held_per_s, recover_s): (f64, u64),
     log: &RideLog,
     seconds: &[Second],
-    [steps, ends]: [Spread; 2],
 ) -> Row {
     let assigned = log.assigned_by_second();
     let second = |ms: u64| usize::try_from(ms / 1_000).unwrap_or(usize::MAX);
     let from = second(when.start);
     let to = second(when.end);
-    let compared = disturbance.is_compared();
-    let recover_s = if compared { 0 } else { recover_s };
     let end = second(when.end + recover_s * 1_000);
     // Riders who have waited since an earlier disturbance are served in addition to new ones. They
     // do not count.
     let before_per_s = rate(&assigned, from.saturating_sub(WINDOW_S)..from).min(held_per_s);
     let during_per_s = rate(&assigned, from..to.max(from + 1));
-    let worst_per_s = match compared {
-        true => during_per_s,
-        false => worst_window(&assigned, to + RECOVERS_WITHIN_S..end),
-    };
-    let lasting_s = if compared { 0 } else { RECOVERS_WITHIN_S as u64 };
-    let met = when.start..when.end + lasting_s * 1_000;
+    let worst_per_s = worst_window(&assigned, to + RECOVERS_WITHIN_S..end);
+    let met = when.start..when.end + RECOVERS_WITHIN_S as u64 * 1_000;
     let all: Vec<&Second> = within(seconds, &(when.start..when.end + recover_s * 1_000)).collect();
     let stolen =
         all.windows(5).map(|five| five.iter().map(|one| one.stolen_pct).sum::<f64>() / 5.0);
@@ -458,13 +285,8 @@ fn row(
         worst_per_s,
         kept_pct: 100.0 * worst_per_s / before_per_s.max(f64::MIN_POSITIVE),
         offer_p95_ms: log.offers_of(&met).p95,
-        step_p50_ms: steps.p50,
-        step_p99_ms: steps.p99,
-        end_p50_ms: ends.p50,
-        end_p99_ms: ends.p99,
         refusal_ms: within(seconds, &met).map(|one| one.refusal_ms).fold(0.0, f64::max),
         retry_ms: within(seconds, &met).map(|one| one.retry_ms).fold(0.0, f64::max),
         stolen_pct: stolen.fold(0.0, f64::max),
-        commands: cost(seconds, when).commands,
     }
 }

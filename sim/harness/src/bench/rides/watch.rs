@@ -11,7 +11,7 @@ use crate::stats::Spread;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// Interval of the readings.
@@ -57,32 +57,6 @@ pub struct Second {
     pub forwards: f64,
     /// Frames between the nodes' ledgers.
     pub frames: f64,
-    /// The sinks of events, by name.
-    pub sinks: BTreeMap<String, SinkSecond>,
-}
-
-/// What a sink has done since the last reading.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-pub struct SinkSecond {
-    /// Messages that it has acknowledged.
-    pub messages: f64,
-    /// How long the oldest event has waited that it lacks, in seconds.
-    pub lag_s: f64,
-}
-
-impl SinkSecond {
-    /// Compares two readings of each node that has answered both times.
-    fn of(sink: &str, nodes: &[[&Counters; 2]]) -> Self {
-        let labels = [("sink", sink), ("outcome", "acknowledged")];
-        let sent = |node: &Counters| node.with("hansom_sink_messages_total", &labels);
-        let mut second = Self::default();
-        for [before, now] in nodes {
-            second.messages += (sent(now).unwrap_or(0.0) - sent(before).unwrap_or(0.0)).max(0.0);
-            let lag_s = now.labelled("hansom_sink_lag_seconds", "sink", sink);
-            second.lag_s = second.lag_s.max(lag_s.unwrap_or(0.0));
-        }
-        second
-    }
 }
 
 /// The running totals, from which a [`Second`] has the differences.
@@ -108,8 +82,6 @@ pub(super) struct Watch<'a> {
     pub(super) tally: &'a ClientCounters,
     pub(super) history: &'a History,
     pub(super) rate: &'a Rate,
-    /// The names of the sinks.
-    pub(super) sinks: &'a [String],
     pub(super) seconds: Mutex<Vec<Second>>,
 }
 
@@ -120,7 +92,7 @@ fn p95(samples: &Samples) -> f64 {
 impl Watch<'_> {
     /// Returns all readings so far.
     pub(super) fn seconds(&self) -> Vec<Second> {
-        self.seconds.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.seconds.lock().clone()
     }
 
     /// Reads the figures until it is dropped.
@@ -130,7 +102,7 @@ impl Watch<'_> {
             tokio::time::sleep(EVERY).await;
             let now = self.sums().await;
             let second = self.second(&before, &now);
-            self.seconds.lock().unwrap_or_else(PoisonError::into_inner).push(second);
+            self.seconds.lock().push(second);
             before = now;
         }
     }
@@ -169,7 +141,6 @@ impl Watch<'_> {
             let grown = nodes.iter().filter_map(|[old, new]| Some(new.sum(name)? - old.sum(name)?));
             grown.filter(|grown| *grown > 0.0).sum()
         };
-        let sinks = self.sinks.iter().map(|sink| (sink.clone(), SinkSecond::of(sink, &nodes)));
         let same_nodes = before.processes == now.processes;
         let cpu = now.cpu_us.iter().enumerate().map(|(node, cpu_us)| {
             let earlier = if same_nodes { before.cpu_us[node] } else { *cpu_us };
@@ -197,26 +168,6 @@ impl Watch<'_> {
             reads: counted("hansom_ledger_reads_total"),
             forwards: counted("hansom_forwards_total"),
             frames: counted("hansom_ledger_frames_total"),
-            sinks: sinks.collect(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_acknowledged_messages_count_and_the_longest_lag() {
-        let node = |acknowledged: u32, lag_s: u32| {
-            Counters::parse(&format!(
-                "hansom_sink_messages_total{{sink=\"bus\",outcome=\"acknowledged\"}} {acknowledged}\n\
-                 hansom_sink_messages_total{{sink=\"bus\",outcome=\"failed\"}} {lag_s}\n\
-                 hansom_sink_messages_total{{sink=\"log\",outcome=\"acknowledged\"}} {lag_s}\n\
-                 hansom_sink_lag_seconds{{sink=\"bus\"}} {lag_s}\n"
-            ))
-        };
-        let nodes = [[&node(5, 0), &node(9, 7)], [&Counters::default(), &node(2, 3)]];
-        assert_eq!(SinkSecond::of("bus", &nodes), SinkSecond { messages: 6.0, lag_s: 7.0 });
     }
 }

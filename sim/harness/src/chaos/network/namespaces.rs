@@ -19,7 +19,8 @@ use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// Tests everything that is needed, before this kind of network is chosen.
 const TRIAL: &str = "ip link set lo up && ip link add hub type bridge && mount -t tmpfs none /run \
@@ -100,10 +101,6 @@ impl Namespaces {
         Ok(Self(Arc::new(Inner { states, small, local_ports, _relay: relay })))
     }
 
-    fn local_ports(&self) -> MutexGuard<'_, BTreeMap<usize, LocalPort>> {
-        self.0.local_ports.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn states(&self) -> &States {
         &self.0.states
     }
@@ -168,7 +165,7 @@ impl Ground for Namespaces {
              link set slow address {slow_mac} gso_max_segs 1 up\n"
         );
         batch(Some(id), &lines, false)?;
-        self.local_ports().insert(id, LocalPort::open(id)?);
+        self.0.local_ports.lock().insert(id, LocalPort::open(id)?);
         let door = |port| SocketAddr::from((at, port));
         let small = self.0.small.as_ref().filter(|(of, _)| *of == seat);
         Ok(Place {
@@ -182,7 +179,7 @@ impl Ground for Namespaces {
     }
 
     fn leave(&mut self, id: usize) {
-        self.local_ports().remove(&id);
+        self.0.local_ports.lock().remove(&id);
         // Its processes have ended. If this fails, the namespace ends with this process.
         let _left = shell(&format!("ip netns del n{id}"));
     }

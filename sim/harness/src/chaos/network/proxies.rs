@@ -16,7 +16,8 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
@@ -95,12 +96,8 @@ impl Proxies {
         &self.0.states
     }
 
-    fn standing(&self) -> MutexGuard<'_, BTreeMap<usize, Proxy>> {
-        self.0.standing.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn dice(&self) -> SeededRng {
-        self.0.dice.lock().unwrap_or_else(PoisonError::into_inner).fork()
+        self.0.dice.lock().fork()
     }
 
     fn real(&self, id: usize) -> SocketAddr {
@@ -119,7 +116,7 @@ impl Proxies {
         let mut tasks = JoinSet::new();
         tasks.spawn(self.clone().streams(id, listener, self.dice()));
         tasks.spawn(self.clone().datagrams(id, Arc::clone(&datagrams), self.dice()));
-        self.standing().insert(id, Proxy { datagrams, _tasks: tasks });
+        self.0.standing.lock().insert(id, Proxy { datagrams, _tasks: tasks });
         Ok(())
     }
 
@@ -210,7 +207,7 @@ impl Proxies {
             let Ok((length, from)) = socket.recv_from(&mut buffer).await else { continue };
             let Some(sender) = node_at(from.ip()) else { continue };
             // Sent from the sender's own proxy, so that the answer goes through it.
-            let by = self.standing().get(&sender).map(|proxy| Arc::clone(&proxy.datagrams));
+            let by = self.0.standing.lock().get(&sender).map(|proxy| Arc::clone(&proxy.datagrams));
             let Some(by) = by else { continue };
             for wait in fate(self.0.states.of((sender, id)), &mut dice) {
                 let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
@@ -242,7 +239,7 @@ impl Ground for Proxies {
     }
 
     fn leave(&mut self, id: usize) {
-        self.standing().remove(&id);
+        self.0.standing.lock().remove(&id);
     }
 
     fn command(&self, _id: usize, program: &Path) -> Command {

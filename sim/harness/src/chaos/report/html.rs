@@ -3,7 +3,7 @@
 use super::table::{KINDS, of_kind, rows};
 use super::timeline::{self, title};
 use super::{ChaosReport, Verdict};
-use crate::bench::plot::escaped;
+use crate::svg::escaped;
 use std::fmt::Write as _;
 
 const STYLE: &str = "\

@@ -1,12 +1,11 @@
 //! The timeline of a run as SVG: requests a second, faults by seat, and takeovers, over one time
-//! axis. It is written by hand, like the pictures of the benchmarks, because it only has lines and
-//! rectangles.
+//! axis.
 
 use super::super::fault::Kind;
 use super::super::fault_record::FaultRecord;
 use super::ChaosReport;
-use crate::bench::plot::{escaped, round_up, short};
 use crate::chaos::counter_series::Second;
+use crate::svg::{Axes, escaped, legend_entry, text};
 use std::fmt::Write as _;
 
 const WIDTH: f64 = 1_180.0;
@@ -64,7 +63,6 @@ pub(super) fn svg(report: &ChaosReport) -> String {
     frame.rates(&mut out, &report.seconds);
     frame.lanes(&mut out, lanes_top, &report.faults, report.setup.nodes);
     frame.dots(&mut out, dots_top, &report.faults);
-    frame.axis(&mut out, dots_top + DOTS);
     legend(&mut out, height - 8.0);
     out.push_str("</svg>\n");
     out
@@ -96,11 +94,9 @@ impl Frame {
     fn rates(&self, out: &mut String, seconds: &[Second]) {
         let points = gathered(seconds);
         let most = points.iter().map(|(_, settled, repeated)| settled.max(*repeated));
-        let most = round_up(most.fold(0.0, f64::max));
-        let y = |value: f64| TOP + RATES - RATES * value / most;
-        rules(out, TOP, RATES, most, "requests/s");
+        let axes = panel(out, TOP, RATES, most.fold(0.0, f64::max), "requests/s");
         let line = |of: fn(&(f64, f64, f64)) -> f64| {
-            let places = points.iter().map(|p| format!("{:.1},{:.1}", self.x(p.0), y(of(p))));
+            let places = points.iter().map(|p| format!("{:.1},{:.1}", self.x(p.0), axes.y(of(p))));
             places.collect::<Vec<_>>().join(" ")
         };
         let bottom = TOP + RATES;
@@ -127,13 +123,10 @@ impl Frame {
     fn lanes(&self, out: &mut String, top: f64, records: &[FaultRecord], seats: usize) {
         for seat in 0..seats {
             let y = top + LANE * seat as f64;
+            text(out, LEFT - 6.0, y + LANE - 5.0, "end", &format!("seat {}", seat + 1));
             let _infallible = writeln!(
                 out,
-                "<text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\" fill=\"currentColor\">seat {}</text>\
-                 <rect x=\"{LEFT}\" y=\"{:.1}\" width=\"{:.1}\" height=\"{}\" fill=\"#8881\"/>",
-                LEFT - 6.0,
-                y + LANE - 5.0,
-                seat + 1,
+                "<rect x=\"{LEFT}\" y=\"{:.1}\" width=\"{:.1}\" height=\"{}\" fill=\"#8881\"/>",
                 y + 1.0,
                 WIDTH - LEFT - RIGHT,
                 LANE - 2.0
@@ -162,14 +155,13 @@ impl Frame {
     fn dots(&self, out: &mut String, top: f64, records: &[FaultRecord]) {
         let slowest = |record: &FaultRecord| record.slowest_ms().map(|ms| ms as f64);
         let most = records.iter().filter_map(slowest).fold(BOUND_MS, f64::max);
-        let most = round_up(most);
-        rules(out, top, DOTS, most, "ms, slowest takeover");
-        let y = |ms: f64| top + DOTS - DOTS * ms / most;
+        let axes = panel(out, top, DOTS, most, "ms, slowest takeover");
+        axes.ticks(out, (0..=TICKS).map(|tick| self.tick(tick)));
         let _infallible = writeln!(
             out,
             "<line x1=\"{LEFT}\" y1=\"{0:.1}\" x2=\"{1}\" y2=\"{0:.1}\" stroke=\"#c00\" \
              stroke-dasharray=\"4 3\"/>",
-            y(BOUND_MS),
+            axes.y(BOUND_MS),
             WIDTH - RIGHT
         );
         for record in records {
@@ -178,32 +170,19 @@ impl Frame {
                 out,
                 "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3\" fill=\"{}\"><title>{}</title></circle>",
                 self.x(record.at_ms as f64),
-                y(ms),
+                axes.y(ms),
                 colour(record.kind),
                 escaped(&title(record))
             );
         }
     }
 
-    fn axis(&self, out: &mut String, bottom: f64) {
-        let mut named = None;
-        for tick in 0..=TICKS {
-            let ms = self.last_ms * tick as f64 / TICKS as f64;
-            let text = if self.last_ms > 600_000.0 {
-                format!("{:.0} min", ms / 60_000.0)
-            } else {
-                format!("{:.0} s", ms / 1_000.0)
-            };
-            if named.as_ref() != Some(&text) {
-                let _infallible = writeln!(
-                    out,
-                    "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\" fill=\"currentColor\">{text}</text>",
-                    self.x(ms),
-                    bottom + 15.0
-                );
-                named = Some(text);
-            }
-        }
+    /// Returns the position and the label of a tick on the time axis.
+    fn tick(&self, tick: usize) -> (f64, String) {
+        let ms = self.last_ms * tick as f64 / TICKS as f64;
+        let (unit_ms, unit) =
+            if self.last_ms > 600_000.0 { (60_000.0, "min") } else { (1_000.0, "s") };
+        (self.x(ms), format!("{:.0} {unit}", ms / unit_ms))
     }
 }
 
@@ -234,25 +213,12 @@ fn gathered(seconds: &[Second]) -> Vec<(f64, f64, f64)> {
     seconds.chunks(size).map(point).collect()
 }
 
-fn rules(out: &mut String, top: f64, height: f64, most: f64, unit: &str) {
-    for rule in 0..=2 {
-        let share = f64::from(rule) / 2.0;
-        let y = top + height - height * share;
-        let _infallible = writeln!(
-            out,
-            "<line x1=\"{LEFT}\" y1=\"{y:.1}\" x2=\"{}\" y2=\"{y:.1}\" stroke=\"#8886\"/>\
-             <text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\" fill=\"currentColor\">{}</text>",
-            WIDTH - RIGHT,
-            LEFT - 6.0,
-            y + 4.0,
-            short(most * share)
-        );
-    }
-    let _infallible = writeln!(
-        out,
-        "<text x=\"{LEFT}\" y=\"{:.1}\" fill=\"currentColor\">{unit}</text>",
-        top - 6.0
-    );
+/// Draws an empty panel for values up to `most`, with their unit above it.
+fn panel(out: &mut String, top: f64, height: f64, most: f64, unit: &str) -> Axes {
+    let axes = Axes::new(LEFT..WIDTH - RIGHT, top..top + height, most);
+    axes.rules(out, 2);
+    text(out, LEFT, top - 6.0, "start", unit);
+    axes
 }
 
 fn legend(out: &mut String, y: f64) {
@@ -260,13 +226,7 @@ fn legend(out: &mut String, y: f64) {
     let lines = [("settled", "#009e73"), ("retries", "#d55e0066")];
     let bars = FAMILIES.iter().map(|(name, colour, _)| (*name, *colour));
     for (name, colour) in lines.into_iter().chain(bars).chain([("no majority", "#8884")]) {
-        let _infallible = writeln!(
-            out,
-            "<rect x=\"{x:.1}\" y=\"{:.1}\" width=\"11\" height=\"11\" fill=\"{colour}\"/>\
-             <text x=\"{:.1}\" y=\"{y:.1}\" fill=\"currentColor\">{name}</text>",
-            y - 10.0,
-            x + 15.0
-        );
+        legend_entry(out, x, y, colour, name);
         x += 36.0 + 6.2 * name.len() as f64;
     }
 }

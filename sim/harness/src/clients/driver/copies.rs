@@ -87,22 +87,6 @@ pub(super) async fn keep_current(world: Arc<ClientContext>, me: Arc<Me>, mut dic
     }
 }
 
-/// Repeats exchanges while they are switched on, until the task is dropped. It pauses only when the
-/// cluster refuses one, and then as long as the cluster asks for.
-pub(super) async fn repeat(
-    world: Arc<ClientContext>,
-    me: Arc<Me>,
-    mut wanted: watch::Receiver<bool>,
-    mut dice: SeededRng,
-) {
-    // The sender lives as long as `world`.
-    while wanted.wait_for(|wanted| *wanted).await.is_ok() {
-        if let Err(asked) = me.copies.agree(&world, me.id).await {
-            pause(asked, &mut dice).await;
-        }
-    }
-}
-
 /// The store of a phone. Each new copy is in the history.
 struct Phone<'a> {
     world: &'a ClientContext,

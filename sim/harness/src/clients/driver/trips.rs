@@ -159,14 +159,8 @@ async fn step(
     let name = call.name();
     let asked_ms = world.history.now_ms();
     world.history.note(What::StepAsked { trip, driver, step });
-    let asked_us = world.client.precise_us();
     match world.client.ask(call, dice).await {
         Ok(now) => {
-            let took = match step {
-                Step::Arrive | Step::Start => &world.tally.step_took,
-                Step::End => &world.tally.end_took,
-            };
-            took.add(world.client.precise_us().saturating_sub(asked_us));
             world.history.note(What::Shown(Shown::trip(asked_ms, trip, &(&now).into())));
             world.history.note(What::StepAcked { trip, driver, step });
             me.copies.expire();

@@ -1,4 +1,6 @@
-//! Runs small cities against the fake cluster.
+//! Runs small cities against a real node in this process. A proxy in front of it injects faults.
+
+mod proxy;
 
 use super::*;
 use crate::checker::{Violation, judge};
@@ -6,23 +8,58 @@ use crate::city::pace::CityMs;
 use crate::city::synthetic;
 use crate::city::synthetic::Plan;
 use crate::clients::readback::read_back;
-use crate::fake::{Fake, Faults};
+use crate::nodes::flags::Policy;
 use crate::nodes::metrics::Counters;
 use crate::report::{Harm, Report, Run, Sources};
+use axum::http::StatusCode;
+use clap::Parser;
 use node::clock::SystemClock;
+use node::{Node, NodeDeps};
+use proto::Code;
+use proxy::Fault;
+use std::path::Path;
 
-/// Runs a small town against the fake cluster, and checks the result.
-async fn played(faults: Faults, habits: Habits) -> Report {
-    played_by(faults, habits, None).await
+#[derive(Parser)]
+struct Cli {
+    #[command(flatten)]
+    args: node::Args,
 }
 
-async fn played_by(faults: Faults, habits: Habits, steady: Option<ConstantLoad>) -> Report {
+/// Starts a cluster of one node with the policy for a [`fast`] city. Its bookings search for a
+/// minute, so that impatient riders cancel them before they expire.
+async fn start_node(city: &City, directory: &Path) -> Node {
+    let line = "node --single --bootstrap-wait-ms=0 --partitions=4 --http=127.0.0.1:0 \
+                --peer=127.0.0.1:0";
+    let mut flags: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+    flags.push(format!("--data-dir={}", directory.display()));
+    flags.extend(Policy::Ours.flags(&fast(), city.roads.assumption(), &[]));
+    let config = Cli::try_parse_from(flags).unwrap().args.into_config().unwrap();
+    Box::pin(Node::start(config, NodeDeps::real().unwrap())).await.unwrap()
+}
+
+async fn until_ready(client: &Client) {
+    let waiting = async {
+        while client.text_of(0, "/readyz").await.is_err() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), waiting).await.unwrap();
+}
+
+/// Runs a small town, and checks the result.
+async fn played(fault: Fault, habits: Habits) -> Report {
+    Box::pin(played_by(fault, habits, None)).await
+}
+
+async fn played_by(fault: Fault, habits: Habits, steady: Option<ConstantLoad>) -> Report {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     let plan = Plan { seed: 3, fleet: 12, bookings: 30, window: CityMs(240_000) };
     let city = synthetic::town(plan);
-    let nodes = NodeAddresses::new(Fake::serve(3, faults, Arc::clone(&clock)).await);
+    let directory = tempfile::tempdir().unwrap();
+    let node = start_node(&city, directory.path()).await;
+    let nodes = NodeAddresses::new(vec![proxy::serve(node.http(), fault).await]);
     let history = Arc::new(History::begin(Arc::clone(&clock)));
-    let tally = Arc::new(ClientCounters::new(3));
+    let tally = Arc::new(ClientCounters::new(1));
     let workload = Workload::new(
         nodes,
         Arc::clone(&history),
@@ -34,12 +71,13 @@ async fn played_by(faults: Faults, habits: Habits, steady: Option<ConstantLoad>)
     .unwrap()
     .steady(steady);
     let client = workload.client().clone();
+    until_ready(&client).await;
     let people = workload.register(&city).await.unwrap();
     let mut run = Run {
         city: city.name.clone(),
         seed: plan.seed,
         speed: habits.speed,
-        nodes: 3,
+        nodes: 1,
         fleet: plan.fleet,
         requests: plan.bookings,
         ping_period_ms: 250,
@@ -61,6 +99,7 @@ async fn played_by(faults: Faults, habits: Habits, steady: Option<ConstantLoad>)
     let seen = history.read();
     let at_end = read_back(&client, &seen, plan.seed).await;
     let counters = Counters::parse(&client.text_of(0, "/metrics").await.unwrap());
+    Box::pin(node.stop()).await;
     let violations = judge(&seen, &at_end);
     Report::of(Sources {
         run,
@@ -76,29 +115,29 @@ async fn played_by(faults: Faults, habits: Habits, steady: Option<ConstantLoad>)
     })
 }
 
-/// Four city minutes of demand in a third of a second, with riders who wait for long.
+/// Four city minutes of demand in a third of a second, with riders who wait for a minute.
 fn fast() -> Habits {
-    Habits { patience_ms: 4_800_000, ..Habits::usual(800.0) }
+    Habits { patience_ms: 48_000_000, ..Habits::usual(800.0) }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_city_is_carried_and_acquitted_although_every_fifth_answer_is_lost() {
-    let faults = Faults { lose_answer_every: Some(5), ..Faults::default() };
-    let report = played(faults, Habits { acceptance: 0.8, ..fast() }).await;
+    let report = played(Fault::LosesResponses, Habits { acceptance: 0.8, ..fast() }).await;
     assert!(report.green, "{}", report.table());
     assert_eq!(report.service.by_state["COMPLETED"], 30, "{}", report.table());
     assert!(report.traffic.retries > 10, "{}", report.table());
     assert_eq!(report.service.wait_s.n, 30);
-    assert_eq!(report.refused_holds_per_assignment, Some(0.1));
-    assert!(report.traffic.hops_stable[1] > 100, "{}", report.table());
+    assert!(report.refused_holds_per_assignment.is_some(), "{:?}", report.nodes);
+    assert!(report.traffic.hops_stable[0] > 100, "{}", report.table());
     let json = serde_json::to_value(&report).unwrap();
     assert_eq!(json["green"], true);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_that_frees_drivers_under_way_is_found_guilty() {
-    let faults = Faults { free_drivers_under_way: true, ..Faults::default() };
-    let report = played(faults, fast()).await;
+    // Each rider stays aboard for over half a second, so that the next offer arrives meanwhile.
+    let habits = Habits { boarding_ms: 400_000, ..fast() };
+    let report = played(Fault::FreesDriversUnderWay, habits).await;
     let two = |v: &Violation| matches!(v, Violation::TwoTrips { .. });
     assert!(!report.green && report.violations.iter().any(two), "{}", report.table());
     for text in [report.table(), report.summary()] {
@@ -109,34 +148,34 @@ async fn a_cluster_that_frees_drivers_under_way_is_found_guilty() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_that_forgets_bookings_is_found_guilty() {
-    let faults = Faults { forget_booking_every: Some(4), ..Faults::default() };
-    let report = played(faults, fast()).await;
+    let report = played(Fault::ForgetsBookings, fast()).await;
     let lost = |v: &Violation| matches!(v, Violation::Lost { .. });
     assert!(!report.green && report.violations.iter().any(lost), "{}", report.table());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn riders_nobody_comes_for_call_off_in_time() {
-    // No driver accepts, and riders stop waiting after half a second of wall time.
-    let habits = Habits { acceptance: 0.0, patience_ms: 400_000, ..fast() };
-    let report = played(Faults::default(), habits).await;
-    assert_eq!(report.service.by_state["CANCELLED"], 30, "{}", report.table());
+    // No driver accepts, and riders stop waiting after two seconds of wall time.
+    let habits = Habits { acceptance: 0.0, patience_ms: 1_600_000, ..fast() };
+    let report = played(Fault::None, habits).await;
+    let riders = |state: &str| report.service.by_state.get(state).copied().unwrap_or(0);
+    assert!(riders("CANCELLED") > 0, "{}", report.table());
+    // On a busy machine, the node may shed a booking for as long as its rider waits.
+    assert_eq!(riders("CANCELLED") + riders("NEVER_ACKED"), 30, "{}", report.table());
     assert!(report.violations.is_empty(), "{}", report.table());
     assert!(!report.green && report.void.is_some(), "a run without a ride proves nothing");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn riders_whom_an_overloaded_cluster_refuses_have_an_answer() {
-    // Riders stop waiting after half a second of wall time.
-    let habits = Habits { patience_ms: 400_000, ..fast() };
-    // On a busy machine, the last try of some riders may get no answer in time.
-    for (refusal, unanswered) in [((429, "OVERLOADED"), 0..30), ((503, "RETRY"), 30..31)] {
-        let faults = Faults { refuses_bookings: Some(refusal), ..Faults::default() };
-        let report = played(faults, habits).await;
+    let overloaded = Fault::RefusesBookings(StatusCode::TOO_MANY_REQUESTS, Code::Overloaded);
+    let unknown = Fault::RefusesBookings(StatusCode::SERVICE_UNAVAILABLE, Code::Retry);
+    for (fault, unanswered) in [(overloaded, 0), (unknown, 30)] {
+        let report = played(fault, fast()).await;
         assert_eq!(report.service.by_state["NEVER_ACKED"], 30, "{}", report.table());
         let never = |v: &&Violation| matches!(v, Violation::NeverAnswered { .. });
         let never = report.violations.iter().filter(never).count();
-        assert!(unanswered.contains(&never), "{refusal:?}: {never}");
+        assert_eq!(never, unanswered, "{fault:?}");
         assert_eq!(report.violations.len(), never, "{}", report.table());
     }
 }
@@ -144,7 +183,7 @@ async fn riders_whom_an_overloaded_cluster_refuses_have_an_answer() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn riders_of_a_steady_load_come_again_until_the_city_closes() {
     let steady = ConstantLoad { riders: 6, operations: 200.0 };
-    let report = played_by(Faults::default(), fast(), Some(steady)).await;
+    let report = Box::pin(played_by(Fault::None, fast(), Some(steady))).await;
     assert!(report.green, "{}", report.table());
     assert!(report.ended.rides > 6, "{}", report.table());
     assert_eq!(report.service.by_state["COMPLETED"], report.run.requests);

@@ -89,6 +89,7 @@ fn flags_that_do_not_fit_are_refused_by_name() {
         ("--patience-s 0", "--patience-s"),
         ("--fleet-size 0", "--fleet-size"),
         ("--fleet cars.csv", "--demand"),
+        ("--console-dir /nowhere", "--console-dir"),
         ("--under-way 10", "--regions 2"),
         ("--regions 2 --kills 3", "--kills"),
         ("--regions 2 --policies ours", "--policies"),

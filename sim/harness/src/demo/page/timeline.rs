@@ -15,7 +15,8 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -173,10 +174,6 @@ impl Timeline {
         })
     }
 
-    fn events(&self) -> MutexGuard<'_, Events> {
-        self.events.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn now_ms(&self) -> u64 {
         self.clock.wall().0
     }
@@ -184,7 +181,7 @@ impl Timeline {
     fn add(&self, data: &Data<'_>) {
         // Numbers and texts can always be written as JSON.
         let Ok(text) = serde_json::to_string(data) else { return };
-        let mut events = self.events();
+        let mut events = self.events.lock();
         events.add(Event { name: data.name(), data: text.into() });
         self.added.send_replace(events.next);
     }
@@ -305,7 +302,7 @@ impl Tab {
                 // The connection asks for more only after it has taken the last event.
                 self.awaits_end = None;
             }
-            let found = self.timeline.events().first_from(self.next);
+            let found = self.timeline.events.lock().first_from(self.next);
             if let Some((number, Event { name, data })) = found {
                 self.next = number + 1;
                 self.has_end = name == END;

@@ -9,19 +9,19 @@ use std::{fmt, io};
 
 /// The addresses and the disk of a node.
 #[derive(Debug, Clone)]
-pub(crate) struct Place {
+pub struct Place {
     /// The address for clients.
-    pub(crate) http: SocketAddr,
+    pub http: SocketAddr,
     /// The address for other nodes.
-    pub(crate) peer: SocketAddr,
+    pub peer: SocketAddr,
     /// The address that other nodes use, if it differs from `peer`.
-    pub(crate) advertised: Option<SocketAddr>,
+    pub advertised: Option<SocketAddr>,
     /// The address for gateways, if the node listens for them.
-    pub(crate) edge: SocketAddr,
+    pub edge: SocketAddr,
     /// The address for emergencies.
-    pub(crate) sos: SocketAddr,
+    pub sos: SocketAddr,
     /// Its data directory, if it is not beside its log.
-    pub(crate) data: Option<PathBuf>,
+    pub data: Option<PathBuf>,
 }
 
 impl Place {

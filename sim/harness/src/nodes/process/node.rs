@@ -1,24 +1,37 @@
-//! One node: its disk, its log and its process.
+//! One node: its disk, its log and its process. The demo, the chaos tests and the process tests all
+//! start their nodes with this.
 
-use super::{ClusterError, Ground, Place, Plan};
+use super::{ClusterError, Ground, KillOnDrop, Place, Plan};
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Command, Stdio};
+
+/// The most bytes that are read from the end of a log.
+const TAIL_BYTES: u64 = 32_768;
 
 /// A node process.
 #[derive(Debug)]
-pub(in crate::nodes::process) struct Node {
+pub struct Node {
     pub(in crate::nodes::process) id: usize,
-    /// Its `--seeds`: the nodes that ran when it was added, or the first ones.
-    pub(in crate::nodes::process) seeds: String,
-    pub(in crate::nodes::process) place: Place,
-    pub(in crate::nodes::process) data: PathBuf,
-    pub(in crate::nodes::process) log: PathBuf,
-    pub(in crate::nodes::process) child: Option<Child>,
+    /// The flags that only this node has, such as its `--seeds`.
+    pub own_flags: Vec<String>,
+    pub place: Place,
+    pub data: PathBuf,
+    /// Its output and its error output, of all starts.
+    pub log: PathBuf,
+    /// `None` while the node is down.
+    pub child: Option<KillOnDrop>,
 }
 
 impl Node {
+    /// Describes a node whose files are `n{id}` and `n{id}.log` in a directory. Creates nothing.
+    pub fn at(id: usize, place: Place, directory: &Path) -> Self {
+        let data = place.data.clone().unwrap_or_else(|| directory.join(format!("n{id}")));
+        let log = directory.join(format!("n{id}.log"));
+        Self { id, own_flags: Vec::new(), place, data, log, child: None }
+    }
+
     /// Creates a node with an empty disk. It does not run yet.
     pub(in crate::nodes::process) fn new(
         (id, seat): (usize, usize),
@@ -29,25 +42,37 @@ impl Node {
             what: format!("find addresses and a disk for node n{id}"),
             source,
         })?;
-        let data = place.data.clone().unwrap_or_else(|| directory.join(format!("n{id}")));
-        std::fs::create_dir_all(&data).map_err(|source| {
-            let what = format!("create {}", data.display());
+        let node = Self::at(id, place, directory);
+        std::fs::create_dir_all(&node.data).map_err(|source| {
+            let what = format!("create {}", node.data.display());
             ClusterError::Prepare { what, source }
         })?;
-        let log = directory.join(format!("n{id}.log"));
-        Ok(Self { id, seeds: String::new(), place, data, log, child: None })
+        Ok(node)
     }
 
     pub(in crate::nodes::process) fn name(&self) -> String {
         format!("n{}", self.id)
     }
 
-    /// Starts the process.
+    /// Starts the plan's program on a ground.
     pub(in crate::nodes::process) fn launch(
         &mut self,
         plan: &Plan,
         ground: &dyn Ground,
     ) -> Result<(), ClusterError> {
+        let mut command = ground.command(self.id, &plan.program);
+        // Variables for another node on this machine do not apply here, except those of its log.
+        for (name, _) in std::env::vars_os() {
+            let text = name.to_string_lossy();
+            if text.starts_with("HANSOM_") && !text.starts_with("HANSOM_LOG") {
+                command.env_remove(&name);
+            }
+        }
+        self.spawn(command, plan)
+    }
+
+    /// Starts the process. `command` runs a `hansom` binary, and gets its arguments here.
+    pub fn spawn(&mut self, mut command: Command, plan: &Plan) -> Result<(), ClusterError> {
         let open = || -> std::io::Result<(File, File)> {
             let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
             Ok((log.try_clone()?, log))
@@ -57,19 +82,9 @@ impl Node {
             ClusterError::Prepare { what, source }
         })?;
         let Place { http, peer, advertised, edge, sos, .. } = &self.place;
-        let mut command = ground.command(self.id, &plan.program);
-        // Variables for another node on this machine do not apply here, except those of its log.
-        for (name, _) in std::env::vars_os() {
-            let text = name.to_string_lossy();
-            if text.starts_with("HANSOM_") && !text.starts_with("HANSOM_LOG") {
-                command.env_remove(&name);
-            }
-        }
         command
             .arg("node")
-            .args(["--seeds", &self.seeds])
-            // No cluster has used these addresses before.
-            .arg("--bootstrap-wait-ms=0")
+            .args(&self.own_flags)
             .args(["--http", &http.to_string()])
             .args(["--peer", &peer.to_string()])
             .args(advertised.map(|told| format!("--peer-advertised={told}")))
@@ -81,41 +96,33 @@ impl Node {
             .env("HANSOM_CLUSTER_KEY", &plan.key)
             // A build without emergencies, to compare with, ignores this variable.
             .env("HANSOM_SOS", sos.to_string())
+            // No cluster has used these addresses before. A flag can override this variable.
+            .env("HANSOM_BOOTSTRAP_WAIT_MS", "0")
             .stdin(Stdio::null())
             .stdout(out)
             .stderr(err);
         let child = command.spawn().map_err(|source| {
-            let program = plan.program.clone();
+            let program = command.get_program().into();
             ClusterError::Start { program, source }
         })?;
-        self.child = Some(child);
+        self.child = Some(KillOnDrop(child));
         Ok(())
     }
 
     /// Kills the process, and waits until it has ended.
-    pub(in crate::nodes::process) fn end(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            // Both fail only if the process has already ended.
-            let _gone = child.kill();
-            let _status = child.wait();
-        }
+    pub fn end(&mut self) {
+        self.child = None;
     }
-}
 
-/// The most lines and bytes that are shown of each log after a failure.
-const TAIL_LINES: usize = 12;
-const TAIL_BYTES: u64 = 8_192;
-
-/// The last lines of a log.
-pub(in crate::nodes::process) fn tail(path: &Path) -> std::io::Result<String> {
-    let mut file = File::open(path)?;
-    let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
-    let mut bytes = Vec::new();
-    file.take(TAIL_BYTES).read_to_end(&mut bytes)?;
-    let text = String::from_utf8_lossy(&bytes);
-    let lines: Vec<&str> = text.lines().collect();
-    let mut last = lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n");
-    last.push('\n');
-    Ok(last)
+    /// Returns the last `count` lines of the log, for failure messages.
+    pub fn tail(&self, count: usize) -> std::io::Result<String> {
+        let mut file = File::open(&self.log)?;
+        let length = file.metadata()?.len();
+        file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
+        let mut bytes = Vec::new();
+        file.take(TAIL_BYTES).read_to_end(&mut bytes)?;
+        let text = String::from_utf8_lossy(&bytes);
+        let lines: Vec<&str> = text.lines().collect();
+        Ok(lines[lines.len().saturating_sub(count)..].join("\n"))
+    }
 }

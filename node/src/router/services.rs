@@ -1,0 +1,80 @@
+//! The services of this node, and the one place that hands a request to its service. The table in
+//! [`proto::record::ask`] says which service that is.
+
+use super::attached::Attached;
+use super::frames::Frames;
+use actors::runtime::deps::Context;
+use actors::runtime::{NearbyQuery, NearbyResult, Runtime};
+use futures_util::future::BoxFuture;
+use proto::NodeId;
+use proto::code::Refusal;
+use proto::record::ask::{
+    ActorRequest, EventRequest, LedgerRequest, RegionRequest, Request, SosRequest,
+};
+
+/// A part of the node that serves the requests `R`. A returned future may be dropped at any await,
+/// when the caller has disconnected. Work that must not be interrupted continues without it.
+pub trait Service<R>: Send + Sync + 'static {
+    /// Serves a request that this node owns, and returns the encoded response.
+    fn serve(&self, request: R, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>>;
+}
+
+/// The actors of this node.
+pub trait Actors: Service<ActorRequest> {
+    /// Searches for drivers within a circle, at all owners of its cells.
+    fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult>;
+}
+
+impl Service<ActorRequest> for Runtime {
+    fn serve(&self, request: ActorRequest, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+        Box::pin(Self::serve(self, request, context))
+    }
+}
+
+impl Actors for Runtime {
+    fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult> {
+        Box::pin(Self::nearby(self, wanted))
+    }
+}
+
+/// All services. Each is attached as soon as it has started: the ledger and the emergency service
+/// long before the others.
+#[derive(Debug)]
+pub struct Services {
+    pub ledger: Frames,
+    pub actors: Attached<dyn Actors>,
+    pub sos: Attached<dyn Service<SosRequest>>,
+    pub events: Attached<dyn Service<EventRequest>>,
+    pub regions: Attached<dyn Service<RegionRequest>>,
+}
+
+impl Services {
+    pub(super) fn new(me: NodeId) -> Self {
+        Self {
+            ledger: Frames::new(me),
+            actors: Attached::empty(),
+            sos: Attached::empty(),
+            events: Attached::empty(),
+            regions: Attached::empty(),
+        }
+    }
+
+    /// Refuses all further requests.
+    pub fn detach(&self) {
+        self.actors.detach();
+        self.events.detach();
+        self.regions.detach();
+        self.ledger.detach();
+        self.sos.detach();
+    }
+
+    pub(super) async fn serve(&self, request: Request, context: Context) -> Result<Vec<u8>, Refusal> {
+        match request {
+            Request::Ledger(LedgerRequest::Consensus(frame)) => self.ledger.take(frame).await,
+            Request::Actors(request) => self.actors.get()?.serve(request, context).await,
+            Request::Sos(request) => self.sos.get()?.serve(request, context).await,
+            Request::Events(request) => self.events.get()?.serve(request, context).await,
+            Request::Regions(request) => self.regions.get()?.serve(request, context).await,
+        }
+    }
+}

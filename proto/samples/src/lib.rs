@@ -1,0 +1,302 @@
+//! Sample records and commands for tests. A test changes the fields that it is about with struct
+//! update syntax, such as `Offer { attempt: 2, ..nth_offer(1) }`. A new field of a record therefore
+//! gets its value here, and not in each test.
+//!
+//! The golden scripts in `actors/tests` print some of these values, such as the plate.
+//!
+//! This is a crate of its own, so that the crates that ship are built the same way for tests and
+//! without them.
+
+use proto::record::booking::{BookingDetails, Need, Terms};
+use proto::record::command::{CodeRule, Command, TripStep};
+use proto::record::driver::Kyc;
+use proto::record::fare::{ONE_BP, Quote, Tariff};
+use proto::record::party::Rating;
+use proto::record::payment::{Card, Method, PaymentTerms};
+use proto::record::trail::Meter;
+use proto::record::trip::{Ended, Ending, RiderCard};
+use proto::record::vehicle::Capabilities;
+use proto::record::{
+    Actor, Booking, BookingState, CityId, Driver, Duty, Offer, Place, Profile, Rider, Trip,
+    TripState, Vehicle, VehicleType,
+};
+use proto::{BookingId, DriverId, OfferId, Point, RegionId, RiderId, Slot, TripId, WallMs};
+use std::collections::{BTreeMap, VecDeque};
+
+/// The hash slot of the sample bookings, offers and trips.
+pub const SLOT: Slot = Slot(1);
+
+/// Returns the id of the sample rider.
+pub fn ada() -> RiderId {
+    RiderId::of_name("ada")
+}
+
+/// Returns the id of the sample driver.
+pub fn dee() -> DriverId {
+    DriverId::of_name("dee")
+}
+
+/// Returns the id of booking `n`, which was created at millisecond `n`.
+pub fn booking_id(n: u64) -> BookingId {
+    BookingId::mint(SLOT, WallMs(n), n)
+}
+
+/// Returns the id of trip `n`, which was created at millisecond `n`.
+pub fn trip_id(n: u64) -> TripId {
+    TripId::mint(SLOT, WallMs(n), n)
+}
+
+/// Returns the point where each sample ride begins and ends.
+pub fn point() -> Point {
+    Point::from_e7(407_500_000, -739_800_000).expect("a point on the globe")
+}
+
+/// Returns a place at [`point`].
+pub fn place(address: &str) -> Place {
+    Place { point: point(), address: address.into() }
+}
+
+/// Returns a sedan with four seats.
+pub fn vehicle() -> Vehicle {
+    Vehicle {
+        kind: VehicleType::Sedan,
+        seats: 4,
+        capabilities: Capabilities::default(),
+        plate: "TEST 1".into(),
+        make: String::new(),
+        model: String::new(),
+        color: String::new(),
+    }
+}
+
+/// Returns a rider's saved card.
+pub fn card() -> Card {
+    Card {
+        provider: "stripe".into(),
+        customer: "cus_1".into(),
+        method: "pm_1".into(),
+        brand: "visa".into(),
+        last4: "4242".into(),
+    }
+}
+
+/// Returns the quote of a ride without distance: the minimum fare of 6 euros, and 7% tax.
+pub fn quote() -> Quote {
+    let tariff = Tariff {
+        currency: "EUR".parse().expect("three capital letters"),
+        base_minor: 250,
+        per_km_minor: 120,
+        per_minute_minor: 30,
+        per_paused_minute_minor: 30,
+        minimum_minor: 600,
+        tax_bp: 700,
+        platform_bp: 2_000,
+        driver_minute_minor: 0,
+        cancel_free_ms: 120_000,
+        cancel_fee_minor: 400,
+    };
+    Quote { tariff, surge_bp: ONE_BP, distance_m: 0, duration_s: 0, total_minor: 642 }
+}
+
+/// Returns what a rider asks for, without addresses.
+pub fn details() -> BookingDetails {
+    BookingDetails { pickup: place(""), destination: place(""), payment_method: String::new() }
+}
+
+/// Returns the terms of one seat in a sedan, which is paid outside the cluster.
+pub fn terms() -> Terms {
+    let need = Need::seat(VehicleType::Sedan);
+    Terms { need, quote: quote(), tier: 0, payment: PaymentTerms::default() }
+}
+
+/// Returns [`terms`] with another way to pay.
+pub fn terms_paid_by(method: Method, grace_ms: u64) -> Terms {
+    Terms { payment: PaymentTerms { method, grace_ms }, ..terms() }
+}
+
+/// Returns a rider who has just registered.
+pub fn rider(id: RiderId, name: &str) -> Rider {
+    Rider {
+        id,
+        external_id: None,
+        name: name.into(),
+        active: None,
+        profile: Profile::default(),
+        ban: None,
+        tier: 0,
+        rating: Rating::default(),
+        strikes: 0,
+        last_trip: None,
+        owed: None,
+        card: None,
+        unpaid: Vec::new(),
+        collected: Vec::new(),
+    }
+}
+
+/// Returns a driver who has just registered. They are verified, and off duty.
+pub fn driver(id: DriverId, name: &str) -> Driver {
+    Driver {
+        id,
+        external_id: None,
+        name: name.into(),
+        city: CityId(1),
+        vehicle: vehicle(),
+        kyc: Some(Kyc { until: WallMs(u64::MAX), by: "test".into() }),
+        duty: Duty::Offline,
+        current: None,
+        next: None,
+        outcomes: VecDeque::new(),
+        version: 1,
+        profile: Profile::default(),
+        ban: None,
+        driven: (0, 0),
+        refused: 0,
+        idle_since: WallMs(0),
+        rating: Rating::default(),
+        rated: VecDeque::new(),
+        strikes: 0,
+        balances: BTreeMap::new(),
+        holds: Vec::new(),
+        adjustments: 0,
+    }
+}
+
+/// Returns booking 1 of [`ada`] in a state. It has no offers.
+pub fn booking(state: BookingState) -> Booking {
+    Booking { state, ..Booking::new(booking_id(1), ada(), details(), terms(), WallMs(1)) }
+}
+
+/// Returns the first offer of a booking. It was created at the time in its id.
+pub fn offer(id: OfferId, booking: BookingId, driver: DriverId) -> Offer {
+    Offer {
+        id,
+        booking,
+        driver,
+        attempt: 1,
+        rank: 1,
+        distance_m: 100,
+        eta_s: 22,
+        cost_ms: 22_000,
+        pickup: point(),
+        destination: point(),
+        created_at: id.minted_at(),
+        ttl_ms: 15_000,
+        shown_ms: 10_000,
+    }
+}
+
+/// Returns the offer of booking `n` to [`dee`].
+pub fn nth_offer(n: u64) -> Offer {
+    offer(OfferId::mint(SLOT, WallMs(n), n), booking_id(n), dee())
+}
+
+/// Returns the trip of [`ada`] with the driver of an offer. It has no steps.
+pub fn trip(offer: &Offer) -> Trip {
+    Trip {
+        id: TripId::mint(offer.booking.slot(), offer.created_at, 1),
+        booking: offer.booking,
+        offer: offer.id,
+        rider: ada(),
+        driver: offer.driver,
+        pickup: place(""),
+        destination: place(""),
+        state: TripState::Assigned,
+        transitions: Vec::new(),
+        release_due: false,
+        driver_card: driver(offer.driver, "dee").card(),
+        rider_card: RiderCard::default(),
+        code: None,
+        quote: quote(),
+        meter: Meter::default(),
+        live: Meter::default(),
+        ending: None,
+        bill: None,
+        method: Method::External,
+        replaced_by: None,
+        top_speed_kmh: 150,
+        was_away: false,
+    }
+}
+
+/// Returns the command that registers a rider with the id, the names and the profile of a record.
+pub fn register_rider(rider: Rider) -> Command {
+    let Rider { id, external_id, name, profile, .. } = rider;
+    Command::RegisterRider { rider: id, external_id, name, profile }
+}
+
+/// Returns the command that registers a driver with the details of a record. They begin off duty.
+pub fn register_driver(driver: Driver) -> Command {
+    let Driver { id, external_id, name, city, vehicle, kyc, profile, .. } = driver;
+    Command::RegisterDriver { driver: id, external_id, name, city, vehicle, kyc, profile }
+}
+
+/// Returns the commands that register both parties of a ride, and put the driver on duty.
+pub fn register(rider_id: RiderId, driver_id: DriverId) -> [Command; 3] {
+    [
+        register_rider(rider(rider_id, "ada")),
+        register_driver(driver(driver_id, "dee")),
+        Command::SetDuty { driver: driver_id, online: true },
+    ]
+}
+
+/// Returns the command that books a ride with the sample [`details`].
+pub fn create_booking(booking: BookingId, rider: RiderId, terms: Terms) -> Command {
+    Command::CreateBooking { booking, rider, details: details(), terms: Ok(terms) }
+}
+
+/// Returns the command that stores an offer with its booking, without attempts.
+pub fn start_offer(offer: &Offer) -> Command {
+    Command::OfferStart { offer: offer.clone(), attempts: Vec::new() }
+}
+
+/// Returns the command that assigns the driver of an offer, named "dee". The trip needs no code.
+pub fn assign(offer: &Offer, trip: TripId) -> Command {
+    Command::Assign {
+        booking: offer.booking,
+        offer: offer.id,
+        driver: offer.driver,
+        trip,
+        card: driver(offer.driver, "dee").card(),
+        code: CodeRule::None,
+        top_speed_kmh: 0,
+    }
+}
+
+/// Returns the command for a driver's step of a trip in the first region.
+pub fn step_trip(trip: TripId, driver: DriverId, step: TripStep) -> Command {
+    step_trip_with(trip, driver, step, None, RegionId::FIRST)
+}
+
+/// Returns the command for a driver's step of a trip in any region. If the step cancels the trip,
+/// the rider's search continues as the booking `rebook`.
+pub fn step_trip_with(
+    trip: TripId,
+    driver: DriverId,
+    step: TripStep,
+    rebook: Option<BookingId>,
+    region: RegionId,
+) -> Command {
+    let driver = Some(driver);
+    let by = Actor::Driver;
+    Command::StepTrip { trip, step, by, driver, rider: None, rebook, region, car: None }
+}
+
+/// Returns the commands of a ride from its offer to its end. The driver is not released yet.
+pub fn ride(offer: &Offer, trip: TripId) -> [Command; 7] {
+    let driver = offer.driver;
+    [
+        start_offer(offer),
+        Command::Hold { offer: offer.clone() },
+        Command::Accept { driver, offer: offer.id, key: None },
+        assign(offer, trip),
+        Command::Confirm { driver, offer: offer.id, trip },
+        step_trip(trip, driver, TripStep::Start { pin: None }),
+        step_trip(trip, driver, TripStep::End(Ending::default())),
+    ]
+}
+
+/// Returns the command that frees a driver from an offer, without a strike.
+pub fn release(driver: DriverId, offer: OfferId, ended: Option<Ended>) -> Command {
+    Command::Release { driver, offer, ended, with_strike: false }
+}
