@@ -1,5 +1,6 @@
 //! The `hansom` command: parses the flags and runs the subcommand.
 
+#[cfg(feature = "tools")]
 mod bench;
 mod commands;
 mod help;
@@ -8,6 +9,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use node::clock::SystemClock;
 use roads::talk;
 use std::process::ExitCode;
+#[cfg(feature = "tools")]
 use std::sync::Arc;
 
 /// Chosen for dispatch, which allocates and frees many small objects on two threads at once.
@@ -17,15 +19,15 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// A dispatch cluster for rides: equal nodes match riders with drivers and run the trips, and the
 /// cluster survives the loss of any node.
 #[derive(Debug, Parser)]
-#[command(version, after_long_help = EXAMPLES, arg_required_else_help = true)]
+#[command(version, after_long_help = examples(), arg_required_else_help = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
 }
 
-const EXAMPLES: &str = "\
-Examples:
-  A demo with a map in the browser: three nodes and two simulated cities; one node is killed,
+/// Examples of the commands that only a build with the feature `tools` has.
+const TOOL_EXAMPLES: &str =
+    "  A demo with a map in the browser: three nodes and two simulated cities; one node is killed,
   another loses its disk
     hansom demo
 
@@ -35,7 +37,9 @@ Examples:
   Compare dispatch policies in a virtual city
     hansom compare
 
-  Start one node and query it (any node answers for any key)
+";
+
+const EXAMPLES: &str = "  Start one node and query it (any node answers for any key)
     hansom node --single
     curl -s 127.0.0.1:8001/v1/riders -d '{\"name\":\"ada\"}'
     hansom ring
@@ -47,6 +51,11 @@ Examples:
 
 A node also reads its settings from environment variables; `hansom node --help` names them.
 Exit status: 0 done, 1 failed, 2 bad usage or configuration.";
+
+fn examples() -> String {
+    let of_tools = if cfg!(feature = "tools") { TOOL_EXAMPLES } else { "" };
+    format!("Examples:\n{of_tools}{EXAMPLES}")
+}
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -84,11 +93,15 @@ enum Command {
     /// Driving times on real streets: build, query, check and measure.
     #[command(subcommand)]
     Roads(Box<roads::cli::Command>),
+    #[cfg(feature = "tools")]
     /// Run a benchmark, compared with a bare loop on the same machine.
     #[command(subcommand)]
     Bench(Box<bench::Bench>),
+    #[cfg(feature = "tools")]
     Demo(Box<sim_harness::demo::Args>),
+    #[cfg(feature = "tools")]
     Chaos(Box<sim_harness::chaos::Args>),
+    #[cfg(feature = "tools")]
     Compare(Box<sim_matching::Args>),
 }
 
@@ -119,7 +132,7 @@ fn main() -> ExitCode {
     match node::startup::threads("work") {
         Ok(runtime) => {
             let code = runtime.block_on(run(command));
-            node::log::flush();
+            node::telemetry::log::flush();
             code
         }
         Err(error) => {
@@ -177,12 +190,16 @@ async fn run(command: Command) -> ExitCode {
         Command::Ledger(command) => commands::ledger::run(command),
         Command::Token(command) => commands::token::run(command),
         Command::Roads(command) => roads::cli::run(*command, &SystemClock::new()),
+        #[cfg(feature = "tools")]
         Command::Bench(bench) => bench::run(*bench).await,
+        #[cfg(feature = "tools")]
         Command::Demo(args) => {
             let clock = Arc::new(SystemClock::new());
             judged("demo", sim_harness::demo::run(*args, clock, node::http::check_local).await)
         }
+        #[cfg(feature = "tools")]
         Command::Compare(args) => judged_policies(&args),
+        #[cfg(feature = "tools")]
         Command::Chaos(args) => {
             judged("chaos", sim_harness::chaos::run(*args, Arc::new(SystemClock::new())).await)
         }
@@ -190,6 +207,7 @@ async fn run(command: Command) -> ExitCode {
 }
 
 /// The exit status is 0 if there is a comparison, and 2 if the files or the fleet are invalid.
+#[cfg(feature = "tools")]
 fn judged_policies(args: &sim_matching::Args) -> ExitCode {
     match sim_matching::run(args, &SystemClock::new()) {
         Ok(()) => ExitCode::SUCCESS,
@@ -202,6 +220,7 @@ fn judged_policies(args: &sim_matching::Args) -> ExitCode {
 
 /// The exit status is 0 if the checks pass, 1 if they fail or the run fails, and 2 for invalid
 /// usage.
+#[cfg(feature = "tools")]
 fn judged(command: &str, verdict: Result<bool, sim_harness::demo::DemoError>) -> ExitCode {
     match verdict {
         Ok(true) => ExitCode::SUCCESS,

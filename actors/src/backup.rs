@@ -29,7 +29,7 @@
 //! never returns to fewer steps. So a region and the number of its step name one step for ever.
 
 use proto::record::backup::{BackupKey, RideCopy, Version};
-use proto::record::trail::Meter;
+use proto::record::rides::trail::Meter;
 use proto::record::{Booking, BookingState, Driver, OfferState, Rider, Trip};
 use proto::{TripId, WallMs, codec};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

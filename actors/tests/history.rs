@@ -2,13 +2,13 @@
 //! gets the same answer before and after.
 #![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
-use actors::history::{ENDED_MAX, STAY_MS};
 use actors::machine::{Machine, system};
+use actors::rides::history::{ENDED_MAX, STAY_MS};
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::command::{
     Answer, Command, Entity, Idempotency, OfferFate, Outcome, Proposal, TripStep,
 };
-use proto::record::trip::{Ended, Ending, PastTrip};
+use proto::record::rides::trip::{Ended, Ending, PastTrip};
 use proto::record::{Actor, Booking, BookingState, CityId, Key, Offer, Trip, TripState};
 use proto::{Code, DriverId, PaymentId, RegionId, WallMs, codec};
 use samples::{ada, assign, booking_id, dee, nth_offer, release, trip_id};

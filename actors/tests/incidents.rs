@@ -2,15 +2,15 @@
 //! and however often, nodes with the same entries have the same summary.
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
-use actors::incident::retention::{deleted, outline, without_details};
-use actors::incident::{State, add, state, tasks};
+use actors::sos::incident::retention::{deleted, outline, without_details};
+use actors::sos::incident::{State, add, state, tasks};
 use proptest::prelude::*;
-use proto::record::contact::Private;
-use proto::record::incident::{
+use proto::record::notifications::Private;
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{
     Action, Caller, Delivery, DeliveryOutcome, Entry, EntryKey, EntryKind, Fix, Incident, PHONE,
     Raised, Turn,
 };
-use proto::record::party::Party;
 use proto::{DriverId, IncidentId, NodeId, Point, RiderId, WallMs};
 use std::collections::BTreeMap;
 

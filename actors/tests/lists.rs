@@ -1,12 +1,12 @@
 //! Lists of live records: the filters, and that pages have each record once.
 #![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
-use actors::listing::{READ_MAX, first_key, page};
+use actors::admin::listing::{READ_MAX, first_key, page};
 use actors::machine::{Machine, system};
 use proto::machine::{Level, StateMachine};
-use proto::record::booking::{BookingDetails, Need, Terms};
+use proto::record::admin::list::{BookingPhase, ListPage, ListQuery, ListRow, Listed};
 use proto::record::command::{Command, Outcome};
-use proto::record::list::{BookingPhase, ListPage, ListQuery, ListRow, Listed};
+use proto::record::rides::booking::{BookingDetails, Need, Terms};
 use proto::record::{CityId, DriverStatus, Key, TripState, VehicleType};
 use proto::{BookingId, RiderId, TripId, WallMs, codec};
 use samples::{SLOT, booking_id, nth_offer, place};

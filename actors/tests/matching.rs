@@ -2,17 +2,17 @@
 //! loop, without network or actors. A linear scan computes the expected result.
 #![expect(clippy::unwrap_used, reason = "a loop that lost a participant must fail the test")]
 
-use actors::claim::{self, Claim, Claims};
-use actors::dispatch::{
+use actors::geo;
+use actors::matching::claim::{self, Claim, Claims};
+use actors::matching::dispatch::{
     self, Dispatch, Effect, Event, Findings, Prospect, Ranked, Start, WIDEST_M,
 };
-use actors::geo;
 use actors::policy::Policy;
 use proptest::prelude::*;
 use proto::record::Offer;
-use proto::record::ask::HoldAnswer;
-use proto::record::cell::Candidate;
-use proto::record::driver::DriverStatus;
+use proto::record::positions::cell::Candidate;
+use proto::record::rides::driver::DriverStatus;
+use proto::rpc::HoldAnswer;
 use proto::{BookingId, DriverId, MonoMs, OfferId, Point, Slot, WallMs};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -4,18 +4,18 @@
 //! the driver must have what their past trips earned.
 #![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
-use actors::books::{merge, of_release};
-use actors::fault::Faults;
 use actors::machine::{Machine, system};
-use actors::payment::awaits_cash;
+use actors::payments::accounts::{merge, of_release};
+use actors::payments::payment::awaits_cash;
+use actors::seeded_bugs::Faults;
 use proptest::prelude::*;
 use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, Entity, Outcome, TripStep};
-use proto::record::fare::Currency;
-use proto::record::payment::{
+use proto::record::payments::{
     Account, Books, Card, Charge, Failure, Method, Payment, PaymentState, RefundState,
 };
-use proto::record::trip::{Ended, Ending, PastTrip};
+use proto::record::pricing::fare::Currency;
+use proto::record::rides::trip::{Ended, Ending, PastTrip};
 use proto::record::{Driver, Key, Trip};
 use proto::{Code, PaymentId, WallMs, codec};
 use samples::{ada, card, dee, nth_offer, terms_paid_by, trip_id};
@@ -103,7 +103,7 @@ impl World {
                 if !trip.state.is_over() || awaits_cash(&trip) {
                     return;
                 }
-                let earned = actors::trip::earned(&trip);
+                let earned = actors::rides::trip::earned(&trip);
                 let ended = Some(Ended { trip: trip.id, state: trip.state, earned });
                 samples::release(dee(), id, ended)
             }

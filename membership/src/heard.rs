@@ -9,12 +9,12 @@
 //! A member's own datagrams tell it nothing, but recorded ones contain heartbeats of members that
 //! have died since. So it ignores them.
 
+use parking_lot::Mutex;
 use proto::NodeId;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
-use parking_lot::Mutex;
 use std::time::Duration;
 
 const FILE: &str = "heard";

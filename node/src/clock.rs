@@ -92,26 +92,6 @@ impl Clock for SystemClock {
     }
 }
 
-/// A clock for unit tests.
-#[cfg(test)]
-pub(crate) mod manual {
-    use proto::units::{Clock, MonoMs, WallMs};
-    use std::sync::atomic::{AtomicU64, Ordering};
-
-    /// Both of its times are the stored number of milliseconds.
-    #[derive(Debug, Default)]
-    pub(crate) struct ManualClock(pub(crate) AtomicU64);
-
-    impl Clock for ManualClock {
-        fn mono(&self) -> MonoMs {
-            MonoMs(self.0.load(Ordering::Relaxed))
-        }
-        fn wall(&self) -> WallMs {
-            WallMs(self.0.load(Ordering::Relaxed))
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,69 +1,160 @@
 //! One process of the cluster.
 //!
+//! Each feature has a folder with its routes, validation and views, under the same name as in the
+//! other crates: `rides`, `matching`, `positions`, `people`, `pricing`, `payments`, `events`,
+//! `notifications`, `backup`, `sos`, `regions`, `documents` and `admin`. The other modules serve all
+//! of them:
+//!
 //! * [`config`]: the configuration, checked before a port is bound.
-//! * [`startup`]: the start-up, from the data directory to the open listeners.
-//! * [`discovery`]: how a node finds its cluster from a seed list, and finds members that moved.
-//! * [`peer`]: calls between nodes. [`router`]: which node serves a request.
-//! * [`http`]: HTTP and WebSocket for clients. [`auth`]: the identity in a token. [`pings`],
-//!   [`sockets`], [`streams`]: the hot paths of clients.
-//! * `eta`: driving times. `edge`: the binary protocol of edge gateways. `backup`: the keys that
-//!   seal copies of trips on drivers' phones.
-//! * [`cluster`]: the members and what each of them owns. [`documents`], [`policy`]: the
-//!   configuration that applies on all nodes. `texts`: what apps show, by language. `live`: the
-//!   live map of operators.
-//! * `sos`: the emergency service, which needs neither ledger nor actors.
-//! * `regions`: other clusters that can take over this one's cities.
-//! * [`payments`]: calls to payment services. [`channel`]: push, SMS and mail. `notices`: what
-//!   riders and drivers are notified of. [`sinks`]: events to other systems. `outside`:
-//!   requests to services outside.
-//! * [`clock`], [`random`], [`net`]: time, randomness and network, each in one file behind a trait.
-//! * [`metrics`], [`log`], [`traces`]: metrics, log lines and spans for the operator. `stages`: the
-//!   stages of dispatches, for metrics and spans.
+//! * [`startup`]: from the data directory to the open listeners. It creates the [`App`].
+//! * [`peer`]: calls between nodes. [`router`]: which node and which service get a request.
+//! * [`http`]: the server and its middleware. [`auth`]: the identity in a token. `input`: values
+//!   that many endpoints validate.
+//! * [`telemetry`]: logs, metrics and traces.
+//! * [`clock`], [`random`], [`net`]: time, randomness and network, each behind a trait.
 
+pub mod admin;
 pub mod auth;
 mod backup;
-mod card_numbers;
-pub mod channel;
-mod characters;
 pub mod clock;
-pub mod cluster;
 pub mod config;
-mod connections;
-pub mod discovery;
 pub mod documents;
-mod edge;
-mod eta;
-mod explanations;
+pub mod events;
 pub mod http;
-mod language;
-mod limiter;
-mod links;
-mod live;
-pub mod log;
-mod markets;
-pub mod metrics;
+mod input;
+pub mod matching;
 pub mod net;
-mod notices;
-pub mod outside;
-pub mod payments;
+mod notifications;
+mod payments;
 pub mod peer;
-mod phone_numbers;
-pub mod pings;
-pub mod policy;
+mod people;
+pub mod positions;
+mod pricing;
 pub mod print;
-mod quotes;
 pub mod random;
 mod regions;
+pub mod rides;
 pub mod router;
-pub mod sinks;
-pub mod sockets;
 mod sos;
-mod splits;
-mod stages;
 pub mod startup;
-pub mod streams;
-mod texts;
-pub mod traces;
+pub mod telemetry;
 
+use crate::admin::cluster::Facts;
+use crate::admin::live::Live;
+use crate::auth::Verifier;
+use crate::config::{Limits, WebOrigin};
+use crate::documents::Documents;
+use crate::http::rates::Rates;
+use crate::positions::pings::Ingest;
+use crate::pricing::seal::QuoteSeal;
+use crate::pricing::surge::Markets;
+use crate::regions::RegionService;
+use crate::rides::sockets::SocketRegistry;
+use crate::rides::streams::Streams;
+use crate::router::NodeRouter;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::traces::Traces;
+use actors::payments::provider::Provider;
+use actors::runtime::deps::RandomSource;
+use actors::runtime::matching::eta::Eta;
+use actors::seeded_bugs::Faults;
 pub use config::{Args, Config};
+use connectors::payments::Providers;
+use membership::Membership;
+use proto::NodeId;
+use proto::units::Clock;
+use roads::Roads;
 pub use startup::{Build, Node, NodeDeps, run, run_as};
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// The shared state of all handlers.
+#[derive(Clone)]
+pub struct App(Arc<Parts>);
+
+impl App {
+    /// Makes the state of the handlers.
+    pub fn new(parts: Parts) -> Self {
+        Self(Arc::new(parts))
+    }
+}
+
+impl std::ops::Deref for App {
+    type Target = Parts;
+    fn deref(&self) -> &Parts {
+        &self.0
+    }
+}
+
+impl fmt::Debug for App {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("App").field("node", &self.node).finish_non_exhaustive()
+    }
+}
+
+/// The contents of an [`App`].
+pub struct Parts {
+    pub node: NodeId,
+    /// Cluster state: readiness, nodes and owners.
+    pub facts: Facts,
+    /// The configuration that applies on all nodes.
+    pub documents: Documents,
+    /// Estimates driving times.
+    pub eta: Arc<dyn Eta>,
+    /// The streets of the city, if the node has them.
+    pub roads: Option<Arc<Roads>>,
+    /// The live map of operators.
+    pub live: Arc<Live>,
+    /// Seals prices for clients.
+    pub quotes: QuoteSeal,
+    /// The surge tables of the cities.
+    pub markets: Markets,
+    /// Sends a request to the owner of its key.
+    pub router: Arc<NodeRouter>,
+    /// The live nodes and the ring of cell owners.
+    pub membership: Membership,
+    /// Applies positions at the owners of their cells.
+    pub pings: Arc<Ingest>,
+    /// The drivers' WebSockets at this node.
+    pub sockets: Arc<SocketRegistry>,
+    /// The event streams of riders and drivers at this node.
+    pub streams: Arc<Streams>,
+    pub clock: Arc<dyn Clock>,
+    /// The source of random numbers.
+    pub mint: Arc<dyn RandomSource>,
+    /// Counters and histograms.
+    pub metrics: Arc<Metrics>,
+    /// The endpoints of the emergency service.
+    pub(crate) emergencies: sos::endpoints::SosApp,
+    /// This region and its neighbours.
+    pub(crate) regions: Arc<RegionService>,
+    /// The payment services in the file of `--payments`.
+    pub providers: Arc<Providers>,
+    /// The payment service in use.
+    pub provider: Arc<dyn Provider>,
+    /// Sends spans to a collector. `None` if there is none.
+    pub traces: Option<Arc<Traces>>,
+    /// The separate address of `/metrics`. `None` if the clients' address serves it.
+    pub metrics_at: Option<SocketAddr>,
+    /// Updates the gauges. Called before each read of the metrics.
+    pub refresh: Box<dyn Fn() + Send + Sync>,
+    /// Returns the shortest retry delay for reads, in milliseconds. It grows while the node is
+    /// overloaded.
+    pub back_in_ms: Box<dyn Fn() -> u32 + Send + Sync>,
+    /// The configured limits, such as the largest body.
+    pub limits: Limits,
+    /// Verifies tokens. `None` if the node has no keys and trusts the identity headers.
+    pub verifier: Option<Arc<Verifier>>,
+    /// True if the node trusts the identity headers because only programs on this machine reach it.
+    pub local_only: bool,
+    /// The origins of web apps on other hosts that may use the API.
+    pub web_origins: Vec<WebOrigin>,
+    /// The rate limits of riders and drivers.
+    pub rates: Rates,
+    /// One permit for each request in progress.
+    pub in_flight: Semaphore,
+    /// Deliberate faults. None are set outside tests.
+    pub faults: Faults,
+}

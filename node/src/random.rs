@@ -2,9 +2,9 @@
 //! the same numbers in later versions.
 
 use actors::runtime::deps::RandomSource;
+use parking_lot::Mutex;
 use rand::rngs::{ChaCha8Rng, SysError, SysRng};
 use rand::{Rng, SeedableRng, TryRng as _};
-use parking_lot::Mutex;
 
 /// A ChaCha8 generator behind a lock. Each number takes about ten nanoseconds.
 #[derive(Debug)]

@@ -1,5 +1,5 @@
 //! The frame that carries a request between nodes. A relay reads only the header. The payload is a
-//! [`Request`](crate::record::ask::Request) that only the owner decodes.
+//! [`Request`](crate::rpc::Request) that only the owner decodes.
 
 use crate::code::{Code, Refusal};
 use crate::codec;

@@ -1,6 +1,5 @@
 //! Shared types of all crates: ids, units, error codes, records, the codec and the peer envelope.
-//! This crate depends on no other crate of the workspace and reads no clock. Only the client opens
-//! sockets.
+//! This crate depends on no other crate of the workspace and reads no clock.
 //!
 //! * [`ids`]: 128-bit and 64-bit ids. Each carries the hash slot that owns it, so any node routes
 //!   from the id alone.
@@ -16,15 +15,9 @@
 //! * [`record::pings`]: positions as bytes of a fixed size.
 //! * [`machine`]: the contract between the ledger, which stores bytes, and the state machine that
 //!   interprets them.
-//! * `api`, with the feature of that name: the JSON types of the HTTP API.
-//! * `client`, with the feature of that name: the client library for programs outside the cluster.
+//! * [`rpc`]: the requests between nodes, and their responses.
+//! * `schema`, with the feature of that name: the OpenAPI schemas of ids and codes.
 
-#[cfg(feature = "api")]
-// Their comments are the descriptions in the OpenAPI document.
-#[warn(missing_docs)]
-pub mod api;
-#[cfg(feature = "client")]
-pub mod client;
 pub mod code;
 pub mod codec;
 pub mod consumer;
@@ -35,6 +28,9 @@ pub mod ids;
 pub mod machine;
 pub mod plus_code;
 pub mod record;
+pub mod rpc;
+#[cfg(feature = "schema")]
+pub mod schema;
 pub mod slot;
 pub mod units;
 

@@ -8,16 +8,17 @@
 use fuzz::corrupted;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
-use proto::api::{self, Booking, Cluster, Trip};
 use proto::edge::Intake;
 use proto::envelope::{Envelope, Reply};
-use proto::record::ask::{Followed, Found, Push, Request};
+use proto::record::admin::map;
 use proto::record::command::{Answer, Outcome, Proposal};
-use proto::record::driver::DriverAvailability;
-use proto::record::event::Event;
-use proto::record::explain::Explanation;
-use proto::record::pings::PingBatch;
+use proto::record::events::event::Event;
+use proto::record::matching::explain::Explanation;
+use proto::record::positions::pings::PingBatch;
+use proto::record::rides::driver::DriverAvailability;
+use proto::record::sos::incident;
 use proto::record::{self, Key};
+use proto::rpc::{Followed, Found, Push, Request};
 use proto::{BookingId, DriverId, OfferId, RiderId, TripId, codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -73,9 +74,9 @@ fn fuzz_what_is_stored() {
     coded::<Outcome>("outcome.hex");
     coded::<Event>("event.hex");
     coded::<Answer>("answer.hex");
-    coded::<record::incident::Entry>("incident_entry.hex");
-    coded::<record::incident::EntryKind>("incident_entry_kind.hex");
-    coded::<record::incident::Incident>("incident.hex");
+    coded::<incident::Entry>("incident_entry.hex");
+    coded::<incident::EntryKind>("incident_entry_kind.hex");
+    coded::<incident::Incident>("incident.hex");
     each(frozen("key_as_stored.hex"), |bytes| {
         if let Ok(key) = Key::from_bytes(bytes) {
             assert_eq!(Key::from_bytes(&key.to_bytes()), Ok(key));
@@ -91,7 +92,7 @@ fn fuzz_what_travels_between_nodes() {
     coded::<Push>("push.hex");
     coded::<DriverAvailability>("standing.hex");
     coded::<Explanation>("explanation.hex");
-    coded::<record::map::MapView>("map_view.hex");
+    coded::<map::MapView>("map_view.hex");
     each(frozen("envelope.hex"), |bytes| {
         if let Ok(envelope) = codec::plain::decode::<Envelope>(bytes) {
             let _checked = envelope.open().map(|payload| codec::decode::<Request>(payload));
@@ -150,20 +151,5 @@ fn fuzz_ids() {
         id::<RiderId>(&text);
         id::<TripId>(&text);
         id::<OfferId>(&text);
-    });
-}
-
-#[test]
-fn fuzz_what_a_client_is_answered() {
-    let seeds = [
-        r#"{"booking_id":"b","status":"PENDING","driver_id":null,"trip_id":null,"offers":[]}"#,
-        r#"{"trip_id":"t","booking_id":"b","transitions":[{"to":"IN_PROGRESS","at_ms":18446744073709551615}]}"#,
-        r#"{"cluster":"c","node":"n1","ready":true,"members":[{"node":"n1","generation":1,"groups":[0]}]}"#,
-    ];
-    each(seeds.map(|text| text.as_bytes().to_vec()).to_vec(), |bytes| {
-        let _read = serde_json::from_slice::<Booking>(bytes);
-        let _read = serde_json::from_slice::<Trip>(bytes);
-        let _read = serde_json::from_slice::<api::Driver>(bytes);
-        let _read = serde_json::from_slice::<Cluster>(bytes);
     });
 }

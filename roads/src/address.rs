@@ -1,7 +1,7 @@
 //! Says where a place is in words: on which street, and between which cross streets.
 
-use crate::index::Index;
 use crate::network::Network;
+use crate::routing::index::Index;
 use proto::Point;
 
 /// The largest distance between a place and its street, in metres.

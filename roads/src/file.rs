@@ -34,9 +34,7 @@ pub enum FileError {
     },
     /// The file has another format.
     #[error("{path} was not written by `hansom roads build`", path = path.display())]
-    Foreign {
-        path: PathBuf,
-    },
+    Foreign { path: PathBuf },
     /// Another build wrote the file.
     #[error("{path} has version {found}, this build reads {VERSION}: run `hansom roads build` again", path = path.display())]
     Version {

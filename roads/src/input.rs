@@ -59,9 +59,7 @@ pub enum SourceError {
     },
     /// A table has a header but no rows.
     #[error("{path} has no rows", path = path.display())]
-    Empty {
-        path: PathBuf,
-    },
+    Empty { path: PathBuf },
     /// The given files cannot be used together.
     #[error(
         "give one OpenStreetMap file (.osm.pbf, .osm, .osm.gz), or two tables: nodes (node,lat,lon) and edges (from,to,length_km,travel_time_s); {given}"

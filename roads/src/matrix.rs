@@ -3,9 +3,9 @@
 
 use crate::build::component;
 use crate::geometry::{metres, number};
-use crate::hierarchy::{Direction, Hierarchy};
 use crate::map::{Map, Road};
 use crate::roads::OFF_ROAD_MAX_M;
+use crate::routing::hierarchy::{Direction, Hierarchy};
 use cch::INF_WEIGHT;
 use proto::Point;
 

@@ -1,6 +1,6 @@
 //! The report of a build: what it read, kept and dropped, as a value and as a table.
 
-use crate::law::Closed;
+use crate::source::access::Closed;
 use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -4,18 +4,18 @@
 use crate::address::{Address, address};
 use crate::build::{BuildError, network_of};
 use crate::file::{self, FileError};
-use crate::hierarchy::{Direction, Hierarchy, Times};
-use crate::index::{Index, Snap, SnapError};
 use crate::map::Map;
 use crate::network::{EdgeId, Network, WHOLE};
-use crate::observed::{DRIVE_MS, Observed, Unusable};
-use crate::oracle::{self, Backward};
-use crate::query::{End, Streets};
-use crate::route::{Leg, Route};
+use crate::routing::hierarchy::{Direction, Hierarchy, Times};
+use crate::routing::index::{Index, Snap, SnapError};
+use crate::routing::observed::{DRIVE_MS, Observed, Unusable};
+use crate::routing::oracle::{self, Backward};
+use crate::routing::query::{End, Streets};
+use crate::routing::route::{Leg, Route};
 use crate::shown::Shown;
 use arc_swap::ArcSwap;
 use proto::Point;
-use proto::record::map::MapBox;
+use proto::record::admin::map::MapBox;
 use std::path::Path;
 use std::sync::OnceLock;
 

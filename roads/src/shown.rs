@@ -1,7 +1,7 @@
 //! The streets of a city for a picture of its map.
 
 use crate::network::Network;
-use proto::record::map::MapBox;
+use proto::record::admin::map::MapBox;
 use std::cmp::Reverse;
 
 /// All streets, the fastest first, and of equally fast ones the longest.

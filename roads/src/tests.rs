@@ -3,13 +3,14 @@
 
 use crate::build::{BuildError, Plan, build, network};
 use crate::file::{FileError, load, save};
-use crate::hierarchy::Direction;
 use crate::places::Places;
 use crate::roads::{OFF_ROAD_MAX_M, Roads, Settings};
-use crate::{Map, Report, Road, SnapError, Unusable, law::Closed, metres};
+use crate::routing::hierarchy::Direction;
+use crate::source::access::Closed;
+use crate::{Map, Report, Road, SnapError, Unusable, metres};
 use indicatif::ProgressBar;
 use proto::Point;
-use proto::record::map::MapBox;
+use proto::record::admin::map::MapBox;
 use std::path::PathBuf;
 
 fn town() -> (Roads, Report) {

@@ -1,5 +1,5 @@
 //! `hansom client`: acts as a rider or a driver. Most commands send one request. `drive` and `ride`
-//! follow a driver or a ride to its end. All of them use [`proto::client`], as any other program
+//! follow a driver or a ride to its end. All of them use [`api::client`], as any other program
 //! can.
 
 pub(in crate::commands) mod args;

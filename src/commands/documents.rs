@@ -5,7 +5,7 @@ mod border;
 
 use super::{Asking, ToolError, ask, exchange, finish};
 use node::clock::SystemClock;
-use node::http::endpoints::documents::{
+use node::documents::endpoints::{
     DocumentEntry, DocumentIn, DocumentView, DocumentsView, VersionsPage,
 };
 use node::print;

@@ -1,8 +1,8 @@
 //! `hansom ledger`: reads or repairs the data directory of a node that is not running.
 
-use actors::fault::Faults;
 use actors::machine::Machine;
 use actors::runtime::deps::RandomSource as _;
+use actors::seeded_bugs::Faults;
 use ledger::replicated::CLUSTER_GROUP;
 use ledger::replicated::bootstrap::{ClusterId, MemberRecord};
 use ledger::replicated::offline::{self, GroupOnDisk, OfflineError, OnDisk};

@@ -1,9 +1,9 @@
 //! `hansom ring --partitions` and the subcommands of `hansom node`.
 
 use super::{Asking, NodeOption, ToolError, ask, exchange, tell, word};
+use api::{Cluster, NodeStatus, Partition, Partitions};
 use node::print;
 use proto::NodeId;
-use proto::api::{Cluster, NodeStatus, Partition, Partitions};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -268,7 +268,7 @@ fn table(view: &Partitions) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::api::ListedNode;
+    use api::ListedNode;
 
     /// Returns what node 4 says if it votes in so many partitions.
     fn view(version: u64, standing: Option<NodeStatus>, votes: u16) -> Partitions {

@@ -2,22 +2,23 @@
 //! emulates such a service.
 
 use super::{Asking, NodeOption, ToolError, address, finish, word};
-use actors::payment::REFUNDABLE_MS;
+use actors::payments::payment::REFUNDABLE_MS;
+use actors::payments::provider::{
+    Provider as _, ProviderError, StatementKind, StatementLine, StatementPage, StatementQuery,
+};
+use api::{Payment, PaymentStatus, Problem};
+use connectors::payments::{BadSettings, Providers};
 use futures_util::future::join_all;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use node::clock::SystemClock;
-use node::payments::provider::{
-    Provider as _, ProviderError, StatementKind, StatementLine, StatementPage, StatementQuery,
-};
-use node::payments::{BadSettings, Providers};
 use node::print;
-use proto::api::{Payment, PaymentStatus, Problem};
 use proto::units::Clock as _;
 use proto::{PaymentId, WallMs};
 use reqwest::{Client, Method, StatusCode};
 use serde::Serialize;
-use sim_harness::provider::{EmulateArgs, emulate};
+#[cfg(feature = "tools")]
+use sim_harness::payments::{EmulateArgs, emulate};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -45,6 +46,7 @@ pub(crate) enum PaymentsCommand {
     /// refunds and the disputes of the last 120 days that the cluster had missed, and corrects
     /// them. Run it once a day.
     Reconcile(ReconcileArgs),
+    #[cfg(feature = "tools")]
     Emulate(EmulateArgs),
 }
 
@@ -122,6 +124,7 @@ pub(crate) async fn payments(command: PaymentsCommand) -> ExitCode {
                 }
             }
         }
+        #[cfg(feature = "tools")]
         PaymentsCommand::Emulate(args) => {
             let Err(error) = emulate(args, Arc::new(SystemClock::new())).await;
             print::talk(format_args!("hansom payments emulate: {error}"));

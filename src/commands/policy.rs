@@ -1,8 +1,8 @@
 //! `hansom policy`: shows the policy in force, or changes some of its values.
 
 use super::{Asking, ToolError, exchange, finish};
+use api::{Policy, PolicyChange};
 use node::print;
-use proto::api::{Policy, PolicyChange};
 use reqwest::Method;
 use serde_json::{Map, Value};
 use std::process::ExitCode;

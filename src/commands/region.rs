@@ -2,8 +2,8 @@
 
 use super::documents::{ago, now};
 use super::{Asking, ToolError, ask, exchange, finish};
+use api::{Drill, PhoneBackup, Regions, RegionsFile, ServedCity};
 use node::print;
-use proto::api::{Drill, PhoneBackup, Regions, RegionsFile, ServedCity};
 use proto::{DriverId, WallMs};
 use reqwest::Method;
 use std::path::{Path, PathBuf};

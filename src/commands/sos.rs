@@ -7,17 +7,18 @@ use super::client::context::{CommandContext, random};
 use super::client::error::CommandError;
 use super::client::finish;
 use super::word;
+use api::client::{Failure, NoAnswer, Party, SosLog, SosSender, Token};
+use api::{
+    Incident, IncidentDetails, IncidentList, IncidentNote, IncidentState, SosCaller, SosRaised,
+};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use node::print;
 use node::startup::told_to_stop;
-use proto::api::{
-    Incident, IncidentDetails, IncidentList, IncidentNote, IncidentState, SosCaller, SosRaised,
-};
-use proto::client::{Failure, NoAnswer, Party, SosLog, SosSender, Token};
 use proto::units::Clock as _;
 use proto::{DriverId, IncidentId, Point, RiderId};
 use serde_json::json;
-use sim_harness::centre::{CentreArgs, run_centre};
+#[cfg(feature = "tools")]
+use sim_harness::sos::centre::{CentreArgs, run_centre};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::process::ExitCode;
@@ -114,6 +115,7 @@ enum SosCommand {
         #[arg(long, default_value = "")]
         reason: String,
     },
+    #[cfg(feature = "tools")]
     Centre(CentreArgs),
 }
 
@@ -211,6 +213,7 @@ async fn run(SosArgs { command, reaching }: SosArgs) -> Result<String, CommandEr
             let all = context.pages("incidents", page).await?;
             context.shown(json!({ "incidents": all, "next_cursor": null }), table)
         }
+        #[cfg(feature = "tools")]
         SosCommand::Centre(args) => {
             let Err(error) = run_centre(args, Arc::new(context.clock.clone())).await;
             Err(CommandError::Sentence(error.to_string()))

@@ -2,7 +2,7 @@
 //! The warnings are in the first `nodes` event of the live map.
 
 use super::{NodeOption, ToolError, WITHIN, address, open};
-use proto::api::{Cluster, LiveNodes, Readiness, Warning};
+use api::{Cluster, LiveNodes, Readiness, Warning};
 use reqwest::{Client, Method};
 use serde::Serialize;
 
@@ -70,7 +70,7 @@ pub(super) fn lines(warnings: Option<&[Warning]>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::api::WarningKind;
+    use api::WarningKind;
 
     #[test]
     fn the_first_complete_event_with_nodes_counts() {

@@ -1,9 +1,9 @@
 //! `hansom zones`: shows or sets the queue zones, or shows the queue of one.
 
 use super::{Asking, ToolError, ask, exchange, finish};
+use api::{LatLng, NewZone, NewZones, Queue, Zone, Zones};
 use node::print;
 use proto::ZoneId;
-use proto::api::{LatLng, NewZone, NewZones, Queue, Zone, Zones};
 use reqwest::Method;
 use std::path::PathBuf;
 use std::process::ExitCode;

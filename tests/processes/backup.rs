@@ -5,7 +5,7 @@ use crate::client::Answer;
 use crate::nodes::{Cluster, eventually, hansom};
 use crate::people::{AssignedRide, By, SQUARE};
 use crate::phone::Phone;
-use proto::api::BackupOrders;
+use api::BackupOrders;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use tempfile::TempDir;

@@ -2,16 +2,16 @@
 //! document does not list, fails the test that got it.
 
 use jsonschema::Validator;
+use parking_lot::Mutex;
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
-use parking_lot::Mutex;
 
 type Validators = BTreeMap<(String, u16), Option<Arc<Validator>>>;
 
 static DOCUMENT: LazyLock<Value> =
-    LazyLock::new(|| serde_json::to_value(node::http::document()).unwrap());
+    LazyLock::new(|| serde_json::to_value(node::startup::routes::document()).unwrap());
 static VALIDATORS: Mutex<Validators> = Mutex::new(Validators::new());
 
 /// Returns the path of the document that a request matches. Literal parts take precedence over ids.

@@ -5,14 +5,14 @@ mod door;
 use crate::nodes::{Cluster, eventually};
 use crate::people::{At, SQUARE, north_of, now_ms};
 use crate::phone::Phone;
-use proto::client::edge::{Answer, EdgeClient, EdgeError};
+use api::client::edge::{Answer, EdgeClient, EdgeError};
 use proto::edge::{
     self, CONNECTION, Frame, HEADER_BYTES, Hello, Kind, Near, PINGS_MAX, Pinged, Refused, Spotted,
     Welcome,
 };
-use proto::record::cell::{Ping, PingCounts};
-use proto::record::pings::PING_BYTES;
-use proto::record::vehicle::{Capabilities, VehicleType};
+use proto::record::people::vehicle::{Capabilities, VehicleType};
+use proto::record::positions::cell::{Ping, PingCounts};
+use proto::record::positions::pings::PING_BYTES;
 use proto::{Code, DriverId, Point, WallMs};
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -6,6 +6,7 @@ use crate::people::SQUARE;
 use crate::sinks::knows;
 use axum::extract::Request;
 use axum::http::StatusCode;
+use parking_lot::Mutex;
 use proto::IncidentId;
 use reqwest::Url;
 use serde_json::{Value, json};
@@ -14,9 +15,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Arc;
-use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tempfile::{NamedTempFile, TempDir};
 use tokio::net::TcpListener;
 
@@ -28,7 +28,8 @@ reHlx9L+DIIs+CTzxJrsViAy086hRANCAAQlJKVEFGNfJB0bQjVpJAenfxp+oGj7
 -----END PRIVATE KEY-----
 ";
 /// The account that the unit tests of the push services have.
-const GOOGLE_ACCOUNT: &str = include_str!("../../node/src/channel/tests/service-account.json");
+const GOOGLE_ACCOUNT: &str =
+    include_str!("../../connectors/src/notifications/tests/service-account.json");
 /// The token of an app that was removed from its phone.
 const DEAD: &str = "dead-token";
 

@@ -3,12 +3,12 @@
 
 use crate::nodes::{Cluster, eventually};
 use crate::people::{SQUARE, north_of};
-use node::clock::SystemClock;
-use proto::api::{
+use api::client::{Around, AttemptResult, CallAttempt, CallObserver, Client, Config, Party};
+use api::{
     BookingStatus, Device, DriverStatus, Fix, KeyKind, NewBooking, NewDevice, NewDriver,
     NewVehicle, PushService, RecordedPosition, TripStatus,
 };
-use proto::client::{Around, AttemptResult, CallAttempt, CallObserver, Client, Config, Party};
+use node::clock::SystemClock;
 use proto::record::VehicleType;
 use proto::units::Clock;
 use proto::{Point, WallMs};

@@ -5,6 +5,7 @@ use crate::nodes::{Cluster, WITHIN, eventually, hansom, hansom_with_timeout, wit
 use crate::people::{AssignedRide, SQUARE, now_ms};
 use crate::skip::{self, skip};
 use crate::test_lock::Turn;
+use api::Event;
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -13,7 +14,7 @@ use axum::routing::post;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use proto::api::Event;
+use parking_lot::Mutex;
 use proto::consumer::{Verdict, judge};
 use serde_json::{Value, json};
 use sha2::Sha256;
@@ -22,7 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader};
 use std::process::{ChildStdout, Command, Stdio};
 use std::sync::Arc;
-use parking_lot::Mutex;
 use tempfile::{NamedTempFile, TempDir};
 
 /// What Python needs for the Kafka cluster. `tests/requirements-dev.txt` pins it.
@@ -230,8 +230,7 @@ async fn a_webhook_loses_nothing_behind_a_proxy_and_gets_its_pause() {
     knows(&cluster, "away").await;
     knows(&cluster, "busy").await;
     cluster.book(&cluster.rider_at(1, "ada").await, SQUARE).await;
-    let has_arrived =
-        async || (asked.lock().get("/away")?.len() > NOT_FOUND).then_some(());
+    let has_arrived = async || (asked.lock().get("/away")?.len() > NOT_FOUND).then_some(());
     within(2 * WITHIN, "the event arrives", has_arrived).await;
     let busy = asked.lock()["/busy"].clone();
     assert!(busy.len() == 2 && busy[1] - busy[0] >= PAUSE_S * 1_000, "{busy:?}");

@@ -5,7 +5,7 @@ use crate::nodes::{Cluster, eventually, free_address, hansom};
 use node::clock::SystemClock;
 use proto::{IncidentId, MonoMs};
 use serde_json::{Value, json};
-use sim_harness::centre::{CentreServer, DispatchCentre};
+use sim_harness::sos::centre::{CentreServer, DispatchCentre};
 use std::sync::Arc;
 
 /// How long the centres take to answer.

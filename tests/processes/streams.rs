@@ -2,9 +2,9 @@
 
 use crate::nodes::{Cluster, eventually};
 use crate::people::{At, SQUARE, north_of};
+use api::client::{Client, Config, Said};
+use api::{BookingStatus, TripStatus};
 use node::clock::SystemClock;
-use proto::api::{BookingStatus, TripStatus};
-use proto::client::{Client, Config, Said};
 use proto::units::Clock;
 use reqwest::Response;
 use serde_json::Value;

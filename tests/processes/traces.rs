@@ -6,13 +6,13 @@ use crate::phone::Phone;
 use axum::Router;
 use axum::body::Bytes;
 use axum::routing::post;
-use node::traces::otlp::{ExportTraceServiceRequest, KeyValue, Span};
+use node::telemetry::traces::otlp::{ExportTraceServiceRequest, KeyValue, Span};
+use parking_lot::Mutex;
 use prost::Message as _;
 use proto::BookingId;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use tokio::net::TcpListener;
 
 /// The address of the pickup in the bookings of tests. No span may contain it.

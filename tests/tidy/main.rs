@@ -102,7 +102,7 @@ const BANNED: &[(&str, &str)] = &[
 
 const LINES_MAX: usize = 1_000;
 /// Files that are one table, and may have any length.
-const TABLES: &[&str] = &["proto/src/code.rs", "proto/src/record/ask.rs"];
+const TABLES: &[&str] = &["proto/src/code.rs", "proto/src/rpc/mod.rs"];
 const README_WORDS_MAX: usize = 1_000;
 /// A reason that is shorter says nothing.
 const REASON_CHARS_MIN: usize = 8;

@@ -16,14 +16,14 @@
 
 use super::{Effects, Machine};
 use crate::backup::{self, Which};
-use crate::booking::{self, restore};
-use crate::fault::Fault;
-use crate::trip::{self, Stamp};
-use crate::{driver, rider};
+use crate::rides::booking::{self, restore};
+use crate::rides::trip::{self, Stamp};
+use crate::rides::{driver, rider};
+use crate::seeded_bugs::Fault;
 use proto::record::backup::RideCopy;
 use proto::record::command::{Command, Entity, Outcome};
-use proto::record::event::EventKind;
-use proto::record::trip::Ended;
+use proto::record::events::event::EventKind;
+use proto::record::rides::trip::Ended;
 use proto::record::{Actor, Booking, Driver, Key, Offer, Trip, TripState};
 use proto::{BookingId, Code, RegionId, TripId, WallMs};
 use std::collections::btree_map::Entry;

@@ -2,9 +2,12 @@
 //! evaluates its guards. A longer one is in the module of its subject, beside this one.
 
 use super::{Effects, Machine};
-use crate::booking::{self, promise, reassign};
-use crate::strikes::{self, Penalty};
-use crate::{driver, payment, profile, queue, rating, rider};
+use crate::matching::queue;
+use crate::payments::payment;
+use crate::people::strikes::{self, Penalty};
+use crate::people::{profile, rating};
+use crate::rides::booking::{self, promise, reassign};
+use crate::rides::{driver, rider};
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::{Key, Queue};
 use proto::{Code, WallMs};

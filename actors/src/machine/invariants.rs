@@ -1,10 +1,10 @@
 //! Invariants between the registers.
 
 use super::Machine;
-use crate::booking::{self, reassign};
-use crate::history;
-use proto::record::fare::Currency;
-use proto::record::payment::{Account, UNPAID_MAX};
+use crate::rides::booking::{self, reassign};
+use crate::rides::history;
+use proto::record::payments::{Account, UNPAID_MAX};
+use proto::record::pricing::fare::Currency;
 use proto::record::{BookingState, Commitment, OfferState, TripState};
 use proto::{PaymentId, Slot};
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +59,7 @@ impl Machine {
             assert!(driver.next.is_none() || rides, "{driver:?} has a next ride, but no trip");
         }
         for queue in self.queues.values() {
-            crate::queue::check_invariants(queue);
+            crate::matching::queue::check_invariants(queue);
         }
         self.check_payments();
         for key in self.keys() {

@@ -2,18 +2,20 @@
 //! it: the rider's debts, and the books of the slot.
 
 use super::{Effects, Machine};
-use crate::books::{self, Posting};
-use crate::fault::Fault;
-use crate::{driver, earnings, payment};
+use crate::payments::accounts;
+use crate::payments::accounts::Posting;
+use crate::payments::{earnings, payment};
+use crate::rides::driver;
+use crate::seeded_bugs::Fault;
 use proto::record::command::{Entity, Outcome};
-use proto::record::driver::Kyc;
-use proto::record::event::EventKind;
-use proto::record::fare::Currency;
-use proto::record::payment::{
+use proto::record::events::event::EventKind;
+use proto::record::payments::{
     Account, BalanceChange, HOLDS_MAX, PastAdjustment, PaymentState, RefundState, Returned,
     Signature,
 };
-use proto::record::trip::Earned;
+use proto::record::pricing::fare::Currency;
+use proto::record::rides::driver::Kyc;
+use proto::record::rides::trip::Earned;
 use proto::record::{Ban, BookingState, Key, Payment, Refunds, Rider, Trip};
 use proto::{Code, DriverId, PaymentId, Slot, TripId, WallMs, codec};
 
@@ -26,7 +28,7 @@ impl Machine {
         let Some(payment) = payment::open(trip, card, at) else { return };
         let is_paid = payment.state.is_settled();
         let payer = if is_paid { Account::Transfers } else { Account::Receivable };
-        for posting in trip.bill.iter().flat_map(|bill| books::of_bill(bill, payer)) {
+        for posting in trip.bill.iter().flat_map(|bill| accounts::of_bill(bill, payer)) {
             self.post(payment.id.slot(), payment.currency, posting, effects);
         }
         let changed = EventKind::PaymentChanged { state: payment.state };
@@ -131,8 +133,12 @@ impl Machine {
         if after != before {
             let Refunds { refunded_minor, disputed_minor, currency, .. } = after;
             for posting in [
-                books::of_correction(Account::Corrections, before.refunded_minor, refunded_minor),
-                books::of_correction(Account::Losses, before.disputed_minor, disputed_minor),
+                accounts::of_correction(
+                    Account::Corrections,
+                    before.refunded_minor,
+                    refunded_minor,
+                ),
+                accounts::of_correction(Account::Losses, before.disputed_minor, disputed_minor),
             ] {
                 self.post(id.slot(), currency, posting, effects);
             }
@@ -232,7 +238,7 @@ impl Machine {
     }
 
     fn post(&mut self, slot: Slot, currency: Currency, posting: Posting, effects: &mut Effects) {
-        books::post(self.books.entry(slot).or_default(), currency, posting);
+        accounts::post(self.books.entry(slot).or_default(), currency, posting);
         effects.changed(Key::Books(slot), Vec::new());
     }
 }

@@ -2,12 +2,12 @@
 //! each key.
 
 use super::{Effects, Machine};
-use crate::sink;
+use crate::events;
 use proto::codec::{self, CodecError};
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::Key;
 use proto::record::command::{Answer, Proposal};
-use proto::record::party::Party;
+use proto::record::people::party::Party;
 use proto::{Code, WallMs};
 
 impl Machine {
@@ -127,7 +127,7 @@ impl StateMachine for Machine {
     }
 
     fn events_wanted(&self) -> Option<(u64, u32)> {
-        sink::wanted(self.cursors.values()).map(|mark| (mark.index, mark.n))
+        events::wanted(self.cursors.values()).map(|mark| (mark.index, mark.n))
     }
 
     /// An answer to an idempotency key is sent again for a day at most.

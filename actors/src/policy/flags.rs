@@ -321,7 +321,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
     use proto::record::CityId;
-    use proto::record::vehicle::Capabilities;
+    use proto::record::people::vehicle::Capabilities;
     use serde_json::json;
 
     /// Some time in March 2027.

@@ -3,17 +3,17 @@
 use super::Policy;
 use super::flags::Flags;
 use super::rules::{RULES_MAX, Rule, Subject, Test, changed, pickup_cell};
-use crate::city::Cities;
+use crate::policy::city::Cities;
+use parking_lot::Mutex;
 use proto::WallMs;
 use proto::record::CityId;
-use proto::record::booking::{Booking, Need};
-use proto::record::vehicle::Capabilities;
+use proto::record::people::vehicle::Capabilities;
+use proto::record::rides::booking::{Booking, Need};
 use proto::units::Point;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 /// Maximum number of compiled policies in the cache. Each takes half a kilobyte.
 const CACHE_MAX: usize = 1_024;
@@ -206,7 +206,7 @@ impl Rulebook {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proto::record::vehicle::VehicleType;
+    use proto::record::VehicleType;
 
     fn rule(json: &str) -> Rule {
         serde_json::from_str(json).unwrap()

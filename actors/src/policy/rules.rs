@@ -7,8 +7,8 @@ use super::Policy;
 use crate::geo::cell_of;
 use h3o::{CellIndex, Resolution};
 use proto::WallMs;
-use proto::record::CityId;
-use proto::record::vehicle::{Capabilities, VehicleType, VehicleTypes};
+use proto::record::people::vehicle::{Capabilities, VehicleTypes};
+use proto::record::{CityId, VehicleType};
 use proto::units::Point;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -71,7 +71,7 @@ pub struct Conditions {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cities: Vec<u16>,
     /// The requested vehicle type is one of these.
-    #[serde(with = "proto::record::vehicle::names", skip_serializing_if = "no_kinds")]
+    #[serde(with = "proto::record::people::vehicle::names", skip_serializing_if = "no_kinds")]
     pub vehicles: VehicleTypes,
     /// The rider's tier is one of these.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -341,7 +341,7 @@ mod tests {
         let set = |json: &str| -> Map<String, Value> { serde_json::from_str(json).unwrap() };
         let base = Policy::default();
         let new = changed(&base, &set(r#"{"tariff":{"per_km_minor":180},"seats":6}"#)).unwrap();
-        let tariff = proto::record::fare::Tariff { per_km_minor: 180, ..base.tariff };
+        let tariff = proto::record::pricing::fare::Tariff { per_km_minor: 180, ..base.tariff };
         assert_eq!(new, Policy { tariff, seats: 6, ..base.clone() });
         for (wrong, says) in [
             (r#"{"fresh_ms":5000}"#, "fresh_ms"),

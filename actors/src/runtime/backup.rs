@@ -15,14 +15,14 @@ mod exchange;
 mod phones;
 mod ride;
 
-pub(super) use phones::Backups;
+pub(crate) use phones::Backups;
 
 use super::{Runtime, RuntimeDeps};
 use exchange::{Exchange, Held};
 use proto::TripId;
 use proto::code::{Code, Refusal};
-use proto::record::ask::BackUp;
 use proto::record::backup::{BackupOrders, PhoneState};
+use proto::rpc::BackUp;
 use std::collections::BTreeSet;
 
 impl Runtime {
@@ -31,7 +31,7 @@ impl Runtime {
     ///
     /// A trip that fails does not delay the others: the phone gets the orders for them first, and
     /// the refusal with its next exchange.
-    pub(super) async fn back_up(&self, ask: BackUp) -> Result<BackupOrders, Refusal> {
+    pub(crate) async fn back_up(&self, ask: BackUp) -> Result<BackupOrders, Refusal> {
         let BackUp { driver, app, keys, mut values } = ask;
         let RuntimeDeps { vault, clock, .. } = self.world();
         if !vault.has_keys() {

@@ -1,15 +1,15 @@
 //! Traits for what the shells need from outside. `node` implements them over sockets, and the
 //! simulation over a simulated network.
 
-use crate::safety::Sign;
+use crate::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::Refusal;
 use proto::envelope::{Subject, decode_answer};
 use proto::record::Trip;
-use proto::record::ask::{Ask, LastPosition, Push, Request, Session};
 use proto::record::backup::{Backup, BackupKey};
-use proto::record::contact::EmergencyContact;
-use proto::record::explain::Explanation;
+use proto::record::matching::explain::Explanation;
+use proto::record::notifications::EmergencyContact;
+use proto::rpc::{Ask, LastPosition, Push, Request, Session};
 use proto::{BookingId, DriverId, GroupId, IncidentId, TripId};
 
 /// Who a request is for, its trace, and its deadline.

@@ -14,25 +14,25 @@
 
 mod collect;
 mod refund;
+pub(crate) mod totals;
 
-use super::driver::Reply;
-use super::provider::ProviderError;
-use super::registry::{Registry, answer_of};
+use super::registry::{Registry, Reply, answer_of};
 use super::{IN_FLIGHT_MAX, Runtime, RuntimeDeps};
+use crate::payments::provider::ProviderError;
 use collect::Progress;
 use futures_util::future::join_all;
 use ledger::BoxFuture;
+use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
-use proto::record::ask::{GetBills, GetPayments, PaymentReply};
 use proto::record::command::Idempotency;
-use proto::record::payment::PaymentState;
+use proto::record::payments::PaymentState;
 use proto::record::{Payment, Refunds, Trip};
+use proto::rpc::{GetBills, GetPayments, PaymentReply};
 use proto::slot::frozen_hash;
 use proto::{PaymentId, RiderId, TripId, WallMs};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeMap;
 use std::pin::pin;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::AbortHandle;
@@ -56,7 +56,7 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(9);
 const PAGE_MAX: usize = 50;
 
 /// The shells of the payments whose partitions this node leads.
-pub(super) struct Payments {
+pub(crate) struct Payments {
     shells: Registry<PaymentId, Message>,
     /// When the current attempts of the payments without a result began.
     open: Mutex<BTreeMap<PaymentId, WallMs>>,
@@ -65,7 +65,7 @@ pub(super) struct Payments {
 }
 
 impl Payments {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             shells: Registry::default(),
             open: Mutex::default(),
@@ -86,23 +86,23 @@ impl Payments {
     }
 
     /// Returns true if the payment's shell is running, or if no more shells may start.
-    pub(super) fn is_attended(&self, payment: PaymentId) -> bool {
+    pub(crate) fn is_attended(&self, payment: PaymentId) -> bool {
         self.shells.has(payment) || self.shells.len() >= SHELLS_MAX
     }
 
     /// Returns how long the oldest payment has no result, in milliseconds; 0 if there is none.
-    pub(super) fn open_ms(&self, now: WallMs) -> u64 {
+    pub(crate) fn open_ms(&self, now: WallMs) -> u64 {
         self.open.lock().values().min().map_or(0, |tried_at| now.since(*tried_at))
     }
 
     /// Stops the shells of some payments.
-    pub(super) fn stop_those(&self, which: impl Fn(&PaymentId) -> bool) {
+    pub(crate) fn stop_those(&self, which: impl Fn(&PaymentId) -> bool) {
         self.shells.stop_those(&which);
         self.open.lock().retain(|payment, _| !which(payment));
     }
 
     /// Stops all shells.
-    pub(super) fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.stop_those(|_| true);
     }
 
@@ -116,7 +116,7 @@ impl Payments {
     }
 }
 
-pub(super) enum Message {
+pub(crate) enum Message {
     /// Read the records and continue what is under way.
     Work,
     /// Charge the card again after a failure.
@@ -283,7 +283,7 @@ impl Shell {
 
 impl Runtime {
     /// Charges the card of a payment or continues its refund, unless its shell does so already.
-    pub(super) fn work_on_payment(&self, id: PaymentId) {
+    pub(crate) fn work_on_payment(&self, id: PaymentId) {
         if !self.0.payments.is_attended(id) {
             self.tell_payment(id, Message::Work);
         }
@@ -295,7 +295,7 @@ impl Runtime {
 
     /// Sends a message with a reply channel, and waits for the reply. Refuses the caller if too
     /// many wait already.
-    pub(super) async fn ask_payment<T>(
+    pub(crate) async fn ask_payment<T>(
         &self,
         id: PaymentId,
         message: impl FnOnce(Reply<T>) -> Message,
@@ -316,7 +316,7 @@ impl Runtime {
     }
 
     /// Returns some payments of a rider, without those that do not exist.
-    pub(super) async fn payments(&self, ask: GetPayments) -> Result<Vec<PaymentReply>, Refusal> {
+    pub(crate) async fn payments(&self, ask: GetPayments) -> Result<Vec<PaymentReply>, Refusal> {
         if ask.payments.len() > PAGE_MAX {
             return Err(Code::TooLarge.into());
         }
@@ -332,7 +332,7 @@ impl Runtime {
     }
 
     /// Returns what a rider pays for some of their trips, without those that have no bill.
-    pub(super) async fn bills(&self, ask: GetBills) -> Result<Vec<(TripId, u64)>, Refusal> {
+    pub(crate) async fn bills(&self, ask: GetBills) -> Result<Vec<(TripId, u64)>, Refusal> {
         if ask.trips.len() > PAGE_MAX {
             return Err(Code::TooLarge.into());
         }
@@ -356,7 +356,7 @@ impl Runtime {
     }
 
     /// Returns how long the oldest payment has no result, in milliseconds.
-    pub(super) fn payment_open_ms(&self) -> u64 {
+    pub(crate) fn payment_open_ms(&self) -> u64 {
         let RuntimeDeps { clock, .. } = self.world();
         self.0.payments.open_ms(clock.wall())
     }

@@ -1,10 +1,10 @@
 //! The shells that run on this node. This is not ractor's own table, which is one per process: two
 //! nodes in one simulation would collide there.
 
+use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorRuntime, ActorStatus};
 use std::collections::BTreeMap;
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tracing::error;
 
@@ -46,7 +46,7 @@ impl<A: Actor> Actor for Lean<A> {
 
 /// Waits for the answer of a shell or task. If `who` stops without one, what was asked may have
 /// happened, so the result is `RETRY`.
-pub(super) async fn answer_of<T>(
+pub(crate) async fn answer_of<T>(
     who: &'static str,
     answer: oneshot::Receiver<Result<T, Refusal>>,
 ) -> Result<T, Refusal> {
@@ -57,7 +57,7 @@ pub(super) async fn answer_of<T>(
 }
 
 /// The shells of one kind, by key.
-pub(super) struct Registry<K, M: Send + 'static> {
+pub(crate) struct Registry<K, M: Send + 'static> {
     shells: Mutex<BTreeMap<K, ActorRef<M>>>,
 }
 
@@ -70,7 +70,7 @@ impl<K, M: Send + 'static> Default for Registry<K, M> {
 impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
     /// Sends a message to the shell of `key`, and spawns the shell if there is none. The message is
     /// dropped, with any reply channel in it, only if the runtime shuts down.
-    pub(super) fn tell<A: Actor<Msg = M>>(
+    pub(crate) fn tell<A: Actor<Msg = M>>(
         &self,
         key: K,
         message: M,
@@ -101,18 +101,18 @@ impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
     }
 
     /// Sends a message to the shell of `key`. Returns false if none is running.
-    pub(super) fn send_if_running(&self, key: K, message: M) -> bool {
+    pub(crate) fn send_if_running(&self, key: K, message: M) -> bool {
         self.shells.lock().get(&key).is_some_and(|shell| shell.cast(message).is_ok())
     }
 
     /// Returns true if a shell of `key` is running.
-    pub(super) fn has(&self, key: K) -> bool {
+    pub(crate) fn has(&self, key: K) -> bool {
         let running = |shell: &ActorRef<M>| shell.get_status() <= ActorStatus::Running;
         self.shells.lock().get(&key).is_some_and(running)
     }
 
     /// Removes a shell from the table. It still handles the messages that were sent before.
-    pub(super) fn retire(&self, key: K, shell: &ActorRef<M>) {
+    pub(crate) fn retire(&self, key: K, shell: &ActorRef<M>) {
         let mut shells = self.shells.lock();
         if shells.get(&key).is_some_and(|known| known.get_id() == shell.get_id()) {
             shells.remove(&key);
@@ -124,7 +124,7 @@ impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
 
     /// Stops some shells at once and drops their queued messages. Callers that wait for them get an
     /// error.
-    pub(super) fn stop_those(&self, which: impl Fn(&K) -> bool) {
+    pub(crate) fn stop_those(&self, which: impl Fn(&K) -> bool) {
         self.shells.lock().retain(|key, shell| {
             let stays = !which(key);
             if !stays {
@@ -134,12 +134,15 @@ impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
         });
     }
 
-    pub(super) fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.shells.lock().len() as u64
     }
 
     /// Stops all shells and drops their queued messages.
-    pub(super) fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.stop_those(|_| true);
     }
 }
+
+/// Where an answer goes. It is no error if the caller has gone.
+pub(crate) type Reply<T> = oneshot::Sender<Result<T, Refusal>>;

@@ -1,27 +1,29 @@
 //! Serves the requests that this node owns. Each request has a short arm that names the shell or
 //! the command.
 
-use super::search::{NearbyResult, merge};
+use super::matching::search::{NearbyResult, merge};
+use super::rides::driver;
 use super::stages::{Part, outcome};
 use super::store::LocalAvailability;
-use super::{BATCH_MAX, Runtime, driver, payments};
-use crate::cell::index::{Hits, Query};
-use crate::runtime::cell::pings_by_cell::PingsByCell;
-use crate::trip::Mover;
+use super::{BATCH_MAX, Runtime, payments};
+use crate::positions::index::{Hits, Query};
+use crate::rides::trip::Mover;
+use crate::runtime::positions::pings_by_cell::PingsByCell;
 use proto::code::{Code, Refusal};
-use proto::record::ask::{
-    Accept, ActorRequest, Ask, AvailabilityReply, Found, GetAvailability, Moved, PromiseBooking, Push, Search, Session, Submit,
-};
-use proto::record::cell::{Demand, Ping, PingFate, PingFates};
 use proto::record::command::{Command, Entity};
-use proto::record::pings::{BadPing, PingBatch};
+use proto::record::positions::cell::{Demand, Ping, PingFate, PingFates};
+use proto::record::positions::pings::{BadPing, PingBatch};
 use proto::record::{Actor, Booking, Commitment, Driver, Key, Trip};
+use proto::rpc::{
+    Accept, ActorRequest, Ask, AvailabilityReply, Found, GetAvailability, Moved, PromiseBooking,
+    Push, Search, Session, Submit,
+};
 use proto::{DriverId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Serves a request that came at `came_us`, in microseconds since 1970.
 #[expect(clippy::too_many_lines, reason = "a table of all requests")]
-pub(super) async fn serve(
+pub(crate) async fn serve(
     runtime: &Runtime,
     request: ActorRequest,
     came_us: u64,
@@ -81,7 +83,9 @@ pub(super) async fn serve(
             };
             responder.encode(runtime.ask_driver(ask.driver, message).await)
         }
-        ActorRequest::DriverAdjustments(ask) => ask.responder().encode(runtime.adjustments_of(ask).await),
+        ActorRequest::DriverAdjustments(ask) => {
+            ask.responder().encode(runtime.adjustments_of(ask).await)
+        }
         ActorRequest::GetCancellationFee(ask) => {
             ask.responder().encode(Box::pin(runtime.cancellation_fee(ask.trip)).await)
         }
@@ -92,7 +96,9 @@ pub(super) async fn serve(
             let driver = runtime.driver(ask.driver).await;
             responder.encode(driver.map(|driver| before(&runtime.with_times_left(driver))))
         }
-        ActorRequest::RefreshSessions(ask) => ask.responder().encode(sessions(runtime, ask.sessions)),
+        ActorRequest::RefreshSessions(ask) => {
+            ask.responder().encode(sessions(runtime, ask.sessions))
+        }
         ActorRequest::GetAvailability(ask) => ask.responder().encode(standings(runtime, ask)),
 
         ActorRequest::GetPayments(ask) => ask.responder().encode(runtime.payments(ask).await),
@@ -258,21 +264,29 @@ pub(super) async fn serve(
             responder.encode(Ok(()))
         }
         ActorRequest::ListRecords(ask) => ask.responder().encode(runtime.list(&ask.query).await),
-        ActorRequest::FindPeople(ask) => ask.responder().encode(runtime.find_people(&ask.text).await),
+        ActorRequest::FindPeople(ask) => {
+            ask.responder().encode(runtime.find_people(&ask.text).await)
+        }
         ActorRequest::RiderBookings(ask) => ask.responder().encode(runtime.bookings_of(ask).await),
         ActorRequest::DriverTrips(ask) => ask.responder().encode(runtime.trips_of(ask).await),
         ActorRequest::PushDown(ask) => {
             ask.responder().encode(Ok(runtime.world().sockets.show(ask.session, ask.push).await))
         }
         ActorRequest::Follow(ask) => ask.responder().encode(runtime.follow(ask.follows).await),
-        ActorRequest::GetDriverCells(ask) => ask.responder().encode(runtime.whereabouts(&ask.drivers)),
+        ActorRequest::GetDriverCells(ask) => {
+            ask.responder().encode(runtime.whereabouts(&ask.drivers))
+        }
         ActorRequest::GetPositions(ask) => ask.responder().encode(runtime.fixes(ask.sought)),
         ActorRequest::Areas(ask) => ask.responder().encode(runtime.areas(ask.of)),
         ActorRequest::GetMarkets(ask) => ask.responder().encode(runtime.markets(ask).await),
         ActorRequest::Loads(ask) => ask.responder().encode(Ok(runtime.heaviest())),
-        ActorRequest::GetMapView(ask) => ask.responder().encode(Ok(runtime.map_view(ask.query).await)),
+        ActorRequest::GetMapView(ask) => {
+            ask.responder().encode(Ok(runtime.map_view(ask.query).await))
+        }
         ActorRequest::GetReach(ask) => ask.responder().encode(runtime.reach(ask.party).await),
-        ActorRequest::HasSocket(ask) => ask.responder().encode(Ok(runtime.world().sockets.has(ask.session))),
+        ActorRequest::HasSocket(ask) => {
+            ask.responder().encode(Ok(runtime.world().sockets.has(ask.session)))
+        }
         ActorRequest::SetRiderAboard(ask) => {
             let responder = ask.responder();
             runtime.note_aboard(ask);
@@ -280,12 +294,20 @@ pub(super) async fn serve(
         }
         ActorRequest::NextInQueue(ask) => ask.responder().encode(runtime.next_in_queue(ask).await),
         ActorRequest::GetQueue(ask) => ask.responder().encode(runtime.queue(ask.zone).await),
-        ActorRequest::Explain(ask) => ask.responder().encode(Ok(runtime.explain(ask.booking).await)),
+        ActorRequest::Explain(ask) => {
+            ask.responder().encode(Ok(runtime.explain(ask.booking).await))
+        }
         // An exchange holds several records, for which other requests need no memory.
-        ActorRequest::ExchangeCopies(ask) => ask.responder().encode(Box::pin(runtime.back_up(ask.phone)).await),
-        ActorRequest::GetPhone(ask) => ask.responder().encode(Ok(runtime.0.backups.phone(ask.driver))),
+        ActorRequest::ExchangeCopies(ask) => {
+            ask.responder().encode(Box::pin(runtime.back_up(ask.phone)).await)
+        }
+        ActorRequest::GetPhone(ask) => {
+            ask.responder().encode(Ok(runtime.0.backups.phone(ask.driver)))
+        }
         ActorRequest::GetRideCopy(ask) => ask.responder().encode(runtime.ride_copy(ask.trip).await),
-        ActorRequest::RestoreTrip(ask) => ask.responder().encode(runtime.restore_trip(ask.copy).await),
+        ActorRequest::RestoreTrip(ask) => {
+            ask.responder().encode(runtime.restore_trip(ask.copy).await)
+        }
         ActorRequest::SettleTrip(ask) => ask.responder().encode(runtime.settle_trip(ask).await),
         ActorRequest::AnswerSafetyCheck(ask) => {
             ask.responder().encode(Box::pin(runtime.answer_safety_check(ask)).await)
@@ -299,7 +321,9 @@ impl Runtime {
     async fn submit(&self, Submit { command, idempotency }: Submit) -> Result<Entity, Refusal> {
         let leaves_record = matches!(
             *command,
-            Command::RegisterDriver { .. } | Command::ChangeContacts { .. } | Command::Rehearse { .. }
+            Command::RegisterDriver { .. }
+                | Command::ChangeContacts { .. }
+                | Command::Rehearse { .. }
         );
         if let Key::Driver(id) = command.subject()
             && !leaves_record

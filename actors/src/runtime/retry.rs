@@ -6,14 +6,14 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// Returns pauses without end. The first is [`REDRIVE_FIRST_MS`], and they double up to `max_ms`.
-pub(super) fn doubling(max_ms: u64) -> impl Iterator<Item = Duration> {
+pub(crate) fn doubling(max_ms: u64) -> impl Iterator<Item = Duration> {
     let pauses_ms = successors(Some(REDRIVE_FIRST_MS), move |ms| Some((ms * 2).min(max_ms)));
     pauses_ms.map(Duration::from_millis)
 }
 
 /// Repeats `call` until it succeeds, `again` returns false for its error, or no pause is left.
 /// Returns the last result. The maximum number of calls is that of the pauses plus one.
-pub(super) async fn retry<T, E, F>(
+pub(crate) async fn retry<T, E, F>(
     pauses: impl IntoIterator<Item = Duration>,
     call: impl Fn() -> F,
     again: impl Fn(&E) -> bool,

@@ -72,7 +72,7 @@ pub trait Stages: Send + Sync + 'static {
 }
 
 /// Returns `OK` or the code of the refusal.
-pub(super) fn outcome<T>(result: &Result<T, Refusal>) -> &'static str {
+pub(crate) fn outcome<T>(result: &Result<T, Refusal>) -> &'static str {
     match result {
         Ok(_) => "OK",
         Err(refusal) => refusal.code.as_str(),
@@ -81,12 +81,12 @@ pub(super) fn outcome<T>(result: &Result<T, Refusal>) -> &'static str {
 
 impl Runtime {
     /// Returns the time at which a stage begins.
-    pub(super) fn stage_begins(&self) -> u64 {
+    pub(crate) fn stage_begins(&self) -> u64 {
         self.world().clock.wall_us()
     }
 
     /// Reports a stage that ends now.
-    pub(super) fn stage_ended(
+    pub(crate) fn stage_ended(
         &self,
         booking: BookingId,
         part: Part,

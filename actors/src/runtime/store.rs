@@ -1,27 +1,27 @@
 //! The ledger's interface for the shells: typed commands, typed entities, and one kind of refusal.
 
 use super::Runtime;
-use crate::booking::reassign;
-use crate::books;
-use crate::fault::Fault;
-use crate::idempotency::RETENTION_MS;
-use crate::listing;
+use crate::admin::listing;
 use crate::machine::Machine;
-use crate::notice;
+use crate::machine::idempotency::RETENTION_MS;
+use crate::notifications;
+use crate::payments::accounts;
+use crate::rides::booking::reassign;
+use crate::seeded_bugs::Fault;
 use futures_util::future::join_all;
 use ledger::Refused;
 use proto::code::{Code, Refusal};
-use proto::record::ask::{DriverAdjustments, DriverTrips, GetMarkets, RiderBookings};
+use proto::record::admin::list::{ListPage, ListQuery};
 use proto::record::command::{Answer, Command, Entity, Idempotency, Outcome, Proposal};
-use proto::record::contact::Contacts;
-use proto::record::driver::DriverAvailability;
-use proto::record::list::{ListPage, ListQuery};
-use proto::record::market::Market;
-use proto::record::party::Party;
-use proto::record::payment::{Books, PastAdjustment};
-use proto::record::trail::TrailPiece;
-use proto::record::trip::PastTrip;
+use proto::record::notifications::Contacts;
+use proto::record::payments::{Books, PastAdjustment};
+use proto::record::people::party::Party;
+use proto::record::pricing::surge::Market;
+use proto::record::rides::driver::DriverAvailability;
+use proto::record::rides::trail::TrailPiece;
+use proto::record::rides::trip::PastTrip;
 use proto::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
+use proto::rpc::{DriverAdjustments, DriverTrips, GetMarkets, RiderBookings};
 use proto::{BookingId, DriverId, PaymentId, RiderId, Slot, TripId, WallMs, ZoneId, codec};
 use serde::de::DeserializeOwned;
 
@@ -49,7 +49,7 @@ fn malformed(error: impl std::fmt::Display) -> Refusal {
 }
 
 /// Decodes a piece of a trail from the archive.
-pub(super) fn piece((key, piece): ledger::Pair) -> Result<(WallMs, TrailPiece), Refusal> {
+pub(crate) fn piece((key, piece): ledger::Pair) -> Result<(WallMs, TrailPiece), Refusal> {
     let Ok(Key::TripTrail(_, at)) = Key::from_bytes(&key) else {
         return Err(malformed("not a piece of a trail"));
     };
@@ -57,7 +57,7 @@ pub(super) fn piece((key, piece): ledger::Pair) -> Result<(WallMs, TrailPiece), 
 }
 
 /// A driver's availability, as this node's replica has it.
-pub(super) enum LocalAvailability {
+pub(crate) enum LocalAvailability {
     /// This node leads the partition.
     Authoritative(DriverAvailability),
     /// This node does not lead, so the value may be stale.
@@ -69,7 +69,7 @@ pub(super) enum LocalAvailability {
 impl Runtime {
     /// Proposes a command to the partition of its subject. Once it is durable, returns the record
     /// that it has changed.
-    pub(super) async fn propose<T: TryFrom<Entity, Error = Refusal>>(
+    pub(crate) async fn propose<T: TryFrom<Entity, Error = Refusal>>(
         &self,
         idempotency: Option<Idempotency>,
         command: Command,
@@ -78,7 +78,7 @@ impl Runtime {
     }
 
     /// Does the same for any outcome, and also returns the time that was stamped into the command.
-    pub(super) async fn commit(
+    pub(crate) async fn commit(
         &self,
         idempotency: Option<Idempotency>,
         command: Command,
@@ -88,7 +88,7 @@ impl Runtime {
         let proposal = Proposal { idempotency, command };
         let bytes = codec::encode(&proposal);
         let committed = partitions.ledger().propose(group, bytes).await.map_err(refusal)?;
-        if notice::may_follow(&proposal.command) {
+        if notifications::may_follow(&proposal.command) {
             self.world().notices.committed(group, committed.index);
             if self.world().faults.make(Fault::NoticesTwice) {
                 self.world().notices.committed(group, committed.index);
@@ -134,7 +134,7 @@ impl Runtime {
 
     /// Returns the first answer to a rider's idempotency key. The state machine would return the
     /// same if it still had the booking.
-    pub(super) async fn answered_before(
+    pub(crate) async fn answered_before(
         &self,
         rider: RiderId,
         asked: Idempotency,
@@ -152,7 +152,7 @@ impl Runtime {
     }
 
     /// Returns a page of a partition's live records.
-    pub(super) async fn list(&self, query: &ListQuery) -> Result<ListPage, Refusal> {
+    pub(crate) async fn list(&self, query: &ListQuery) -> Result<ListPage, Refusal> {
         let partitions = &self.world().partitions;
         let group = partitions.group(query.slot);
         let live = partitions.ledger().live(group).await.map_err(refusal)?;
@@ -162,7 +162,7 @@ impl Runtime {
     }
 
     /// Returns a rider's bookings, newest first.
-    pub(super) async fn bookings_of(&self, ask: RiderBookings) -> Result<Vec<Booking>, Refusal> {
+    pub(crate) async fn bookings_of(&self, ask: RiderBookings) -> Result<Vec<Booking>, Refusal> {
         let RiderBookings { rider, before, max } = ask;
         self.rider(rider).await?;
         let before = before.map(|before| Key::RiderBooking(rider, before).to_bytes());
@@ -177,7 +177,7 @@ impl Runtime {
     }
 
     /// Returns the trips that a driver has ended, newest first.
-    pub(super) async fn trips_of(&self, ask: DriverTrips) -> Result<Vec<PastTrip>, Refusal> {
+    pub(crate) async fn trips_of(&self, ask: DriverTrips) -> Result<Vec<PastTrip>, Refusal> {
         let DriverTrips { driver, before, max } = ask;
         self.driver(driver).await?;
         let before = before.map(|(at, trip)| Key::DriverTrip(driver, at, trip).to_bytes());
@@ -186,7 +186,7 @@ impl Runtime {
     }
 
     /// Returns the adjustments of a driver's balance, newest first.
-    pub(super) async fn adjustments_of(
+    pub(crate) async fn adjustments_of(
         &self,
         ask: DriverAdjustments,
     ) -> Result<Vec<PastAdjustment>, Refusal> {
@@ -198,7 +198,7 @@ impl Runtime {
     }
 
     /// Returns surge tables of a city, newest first.
-    pub(super) async fn markets(&self, ask: GetMarkets) -> Result<Vec<Market>, Refusal> {
+    pub(crate) async fn markets(&self, ask: GetMarkets) -> Result<Vec<Market>, Refusal> {
         let GetMarkets { city, before, max } = ask;
         let before = before.map(|minute| Key::Market(city, minute).to_bytes());
         let page = self.archived(city.slot(), Key::of_city(city), before, max.min(TABLES_MAX));
@@ -206,7 +206,7 @@ impl Runtime {
         tables.map(|(_, table)| codec::decode(&table).map_err(malformed)).collect()
     }
 
-    pub(super) async fn archived(
+    pub(crate) async fn archived(
         &self,
         slot: Slot,
         prefix: Vec<u8>,
@@ -220,7 +220,7 @@ impl Runtime {
     }
 
     /// Proposes a command for a payment. A payment that is settled by now is returned as it is.
-    pub(super) async fn propose_payment(
+    pub(crate) async fn propose_payment(
         &self,
         payment: PaymentId,
         idempotency: Option<Idempotency>,
@@ -233,14 +233,14 @@ impl Runtime {
     }
 
     /// Returns the accounts of a partition.
-    pub(super) async fn books(&self, slot: Slot) -> Result<Books, Refusal> {
+    pub(crate) async fn books(&self, slot: Slot) -> Result<Books, Refusal> {
         let partitions = &self.world().partitions;
         let live = partitions.ledger().live(partitions.group(slot)).await.map_err(refusal)?;
         let first = Key::of_books();
         let mut all = Books::default();
         let own = live.starting_at(first.clone()).take_while(|(key, _)| key.starts_with(&first));
         for (_, value) in own {
-            books::merge(&mut all, &codec::decode(value).map_err(malformed)?);
+            accounts::merge(&mut all, &codec::decode(value).map_err(malformed)?);
         }
         Ok(all)
     }
@@ -252,7 +252,7 @@ impl Runtime {
     /// Returns a record as this node's replica has applied it, without a quorum. The record may be
     /// older than what was acknowledged, but never older than an event that the caller has read
     /// here before.
-    pub(super) fn applied<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
+    pub(crate) fn applied<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
         let partitions = &self.world().partitions;
         let group = partitions.group(key.slot());
         let bytes = partitions.ledger().read_stale(group, &key.to_bytes()).ok()??;
@@ -260,7 +260,7 @@ impl Runtime {
     }
 
     /// Returns true if this node's replica has an answer to a rider's idempotency key.
-    pub(super) fn has_answered(&self, rider: RiderId, asked: Idempotency) -> bool {
+    pub(crate) fn has_answered(&self, rider: RiderId, asked: Idempotency) -> bool {
         self.applied::<Answer>(Key::RiderAnswer(rider, asked.key)).is_some()
     }
 
@@ -271,14 +271,14 @@ impl Runtime {
         bytes.map(|bytes| codec::decode(&bytes).map_err(malformed)).transpose()
     }
 
-    pub(super) async fn driver(&self, id: DriverId) -> Result<Driver, Refusal> {
+    pub(crate) async fn driver(&self, id: DriverId) -> Result<Driver, Refusal> {
         self.read(Key::Driver(id), Code::DriverNotFound).await
     }
 
     /// Returns a driver's availability, as this node's replica has applied it, or `None` if it has
     /// no replica. The value may be older than what was acknowledged, even if this node has not yet
     /// received that it lost the lead. Receivers compare its version.
-    pub(super) fn standing(&self, id: DriverId) -> Option<LocalAvailability> {
+    pub(crate) fn standing(&self, id: DriverId) -> Option<LocalAvailability> {
         let partitions = &self.world().partitions;
         let key = Key::Driver(id);
         let group = partitions.group(id.slot());
@@ -293,34 +293,34 @@ impl Runtime {
         Some(LocalAvailability::Authoritative(self.stands(&driver)))
     }
 
-    pub(super) async fn rider(&self, id: RiderId) -> Result<Rider, Refusal> {
+    pub(crate) async fn rider(&self, id: RiderId) -> Result<Rider, Refusal> {
         self.read(Key::Rider(id), Code::RiderNotFound).await
     }
 
-    pub(super) async fn booking(&self, id: BookingId) -> Result<Booking, Refusal> {
+    pub(crate) async fn booking(&self, id: BookingId) -> Result<Booking, Refusal> {
         self.read(Key::Booking(id), Code::BookingNotFound).await
     }
 
-    pub(super) async fn trip(&self, id: TripId) -> Result<Trip, Refusal> {
+    pub(crate) async fn trip(&self, id: TripId) -> Result<Trip, Refusal> {
         self.read(Key::Trip(id), Code::TripNotFound).await
     }
 
-    pub(super) async fn payment(&self, id: PaymentId) -> Result<Payment, Refusal> {
+    pub(crate) async fn payment(&self, id: PaymentId) -> Result<Payment, Refusal> {
         self.read(Key::Payment(id), Code::PaymentNotFound).await
     }
 
     /// Returns the refunds of a payment, if there are any.
-    pub(super) async fn refunds(&self, payment: PaymentId) -> Result<Option<Refunds>, Refusal> {
+    pub(crate) async fn refunds(&self, payment: PaymentId) -> Result<Option<Refunds>, Refusal> {
         self.find(Key::Refunds(payment)).await
     }
 
     /// Returns how a party is reached. A party without a record has no contacts.
-    pub(super) async fn contacts(&self, party: Party) -> Result<Contacts, Refusal> {
+    pub(crate) async fn contacts(&self, party: Party) -> Result<Contacts, Refusal> {
         Ok(self.find(Key::Contacts(party)).await?.unwrap_or_default())
     }
 
     /// Returns the queue of a zone. A queue without a record is empty.
-    pub(super) async fn queue(&self, zone: ZoneId) -> Result<Queue, Refusal> {
+    pub(crate) async fn queue(&self, zone: ZoneId) -> Result<Queue, Refusal> {
         Ok(self.find(Key::Queue(zone)).await?.unwrap_or(Queue::empty(zone)))
     }
 }

@@ -4,24 +4,24 @@
 //! Scale", ACM Queue 2015, adaptive LIFO.
 
 use ledger::BoxFuture;
-use std::collections::VecDeque;
 use parking_lot::Mutex;
+use std::collections::VecDeque;
 
 /// A queued request: the future that serves it.
 type Job = BoxFuture<'static, ()>;
 
 /// The queued requests. [`super::IN_FLIGHT_MAX`] limits their number.
 #[derive(Default)]
-pub(super) struct Turns(Mutex<VecDeque<Job>>);
+pub(crate) struct Turns(Mutex<VecDeque<Job>>);
 
 impl Turns {
     /// Adds a request. The caller must also start a task that serves the [`next`](Self::next) one.
-    pub(super) fn add(&self, job: Job) {
+    pub(crate) fn add(&self, job: Job) {
         self.0.lock().push_back(job);
     }
 
     /// Returns the request to serve next.
-    pub(super) fn next(&self, newest_first: bool) -> Option<Job> {
+    pub(crate) fn next(&self, newest_first: bool) -> Option<Job> {
         let mut waiting = self.0.lock();
         if newest_first { waiting.pop_back() } else { waiting.pop_front() }
     }

@@ -4,7 +4,7 @@ use crate::World;
 use actors::backup::{Known, OnPhone, Step, decide, driver_copy, ride_copy};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, Version};
 use proto::record::command::{Command, Entity};
-use proto::record::trip::{Ended, Transition};
+use proto::record::rides::trip::{Ended, Transition};
 use proto::record::{Commitment, Driver, Key, Offer};
 use proto::{OfferId, TripId, codec};
 use samples::{dee, release};
@@ -144,7 +144,7 @@ impl World {
         let trip = region.trip(id).unwrap();
         let key = BackupKey::of(&trip);
         let backup = if trip.state.is_over() {
-            let earned = actors::trip::earned(&trip);
+            let earned = actors::rides::trip::earned(&trip);
             Backup::Over(Ended { trip: id, state: trip.state, earned })
         } else {
             let driver = driver_copy(region.read(Key::Driver(trip.driver)).unwrap());

@@ -3,8 +3,8 @@
 
 use crate::region::Region;
 use actors::backup::{Which, join};
-use actors::fault::Faults;
-use actors::trip::{self, Mover, Stamp};
+use actors::rides::trip::{self, Mover, Stamp};
+use actors::seeded_bugs::Faults;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proto::record::backup::Version;

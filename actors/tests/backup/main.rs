@@ -16,15 +16,15 @@ mod join;
 mod region;
 
 use actors::backup::{driver_copy, ride_copy};
-use actors::fault::Faults;
+use actors::seeded_bugs::Faults;
 use exchange::Phone;
 use proto::record::backup::{Backup, RideCopy};
-use proto::record::booking::BookingState;
 use proto::record::command::{Command, OfferFate, Outcome, TripStep};
-use proto::record::fare::{Bill, Measure};
-use proto::record::payment::{Method, Payment, PaymentState, Unpaid};
-use proto::record::trail::TrailPoint;
-use proto::record::trip::{Ended, Ending, Trip};
+use proto::record::payments::{Method, Payment, PaymentState, Unpaid};
+use proto::record::pricing::fare::{Bill, Measure};
+use proto::record::rides::booking::BookingState;
+use proto::record::rides::trail::TrailPoint;
+use proto::record::rides::trip::{Ended, Ending, Trip};
 use proto::record::{Actor, Booking, Key, Rider, TripState};
 use proto::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, WallMs, codec};
 use rand::rngs::ChaCha8Rng;
@@ -278,7 +278,7 @@ impl World {
         let due = self.regions[place].trips().filter(|trip| trip.release_due);
         for trip in due.cloned().collect::<Vec<Trip>>() {
             let Trip { id, state, offer, driver, .. } = trip;
-            let earned = actors::trip::earned(&trip);
+            let earned = actors::rides::trip::earned(&trip);
             let ended = Some(Ended { trip: id, state, earned });
             let _free = self.commit(place, samples::release(driver, offer, ended))?;
             if self.one_in(4) {

@@ -1,8 +1,8 @@
 //! One region: a machine that plays all partitions, its archive, and the laws of its records.
 
 use actors::backup::Known;
-use actors::fault::Faults;
 use actors::machine::{Machine, system};
+use actors::seeded_bugs::Faults;
 use proto::machine::{Level, StateMachine};
 use proto::record::backup::Version;
 use proto::record::command::{Command, Entity, Outcome};

@@ -1,14 +1,14 @@
 //! Scripts for the dispatch core. Each line is a time and an event, and the output is the effects.
 
 use super::names::{driver, offer, offer_id, shorten};
-use actors::dispatch::{Dispatch, Effect, Event, Findings, Prospect, Start, Step};
 use actors::geo;
+use actors::matching::dispatch::{Dispatch, Effect, Event, Findings, Prospect, Start, Step};
 use actors::policy::Policy;
 use proto::record::Offer;
-use proto::record::ask::{ClaimAnswer, HoldAnswer, OfferNews};
-use proto::record::cell::{Candidate, Crowd};
-use proto::record::driver::DriverStatus;
-use proto::record::explain::Searched;
+use proto::record::matching::explain::Searched;
+use proto::record::positions::cell::{Candidate, Crowd};
+use proto::record::rides::driver::DriverStatus;
+use proto::rpc::{ClaimAnswer, HoldAnswer, OfferNews};
 use proto::{DriverId, MonoMs, WallMs};
 use std::collections::{BTreeSet, VecDeque};
 

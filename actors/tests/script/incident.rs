@@ -2,14 +2,14 @@
 //! a node must do now. The members take over in the order n1, n2, n3. The settings name the centre
 //! `city`, and the support tiers `night` and `eve`. The caller has the emergency contact `42`.
 
-use actors::incident::escalation::{Ages, Recipients, due, is_mine};
-use actors::incident::{State, add, state, taps, tasks};
-use proto::record::contact::{EmergencyContact, Private};
-use proto::record::incident::{
+use actors::sos::incident::escalation::{Ages, Recipients, due, is_mine};
+use actors::sos::incident::{State, add, state, taps, tasks};
+use proto::record::notifications::{EmergencyContact, Private};
+use proto::record::people::party::Phone;
+use proto::record::sos::incident::{
     Action, Caller, Delivery, DeliveryOutcome, Entry, EntryKey, EntryKind, Fix, Incident, PHONE,
     Raised, Turn,
 };
-use proto::record::party::Phone;
 use proto::{IncidentId, NodeId, Point, WallMs};
 
 /// The source of the entries of nodes.

@@ -3,22 +3,22 @@
 
 use super::names::{self, booking, driver, offer, offer_id, rider, shorten, trip};
 use super::stored::Stored;
-use actors::booking::attempts::age_ms;
 use actors::machine::Machine;
+use actors::rides::booking::attempts::age_ms;
 use proto::machine::{Applied, Level, StateMachine};
-use proto::record::booking::Terms;
 use proto::record::command::{
     CodeRule, Command, Entity, Idempotency, OfferFate, Outcome, Proposal, RiderChanges, TripStep,
 };
-use proto::record::contact::{ContactsChange, Device, DeviceKind, Private};
-use proto::record::event::Event;
-use proto::record::fare::Bill;
-use proto::record::market::{Market, MarketRow};
-use proto::record::party::Party;
-use proto::record::rider::OwedRating;
-use proto::record::safety::Sign;
-use proto::record::trail::{Meter, TrailPiece, TrailPoint};
-use proto::record::trip::{Ended, Ending};
+use proto::record::events::event::Event;
+use proto::record::notifications::{ContactsChange, Device, DeviceKind, Private};
+use proto::record::people::party::Party;
+use proto::record::pricing::fare::Bill;
+use proto::record::pricing::surge::{Market, MarketRow};
+use proto::record::rides::booking::Terms;
+use proto::record::rides::rider::OwedRating;
+use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
+use proto::record::rides::trip::{Ended, Ending};
+use proto::record::sos::safety::Sign;
 use proto::record::{
     Actor, Attempt, AttemptStatus, Ban, Booking, Commitment, Driver, Key, Offer, Phone, Rider,
     TripState,

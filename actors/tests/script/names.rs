@@ -1,8 +1,8 @@
 //! Short names for long ids: `r1`, `d2`, `b1`, `o3`, `t1`.
 
 use actors::policy::Policy;
-use proto::record::fare::Quote;
-use proto::record::trip::Ended;
+use proto::record::pricing::fare::Quote;
+use proto::record::rides::trip::Ended;
 use proto::record::{Offer, TripState};
 use proto::{BookingId, DriverId, OfferId, PaymentId, RiderId, TripId, WallMs};
 use samples::{SLOT, point};

@@ -2,12 +2,12 @@
 
 use super::names::shorten;
 use super::payment::Stage;
-use actors::notice::{Draft, Records, Source, notices, sources};
+use actors::notifications::{Draft, Records, Source, notices, sources};
 use proto::codec;
 use proto::machine::Applied;
 use proto::record::Key;
 use proto::record::command::Outcome;
-use proto::record::event::Event;
+use proto::record::events::event::Event;
 
 pub(crate) fn interpret(lines: &[&str]) -> Vec<Vec<String>> {
     let mut stage = Stage::default();

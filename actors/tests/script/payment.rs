@@ -4,16 +4,16 @@
 use super::machine::{apply, say};
 use super::names::{booking, driver, quote, rider, shorten, trip};
 use super::stored::Stored;
-use actors::books::merge;
 use actors::machine::Machine;
+use actors::payments::accounts::merge;
 use proto::machine::{Applied, Level, StateMachine};
-use proto::record::booking::Terms;
 use proto::record::command::{Command, Idempotency, Proposal, TripStep};
-use proto::record::payment::{
+use proto::record::payments::{
     Adjustment, AdjustmentKind, BalanceChange, Books, Card, Charge, Failure, Method, Payment,
     Refunds, Signature,
 };
-use proto::record::trip::Ended;
+use proto::record::rides::booking::Terms;
+use proto::record::rides::trip::Ended;
 use proto::record::{Driver, Key, Offer, Rider, Trip};
 use proto::{PaymentId, WallMs, codec};
 use std::collections::BTreeMap;
@@ -94,7 +94,7 @@ impl Stage {
             // The release of the driver, with what the trip has earned.
             ["pay-driver", offer, name] => {
                 let trip: Trip = self.read(Key::Trip(trip(name)));
-                let earned = actors::trip::earned(&trip);
+                let earned = actors::rides::trip::earned(&trip);
                 let ended = Some(Ended { trip: trip.id, state: trip.state, earned });
                 let Offer { id, driver, .. } = self.offers[*offer];
                 samples::release(driver, id, ended)
@@ -176,7 +176,7 @@ impl Stage {
 
     fn debts(&self, who: &str) -> String {
         let rider: Rider = self.read(Key::Rider(rider(who)));
-        let debt = |it: &proto::record::payment::Unpaid| {
+        let debt = |it: &proto::record::payments::Unpaid| {
             format!("{} {}", it.payment, if it.failed { "failed" } else { "processing" })
         };
         shorten(rider.unpaid.iter().map(debt).collect::<Vec<_>>().join(", "))

@@ -4,7 +4,7 @@
 
 use super::names::trip;
 use super::payment::Stage;
-use actors::safety::{Check, Due};
+use actors::sos::safety::{Check, Due};
 use proto::record::{Key, Trip};
 use proto::{MonoMs, Point, WallMs};
 

@@ -3,10 +3,10 @@
 
 use super::Replicated;
 use crate::contract::Term;
+use parking_lot::Mutex;
 use proto::{GroupId, MonoMs, NodeId, WallMs};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use parking_lot::Mutex;
 
 /// How many takeovers are remembered.
 const LAST_MAX: usize = 256;

@@ -2,9 +2,9 @@
 //! node.
 
 use super::Replicated;
+use parking_lot::Mutex;
 use proto::{GroupId, MonoMs, NodeId};
 use std::collections::{BTreeMap, VecDeque};
-use parking_lot::Mutex;
 
 /// A hand-over that takes longer has failed: the group kept its leader and changed it much later.
 const FAILED_MS: u64 = 10_000;

@@ -20,12 +20,12 @@ use crate::replicated::state::segment_files::{self, SegmentError, Segments};
 use crate::replicated::state::snapshot_files::{self, LoadedSnapshot, SnapshotIndex, Snapshots};
 use crate::store::{Pages, Store};
 use crate::task_monitor::TaskMonitor;
+use parking_lot::{Mutex, RwLock};
 use proto::GroupId;
 use proto::machine::StateMachine;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::Arc;
-use parking_lot::{Mutex, RwLock};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
@@ -265,9 +265,7 @@ impl Replicated {
     /// data is not removed.
     pub(super) async fn giving(&self, group: GroupId) -> Result<Arc<LocalReplica>, String> {
         loop {
-            if let Some(here) =
-                self.0.here.read().get(&group)
-            {
+            if let Some(here) = self.0.here.read().get(&group) {
                 here.given.fetch_add(1, Ordering::Relaxed);
                 return Ok(Arc::clone(here));
             }

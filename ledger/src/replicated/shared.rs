@@ -19,13 +19,13 @@ use crate::replicated::raft::replica::Replica;
 use crate::replicated::raft::state_machine_store::StoreDeps;
 use crate::store::DiskId;
 use crate::task_monitor::TaskMonitor;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use proto::machine::Level;
 use proto::units::{Clock, MonoMs};
 use proto::{GroupId, NodeId, WallMs, codec};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
 
@@ -197,8 +197,7 @@ impl Shared {
     /// Updates the cluster, split cells and versions of documents from this node's replica of group
     /// 0.
     pub(super) fn read_cluster(&self) {
-        let here =
-            self.here.read().get(&CLUSTER_GROUP).cloned();
+        let here = self.here.read().get(&CLUSTER_GROUP).cloned();
         let Some(here) = here else { return };
         let read = |key| here.replica.keeper().read(key).ok().flatten();
         // After a start the replica is as old as its snapshot. The cluster and the split cells are

@@ -2,10 +2,10 @@
 //! It can also be slow, hang, and fail.
 
 use super::{Batch, Pair, Store, StoreError, scan_from};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 
 /// How often a sync on a hanging disk checks again.

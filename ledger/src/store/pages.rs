@@ -2,12 +2,12 @@
 //! data. So no caller waits for its syncs, and a damaged index is deleted.
 
 use super::{Batch, Pair, StoreError};
+use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use parking_lot::{Mutex, RwLock};
 
 /// sled's page cache, in bytes. The default is 1 GiB; the rides of the last hours fit into this.
 const CACHE_BYTES: u64 = 32 << 20;

@@ -12,13 +12,13 @@ use crate::replicated::{
 };
 use crate::store::{DiskId, Pair, Store};
 use crate::{BoxFuture, Committed, Ledger, MemoryDisk, MemoryPages, Refused, Replicated};
+use parking_lot::Mutex;
 use proto::machine::{Level, StateMachine};
 use proto::units::{Clock, MonoMs};
 use proto::{GroupId, NodeId, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
-use parking_lot::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub(super) const GROUPS: u16 = 4;
@@ -213,7 +213,7 @@ impl Cluster {
         origin.save(&mut log).await.unwrap();
     }
 
-    /// Lets a blank disk on the machine of `node` find its place, as `node::discovery` does. The
+    /// Lets a blank disk on the machine of `node` find its place, as `node::peer::discovery` does. The
     /// seeds are the machines of the initial nodes, and all running nodes call it.
     pub(super) async fn admit(&mut self, node: NodeId, disk: DiskId) -> Result<NodeId, TooOld> {
         let address = |node: &NodeId| format!("{node}:7101").parse().unwrap();

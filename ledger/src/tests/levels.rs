@@ -1,7 +1,7 @@
 //! Rolling upgrades: builds with different feature levels share one log.
 
 use super::cluster::{Cluster, groups};
-use super::storm::{Dice, simulated};
+use super::random_faults::{Dice, simulated};
 use super::toy::Toy;
 use crate::Replicated;
 use crate::replicated::{CLUSTER_GROUP, Fault, Faults, LedgerFailure, OpenReplicatedError, TooOld};

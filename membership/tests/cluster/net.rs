@@ -3,6 +3,7 @@
 use membership::{
     BoxFuture, ClusterKey, Config, Datagrams, Member, Membership, Purpose, SplitTable, View,
 };
+use parking_lot::Mutex;
 use proto::units::Clock;
 use proto::{MonoMs, NodeId, WallMs};
 use rand::SeedableRng;
@@ -11,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 

@@ -1,5 +1,5 @@
 // Types of the API, for the type check of the page. `tests/clients/console` makes `hansom-api` from the
-// API's document. The types of the live map and of search stand here, and `proto/src/api/live.rs`
+// API's document. The types of the live map and of search stand here, and `api/src/admin/live.rs`
 // explains them.
 
 import type { components } from 'hansom-api';

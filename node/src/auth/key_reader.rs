@@ -4,7 +4,8 @@
 use super::Verifier;
 use super::key_schedule::KeySchedule;
 use super::key_set::{self, BadKeys, Key, Origin};
-use crate::outside;
+use connectors::http_client;
+use parking_lot::Mutex;
 use proto::{MonoMs, WallMs};
 use reqwest::{StatusCode, Url};
 use serde::{Deserialize, Serialize};
@@ -12,9 +13,8 @@ use serde_json::Value;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
-use parking_lot::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
@@ -180,19 +180,19 @@ async fn fetch(url: &Url) -> Result<Vec<Value>, BadKeys> {
     let bad = |why| BadKeys::Url { url: url.to_string(), why };
     let failed = |error: reqwest::Error| unread(url, &error);
     // Reads are rare, and a new client has the machine's current root certificates.
-    let client = outside::builder(url, READ_WITHIN).build().map_err(failed)?;
+    let client = http_client::builder(url, READ_WITHIN).build().map_err(failed)?;
     let response = client.get(url.clone()).send().await.map_err(failed)?;
     if response.status() != StatusCode::OK {
         return Err(bad(format!("the status is {}, not 200", response.status().as_u16())));
     }
-    let answer = outside::body(response, ANSWER_MAX).await.map_err(failed)?;
+    let answer = http_client::body(response, ANSWER_MAX).await.map_err(failed)?;
     let too_long = || bad(format!("the answer is longer than {ANSWER_MAX} bytes"));
     let answer = answer.ok_or_else(too_long)?;
     key_set::parse(&answer, url.as_str())
 }
 
 fn unread(url: &Url, error: &reqwest::Error) -> BadKeys {
-    BadKeys::Url { url: url.to_string(), why: outside::cause(error) }
+    BadKeys::Url { url: url.to_string(), why: http_client::cause(error) }
 }
 
 /// Reads the stored keys of this URL. Returns `None` if there are none.

@@ -1,6 +1,6 @@
 use super::*;
-use crate::clock::manual::ManualClock;
 use jsonwebtoken::{EncodingKey, Header};
+use samples::ManualClock;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 

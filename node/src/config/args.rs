@@ -2,12 +2,12 @@
 //! [`Config`].
 
 use super::{
-    Config, ConfigError, Limits, PolicyArgs, Secret, SecretFile, SplitsArgs, TracesArgs, WebOrigin,
-    name_among_nodes,
+    Config, ConfigError, Limits, PolicyArgs, SplitsArgs, TracesArgs, WebOrigin, name_among_nodes,
 };
 use crate::auth::{KeySources, TokenRules};
-use crate::log::LogFormat;
-use actors::fault::Faults;
+use crate::config::log::LogFormat;
+use actors::seeded_bugs::Faults;
+use connectors::secret::{Secret, SecretFile};
 use ipnet::IpNet;
 use ledger::replicated::Faults as LedgerFaults;
 use membership::{Address, ClusterKey, seal};
@@ -74,7 +74,7 @@ pub struct Args {
     pub cluster_key: Option<Secret>,
 
     /// File that contains the cluster key.
-    #[arg(long, env = "HANSOM_CLUSTER_KEY_FILE", value_name = "FILE", value_parser = super::secret_file, conflicts_with = "cluster_key")]
+    #[arg(long, env = "HANSOM_CLUSTER_KEY_FILE", value_name = "FILE", value_parser = connectors::secret::secret_file, conflicts_with = "cluster_key")]
     pub cluster_key_file: Option<SecretFile>,
 
     /// JWK set with the keys that sign clients' tokens: a file, the https URL of your issuer, or
@@ -326,7 +326,7 @@ impl Args {
         if self.zone.len() > membership::config::NAME_LEN_MAX {
             return Err(ConfigError::new("--zone must have at most 64 bytes"));
         }
-        crate::log::check(&self.log)
+        crate::config::log::check(&self.log)
             .map_err(|problem| ConfigError::new(format!("--log: {problem}")))?;
         self.check_access()?;
         let (splits, adaptive) = self.splits.clone().into_splits()?;

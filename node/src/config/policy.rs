@@ -2,7 +2,7 @@
 //! is not given keeps the default.
 
 use super::{ConfigError, tariff};
-use crate::policy::PolicyBody;
+use crate::config::policy_document::PolicyBody;
 use actors::policy::{ATTEMPTS, Policy, StartRule};
 use std::str::FromStr;
 

@@ -3,8 +3,8 @@
 use super::ConfigError;
 use actors::policy::rules::{Conditions, Rule};
 use proto::record::VehicleType;
-use proto::record::fare::Tariff;
-use proto::record::vehicle::VehicleTypes;
+use proto::record::people::vehicle::VehicleTypes;
+use proto::record::pricing::fare::Tariff;
 use serde_json::Map;
 
 /// The accepted names, for the error message.

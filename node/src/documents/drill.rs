@@ -3,9 +3,9 @@
 //! value without I/O.
 
 use crate::documents::regions::Round;
+use api::Drill;
 use proto::WallMs;
-use proto::api::Drill;
-use proto::record::ask::DrillCounts;
+use proto::rpc::DrillCounts;
 use serde::{Deserialize, Serialize};
 
 /// The name of the document.

@@ -1,12 +1,14 @@
 //! The kinds of documents. To add one, add a row to [`KINDS`], and a field to [`Current`] for its
 //! value.
 
+use crate::config::policy_document;
+use crate::config::policy_document::PolicyBody;
 use crate::documents::drill::{self, LastDrill};
 use crate::documents::regions::{RegionTable, wrong_region};
-use crate::language::Language;
-use crate::policy::{self, PolicyBody};
-use crate::texts::{self, Texts};
-use actors::city::{Cities, City};
+use crate::documents::texts::notifications;
+use crate::documents::texts::{self, Texts};
+use crate::input::language::Language;
+use actors::policy::city::{Cities, City};
 use actors::policy::flags::{Flag, Flags};
 use actors::policy::rulebook::Rulebook;
 use actors::policy::rules::Rule;
@@ -197,8 +199,8 @@ fn check_lists(rules: Option<&Value>) -> Result<(), String> {
 
 fn check_policy(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
     check_lists(body.get("rules")).map_err(bad)?;
-    let body = policy::check(&current.configured.base, body)?;
-    let PolicyBody { rules, .. } = policy::read(body.clone())?;
+    let body = policy_document::check(&current.configured.base, body)?;
+    let PolicyBody { rules, .. } = policy_document::read(body.clone())?;
     check_conditions(&rules, &current.flags.load())?;
     Ok(body)
 }
@@ -225,7 +227,7 @@ fn check_city(_: &Current, id: &str, body: Value) -> Result<Value, Refusal> {
         let detail = format!("city.{id} must end with a number from 1 to {}", u16::MAX);
         return Err(Refusal::new(Code::DocumentNotFound, detail));
     };
-    let about: City = policy::read(body.clone())?;
+    let about: City = policy_document::read(body.clone())?;
     Cities::default().set(CityId(city), about).map_err(bad)?;
     Ok(body)
 }
@@ -238,7 +240,7 @@ fn take_city(current: &Current, id: &str, body: Value) -> Result<(), serde_json:
 }
 
 fn check_flags(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    let flags: BTreeMap<String, Flag> = policy::read(body.clone())?;
+    let flags: BTreeMap<String, Flag> = policy_document::read(body.clone())?;
     let flags = Flags::new(flags).map_err(bad)?;
     for (key, flag) in body.as_object().into_iter().flatten() {
         check_lists(flag.get("rules")).map_err(|problem| bad(format!("{key}: {problem}")))?;
@@ -261,7 +263,7 @@ fn check_texts(_: &Current, id: &str, body: Value) -> Result<Value, Refusal> {
         return Err(Refusal::new(Code::DocumentNotFound, detail));
     }
     let table = texts::check(body.clone()).map_err(bad)?;
-    texts::notices::check(&table).map_err(bad)?;
+    notifications::check(&table).map_err(bad)?;
     Ok(body)
 }
 
@@ -273,7 +275,7 @@ fn take_texts(current: &Current, id: &str, body: Value) -> Result<(), serde_json
 }
 
 fn check_regions(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    let table: RegionTable = policy::read(body.clone())?;
+    let table: RegionTable = policy_document::read(body.clone())?;
     table.check(current.region).map_err(bad)?;
     Ok(body)
 }
@@ -284,7 +286,7 @@ fn take_regions(current: &Current, _: &str, body: Value) -> Result<(), serde_jso
 }
 
 fn check_drill(_: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    let _valid: LastDrill = policy::read(body.clone())?;
+    let _valid: LastDrill = policy_document::read(body.clone())?;
     Ok(body)
 }
 

@@ -6,7 +6,7 @@
 //! region wins. So the last move wins, also if its region was down during the ones before. A new
 //! order in the file moves no city.
 
-use proto::api::{Drill, RegionPlace, Regions, RegionsFile, ServedCity};
+use api::{Drill, RegionPlace, Regions, RegionsFile, ServedCity};
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::{RegionId, WallMs};

@@ -37,7 +37,7 @@ const SHOWN: [&str; 7] = [
 
 /// Answers preflight requests, and adds the headers to all other answers, also to errors. Pages of
 /// other origins get no permission, and [`super::foreign`] refuses their requests.
-pub(super) fn layer(origins: &[WebOrigin]) -> CorsLayer {
+pub(crate) fn layer(origins: &[WebOrigin]) -> CorsLayer {
     let origins = origins.iter().filter_map(|it| HeaderValue::from_str(it.as_str()).ok());
     CorsLayer::new()
         .allow_origin(AllowOrigin::list(origins))
@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn apps_may_send_each_header_of_the_document() {
-        let document = serde_json::to_value(crate::http::document()).unwrap();
+        let document = serde_json::to_value(crate::startup::routes::document()).unwrap();
         let paths = document["paths"].as_object().unwrap().values();
         let operations = paths.flat_map(|path| path.as_object().unwrap().values());
         let parameters = operations.filter_map(|it| it["parameters"].as_array()).flatten();

@@ -1,14 +1,14 @@
 //! Answers that clients keep. An `ETag` names the version of an answer, and a client that has this
 //! version gets 304 without a body.
 
-use super::answer::Reply;
+use super::response::Reply;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
 use proto::slot::frozen_hash;
 use serde::Serialize;
 
 /// Returns the value as JSON, or 304 if the client has it.
-pub(super) fn show<V: Serialize>(headers: &HeaderMap, value: &V) -> Reply {
+pub(crate) fn show<V: Serialize>(headers: &HeaderMap, value: &V) -> Reply {
     // Every type of the API can be written as JSON.
     let body = serde_json::to_vec(value).unwrap_or_default();
     let tag = format!("\"{:016x}\"", frozen_hash(&body));

@@ -1,10 +1,10 @@
 //! Extractors for handlers: the caller, the idempotency key, the trace id, the id in the path, the
 //! query and the body.
 
-use super::App;
 use super::identity::Asker;
-pub(super) use super::identity::Trace;
+pub(crate) use super::identity::Trace;
 use super::problem::Problem;
+use crate::App;
 use crate::auth::Identity;
 use actors::runtime::deps::Context;
 use axum::body::Bytes;
@@ -15,7 +15,7 @@ use futures_util::StreamExt;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
 use proto::record::command::{DRIVERS, Idempotency};
-use proto::record::party::Party;
+use proto::record::people::party::Party;
 use proto::slot::frozen_hash;
 use proto::{DriverId, RiderId};
 use serde::de::DeserializeOwned;
@@ -25,7 +25,7 @@ use std::str::FromStr;
 /// How long a handler waits for the owner, in milliseconds. This is long for a reply from memory
 /// and one disk sync. It is also short enough for clients on the wrong side of a network partition:
 /// they get an error within a second and a half, and can try several nodes within five.
-pub(super) const ASK_WITHIN_MS: u32 = 1_000;
+pub(crate) const ASK_WITHIN_MS: u32 = 1_000;
 /// The longest idempotency key, in bytes.
 const KEY_MAX: usize = 255;
 /// How many bytes beyond the size limit are read, only to be able to send the error. The connection
@@ -34,7 +34,7 @@ const DISCARDED_MAX: usize = 16 << 20;
 
 /// The caller, the party and the key of a request.
 #[derive(Debug)]
-pub(super) struct RequestContext {
+pub(crate) struct RequestContext {
     trace: u128,
     method: Method,
     path: String,
@@ -46,7 +46,7 @@ pub(super) struct RequestContext {
 
 impl RequestContext {
     /// Returns the context with which this request is sent to owners.
-    pub(super) fn context(&self) -> Context {
+    pub(crate) fn context(&self) -> Context {
         let subject = match (self.driver, self.rider) {
             (Some(driver), _) => Subject::Driver(driver),
             (None, Some(rider)) => Subject::Rider(rider),
@@ -55,13 +55,13 @@ impl RequestContext {
         Context { trace: self.trace, subject, deadline_ms: ASK_WITHIN_MS }
     }
     /// Returns the identity of the caller.
-    pub(super) const fn identity(&self) -> Identity {
+    pub(crate) const fn identity(&self) -> Identity {
         self.asker.identity
     }
     /// Returns the identity with whose permissions records of rides and people are read and
     /// changed. A caller who acts for a rider or driver forwards a request of their phone, and may
     /// do only what that party may.
-    pub(super) const fn acts_as(&self) -> Identity {
+    pub(crate) const fn acts_as(&self) -> Identity {
         match (self.driver, self.rider) {
             (Some(driver), _) => Identity::Driver(driver),
             (None, Some(rider)) => Identity::Rider(rider),
@@ -69,27 +69,27 @@ impl RequestContext {
         }
     }
     /// Returns the caller, with the token.
-    pub(super) fn asker(&self) -> Asker {
+    pub(crate) fn asker(&self) -> Asker {
         self.asker.clone()
     }
     /// Returns the name of the operator, for the history of what they change.
-    pub(super) fn author(&self) -> &str {
+    pub(crate) fn author(&self) -> &str {
         self.asker.operator.as_deref().unwrap_or("operator")
     }
     /// Returns the driver for whom the request is made. Fails if there is none.
-    pub(super) fn driver(&self) -> Result<DriverId, Problem> {
+    pub(crate) fn driver(&self) -> Result<DriverId, Problem> {
         self.driver.ok_or_else(|| Problem::bad("header X-Driver-ID", "is missing"))
     }
     /// Returns the rider for whom the request is made. Fails if there is none.
-    pub(super) fn rider(&self) -> Result<RiderId, Problem> {
+    pub(crate) fn rider(&self) -> Result<RiderId, Problem> {
         self.rider.ok_or_else(|| Problem::bad("header X-User-ID", "is missing"))
     }
     /// Returns the rider, unless the request also names a driver.
-    pub(super) fn only_rider(&self) -> Option<RiderId> {
+    pub(crate) fn only_rider(&self) -> Option<RiderId> {
         self.rider.filter(|_| self.driver.is_none())
     }
     /// Returns the driver for whom the request is made, or else the rider.
-    pub(super) fn party(&self) -> Result<Party, Problem> {
+    pub(crate) fn party(&self) -> Result<Party, Problem> {
         match (self.driver, self.rider) {
             (Some(driver), _) => Ok(Party::Driver(driver)),
             (None, Some(rider)) => Ok(Party::Rider(rider)),
@@ -98,7 +98,7 @@ impl RequestContext {
     }
     /// Returns the client's idempotency key with a digest of the request. Riders, drivers and other
     /// callers have separate keys: they may use the same key for the same record.
-    pub(super) fn idempotency<T>(&self, sent: &JsonBody<T>) -> Option<Idempotency> {
+    pub(crate) fn idempotency<T>(&self, sent: &JsonBody<T>) -> Option<Idempotency> {
         let key = match (self.driver, self.rider) {
             (Some(driver), _) => {
                 frozen_hash(&[driver.to_raw(), self.key?].map(u64::to_be_bytes).concat()) | DRIVERS
@@ -195,7 +195,7 @@ impl FromRequestParts<App> for RequestContext {
 
 /// The id in the path.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Id<T>(pub(super) T);
+pub(crate) struct Id<T>(pub(crate) T);
 
 impl<T: FromStr> FromRequestParts<App> for Id<T>
 where
@@ -212,7 +212,7 @@ where
 
 /// The parameters of the query.
 #[derive(Debug)]
-pub(super) struct QueryParams<T>(pub(super) T);
+pub(crate) struct QueryParams<T>(pub(crate) T);
 
 impl<T: DeserializeOwned> FromRequestParts<App> for QueryParams<T> {
     type Rejection = Problem;
@@ -222,7 +222,7 @@ impl<T: DeserializeOwned> FromRequestParts<App> for QueryParams<T> {
 }
 
 /// Reads the parameters of a query.
-pub(super) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
+pub(crate) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
     Query::try_from_uri(uri).map(|Query(value)| value).map_err(|error| {
         let text = error.body_text();
         Problem::bad("query", text.trim_start_matches("Failed to deserialize query string: "))
@@ -231,16 +231,16 @@ pub(super) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
 
 /// The JSON body; an empty body counts as `{}`.
 #[derive(Debug)]
-pub(super) struct JsonBody<T> {
+pub(crate) struct JsonBody<T> {
     /// The parsed value.
-    pub(super) value: T,
+    pub(crate) value: T,
     bytes: Bytes,
 }
 
 impl<T> JsonBody<T> {
     /// Leaves a member out when the request is compared with an earlier one of the same key.
     /// Otherwise the comparison would tell a caller who tries values which one is right.
-    pub(super) fn conceal(&mut self, member: &str) {
+    pub(crate) fn conceal(&mut self, member: &str) {
         if let Ok(Value::Object(mut members)) = serde_json::from_slice(&self.bytes) {
             members.remove(member);
             self.bytes = Value::Object(members).to_string().into();
@@ -259,7 +259,7 @@ impl<T: DeserializeOwned> FromRequest<App> for JsonBody<T> {
 
 /// Reads the body, up to the size limit. Some of a larger body is read and discarded, because a
 /// client whose connection is closed while it writes never sees the error.
-pub(super) async fn read_body(request: Request, app: &App) -> Result<Bytes, Problem> {
+pub(crate) async fn read_body(request: Request, app: &App) -> Result<Bytes, Problem> {
     let headers = request.headers();
     if !has_only(headers, header::CONTENT_ENCODING, "identity")
         || !has_only(headers, header::TRANSFER_ENCODING, "chunked")
@@ -297,7 +297,7 @@ fn has_only(headers: &HeaderMap, name: HeaderName, coding: &str) -> bool {
 }
 
 /// Reads JSON. The error names the field and what is wrong with it.
-pub(super) fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T, Problem> {
+pub(crate) fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T, Problem> {
     serde_json::from_slice(text).map_err(|error| {
         // UTF-16 has zero bytes, which no JSON has.
         if text.contains(&0) || std::str::from_utf8(text).is_err() {
@@ -318,7 +318,7 @@ pub(super) fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T, Problem> {
 
 /// One item, or a list of them.
 #[derive(Debug)]
-pub(super) struct OneOrMany<T>(pub(super) Vec<T>);
+pub(crate) struct OneOrMany<T>(pub(crate) Vec<T>);
 
 impl<T: DeserializeOwned> FromRequest<App> for OneOrMany<T> {
     type Rejection = Problem;

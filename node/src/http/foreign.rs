@@ -5,8 +5,8 @@
 //! page could control a node on the same machine. A page whose own host name points to 127.0.0.1
 //! would pass it (DNS rebinding). So a node that trusts the identity headers also checks `Host`.
 
-use super::App;
 use super::problem::Problem;
+use crate::App;
 use crate::config::WebOrigin;
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
@@ -32,7 +32,7 @@ fn is_of_proxy(name: &HeaderName) -> bool {
 }
 
 /// Refuses such requests with `FORBIDDEN`.
-pub(super) async fn refuse(State(app): State<App>, request: Request, next: Next) -> Response {
+pub(crate) async fn refuse(State(app): State<App>, request: Request, next: Next) -> Response {
     match check(&request, &app.web_origins, app.local_only) {
         Ok(()) => next.run(request).await,
         Err(why) => Problem::from(Refusal::new(Code::Forbidden, why)).into_response(),
@@ -41,7 +41,7 @@ pub(super) async fn refuse(State(app): State<App>, request: Request, next: Next)
 
 /// Checks a request. `permitted` are the origins of web apps on other hosts. `local_only` is true
 /// if the node trusts the identity headers. The error is the reason why it must be refused.
-pub(super) fn check(
+pub(crate) fn check(
     request: &Request,
     permitted: &[WebOrigin],
     local_only: bool,

@@ -1,14 +1,14 @@
 //! Middleware around every request: trace id, limits on requests in progress, timeout, error bodies
 //! and metrics.
 
-use super::App;
 use super::identity::Asker;
 use super::problem::{Problem, title};
+use crate::App;
 use crate::auth::Identity;
 use crate::http::extractors::{Trace, read_body};
 use crate::http::problem::trace_text;
 use crate::http::traced::RequestTrace;
-use crate::metrics::{HttpLabels, PathLabels};
+use crate::telemetry::metrics::{HttpLabels, PathLabels};
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
@@ -38,7 +38,7 @@ const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 struct Template(MatchedPath);
 
 /// Does the work that is common to all requests.
-pub(super) async fn around(State(app): State<App>, mut request: Request, next: Next) -> Response {
+pub(crate) async fn around(State(app): State<App>, mut request: Request, next: Next) -> Response {
     let started = app.clock.mono();
     let method = method_label(request.method());
     let traced = RequestTrace::begin(&app, request.headers());
@@ -93,11 +93,11 @@ fn log(app: &App, trace: u128, (method, route): (&str, &str), code: &str, status
 }
 
 /// The names of the query parameters of each endpoint, by method and route.
-pub(super) struct KnownQueries(BTreeMap<(String, String), Vec<String>>);
+pub(crate) struct KnownQueries(BTreeMap<(String, String), Vec<String>>);
 
 impl KnownQueries {
     /// Reads them from the API document.
-    pub(super) fn of(api: &OpenApi) -> Self {
+    pub(crate) fn of(api: &OpenApi) -> Self {
         let mut known = BTreeMap::new();
         for (route, item) in &api.paths.paths {
             let methods = [
@@ -143,7 +143,7 @@ impl KnownQueries {
 
 /// Refuses unknown query parameters, as unknown fields of bodies are. A filter that is ignored
 /// would return the wrong records without a word.
-pub(super) async fn known_query(
+pub(crate) async fn known_query(
     State(known): State<Arc<KnownQueries>>,
     request: Request,
     next: Next,
@@ -156,7 +156,7 @@ pub(super) async fn known_query(
 
 /// Reads the body, and then takes a permit for a request in progress. So a slow upload does not
 /// block other clients. Each rider and driver may have only a few requests in progress.
-pub(super) async fn admitted(State(app): State<App>, request: Request, next: Next) -> Response {
+pub(crate) async fn admitted(State(app): State<App>, request: Request, next: Next) -> Response {
     let asker = request.extensions().get::<Asker>().cloned();
     let _own = match asker.map(|asker| app.rates.enter(asker.identity)).transpose() {
         Ok(own) => own,
@@ -175,7 +175,7 @@ pub(super) async fn admitted(State(app): State<App>, request: Request, next: Nex
 }
 
 /// Adds the route template to the response. It runs inside the router, where the template is known.
-pub(super) async fn named(request: Request, next: Next) -> Response {
+pub(crate) async fn named(request: Request, next: Next) -> Response {
     let path = request.extensions().get::<MatchedPath>().cloned();
     let mut response = next.run(request).await;
     if let Some(path) = path {
@@ -186,7 +186,7 @@ pub(super) async fn named(request: Request, next: Next) -> Response {
 
 /// Refuses requests until this node has seen enough of its cluster. A node that is cut off later
 /// still serves.
-pub(super) async fn serves(State(app): State<App>, request: Request, next: Next) -> Response {
+pub(crate) async fn serves(State(app): State<App>, request: Request, next: Next) -> Response {
     match app.facts.serves() {
         Ok(()) => next.run(request).await,
         Err(why) => refuse(Code::NotReady, &why),
@@ -195,7 +195,7 @@ pub(super) async fn serves(State(app): State<App>, request: Request, next: Next)
 
 /// Adds the headers with the node that the client reached, and with the trace id. Proxies must not
 /// hold back events.
-pub(super) fn mark_answered(response: &mut Response, node: proto::NodeId, trace: u128) {
+pub(crate) fn mark_answered(response: &mut Response, node: proto::NodeId, trace: u128) {
     let kind = response.headers().get(header::CONTENT_TYPE);
     if kind.is_some_and(|kind| kind == "text/event-stream") {
         response.headers_mut().insert(BUFFERING, HeaderValue::from_static("no"));
@@ -208,7 +208,7 @@ pub(super) fn mark_answered(response: &mut Response, node: proto::NodeId, trace:
 }
 
 /// Adds the headers with the serving node and the number of forwards.
-pub(super) fn mark_served(response: &mut Response, by: proto::NodeId, hops: u8) {
+pub(crate) fn mark_served(response: &mut Response, by: proto::NodeId, hops: u8) {
     if let Ok(by) = HeaderValue::try_from(by.to_string()) {
         response.headers_mut().insert(SERVED_BY, by);
     }

@@ -1,10 +1,10 @@
 //! Authentication, and the permissions of each role.
 
-use super::App;
 use super::problem::{Problem, trace_text};
 use super::{jobs, subprotocol};
+use crate::App;
 use crate::auth::{BadToken, Held, Identity, Job, KeyMark};
-use crate::connections::Place;
+use crate::net::connections::Place;
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::{Extensions, HeaderMap, Method, header};
 use axum::middleware::Next;
@@ -19,7 +19,7 @@ const NOT_AUDITED: [&str; 3] = ["/v1/quotes", "/v1/drivers/{id}/location", "/v1/
 
 /// The trace id of a request. The guard sets it.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Trace(pub(super) u128);
+pub(crate) struct Trace(pub(crate) u128);
 
 /// The identity of a caller, and the token that proves it. `token` is `None` on a node without
 /// keys.
@@ -27,13 +27,13 @@ pub(super) struct Trace(pub(super) u128);
 pub(crate) struct Asker {
     pub(crate) identity: Identity,
     /// The subject of the token of staff or of a gateway.
-    pub(super) operator: Option<Arc<str>>,
+    pub(crate) operator: Option<Arc<str>>,
     token: Option<(WallMs, KeyMark)>,
 }
 
 impl Asker {
     /// The caller on a node without keys, which trusts the identity headers.
-    pub(super) const BELIEVED: Self =
+    pub(crate) const BELIEVED: Self =
         Self { identity: Identity::Believed, operator: None, token: None };
 
     /// Checks whether the token is still valid. Long connections call this every few seconds.
@@ -51,7 +51,7 @@ impl Asker {
 }
 
 /// Authenticates the caller before any other work on the request.
-pub(super) async fn identified(
+pub(crate) async fn identified(
     State(app): State<App>,
     mut request: Request,
     next: Next,
@@ -100,18 +100,18 @@ fn is_audited(identity: Identity, request: &Request, route: &str) -> bool {
 }
 
 /// Notes that the connection of a request has shown a valid token, so that no stranger replaces it.
-pub(super) fn prove(request: &Extensions, identity: Identity) {
+pub(crate) fn prove(request: &Extensions, identity: Identity) {
     if let Some(place) = request.get::<Arc<Place>>() {
         place.prove(identity.party());
     }
 }
 
-pub(super) async fn identify(app: &App, headers: &HeaderMap) -> Result<Asker, Problem> {
+pub(crate) async fn identify(app: &App, headers: &HeaderMap) -> Result<Asker, Problem> {
     asker(app, bearer(headers)).await
 }
 
 /// Returns the token in the headers.
-pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
+pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
     let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
@@ -185,13 +185,13 @@ impl Identity {
     }
 
     /// Checks whether the caller may read the metrics.
-    pub(super) fn scrapes(self) -> Result<(), Problem> {
+    pub(crate) fn scrapes(self) -> Result<(), Problem> {
         let may = matches!(self, Self::Believed | Self::Operator | Self::Gateway | Self::Service);
         permit(may, "only a service, a gateway or an operator may read the metrics")
     }
 
     /// Checks whether the caller may credit and debit drivers, and record payouts.
-    pub(super) fn settles(self) -> Result<(), Problem> {
+    pub(crate) fn settles(self) -> Result<(), Problem> {
         let may = matches!(self, Self::Believed | Self::Operator | Self::Staff(Job::Accountant));
         permit(
             may,
@@ -200,14 +200,14 @@ impl Identity {
     }
 
     /// Checks whether the caller may read the events of all parties.
-    pub(super) fn consumes(self) -> Result<(), Problem> {
+    pub(crate) fn consumes(self) -> Result<(), Problem> {
         let may = matches!(self, Self::Believed | Self::Operator | Self::Service);
         permit(may, "only a service or an operator may read events")
     }
 
     /// Returns the rider of a request. It is the subject of the token, or the rider in the header
     /// if the caller acts for others.
-    pub(super) fn rider(self, named: Option<RiderId>) -> Result<Option<RiderId>, Problem> {
+    pub(crate) fn rider(self, named: Option<RiderId>) -> Result<Option<RiderId>, Problem> {
         match (self, named) {
             (Self::Rider(own), None) => Ok(Some(own)),
             (Self::Rider(own), Some(named)) if own == named => Ok(Some(own)),
@@ -223,7 +223,7 @@ impl Identity {
     }
 
     /// Returns the driver of a request, in the same way.
-    pub(super) fn driver(self, named: Option<DriverId>) -> Result<Option<DriverId>, Problem> {
+    pub(crate) fn driver(self, named: Option<DriverId>) -> Result<Option<DriverId>, Problem> {
         match (self, named) {
             (Self::Driver(own), None) => Ok(Some(own)),
             (Self::Driver(own), Some(named)) if own == named => Ok(Some(own)),
@@ -239,7 +239,7 @@ impl Identity {
     }
 
     /// Checks whether the caller may see or change this rider's record.
-    pub(super) fn owns_rider(self, rider: RiderId) -> Result<(), Problem> {
+    pub(crate) fn owns_rider(self, rider: RiderId) -> Result<(), Problem> {
         let may = self == Self::Rider(rider) || self.acts_for_others();
         permit(may, "the record is another party's")
     }
@@ -251,7 +251,7 @@ impl Identity {
     }
 
     /// Checks whether the caller may see data of this rider and these drivers.
-    pub(super) fn concerns(
+    pub(crate) fn concerns(
         self,
         rider: RiderId,
         mut drivers: impl Iterator<Item = DriverId>,
@@ -269,13 +269,13 @@ impl Identity {
     }
 
     /// Checks whether the caller may get prices: drivers book no rides.
-    pub(super) fn books(self) -> Result<(), Problem> {
+    pub(crate) fn books(self) -> Result<(), Problem> {
         let may = matches!(self, Self::Rider(_)) || self.acts_for_others();
         permit(may, "only gateways and operators act for riders")
     }
 
     /// Checks whether the caller may confirm that a driver's identity was verified.
-    pub(super) fn vouches(self) -> Result<(), Problem> {
+    pub(crate) fn vouches(self) -> Result<(), Problem> {
         permit(self.acts_for_others(), "only a gateway or an operator may set kyc_verified")
     }
 
@@ -287,13 +287,13 @@ impl Identity {
     }
 
     /// Checks whether the caller may see what is for drivers: queue zones and hotspots.
-    pub(super) fn drives(self) -> Result<(), Problem> {
+    pub(crate) fn drives(self) -> Result<(), Problem> {
         let may = matches!(self, Self::Driver(_)) || self.acts_for_others();
         permit(may, "only drivers and operators may see what is for drivers")
     }
 
     /// Checks whether the caller is an operator, or staff whose job needs this endpoint.
-    pub(super) fn operates(self) -> Result<(), Problem> {
+    pub(crate) fn operates(self) -> Result<(), Problem> {
         let may = matches!(self, Self::Believed | Self::Operator | Self::Staff(_));
         permit(may, "only an operator may do this")
     }

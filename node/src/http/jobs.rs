@@ -80,7 +80,7 @@ const TABLE: &[(&str, &str, u8)] = &[
 ];
 
 /// Returns true if a job needs an endpoint. `route` is its template, as in the table.
-pub(super) fn needs(job: Job, method: &Method, route: &str) -> bool {
+pub(crate) fn needs(job: Job, method: &Method, route: &str) -> bool {
     let bit = match job {
         Job::Dispatcher => D,
         Job::Support => S,
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn each_row_is_an_endpoint() {
-        let document = include_str!("../../../proto/fixtures/openapi.json");
+        let document = include_str!("../../../api/fixtures/openapi.json");
         let document: serde_json::Value = serde_json::from_str(document).unwrap();
         let is_missing = |(verb, path, _): &&(&str, &str, u8)| {
             document["paths"][path][verb.to_lowercase()].is_null()

@@ -2,11 +2,11 @@
 //! [`Problem`]. The guard around every request writes the body, so that each error carries the
 //! trace id.
 
-use super::App;
+use crate::App;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use proto::code::Refusal;
-use proto::{Code, NodeId, RegionId, api};
+use proto::{Code, NodeId, RegionId};
 
 /// An error that will be sent to a client.
 #[derive(Debug, Clone)]
@@ -124,14 +124,14 @@ pub const fn status(code: Code) -> StatusCode {
 impl Problem {
     /// Raises the retry delay to at least `ms` milliseconds. Problems without a retry delay stay as
     /// they are.
-    pub(super) fn not_before(&mut self, ms: u32) {
+    pub(crate) fn not_before(&mut self, ms: u32) {
         if let Some(after_ms) = &mut self.refusal.retry_after_ms {
             *after_ms = ms.max(*after_ms);
         }
     }
 
     /// Returns the body. Its title is the meaning of the code unless there is a translation.
-    pub(super) fn body(&self, trace: u128, title: Option<String>) -> api::Problem {
+    pub(crate) fn body(&self, trace: u128, title: Option<String>) -> api::Problem {
         let Refusal { code, detail, owner, region, retry_after_ms } = &self.refusal;
         let meaning = code.meaning().trim();
         api::Problem {
@@ -150,7 +150,7 @@ impl Problem {
     }
 
     /// Writes the response that replaces `empty`, with its body and headers.
-    pub(super) fn write(&self, empty: &Response, trace: u128, title: Option<String>) -> Response {
+    pub(crate) fn write(&self, empty: &Response, trace: u128, title: Option<String>) -> Response {
         let Refusal { code, retry_after_ms, .. } = &self.refusal;
         let status = status(*code);
         let mut response = (status, axum::Json(self.body(trace, title))).into_response();
@@ -186,14 +186,14 @@ impl IntoResponse for Problem {
 
 /// Returns the meaning of a code in a language that the caller accepts, from the text
 /// `problem.CODE`. `None` if there is no such text.
-pub(super) fn title(app: &App, accepted: Option<&HeaderValue>, code: Code) -> Option<String> {
+pub(crate) fn title(app: &App, accepted: Option<&HeaderValue>, code: Code) -> Option<String> {
     let accepted = accepted?.to_str().ok()?;
     let texts = app.documents.current().texts();
     texts.accepted(accepted, &format!("problem.{code}")).map(str::to_owned)
 }
 
 /// Writes a trace id as headers and logs show it.
-pub(in crate::http) fn trace_text(trace: u128) -> String {
+pub(crate) fn trace_text(trace: u128) -> String {
     format!("{trace:032x}")
 }
 

@@ -2,11 +2,12 @@
 
 use super::problem::Problem;
 use crate::auth::Identity;
-use crate::limiter::Limiter;
+use connectors::limiter::Limiter;
 use governor::Quota;
+use parking_lot::Mutex;
 use proto::DriverId;
 use proto::code::{Code, Refusal};
-use proto::record::party::Party;
+use proto::record::people::party::Party;
 use proto::slot::frozen_hash;
 use proto::units::Clock;
 use std::collections::BTreeMap;
@@ -14,7 +15,6 @@ use std::collections::btree_map::Entry;
 use std::fmt;
 use std::num::NonZeroU32;
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 /// The highest number of positions in one message from a driver.
 pub(crate) const PINGS_MAX: u32 = 100;
@@ -52,7 +52,7 @@ pub struct Rates {
 }
 
 /// A request of a rider or driver in progress. Dropping it ends the count.
-pub(super) struct UnderWay {
+pub(crate) struct UnderWay {
     subject: Party,
     of: Arc<Mutex<BTreeMap<Party, u32>>>,
 }
@@ -100,7 +100,7 @@ impl Rates {
 
     /// Counts a request until the returned value is dropped. Refuses it if the subject has too many
     /// requests in progress.
-    pub(super) fn enter(&self, identity: Identity) -> Result<Option<UnderWay>, Refusal> {
+    pub(crate) fn enter(&self, identity: Identity) -> Result<Option<UnderWay>, Refusal> {
         let Some(subject) = identity.party() else { return Ok(None) };
         let mut all = self.under_way.lock();
         let count = all.entry(subject).or_default();
@@ -119,13 +119,13 @@ impl Rates {
     }
 
     /// Returns true if another failed request may get a line in the log now.
-    pub(super) fn may_log_failure(&self) -> bool {
+    pub(crate) fn may_log_failure(&self) -> bool {
         self.failures.admit_one(&(), "").is_ok()
     }
 
     /// Counts a request that calls the payment service, against the rider for whom it is made. A
     /// node without keys, for development, has no such limit.
-    pub(super) fn admit_provider_call(
+    pub(crate) fn admit_provider_call(
         &self,
         caller: Identity,
         acts_as: Identity,
@@ -149,7 +149,7 @@ impl Rates {
 
     /// Counts one request of a driver's phone to back up its trips. It counts for the driver also
     /// if a gateway sends it, or a caller without a token.
-    pub(super) fn admit_backup(&self, driver: DriverId) -> Result<(), Refusal> {
+    pub(crate) fn admit_backup(&self, driver: DriverId) -> Result<(), Refusal> {
         let detail =
             "too many backup requests of this driver; nothing was changed; try again later";
         let backups = &self.backups;
@@ -170,8 +170,8 @@ fn spread(delay_ms: u32, driver: DriverId) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::manual::ManualClock;
     use proto::RiderId;
+    use samples::ManualClock;
     use std::sync::atomic::Ordering;
 
     /// Returns the limits with six backups a minute.

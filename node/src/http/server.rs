@@ -1,8 +1,9 @@
 //! Client connections: how many there may be, and their timeouts.
 
-use crate::connections::{Connections, Place, Replaced};
-use crate::net::{self, BoxStream};
+use crate::net;
+use crate::net::connections::{Connections, Place, Replaced};
 use axum::Router;
+use connectors::stream::BoxStream;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};

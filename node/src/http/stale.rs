@@ -3,8 +3,8 @@
 //! as the replica's lag: milliseconds, or longer if the node was cut off and has not detected it
 //! yet.
 
-use super::App;
-use super::answer::{Reply, show};
+use super::response::{Reply, show};
+use crate::App;
 use crate::http::extractors::RequestContext;
 use crate::router::Served;
 use axum::http::{HeaderName, HeaderValue, StatusCode};
@@ -12,7 +12,7 @@ use ledger::Ledger as _;
 use proto::code::Refusal;
 use proto::codec;
 use proto::record::Key;
-use proto::record::ask::Ask;
+use proto::rpc::Ask;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
@@ -22,7 +22,7 @@ const STALE: HeaderName = HeaderName::from_static("x-hansom-stale");
 /// How recent a reply must be.
 #[derive(Debug, Clone, Copy, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct Freshness {
+pub(crate) struct Freshness {
     /// Accept a reply that may be old. It comes from the node that gets the request, and has the
     /// header `X-Hansom-Stale`.
     #[serde(default)]
@@ -32,7 +32,7 @@ pub(super) struct Freshness {
 /// Returns the record under a key, if the caller may see it. With `stale_ok`, it comes from the
 /// local replica, otherwise from its owner. If the local replica does not have the record, it may
 /// be too new, so the request goes to the owner too.
-pub(super) async fn read<A: Ask, V: Serialize>(
+pub(crate) async fn read<A: Ask, V: Serialize>(
     app: &App,
     call: &RequestContext,
     freshness: Freshness,
@@ -45,7 +45,7 @@ pub(super) async fn read<A: Ask, V: Serialize>(
 }
 
 /// Reads that record. The flag is true if it may be old.
-pub(super) async fn find<A: Ask>(
+pub(crate) async fn find<A: Ask>(
     app: &App,
     call: &RequestContext,
     freshness: Freshness,
@@ -62,7 +62,7 @@ pub(super) async fn find<A: Ask>(
 }
 
 /// Returns the reply, with the header if it may be old.
-pub(super) fn tell<T, V: Serialize>(
+pub(crate) fn tell<T, V: Serialize>(
     served: Served<T>,
     old: bool,
     view: impl FnOnce(T) -> V,
@@ -75,7 +75,7 @@ pub(super) fn tell<T, V: Serialize>(
 }
 
 /// Reads a record from the local replica. `None` if there is no replica or no record.
-pub(super) fn at_hand<T: DeserializeOwned>(app: &App, key: Key) -> Option<T> {
+pub(crate) fn at_hand<T: DeserializeOwned>(app: &App, key: Key) -> Option<T> {
     let group = app.router.partitions()?.group(key.slot());
     let bytes = app.facts.ledger.read_stale(group, &key.to_bytes()).ok()??;
     codec::decode(&bytes).ok()

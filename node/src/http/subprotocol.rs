@@ -6,13 +6,13 @@ use axum::http::header::SEC_WEBSOCKET_PROTOCOL;
 use axum::http::{HeaderMap, HeaderValue};
 
 /// The subprotocol that the node answers.
-pub(super) const NAME: &str = "hansom";
+pub(crate) const NAME: &str = "hansom";
 /// The beginning of the subprotocol that contains the token.
 const WITH_TOKEN: &str = "hansom.token.";
 
 /// Removes the token from the offered subprotocols and returns it. Nothing that shows the headers
 /// later can then show the token.
-pub(super) fn take_token(headers: &mut HeaderMap) -> Option<String> {
+pub(crate) fn take_token(headers: &mut HeaderMap) -> Option<String> {
     let lists = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter();
     let names = lists.filter_map(|list| list.to_str().ok()).flat_map(|list| list.split(','));
     let names: Vec<String> = names.map(|name| name.trim().to_owned()).collect();

@@ -3,9 +3,9 @@
 //! A client names its trace in `X-Trace-Id`, or in `traceparent` as tracing libraries do (W3C Trace
 //! Context). Dispatches have traces of their own, see `stages`.
 
-use super::App;
-use crate::traces::otlp::{KeyValue, SERVER, Status};
-use crate::traces::span;
+use crate::App;
+use crate::telemetry::traces::otlp::{KeyValue, SERVER, Status};
+use crate::telemetry::traces::span;
 use axum::http::HeaderMap;
 use axum::response::Response;
 
@@ -16,8 +16,8 @@ const UNTRACED: [&str; 5] =
 
 /// The trace of a request in progress.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct RequestTrace {
-    pub(super) id: u128,
+pub(crate) struct RequestTrace {
+    pub(crate) id: u128,
     /// The client's span, which contains the request.
     parent: Option<u64>,
     began_us: u64,
@@ -25,14 +25,14 @@ pub(super) struct RequestTrace {
 
 impl RequestTrace {
     /// Begins the span of a request. If the headers have no valid id, its trace gets a random one.
-    pub(super) fn begin(app: &App, headers: &HeaderMap) -> Self {
+    pub(crate) fn begin(app: &App, headers: &HeaderMap) -> Self {
         let random = || (u128::from(app.mint.random()) << 64) | u128::from(app.mint.random());
         let (id, parent) = named(headers).unwrap_or_else(|| (random(), None));
         Self { id, parent, began_us: app.clock.wall_us() }
     }
 
     /// Sends the span to the collector, if there is one and the trace is sampled.
-    pub(super) fn end(self, app: &App, (method, path): (&str, &str), response: &Response) {
+    pub(crate) fn end(self, app: &App, (method, path): (&str, &str), response: &Response) {
         let Self { id, parent, began_us } = self;
         let sampled = app.traces.as_ref().filter(|traces| traces.samples(id));
         let Some(traces) = sampled.filter(|_| !UNTRACED.contains(&path)) else { return };

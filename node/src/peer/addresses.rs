@@ -5,11 +5,11 @@
 
 use super::pool::Pool;
 use membership::View;
+use parking_lot::Mutex;
 use proto::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// The most nodes that are remembered, about 50 bytes each. A replaced node gets a new id, so this
@@ -65,5 +65,4 @@ impl Addresses {
             known.insert(node, at);
         }
     }
-
 }

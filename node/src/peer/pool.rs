@@ -15,15 +15,15 @@ use crate::net::Net;
 use crate::peer::handshake::Identity;
 use crate::random::SeededRandom;
 use link::{Connector, Link, keep, unreachable};
+use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::envelope::{Envelope, Reply, Subject, decode_answer};
-use proto::record::ask::Ask;
+use proto::rpc::Ask;
 use proto::units::Clock;
 use proto::{NodeId, codec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
-use parking_lot::Mutex;
 use std::time::Duration;
 
 /// A broken link without calls for this long is removed.
@@ -115,9 +115,11 @@ impl Pool {
     /// Dials the broken links of a node now, because it has just started or is live again. Callers
     /// wait for that dial.
     pub fn wake(&self, node: NodeId) {
-        self.links.lock().iter().filter(|(address, _)| address.node == node).for_each(|(_, link)| {
-            link.wake();
-        });
+        self.links.lock().iter().filter(|(address, _)| address.node == node).for_each(
+            |(_, link)| {
+                link.wake();
+            },
+        );
     }
 
     /// Removes all peers and cuts all connections.
@@ -163,5 +165,4 @@ impl Pool {
         }
         unasked
     }
-
 }

@@ -3,8 +3,9 @@
 
 use super::encryption::Private;
 use super::handshake::{self, HelloError, Identity};
-use crate::net::{BoxStream, Net};
+use crate::net::Net;
 use crate::random::SeededRandom;
+use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
 use ledger::replicated::bootstrap::{ClusterId, MemberRecord, SeedStatus};
 use ledger::replicated::{ChangeRejected, Join};

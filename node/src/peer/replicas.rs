@@ -3,13 +3,13 @@
 
 use super::addresses::Addresses;
 use super::pool::{Lane, Pool};
-use crate::metrics::{FrameLabels, Metrics, outcome};
+use crate::telemetry::metrics::{FrameLabels, Metrics, outcome};
 use bytes::Bytes;
 use ledger::{BoxFuture, FRAME_MAX, Peers, Unreachable};
 use proto::NodeId;
 use proto::code::{Code, Refusal};
 use proto::envelope::PAYLOAD_MAX;
-use proto::record::ask::Consensus;
+use proto::rpc::Consensus;
 use std::sync::Arc;
 
 /// How long a vote, heartbeat or entry waits for its answer, in milliseconds. The ledger's own

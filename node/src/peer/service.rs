@@ -4,12 +4,13 @@
 use super::pool::IN_FLIGHT_MAX;
 use super::probe::{self, ServeProbes};
 use super::{codec, handshake};
-use crate::connections::{Connections, HANDSHAKES_MAX, Place, Replaced};
-use crate::net::{BoxStream, Listener};
+use crate::net::Listener;
+use crate::net::connections::{Connections, HANDSHAKES_MAX, Place, Replaced};
 use crate::peer::calls::Peer;
 use crate::peer::encryption::Private;
 use crate::peer::handshake::{HandshakeRefusal, HelloError, Identity};
 use crate::random::SeededRandom;
+use connectors::stream::BoxStream;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use proto::NodeId;

@@ -19,8 +19,8 @@ use actors::runtime::deps::{RandomSource as _, Vault as _};
 use futures_util::future::join_all;
 use ledger::Ledger as _;
 use proto::code::Refusal;
-use proto::record::ask::{DrillCounts, GetDrill, SettleTrip};
 use proto::record::{CityId, Commitment, Driver, Key};
+use proto::rpc::{DrillCounts, GetDrill, SettleTrip};
 use proto::{DriverId, RegionId, TripId, WallMs, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -402,7 +402,7 @@ fn batches(trips: Vec<NamedTrip>) -> Vec<Vec<NamedTrip>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::api::{RegionPlace, RegionsFile};
+    use api::{RegionPlace, RegionsFile};
     use proto::record::backup::BackupKey;
 
     fn table(regions: u16) -> RegionTable {

@@ -1,12 +1,12 @@
 //! Requests to the nodes of other regions.
 
-use crate::metrics::Metrics;
-use crate::metrics::regions::{REGIONS_PATH, TRIPS_PATH};
-use crate::outside;
 use crate::random::SeededRandom;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::metrics::regions::{REGIONS_PATH, TRIPS_PATH};
 use actors::runtime::deps::RandomSource as _;
+use api::{RegionPlace, Regions};
+use connectors::http_client;
 use proto::RegionId;
-use proto::api::{RegionPlace, Regions};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -66,7 +66,7 @@ impl Neighbours {
         if let Some(client) = self.client.get() {
             return Ok(client.clone());
         }
-        let client = outside::builder(url, TRIPS_WITHIN).build();
+        let client = http_client::builder(url, TRIPS_WITHIN).build();
         let client = client.map_err(|error| Unanswered::Silent(error.to_string()))?;
         Ok(self.client.get_or_init(|| client).clone())
     }
@@ -139,12 +139,12 @@ impl Neighbours {
 }
 
 async fn answered(sent: reqwest::Result<Response>) -> Result<Vec<u8>, Unanswered> {
-    let silent = |error: reqwest::Error| Unanswered::Silent(outside::cause(&error));
+    let silent = |error: reqwest::Error| Unanswered::Silent(http_client::cause(&error));
     let answer = sent.map_err(silent)?;
     if !answer.status().is_success() {
         return Err(Unanswered::Refused(answer.status()));
     }
-    let body = outside::body(answer, ANSWER_MAX).await.map_err(silent)?;
+    let body = http_client::body(answer, ANSWER_MAX).await.map_err(silent)?;
     body.ok_or_else(|| Unanswered::Malformed(format!("longer than {ANSWER_MAX} bytes")))
 }
 

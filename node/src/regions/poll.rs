@@ -3,9 +3,9 @@
 use super::neighbours::Unanswered;
 use super::{AUTHOR, RegionService};
 use crate::documents::regions::RegionTable;
+use api::Regions;
 use futures_util::future::join_all;
 use proto::RegionId;
-use proto::api::Regions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

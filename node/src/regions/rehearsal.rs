@@ -3,16 +3,16 @@
 
 use super::RegionService;
 use super::sealed::{Fate, Message as _, NamedTrip, TripsAnswer, TripsRequest};
-use crate::metrics::regions::TRIPS_PATH;
+use crate::telemetry::metrics::regions::TRIPS_PATH;
+use actors::rides::trip::earned;
 use actors::runtime::deps::{Context, Vault as _};
-use actors::trip::earned;
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::Trip;
-use proto::record::ask::{GetTrip, Submit};
 use proto::record::backup::Backup;
 use proto::record::command::Command;
-use proto::record::trip::Ended;
+use proto::record::rides::trip::Ended;
+use proto::rpc::{GetTrip, Submit};
 
 /// The most trips in a request.
 pub(super) const TRIPS_MAX: usize = 64;

@@ -3,7 +3,7 @@
 
 use crate::backup::SealKeys;
 use proto::record::backup::BackupKey;
-use proto::record::trip::Ended;
+use proto::record::rides::trip::Ended;
 use proto::{Code, DriverId, RegionId, TripId, WallMs, codec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -8,11 +8,11 @@ use super::phones::SentCopies;
 use crate::router::Service;
 use actors::runtime::deps::{Context, Vault as _};
 use futures_util::future::BoxFuture;
+use proto::TripId;
 use proto::code::{Code, Refusal};
-use proto::record::ask::{Ask, BackUp, ExchangeCopies, GetDriver, GetTrip, RegionRequest};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, KEYS_MAX};
 use proto::record::{CityId, Commitment};
-use proto::TripId;
+use proto::rpc::{Ask, BackUp, ExchangeCopies, GetDriver, GetTrip, RegionRequest};
 use std::sync::Arc;
 
 /// Serves the requests that depend on other regions.
@@ -21,11 +21,19 @@ pub(crate) struct RegionServer {
 }
 
 impl Service<RegionRequest> for RegionServer {
-    fn serve(&self, request: RegionRequest, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+    fn serve(
+        &self,
+        request: RegionRequest,
+        context: Context,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
         Box::pin(async move {
             match request {
-                RegionRequest::BackUp(ask) => ask.responder().encode(self.back_up(ask, context).await),
-                RegionRequest::GetDrill(ask) => ask.responder().encode(Ok(self.service.counts(ask.began_at))),
+                RegionRequest::BackUp(ask) => {
+                    ask.responder().encode(self.back_up(ask, context).await)
+                }
+                RegionRequest::GetDrill(ask) => {
+                    ask.responder().encode(Ok(self.service.counts(ask.began_at)))
+                }
             }
         })
     }

@@ -30,4 +30,3 @@ impl<S: ?Sized> fmt::Debug for Attached<S> {
         f.debug_tuple("Attached").field(&self.0.read().is_some()).finish()
     }
 }
-

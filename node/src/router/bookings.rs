@@ -2,13 +2,13 @@
 //! it, for a moment. Otherwise each refusal would load two nodes, and wait for both of them.
 
 use super::{NodeRouter, Owner, Served};
-use actors::overload::SAVED_MS;
+use actors::load_shedding::SAVED_MS;
 use actors::runtime::deps::Context;
 use proto::code::{Code, RETRY_AFTER_MS, Refusal};
 use proto::envelope::Route;
-use proto::record::ask::CreateBooking;
 use proto::record::command::Idempotency;
 use proto::record::{Booking, Key};
+use proto::rpc::CreateBooking;
 use proto::{MonoMs, NodeId, RiderId};
 use std::collections::BTreeMap;
 
@@ -92,13 +92,12 @@ impl NodeRouter {
         partitions.replicas(slot).contains(&self.me)
             && matches!(partitions.ledger().read_stale(partitions.group(slot), &key), Ok(None))
     }
-
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use actors::overload::{Overload, Work};
+    use actors::load_shedding::{Overload, Work};
 
     const ONE: NodeId = NodeId(1);
     const TWO: NodeId = NodeId(2);

@@ -5,9 +5,9 @@
 use super::attached::Attached;
 use bytes::Bytes;
 use ledger::{FRAME_MAX, Receive};
-use proto::code::{Code, Refusal};
-use proto::record::ask::{Ask, Consensus};
 use proto::NodeId;
+use proto::code::{Code, Refusal};
+use proto::rpc::{Ask, Consensus};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 

@@ -1,5 +1,5 @@
 //! The services of this node, and the one place that hands a request to its service. The table in
-//! [`proto::record::ask`] says which service that is.
+//! [`proto::rpc`] says which service that is.
 
 use super::attached::Attached;
 use super::frames::Frames;
@@ -8,9 +8,7 @@ use actors::runtime::{NearbyQuery, NearbyResult, Runtime};
 use futures_util::future::BoxFuture;
 use proto::NodeId;
 use proto::code::Refusal;
-use proto::record::ask::{
-    ActorRequest, EventRequest, LedgerRequest, RegionRequest, Request, SosRequest,
-};
+use proto::rpc::{ActorRequest, EventRequest, LedgerRequest, RegionRequest, Request, SosRequest};
 
 /// A part of the node that serves the requests `R`. A returned future may be dropped at any await,
 /// when the caller has disconnected. Work that must not be interrupted continues without it.
@@ -26,7 +24,11 @@ pub trait Actors: Service<ActorRequest> {
 }
 
 impl Service<ActorRequest> for Runtime {
-    fn serve(&self, request: ActorRequest, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+    fn serve(
+        &self,
+        request: ActorRequest,
+        context: Context,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
         Box::pin(Self::serve(self, request, context))
     }
 }
@@ -68,7 +70,11 @@ impl Services {
         self.sos.detach();
     }
 
-    pub(super) async fn serve(&self, request: Request, context: Context) -> Result<Vec<u8>, Refusal> {
+    pub(super) async fn serve(
+        &self,
+        request: Request,
+        context: Context,
+    ) -> Result<Vec<u8>, Refusal> {
         match request {
             Request::Ledger(LedgerRequest::Consensus(frame)) => self.ledger.take(frame).await,
             Request::Actors(request) => self.actors.get()?.serve(request, context).await,

@@ -4,12 +4,12 @@
 use super::table::Known;
 use super::{Origin, Sender, Sos, SosCaller, records};
 use actors::runtime::deps::{Alarm, Alarms};
-use actors::safety::Sign;
+use actors::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::{Code, Refusal};
-use proto::record::contact::Private;
-use proto::record::incident::{Caller, Entry, EntryKey, EntryKind, Fix, PHONE, Raised};
-use proto::record::party::Party;
+use proto::record::notifications::Private;
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{Caller, Entry, EntryKey, EntryKind, Fix, PHONE, Raised};
 use proto::slot::frozen_hash;
 use proto::{IncidentId, TripId};
 

@@ -2,16 +2,16 @@
 //! decides what is due. Each message has a task of its own, so that none waits for another.
 
 use super::Sos;
-use super::centre::ANSWER_WITHIN;
 use super::settings::Reach;
 use super::table::{Known, Table};
-use crate::channel::{Channel, Delivered, Failed, Notice, Recipient, Service};
-use actors::fault::Fault;
-use actors::incident::contacts::InformedContacts;
-use actors::incident::escalation::{Due, due, is_mine, order};
-use actors::incident::{self, State, is_anonymous, lacks_records, state};
+use actors::seeded_bugs::Fault;
+use actors::sos::incident::contacts::InformedContacts;
+use actors::sos::incident::escalation::{Due, due, is_mine, order};
+use actors::sos::incident::{self, State, is_anonymous, lacks_records, state};
+use connectors::notifications::{Channel, Delivered, Failed, Notice, Recipient, Service};
+use connectors::sos::ANSWER_WITHIN;
 use proto::record::Phone;
-use proto::record::incident::{
+use proto::record::sos::incident::{
     Action, DETAIL_MAX, Delivery, DeliveryOutcome, EntryKind, Incident, Turn, cut,
 };
 use proto::{IncidentId, MonoMs, WallMs};
@@ -41,16 +41,16 @@ fn job(id: IncidentId, due: &Due) -> Job {
 
 /// The state of such a message.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Attempt {
+pub(crate) struct Attempt {
     failures: usize,
     /// When it is tried next. `None` while a try is under way.
     next_at: Option<MonoMs>,
 }
 
-pub(super) type Attempts = BTreeMap<Job, Attempt>;
+pub(crate) type Attempts = BTreeMap<Job, Attempt>;
 
 /// Does what is due until the service ends.
-pub(super) async fn run(sos: Weak<Sos>) {
+pub(crate) async fn run(sos: Weak<Sos>) {
     loop {
         let Some(sos) = sos.upgrade() else { return };
         look(&sos);
@@ -95,8 +95,8 @@ fn look(sos: &Arc<Sos>) {
             }
         }
     }
-    sos.metrics.sos.open_incidents.set(crate::metrics::gauge(open.len()));
-    sos.metrics.sos.anonymous_incidents.set(crate::metrics::gauge(table.anonymous()));
+    sos.metrics.sos.open_incidents.set(crate::telemetry::metrics::gauge(open.len()));
+    sos.metrics.sos.anonymous_incidents.set(crate::telemetry::metrics::gauge(table.anonymous()));
     let mut attempts = sos.attempts.lock();
     attempts.retain(|(id, ..), _| open.contains(id));
     let all = within_limits(all, &table, &attempts, sos.clock.wall());
@@ -277,7 +277,7 @@ fn notice(
     let text = sos.text(id, incident, action);
     let mut notice = Notice::new(recipient, language, text, sos.clock.wall().plus_ms(VALID_MS));
     if action == Action::InformContact {
-        notice.budget = crate::channel::Budget::Contacts;
+        notice.budget = connectors::notifications::Budget::Contacts;
     }
     notice.title = "Emergency".to_owned();
     notice.data = [("notice", "emergency".to_owned()), ("incident_id", id.to_string())].into();

@@ -3,14 +3,14 @@
 //! count once.
 
 use super::lenient;
-use crate::card_numbers;
-use actors::incident::State;
-use proto::api::{SosCaller, SosEntry, SosPosition, SosRaised};
-use proto::record::contact::{EMERGENCY_MAX, EmergencyContact, Private};
-use proto::record::incident::{
+use crate::input::card_numbers;
+use actors::sos::incident::State;
+use api::{SosCaller, SosEntry, SosPosition, SosRaised};
+use proto::record::notifications::{EMERGENCY_MAX, EmergencyContact, Private};
+use proto::record::people::party::Phone;
+use proto::record::sos::incident::{
     Caller, DETAIL_MAX, Entry, EntryKey, EntryKind, Fix, PHONE, Raised, TEXT_MAX, UNVERIFIED, cut,
 };
-use proto::record::party::Phone;
 use proto::slot::frozen_hash;
 use proto::{IncidentId, Point, WallMs};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ const ENTRIES_MAX: usize = 120;
 const NUMBER_MAX: u32 = 99_999;
 
 /// Returns the entries in a request. `state` is `None` if the node does not know the incident.
-pub(super) fn entries(
+pub(crate) fn entries(
     incident: IncidentId,
     body: &[u8],
     now: WallMs,
@@ -48,7 +48,7 @@ pub(super) fn entries(
 /// Returns an entry as one of a sender who is not the caller. It keeps its position, and its words
 /// become a short text that says where it comes from. A tap does not count as one, because it would
 /// inform the centres and the contacts again.
-pub(super) fn unverified(entry: Entry) -> Entry {
+pub(crate) fn unverified(entry: Entry) -> Entry {
     let Entry { key, at, kind } = entry;
     let marked = |text: &str| private(&format!("Unverified sender: {text}"), DETAIL_MAX);
     let note = |text: &str| EntryKind::Note { agent: None, text: marked(text) };

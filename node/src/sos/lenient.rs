@@ -11,7 +11,7 @@ const REPAIRS_MAX: usize = 32;
 
 /// Returns what can be read of a document, and true if nothing had to be left out. Members that are
 /// `null` count as missing, because apps send that for what they do not know.
-pub(super) fn read<T: DeserializeOwned>(document: &Value) -> Option<(T, bool)> {
+pub(crate) fn read<T: DeserializeOwned>(document: &Value) -> Option<(T, bool)> {
     let mut document = without_nulls(document);
     let mut is_complete = true;
     let mut converted = None;

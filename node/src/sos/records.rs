@@ -5,17 +5,17 @@
 //! it. A node tries each second until the partitions respond, and stores the result as an entry.
 
 use super::Sos;
-use actors::fault::Fault;
-use actors::incident;
-use actors::notice::described;
+use actors::notifications::described;
 use actors::runtime::deps::{Context, Router};
+use actors::seeded_bugs::Fault;
+use actors::sos::incident;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
-use proto::record::ask::{GetBooking, GetDriver, GetReach, GetRider, GetTrip};
-use proto::record::contact::Private;
-use proto::record::incident::{Caller, DETAIL_MAX, EntryKind, cut};
-use proto::record::party::Party;
+use proto::record::notifications::Private;
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{Caller, DETAIL_MAX, EntryKind, cut};
 use proto::record::{Commitment, Trip};
+use proto::rpc::{GetBooking, GetDriver, GetReach, GetRider, GetTrip};
 use proto::{IncidentId, WallMs};
 use std::sync::{Arc, Weak};
 
@@ -32,12 +32,12 @@ impl Sos {
     }
 
     /// Returns true if this node has a way to the partitions.
-    pub(super) fn reads_records(&self) -> bool {
+    pub(crate) fn reads_records(&self) -> bool {
         self.records.get().is_some() && !self.faults.make(Fault::SosWithoutRecords)
     }
 
     /// Reads the records of the caller of an incident, and stores them.
-    pub(super) async fn add_records(self: Arc<Self>, id: IncidentId) -> Result<(), Refusal> {
+    pub(crate) async fn add_records(self: Arc<Self>, id: IncidentId) -> Result<(), Refusal> {
         let known = self.seen(id)?;
         let router = self.records.get().and_then(Weak::upgrade).ok_or(Code::NotReady)?;
         let party = known.party.ok_or(Code::IncidentNotFound)?;
@@ -102,7 +102,7 @@ async fn read(router: &dyn Router, party: Party, now: WallMs) -> Result<Caller, 
 }
 
 /// Returns what a trip says about one of its parties.
-pub(super) fn of_trip(trip: &Trip, party: Party) -> Caller {
+pub(crate) fn of_trip(trip: &Trip, party: Party) -> Caller {
     let rider = (&trip.rider_card.name, &trip.rider_card.phone);
     let driver = (&trip.driver_card.name, &trip.driver_card.phone);
     let ((name, phone), (other_name, _)) = match party {

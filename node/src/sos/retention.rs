@@ -2,9 +2,9 @@
 //! remains of an incident.
 
 use super::Sos;
-use crate::metrics::gauge;
-use actors::incident::retention;
-use proto::record::incident::Incident;
+use crate::telemetry::metrics::gauge;
+use actors::sos::incident::retention;
+use proto::record::sos::incident::Incident;
 use std::fs::{DirEntry, read_dir};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -18,7 +18,7 @@ const EVERY: Duration = Duration::from_mins(1);
 const BLOCK: u64 = 512;
 
 /// Lets incidents leave until the service ends.
-pub(super) async fn run(sos: Weak<Sos>) {
+pub(crate) async fn run(sos: Weak<Sos>) {
     loop {
         let Some(sos) = sos.upgrade() else { return };
         let keep_ms = sos.settings.load().keep_ms;
@@ -32,7 +32,7 @@ pub(super) async fn run(sos: Weak<Sos>) {
 
 impl Sos {
     /// Returns true if an incident was closed so long ago that nobody sees it any more.
-    pub(super) fn has_left(&self, incident: &Incident) -> bool {
+    pub(crate) fn has_left(&self, incident: &Incident) -> bool {
         retention::has_left(incident, self.clock.wall(), self.settings.load().keep_ms)
     }
 

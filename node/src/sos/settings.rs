@@ -1,13 +1,13 @@
 //! The file of `--sos-settings`: whom an emergency is reported to. It is a file and no document of
 //! the cluster, because a node that runs alone cannot read documents.
 
-use super::centre::Centre;
-use crate::channel::{Recipient, Service, checked_device};
-use crate::config::{Secret, secret_file};
-use actors::incident::escalation::Recipients;
-use proto::api::{NewDevice, SosSettings, SosText};
+use actors::sos::incident::escalation::Recipients;
+use api::{NewDevice, SosSettings, SosText};
+use connectors::notifications::{Recipient, Service, checked_device};
+use connectors::secret::{Secret, secret_file};
+use connectors::sos::Centre;
 use proto::record::Phone;
-use proto::record::contact::Private;
+use proto::record::notifications::Private;
 use reqwest::Url;
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -55,29 +55,29 @@ pub enum BadSosSettings {
 
 /// The settings, checked.
 #[derive(Debug, Clone)]
-pub(super) struct Settings {
+pub(crate) struct Settings {
     /// What apps get.
-    pub(super) app: SosSettings,
+    pub(crate) app: SosSettings,
     /// The number that agents call if no dispatch centre has confirmed.
-    pub(super) agent_dial: String,
+    pub(crate) agent_dial: String,
     /// The dispatch centres, in the order of the file.
-    pub(super) centres: Vec<Centre>,
+    pub(crate) centres: Vec<Centre>,
     /// The support team, the first tier first.
-    pub(super) tiers: Vec<Vec<Person>>,
+    pub(crate) tiers: Vec<Vec<Person>>,
     /// How long closed incidents stay, in milliseconds.
-    pub(super) keep_ms: u64,
+    pub(crate) keep_ms: u64,
 }
 
 /// A person of the support team.
 #[derive(Debug, Clone)]
-pub(super) struct Person {
-    pub(super) name: String,
-    pub(super) reach: Reach,
+pub(crate) struct Person {
+    pub(crate) name: String,
+    pub(crate) reach: Reach,
 }
 
 /// How a person is reached.
 #[derive(Debug, Clone)]
-pub(super) enum Reach {
+pub(crate) enum Reach {
     /// By a system that takes the same requests as a dispatch centre, such as a pager service.
     Url(Centre),
     /// By SMS, mail or push.
@@ -149,7 +149,7 @@ struct PersonEntry {
 }
 
 /// Reads and checks the file. Paths in it are relative to its folder.
-pub(super) fn read(file: &Path) -> Result<Settings, BadSosSettings> {
+pub(crate) fn read(file: &Path) -> Result<Settings, BadSosSettings> {
     let path = file.display().to_string();
     let text = match std::fs::read(file) {
         Ok(text) => text,
@@ -250,7 +250,7 @@ fn token(file: &Path) -> Result<Secret, String> {
 
 impl Settings {
     /// Returns whom the node informs, without those for whom it has no service.
-    pub(super) fn recipients(&self, has: impl Fn(Service) -> bool) -> Recipients {
+    pub(crate) fn recipients(&self, has: impl Fn(Service) -> bool) -> Recipients {
         let is_reached = |person: &&Person| match &person.reach {
             Reach::Url(_) => true,
             Reach::Service(recipient) => Service::of(recipient).is_some_and(&has),
@@ -265,14 +265,14 @@ impl Settings {
     }
 
     /// Returns the names of the people for whom the node has no service.
-    pub(super) fn unreached(&self, has: impl Fn(Service) -> bool) -> Vec<&str> {
+    pub(crate) fn unreached(&self, has: impl Fn(Service) -> bool) -> Vec<&str> {
         let reached = self.recipients(has).tiers.concat();
         let names = self.tiers.iter().flatten().map(|person| person.name.as_str());
         names.filter(|name| reached.iter().all(|reached| reached != name)).collect()
     }
 
     /// Returns a person by name.
-    pub(super) fn person(&self, name: &str) -> Option<&Person> {
+    pub(crate) fn person(&self, name: &str) -> Option<&Person> {
         self.tiers.iter().flatten().find(|person| person.name == name)
     }
 }

@@ -12,22 +12,24 @@
 mod leaving;
 mod limits;
 
-pub(super) use limits::is_full;
+pub(crate) use limits::is_full;
 
 use super::table::{Known, Table};
 use super::{Origin, Sender, SosCaller};
-use actors::fault::{Fault, Faults};
-use actors::incident::{self, retention};
+use actors::seeded_bugs::{Fault, Faults};
+use actors::sos::incident::{self, retention};
 use ledger::replicated::{Journal, JournalFailed};
 use ledger::{Batch, Pair, Store, StoreError, TaskMonitor};
+use parking_lot::{Mutex, MutexGuard};
+use proto::IncidentId;
 use proto::code::{Code, Refusal};
-use proto::codec::CodecError;
-use proto::record::incident::{Entry, EntryKey, EntryKind, Incident, Numbers, PHONE, UNVERIFIED};
+use proto::codec::{self, CodecError};
+use proto::record::sos::incident::{
+    Entry, EntryKey, EntryKind, Incident, Numbers, PHONE, UNVERIFIED,
+};
 use proto::units::Clock;
-use proto::{IncidentId, codec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -48,7 +50,7 @@ const FETCH_BYTES_MAX: usize = 512 << 10;
 const DIFFERING_MAX: usize = 10_000;
 
 /// Called with true once entries are on disk, or with false if the disk has failed.
-pub(super) type Held = Box<dyn FnOnce(bool) + Send>;
+pub(crate) type Held = Box<dyn FnOnce(bool) + Send>;
 
 struct Write {
     batch: Batch,
@@ -57,13 +59,13 @@ struct Write {
 
 /// What the numbers of an incident are, for a comparison with another node.
 #[derive(Debug, Default)]
-pub(super) struct Numbered {
-    pub(super) hash: u64,
-    pub(super) known: BTreeMap<u64, Numbers>,
+pub(crate) struct Numbered {
+    pub(crate) hash: u64,
+    pub(crate) known: BTreeMap<u64, Numbers>,
 }
 
 /// The incidents of this node.
-pub(super) struct IncidentStore {
+pub(crate) struct IncidentStore {
     table: Mutex<Table>,
     queue: mpsc::Sender<Write>,
     journal: Journal,
@@ -109,7 +111,7 @@ fn entry(row: &Pair) -> Option<Entry> {
 
 /// Reads all summaries. One that this build cannot read is made again from the entries, because a
 /// newer build may have written it. On disk it stays until the incident changes.
-pub(super) fn load(store: &impl Store) -> Result<Vec<(IncidentId, Incident)>, StoreError> {
+pub(crate) fn load(store: &impl Store) -> Result<Vec<(IncidentId, Incident)>, StoreError> {
     let mut found = Vec::new();
     let mut after = Vec::new();
     let mut incidents = 0;
@@ -185,7 +187,7 @@ fn unreadable(_: JournalFailed) -> Refusal {
 
 impl IncidentStore {
     /// Starts the store with what is on its disk. Runs its tasks on the caller's runtime.
-    pub(super) fn start(
+    pub(crate) fn start(
         journal: Journal,
         stored: Vec<(IncidentId, Incident)>,
         source: u64,
@@ -202,11 +204,11 @@ impl IncidentStore {
     }
 
     /// Returns the random number that names the entries of this node.
-    pub(super) const fn source(&self) -> u64 {
+    pub(crate) const fn source(&self) -> u64 {
         self.source
     }
 
-    pub(super) fn table(&self) -> MutexGuard<'_, Table> {
+    pub(crate) fn table(&self) -> MutexGuard<'_, Table> {
         self.table.lock()
     }
 
@@ -257,19 +259,19 @@ impl IncidentStore {
     }
 
     /// Adds entries of other nodes. Known ones are ignored. Returns how many are new.
-    pub(super) async fn merge(&self, entries: &[Entry], held: Held) -> Result<usize, Refusal> {
+    pub(crate) async fn merge(&self, entries: &[Entry], held: Held) -> Result<usize, Refusal> {
         let place = self.place().await?;
         Ok(self.commit(&mut self.table(), place, entries, false, held))
     }
 
     /// Refuses a sender who may begin no further incident.
-    pub(super) fn admit(&self, sender: &Sender) -> Result<(), Refusal> {
+    pub(crate) fn admit(&self, sender: &Sender) -> Result<(), Refusal> {
         limits::admit(&self.table(), sender, self.faults).map(drop)
     }
 
     /// Adds entries that a phone has sent to this node, and drops those without room. Returns the
     /// added entries, with one about the caller if that is new. Refuses a new incident if too many are open.
-    pub(super) async fn accept(
+    pub(crate) async fn accept(
         &self,
         id: IncidentId,
         mut entries: Vec<Entry>,
@@ -318,7 +320,7 @@ impl IncidentStore {
 
     /// Adds entries of this node to an incident. `decide` gets its summary and returns them, or
     /// refuses.
-    pub(super) async fn write(
+    pub(crate) async fn write(
         &self,
         id: IncidentId,
         decide: impl FnOnce(&Incident) -> Result<Vec<EntryKind>, Refusal>,
@@ -342,14 +344,14 @@ impl IncidentStore {
     }
 
     /// Returns the hash and the numbers of an incident. Both are empty if it is not known.
-    pub(super) fn numbered(&self, id: IncidentId) -> Numbered {
+    pub(crate) fn numbered(&self, id: IncidentId) -> Numbered {
         let table = self.table();
         let Some(Known { incident, .. }) = table.get(id) else { return Numbered::default() };
         Numbered { hash: incident.hash, known: incident.known.clone() }
     }
 
     /// Returns the incidents in which another node differs.
-    pub(super) fn differing(&self, hashes: &[u64]) -> Vec<(IncidentId, u64)> {
+    pub(crate) fn differing(&self, hashes: &[u64]) -> Vec<(IncidentId, u64)> {
         let now = self.clock.wall();
         let table = self.table();
         let mut all = table.differing(hashes, DIFFERING_MAX);
@@ -369,7 +371,7 @@ impl IncidentStore {
     }
 
     /// Returns entries that another node lacks, until there are enough for one answer.
-    pub(super) async fn lacking(
+    pub(crate) async fn lacking(
         &self,
         id: IncidentId,
         theirs: &BTreeMap<u64, Numbers>,
@@ -410,7 +412,7 @@ impl IncidentStore {
     }
 
     /// Returns all entries of an incident but positions, in the order of their keys.
-    pub(super) async fn events(&self, id: IncidentId) -> Result<Vec<Entry>, Refusal> {
+    pub(crate) async fn events(&self, id: IncidentId) -> Result<Vec<Entry>, Refusal> {
         let mut found = Vec::new();
         for source in self.numbered(id).known.into_keys() {
             let mut next = EntryKey { incident: id, source, n: 0 };
@@ -429,7 +431,7 @@ impl IncidentStore {
 
     /// Returns at most `max` positions of an incident from a number on, also those of taps, and the
     /// number of the next one.
-    pub(super) async fn trail(
+    pub(crate) async fn trail(
         &self,
         id: IncidentId,
         first: u32,
@@ -453,12 +455,12 @@ impl IncidentStore {
     }
 
     /// Returns once the disk has failed.
-    pub(super) async fn failed(&self) {
+    pub(crate) async fn failed(&self) {
         self.journal.failed().await;
     }
 
     /// Writes what is queued, and closes the store.
-    pub(super) async fn stop(&self) {
+    pub(crate) async fn stop(&self) {
         let (told, written) = oneshot::channel();
         let held: Held = Box::new(move |_| {
             let _ = told.send(()); // `stop` was dropped

@@ -1,21 +1,21 @@
 //! The summaries of all incidents in memory, with what this node has seen by its own clock. An
 //! incident takes about 1 KB.
 
-use crate::connections::Source;
-use actors::incident::escalation::{Ages, open_for_ms};
-use actors::incident::{self, State};
-use proto::record::incident::{Entry, EntryKind, Incident, PHONE};
-use proto::record::party::Party;
+use crate::net::connections::Source;
+use actors::sos::incident::escalation::{Ages, open_for_ms};
+use actors::sos::incident::{self, State};
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{Entry, EntryKind, Incident, PHONE};
 use proto::slot::frozen_hash;
 use proto::{IncidentId, MonoMs};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One hash for each last byte of incident ids. Nodes compare them.
-pub(super) const BUCKETS: usize = 256;
+pub(crate) const BUCKETS: usize = 256;
 
 /// The times of an incident on this node.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Seen {
+pub(crate) struct Seen {
     /// When it was not closed any more.
     open_at: MonoMs,
     /// How long it was open before, in milliseconds: on other nodes, or until this one restarted.
@@ -25,12 +25,12 @@ pub(super) struct Seen {
     /// When its phone was last heard.
     heard_at: MonoMs,
     /// True if its phone has sent a tap of this round to this node.
-    pub(super) accepted: bool,
+    pub(crate) accepted: bool,
 }
 
 impl Seen {
     /// Returns how long the state has lasted.
-    pub(super) fn ages(&self, now: MonoMs) -> Ages {
+    pub(crate) fn ages(&self, now: MonoMs) -> Ages {
         Ages {
             open_ms: now.since(self.open_at).saturating_add(self.open_before_ms),
             verified_ms: self.verified_at.map(|at| now.since(at)),
@@ -41,16 +41,16 @@ impl Seen {
 
 /// An incident as this node knows it.
 #[derive(Debug, Clone)]
-pub(super) struct Known {
-    pub(super) incident: Incident,
-    pub(super) seen: Seen,
+pub(crate) struct Known {
+    pub(crate) incident: Incident,
+    pub(crate) seen: Seen,
     /// Whose quota it uses, if it is anonymous and began at this node. It is never stored or sent.
     quota_key: Option<QuotaKey>,
 }
 
 /// Whom an anonymous incident counts against.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum QuotaKey {
+pub(crate) enum QuotaKey {
     /// A rider or driver with a valid token, who has too many open incidents.
     Party(Party),
     /// The address of any other request.
@@ -73,14 +73,14 @@ impl Known {
         self.seen.open_before_ms = self.seen.open_before_ms.saturating_add(ahead_ms);
     }
 
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         incident::state(&self.incident) != State::Closed
     }
 }
 
 /// All incidents.
 #[derive(Debug)]
-pub(super) struct Table {
+pub(crate) struct Table {
     incidents: BTreeMap<IncidentId, Known>,
     /// Those that are not closed. The table has the closed ones of two years, but support and
     /// `deliver` look at the others several times a second.
@@ -99,7 +99,7 @@ fn bucket(id: IncidentId) -> usize {
 
 impl Table {
     /// Makes the table of the stored summaries.
-    pub(super) fn new(stored: Vec<(IncidentId, Incident)>, now: MonoMs) -> Self {
+    pub(crate) fn new(stored: Vec<(IncidentId, Incident)>, now: MonoMs) -> Self {
         let mut hashes = [0; BUCKETS];
         for (id, incident) in &stored {
             hashes[bucket(*id)] ^= part(*id, incident.hash);
@@ -110,27 +110,27 @@ impl Table {
         Self { open: open.collect(), incidents, hashes }
     }
 
-    pub(super) fn get(&self, id: IncidentId) -> Option<&Known> {
+    pub(crate) fn get(&self, id: IncidentId) -> Option<&Known> {
         self.incidents.get(&id)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (IncidentId, &Known)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (IncidentId, &Known)> {
         self.incidents.iter().map(|(id, known)| (*id, known))
     }
 
     /// Returns the incidents that are not closed.
-    pub(super) fn open(&self) -> impl Iterator<Item = (IncidentId, &Known)> {
+    pub(crate) fn open(&self) -> impl Iterator<Item = (IncidentId, &Known)> {
         self.open.iter().filter_map(move |id| Some((*id, self.incidents.get(id)?)))
     }
 
-    pub(super) const fn hashes(&self) -> &[u64; BUCKETS] {
+    pub(crate) const fn hashes(&self) -> &[u64; BUCKETS] {
         &self.hashes
     }
 
     /// Returns at most `max` incidents that another node may lack, or have with other entries. They
     /// are sorted by bucket. Once the other node has a bucket, the next ones get their turn. So no
     /// bucket may have more than `max`.
-    pub(super) fn differing(&self, hashes: &[u64], max: usize) -> Vec<(IncidentId, u64)> {
+    pub(crate) fn differing(&self, hashes: &[u64], max: usize) -> Vec<(IncidentId, u64)> {
         let differs: Vec<bool> = (0..BUCKETS)
             .map(|bucket| hashes.get(bucket).is_none_or(|hash| *hash != self.hashes[bucket]))
             .collect();
@@ -146,7 +146,7 @@ impl Table {
 
     /// Adds an entry. Returns false if it is known. `from_phone` is true if the phone has sent it
     /// to this node.
-    pub(super) fn add(&mut self, entry: &Entry, from_phone: bool, now: MonoMs) -> bool {
+    pub(crate) fn add(&mut self, entry: &Entry, from_phone: bool, now: MonoMs) -> bool {
         let id = entry.key.incident;
         let is_new = !self.incidents.contains_key(&id);
         let known =
@@ -178,14 +178,14 @@ impl Table {
     }
 
     /// Replaces a summary by the outline of the same incident. Its hash stays.
-    pub(super) fn shorten(&mut self, id: IncidentId, outline: Incident) {
+    pub(crate) fn shorten(&mut self, id: IncidentId, outline: Incident) {
         if let Some(known) = self.incidents.get_mut(&id) {
             known.incident = outline;
         }
     }
 
     /// Forgets an incident.
-    pub(super) fn remove(&mut self, id: IncidentId) {
+    pub(crate) fn remove(&mut self, id: IncidentId) {
         if let Some(known) = self.incidents.remove(&id) {
             self.open.remove(&id);
             self.hashes[bucket(id)] ^= part(id, known.incident.hash);
@@ -193,24 +193,24 @@ impl Table {
     }
 
     /// Returns how many open incidents a party has.
-    pub(super) fn open_of(&self, party: Party) -> usize {
+    pub(crate) fn open_of(&self, party: Party) -> usize {
         self.open().filter(|(_, known)| known.incident.party == Some(party)).count()
     }
 
     /// Returns how many open incidents are anonymous.
-    pub(super) fn anonymous(&self) -> usize {
+    pub(crate) fn anonymous(&self) -> usize {
         self.open().filter(|(_, known)| incident::is_anonymous(&known.incident)).count()
     }
 
     /// Notes who has begun an incident at this node.
-    pub(super) fn count_against(&mut self, id: IncidentId, quota_key: QuotaKey) {
+    pub(crate) fn count_against(&mut self, id: IncidentId, quota_key: QuotaKey) {
         if let Some(known) = self.incidents.get_mut(&id) {
             known.quota_key = Some(quota_key);
         }
     }
 
     /// Returns how many open anonymous incidents a sender has begun at this node since its start.
-    pub(super) fn anonymous_of(&self, quota_key: QuotaKey) -> usize {
+    pub(crate) fn anonymous_of(&self, quota_key: QuotaKey) -> usize {
         let is_theirs = |known: &Known| {
             known.quota_key == Some(quota_key) && incident::is_anonymous(&known.incident)
         };
@@ -221,8 +221,8 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use actors::incident::escalation::{Recipients, due};
-    use proto::record::incident::{Action, Delivery, DeliveryOutcome, EntryKey, Turn};
+    use actors::sos::incident::escalation::{Recipients, due};
+    use proto::record::sos::incident::{Action, Delivery, DeliveryOutcome, EntryKey, Turn};
     use proto::{NodeId, WallMs};
 
     fn entry(incident: u128, source: u64, n: u32, kind: EntryKind) -> Entry {

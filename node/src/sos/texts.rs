@@ -1,16 +1,16 @@
 //! What people read about an incident: voice tasks of agents, and messages.
 
-use crate::links::defanged;
-use crate::texts::Texts;
-use actors::incident;
-use actors::notice::Message;
-use proto::api::IncidentAddress;
-use proto::record::incident::{Action, Caller, Incident};
-use proto::record::party::Party;
+use crate::documents::texts::Texts;
+use crate::input::links::defanged;
+use actors::notifications::Message;
+use actors::sos::incident;
+use api::IncidentAddress;
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{Action, Caller, Incident};
 use proto::{IncidentId, Point};
 
 /// What the texts are made of.
-pub(super) struct Facts<'a> {
+pub(crate) struct Facts<'a> {
     incident: &'a Incident,
     caller: Option<Caller>,
     /// The last position and its address.
@@ -20,7 +20,7 @@ pub(super) struct Facts<'a> {
 }
 
 impl<'a> Facts<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         incident: &'a Incident,
         place: Option<(Point, &'a IncidentAddress)>,
         agent_dial: &'a str,
@@ -28,7 +28,7 @@ impl<'a> Facts<'a> {
         Self { incident, caller: incident::caller(incident), place, agent_dial }
     }
 
-    pub(super) const fn caller(&self) -> Option<&Caller> {
+    pub(crate) const fn caller(&self) -> Option<&Caller> {
         self.caller.as_ref()
     }
 
@@ -73,7 +73,7 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns the number to call for a task, and what to say or do.
-    pub(super) fn task(&self, action: Action) -> (String, String) {
+    pub(crate) fn task(&self, action: Action) -> (String, String) {
         let who = self.who();
         let place = self.place();
         let quiet = match self.incident.silent {
@@ -109,7 +109,7 @@ impl<'a> Facts<'a> {
 
     /// Returns the message to an emergency contact, in the language of the caller or else of the
     /// city. Its values have no words of their own, so that they fit every language.
-    pub(super) fn for_contact(&self, texts: &Texts, city_language: Option<&str>) -> String {
+    pub(crate) fn for_contact(&self, texts: &Texts, city_language: Option<&str>) -> String {
         let listed = |parts: &[&str]| {
             let known: Vec<&str> = parts.iter().copied().filter(|part| !part.is_empty()).collect();
             if known.is_empty() { "?".to_owned() } else { known.join(", ") }
@@ -133,7 +133,7 @@ impl<'a> Facts<'a> {
 
     /// Returns the message to a person of the support team. `more` is the number of further
     /// anonymous incidents, which get no message of their own.
-    pub(super) fn for_support(&self, id: IncidentId, more: usize) -> String {
+    pub(crate) fn for_support(&self, id: IncidentId, more: usize) -> String {
         // An anonymous sender must not choose a word of what the phones of staff show.
         let who = if incident::is_anonymous(self.incident) { "A person" } else { self.who() };
         let who = defanged(who);
@@ -154,8 +154,8 @@ mod tests {
     use super::*;
     use proto::WallMs;
     use proto::record::Phone;
-    use proto::record::contact::Private;
-    use proto::record::incident::Numbered;
+    use proto::record::notifications::Private;
+    use proto::record::sos::incident::Numbered;
 
     #[test]
     fn a_task_can_be_read_aloud_and_nobody_calls_a_silent_caller() {

@@ -1,26 +1,25 @@
 //! Converts incidents to what support, phones and dispatch centres get.
 
 use super::texts::Facts;
-use actors::incident::{self, State};
-use proto::api;
-use proto::record::incident::{
+use actors::sos::incident::{self, State};
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{
     Action, Caller, DeliveryOutcome, Entry, EntryKind, Fix, Incident, Numbered,
 };
-use proto::record::party::Party;
 use proto::{IncidentId, Point, WallMs};
 
 /// The most notes, deliveries and decisions in the details of an incident.
 const LISTED_MAX: usize = 500;
 
 /// What a view needs besides the incident.
-pub(super) struct Context<'a> {
+pub(crate) struct Context<'a> {
     /// Returns the address of a place.
-    pub(super) address: &'a dyn Fn(Point) -> api::IncidentAddress,
+    pub(crate) address: &'a dyn Fn(Point) -> api::IncidentAddress,
     /// The number that agents call in an emergency.
-    pub(super) agent_dial: &'a str,
+    pub(crate) agent_dial: &'a str,
 }
 
-pub(super) const fn state(state: State) -> api::IncidentState {
+pub(crate) const fn state(state: State) -> api::IncidentState {
     match state {
         State::Open => api::IncidentState::Open,
         State::Acknowledged => api::IncidentState::Acknowledged,
@@ -48,7 +47,7 @@ const fn outcome(outcome: DeliveryOutcome) -> api::DeliveryOutcome {
 }
 
 /// Returns the row of an incident.
-pub(super) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) -> api::Incident {
+pub(crate) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) -> api::Incident {
     let current = incident::state(incident);
     let address = incident.fix.as_ref().map(|fix| (context.address)(fix.value.point));
     let place = incident.fix.as_ref().map(|fix| fix.value.point).zip(address.as_ref());
@@ -92,7 +91,7 @@ fn position(Numbered { at, value, .. }: &Numbered<Fix>) -> api::LastPosition {
 }
 
 /// Returns all that support sees of an incident. `events` are its entries without positions.
-pub(super) fn details(
+pub(crate) fn details(
     id: IncidentId,
     incident: &Incident,
     mut events: Vec<Entry>,
@@ -174,7 +173,7 @@ fn caller(caller: &Caller) -> api::SosCaller {
 }
 
 /// Returns the points of a trail. `None` for other entries.
-pub(super) fn point(entry: &Entry) -> Option<api::IncidentPoint> {
+pub(crate) fn point(entry: &Entry) -> Option<api::IncidentPoint> {
     let fix = match &entry.kind {
         EntryKind::Position(fix) => Some(*fix),
         EntryKind::Raised(raised) => raised.fix,

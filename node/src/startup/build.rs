@@ -1,7 +1,7 @@
 //! A build: the state machines of its partitions, and their feature level.
 
-use actors::fault::Faults;
 use actors::machine::Machine;
+use actors::seeded_bugs::Faults;
 use proto::machine::{Level, StateMachine};
 
 /// One build. Nodes of two builds share one cluster while it is upgraded.

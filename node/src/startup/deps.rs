@@ -2,13 +2,13 @@
 //! provides its own.
 
 use super::StartError;
-use crate::channel::Channel;
 use crate::clock::SystemClock;
 use crate::net::{Net, Tcp};
-use crate::payments::provider::Provider;
 use crate::random::SeededRandom;
-use crate::sinks::Target;
 use crate::startup::join::PriorityThreads;
+use actors::payments::provider::Provider;
+use connectors::events::Target;
+use connectors::notifications::Channel;
 use ledger::replicated::Retention;
 use ledger::{MemoryStore, TaskMonitor};
 use proto::units::Clock;

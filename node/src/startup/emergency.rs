@@ -5,15 +5,15 @@ use super::{PriorityThreads, StartError, Storage};
 use crate::auth::Verifier;
 use crate::config::Config;
 use crate::http::server::ClientListener;
-use crate::http::sos::{CONNECTIONS_MAX, SosApp, SosParts, SosRates, listener};
 use crate::net::{Listener, Net};
+use crate::sos::endpoints::{CONNECTIONS_MAX, SosApp, SosParts, SosRates, listener};
 use crate::sos::{self, Sos, SosDeps};
 use crate::startup::listeners::{address, bind};
 use crate::startup::stores::ThisStart;
 use ledger::replicated::{Faults, Journal};
 use ledger::{DirectoryError, DiskId, LogStore, MemoryDisk};
 use proto::IncidentId;
-use proto::record::incident::Incident;
+use proto::record::sos::incident::Incident;
 use std::error::Error;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -28,11 +28,11 @@ const THREADS: usize = 2;
 const WHOM: &str = "emergencies";
 
 /// The running service.
-pub(in crate::startup) struct Emergency {
-    pub(in crate::startup) sos: Arc<Sos>,
+pub(super) struct Emergency {
+    pub(super) sos: Arc<Sos>,
     /// The state of its endpoints. The listener for all clients serves them too.
-    pub(in crate::startup) app: SosApp,
-    pub(in crate::startup) at: SocketAddr,
+    pub(super) app: SosApp,
+    pub(super) at: SocketAddr,
     door: JoinSet<()>,
     /// Kept until the service has stopped.
     _threads: PriorityThreads,
@@ -47,7 +47,7 @@ struct Stored {
 impl Emergency {
     /// Opens the stored incidents, and starts to accept requests. `threads` are those of the
     /// ledger.
-    pub(in crate::startup) async fn start(
+    pub(super) async fn start(
         config: &Config,
         storage: &mut Storage,
         start: ThisStart,
@@ -81,7 +81,7 @@ impl Emergency {
     }
 
     /// Closes the listener, and then the store.
-    pub(in crate::startup) async fn stop(&mut self) {
+    pub(super) async fn stop(&mut self) {
         self.door.shutdown().await;
         self.sos.stop().await;
     }

@@ -1,12 +1,12 @@
 //! Why a node cannot start or go on.
 
 use crate::auth::BadKeys;
-use crate::channel::BadChannels;
 use crate::config::OtherLayout;
-use crate::discovery::EntryError;
-use crate::payments::BadSettings;
-use crate::sinks::BadSinks;
+use crate::events::BadSinks;
+use crate::peer::discovery::EntryError;
 use crate::sos::BadSosSettings;
+use connectors::notifications::BadChannels;
+use connectors::payments::BadSettings;
 use ledger::replicated::{LedgerFailure, OpenReplicatedError};
 use ledger::{DirectoryError, StoreError};
 use membership::MembershipError;
@@ -81,7 +81,7 @@ pub enum StartError {
     Entry(#[from] EntryError),
     /// The file of the road network is not usable.
     #[error(transparent)]
-    Roads(#[from] crate::eta::EtaError),
+    Roads(#[from] crate::matching::eta::EtaError),
     /// The stored state cannot be loaded.
     #[error("cannot load the stored state")]
     Ledger(#[from] OpenReplicatedError),

@@ -5,10 +5,9 @@
 
 use super::{Build, StartError};
 use crate::config::Config;
-use crate::discovery::{Contacts, Discovery};
-use crate::metrics::Metrics;
 use crate::net::{AnyDatagrams, Net};
 use crate::peer::addresses::Addresses;
+use crate::peer::discovery::{Contacts, Discovery};
 use crate::peer::handshake::Identity;
 use crate::peer::pool::Pool;
 use crate::peer::probe::ServeProbes;
@@ -19,6 +18,7 @@ use crate::router::NodeRouter;
 use crate::sos::Sos;
 use crate::startup::listeners::{address, bind};
 use crate::startup::stores::{Stores, ThisStart, open_ledger};
+use crate::telemetry::metrics::Metrics;
 use ledger::replicated::{LastAddresses, Origin, last_addresses};
 use ledger::{DiskId, Replicated, Store, StoreError, TaskMonitor};
 use membership::{Address, Member, Membership};
@@ -63,18 +63,18 @@ impl PriorityThreads {
     }
 
     /// Starts further threads, for work that must not wait for these. A simulation still has one.
-    pub(in crate::startup) fn apart(&self, name: &str, count: usize) -> io::Result<Self> {
+    pub(super) fn apart(&self, name: &str, count: usize) -> io::Result<Self> {
         let start = |_| builder(name).worker_threads(count).build();
         Ok(Self(self.0.as_ref().map(start).transpose()?))
     }
 
     /// Returns the handle of the runtime for urgent work.
-    pub(in crate::startup) fn handle(&self) -> Handle {
+    pub(super) fn handle(&self) -> Handle {
         self.0.as_ref().map_or_else(Handle::current, |runtime| runtime.handle().clone())
     }
 
     /// Runs a future on these threads. Tasks that it spawns stay there.
-    pub(in crate::startup) async fn run<F>(&self, work: F) -> F::Output
+    pub(super) async fn run<F>(&self, work: F) -> F::Output
     where
         F: Future<Output: Send> + Send + 'static,
     {
@@ -93,32 +93,32 @@ impl Drop for PriorityThreads {
 }
 
 /// What a node needs to join, besides the configuration.
-pub(in crate::startup) struct JoinDeps {
-    pub(in crate::startup) net: Arc<dyn Net>,
-    pub(in crate::startup) clock: Arc<dyn Clock>,
-    pub(in crate::startup) mint: Arc<SeededRandom>,
-    pub(in crate::startup) stores: Stores,
-    pub(in crate::startup) start: ThisStart,
-    pub(in crate::startup) discovery: Arc<Discovery>,
+pub(super) struct JoinDeps {
+    pub(super) net: Arc<dyn Net>,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) mint: Arc<SeededRandom>,
+    pub(super) stores: Stores,
+    pub(super) start: ThisStart,
+    pub(super) discovery: Arc<Discovery>,
     /// The address for clients that this node advertises.
-    pub(in crate::startup) http: SocketAddr,
-    pub(in crate::startup) metrics: Arc<Metrics>,
-    pub(in crate::startup) sos: Arc<Sos>,
-    pub(in crate::startup) monitor: TaskMonitor,
+    pub(super) http: SocketAddr,
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) sos: Arc<Sos>,
+    pub(super) monitor: TaskMonitor,
 }
 
 /// The parts of a node that has joined the cluster and opened its ledger.
-pub(in crate::startup) struct Joined {
-    pub(in crate::startup) peer: SocketAddr,
-    pub(in crate::startup) membership: Membership,
-    pub(in crate::startup) pool: Arc<Pool>,
-    pub(in crate::startup) router: Arc<NodeRouter>,
-    pub(in crate::startup) ledger: Replicated,
-    pub(in crate::startup) tasks: JoinSet<()>,
+pub(super) struct Joined {
+    pub(super) peer: SocketAddr,
+    pub(super) membership: Membership,
+    pub(super) pool: Arc<Pool>,
+    pub(super) router: Arc<NodeRouter>,
+    pub(super) ledger: Replicated,
+    pub(super) tasks: JoinSet<()>,
 }
 
 /// Finds the cluster, joins its gossip and opens the ledger. An empty node waits here for its seeds.
-pub(in crate::startup) async fn join(
+pub(super) async fn join(
     threads: &PriorityThreads,
     config: &Arc<Config>,
     means: JoinDeps,

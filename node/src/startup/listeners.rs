@@ -4,7 +4,7 @@ use crate::net::Listener;
 use crate::startup::error::StartError;
 use std::net::SocketAddr;
 
-pub(in crate::startup) async fn bind(
+pub(super) async fn bind(
     net: &dyn crate::net::Net,
     at: SocketAddr,
     whom: &'static str,
@@ -14,7 +14,7 @@ pub(in crate::startup) async fn bind(
 
 /// Returns the address of a listener, with the actual port if any port was requested. The IP
 /// address stays the configured one, because a simulated network may only know an unspecified one.
-pub(in crate::startup) fn address(listener: &dyn Listener, asked: SocketAddr) -> SocketAddr {
+pub(super) fn address(listener: &dyn Listener, asked: SocketAddr) -> SocketAddr {
     let port = listener.local_addr().map_or(asked.port(), |bound| bound.port());
     SocketAddr::new(asked.ip(), port)
 }

@@ -1,8 +1,8 @@
 //! Updates the metrics whose values other parts of the node count. Runs when `/metrics` is read.
 
 use crate::auth::Verifier;
-use crate::metrics::{FateLabels, KindLabels, Metrics, gauge};
 use crate::startup::parts::NodeParts;
+use crate::telemetry::metrics::{FateLabels, KindLabels, Metrics, gauge};
 use actors::runtime::Gauges;
 use ledger::{Ledger, Replicated};
 use membership::GossipCounts;
@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-pub(in crate::startup) fn refresh(frame: &NodeParts) {
+pub(super) fn refresh(frame: &NodeParts) {
     let metrics = &frame.metrics;
     metrics.sockets.set(gauge(frame.sockets.count()));
     let dropped = frame.sockets.dropped();
@@ -44,14 +44,14 @@ fn disk(metrics: &Metrics, directory: &Path) {
 }
 
 /// Sets the numbers of open streams of riders and of drivers.
-pub(in crate::startup) fn streams(metrics: &Metrics, (riders, drivers): (usize, usize)) {
+pub(super) fn streams(metrics: &Metrics, (riders, drivers): (usize, usize)) {
     for (kind, count) in [("rider", riders), ("driver", drivers)] {
         metrics.streams.get_or_create(&KindLabels { kind }).set(gauge(count));
     }
 }
 
 /// Sets the age of the token keys.
-pub(in crate::startup) fn token_keys(metrics: &Metrics, verifier: Option<&Verifier>) {
+pub(super) fn token_keys(metrics: &Metrics, verifier: Option<&Verifier>) {
     if let Some(age_ms) = verifier.and_then(Verifier::age_ms) {
         metrics.token_keys_age_seconds.set(gauge(age_ms / 1_000));
     }

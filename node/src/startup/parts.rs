@@ -1,35 +1,34 @@
 //! The parts of a node that the steps of the start hand on.
 
+use crate::admin::cluster::Facts;
+use crate::admin::cluster::figures::figures;
+use crate::admin::live::Live;
 use crate::backup::SealKeys;
-use crate::cluster::Facts;
-use crate::cluster::figures::figures;
 use crate::config::{Adaptive, Config};
-use crate::discovery::Discovery;
 use crate::documents::Documents;
-use crate::explanations::ExplanationStore;
+use crate::events::{EventServer, Feed, Outbox};
 use crate::http::server::ClientListener;
-use crate::http::sos::SosApp;
-use crate::live::Live;
-use crate::metrics::Metrics;
+use crate::matching::explanations::ExplanationStore;
 use crate::net::Listener;
-use crate::notices::NoticeQueue;
-use crate::payments::Providers;
-use crate::payments::provider::Provider;
+use crate::notifications::NoticeQueue;
+use crate::peer::discovery::Discovery;
 use crate::peer::pool::Pool;
+use crate::positions::splits::Balancer;
 use crate::random::SeededRandom;
 use crate::regions::{RegionServer, RegionService};
+use crate::rides::sockets::SocketRegistry;
 use crate::router::NodeRouter;
-use crate::sinks::{EventServer, Feed, Outbox};
-use crate::sockets::SocketRegistry;
-use crate::splits::Balancer;
-use crate::stages::DispatchStages;
+use crate::sos::endpoints::SosApp;
 use crate::startup::join::PriorityThreads;
-use crate::traces::Traces;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::stages::DispatchStages;
+use crate::telemetry::traces::Traces;
+use actors::payments::provider::Provider;
 use actors::runtime::{Runtime, RuntimeDeps};
+use connectors::payments::Providers;
 use ledger::{Partitions, Replicated, TaskMonitor};
-use membership::ClusterKey;
-use membership::Membership;
 use membership::seal::Purpose;
+use membership::{ClusterKey, Membership};
 use proto::units::Clock;
 use roads::Roads;
 use std::sync::{Arc, OnceLock};
@@ -49,40 +48,40 @@ pub(crate) const SCRAPERS_MAX: usize = 16;
 pub(crate) const WEIGHT: u32 = 1;
 
 /// The parts of the node that the later steps share.
-pub(in crate::startup) struct NodeParts {
-    pub(in crate::startup) config: Arc<Config>,
-    pub(in crate::startup) clock: Arc<dyn Clock>,
-    pub(in crate::startup) mint: Arc<SeededRandom>,
-    pub(in crate::startup) membership: Membership,
-    pub(in crate::startup) pool: Arc<Pool>,
-    pub(in crate::startup) router: Arc<NodeRouter>,
-    pub(in crate::startup) sockets: Arc<SocketRegistry>,
-    pub(in crate::startup) stories: Arc<ExplanationStore>,
-    pub(in crate::startup) metrics: Arc<Metrics>,
-    pub(in crate::startup) traces: Option<Arc<Traces>>,
-    pub(in crate::startup) ledger: Replicated,
-    pub(in crate::startup) discovery: Arc<Discovery>,
-    pub(in crate::startup) documents: Documents,
-    pub(in crate::startup) eta: Arc<dyn actors::runtime::eta::Eta>,
+pub(super) struct NodeParts {
+    pub(super) config: Arc<Config>,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) mint: Arc<SeededRandom>,
+    pub(super) membership: Membership,
+    pub(super) pool: Arc<Pool>,
+    pub(super) router: Arc<NodeRouter>,
+    pub(super) sockets: Arc<SocketRegistry>,
+    pub(super) stories: Arc<ExplanationStore>,
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) traces: Option<Arc<Traces>>,
+    pub(super) ledger: Replicated,
+    pub(super) discovery: Arc<Discovery>,
+    pub(super) documents: Documents,
+    pub(super) eta: Arc<dyn actors::runtime::matching::eta::Eta>,
     /// The services in the file of `--payments`.
-    pub(in crate::startup) providers: Arc<Providers>,
+    pub(super) providers: Arc<Providers>,
     /// The payment service in use: those services, unless a simulation has its own.
-    pub(in crate::startup) provider: Arc<dyn Provider>,
+    pub(super) provider: Arc<dyn Provider>,
     /// The keys in the file of `--seal-keys`.
-    pub(in crate::startup) vault: Arc<SealKeys>,
+    pub(super) vault: Arc<SealKeys>,
     /// The commands that may lead to notices.
-    pub(in crate::startup) notices: Arc<NoticeQueue>,
+    pub(super) notices: Arc<NoticeQueue>,
     /// Sends events to other systems.
-    pub(in crate::startup) outbox: Arc<Outbox>,
-    pub(in crate::startup) roads: Option<Arc<Roads>>,
+    pub(super) outbox: Arc<Outbox>,
+    pub(super) roads: Option<Arc<Roads>>,
     /// The endpoints of the emergency service.
-    pub(in crate::startup) emergencies: SosApp,
+    pub(super) emergencies: SosApp,
     /// This region and its neighbours.
-    pub(in crate::startup) regions: Arc<RegionService>,
-    pub(in crate::startup) threads: PriorityThreads,
-    pub(in crate::startup) monitor: TaskMonitor,
+    pub(super) regions: Arc<RegionService>,
+    pub(super) threads: PriorityThreads,
+    pub(super) monitor: TaskMonitor,
     /// Set once the node has started its actors.
-    pub(in crate::startup) runtime: Arc<OnceLock<Runtime>>,
+    pub(super) runtime: Arc<OnceLock<Runtime>>,
 }
 
 impl NodeParts {
@@ -162,7 +161,7 @@ impl NodeParts {
     }
 
     /// Returns the live map of this node.
-    pub(in crate::startup) fn live(&self) -> Arc<Live> {
+    pub(super) fn live(&self) -> Arc<Live> {
         let runtime = Arc::clone(&self.runtime);
         let lag_ms = move || {
             let lag_us = runtime.get().map_or(0, |runtime| runtime.gauges().lag_us);
@@ -175,7 +174,7 @@ impl NodeParts {
     /// Returns the key that seals quotes. Without a cluster key, it would follow from a public
     /// secret, and riders could write their own prices. So a node that has real clients draws one,
     /// and its quotes hold at this node until it stops.
-    pub(in crate::startup) fn quote_key(&self) -> ClusterKey {
+    pub(super) fn quote_key(&self) -> ClusterKey {
         let config = &self.config;
         let own = (config.key_is_public && config.auth_keys.is_some()).then(|| {
             let secret =
@@ -187,7 +186,7 @@ impl NodeParts {
     }
 
     /// Returns what this node knows of its cluster.
-    pub(in crate::startup) fn facts(&self) -> Facts {
+    pub(super) fn facts(&self) -> Facts {
         Facts {
             cluster: self.config.cluster.clone(),
             membership: self.membership.clone(),

@@ -1,44 +1,45 @@
 //! The steps of the start, in order.
 
 use super::{Build, Node, NodeDeps, PriorityThreads, join};
+use crate::App;
+use crate::admin::cluster::Facts;
 use crate::auth::{KeyReader, Verifier};
 use crate::backup::SealKeys;
-use crate::channel::Channels;
-use crate::cluster::Facts;
 use crate::config::Config;
-use crate::discovery::Discovery;
 use crate::documents::Documents;
-use crate::explanations::ExplanationStore;
+use crate::events::{Outbox, Sinks};
 use crate::http::rates::Rates;
 use crate::http::server::ClientListener;
-use crate::http::sos::SosApp;
-use crate::http::{self, App};
-use crate::markets::Markets;
-use crate::metrics::Metrics;
+use crate::matching::explanations::ExplanationStore;
 use crate::net::Net;
-use crate::notices::{NoticeQueue, Notifier, NotifierDeps, Receipts};
-use crate::payments::Providers;
-use crate::payments::provider::Provider;
-use crate::pings::Ingest;
-use crate::quotes::QuoteSeal;
+use crate::notifications::{NoticeQueue, Notifier, NotifierDeps, Receipts};
+use crate::peer::discovery::Discovery;
+use crate::positions::pings::Ingest;
+use crate::positions::{edge, splits};
+use crate::pricing::seal::QuoteSeal;
+use crate::pricing::surge::Markets;
 use crate::random::SeededRandom;
 use crate::regions::{RegionDeps, RegionService};
-use crate::sinks::{Outbox, Sinks, Target};
-use crate::sockets::session_refresh::SessionRefresher;
+use crate::rides::sockets::session_refresh::SessionRefresher;
+use crate::rides::streams::{self, Streams};
+use crate::sos::endpoints::SosApp;
 use crate::sos::{Sos, SosDeps};
 use crate::startup::emergency::Emergency;
 pub(crate) use crate::startup::error::StartError;
 use crate::startup::join::Joined;
 use crate::startup::listeners::{address, bind};
 use crate::startup::metrics;
-use crate::startup::parts::NodeParts;
-use crate::startup::parts::{Doors, SCRAPERS_MAX};
+use crate::startup::parts::{Doors, NodeParts, SCRAPERS_MAX};
 use crate::startup::stores::{count_start, open_stores, open_stories};
-use crate::streams::{self, Streams};
-use crate::traces::Traces;
-use crate::{edge, splits};
+use crate::startup::{routes, starting};
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::traces::Traces;
+use actors::payments::provider::Provider;
 use actors::runtime::Runtime;
-use actors::runtime::eta::Eta;
+use actors::runtime::matching::eta::Eta;
+use connectors::events::Target;
+use connectors::notifications::Channels;
+use connectors::payments::Providers;
 use ledger::{TaskMonitor, restarted};
 use proto::units::Clock;
 use roads::Roads;
@@ -46,15 +47,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::Signal;
-use tokio::sync::Semaphore;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 /// The time after which a start is unusually long, and between two messages about it.
 const EXPLAINED_EVERY: Duration = Duration::from_secs(30);
 
 /// Starts a node. `hangups` are the SIGHUPs of its process, if it has one to itself.
-pub(in crate::startup) async fn start(
+pub(super) async fn start(
     config: Config,
     seams: NodeDeps,
     build: Build,
@@ -105,7 +105,7 @@ pub(in crate::startup) async fn start(
         sos: Arc::clone(&emergency.sos),
         monitor: monitor.clone(),
     };
-    let meanwhile = http::starting::endpoints(emergency.app.clone(), Arc::clone(&discovery));
+    let meanwhile = starting::endpoints(emergency.app.clone(), Arc::clone(&discovery));
     let joined = tokio::select! {
         biased;
         joined = join::join(threads, config, means, build) => joined?,
@@ -171,11 +171,11 @@ impl Files {
             Arc::clone(metrics),
         );
         let vault = Arc::new(vault.map_err(|error| StartError::SealKeys(error.to_string()))?);
-        let roads = crate::eta::open_roads(config)?;
+        let roads = crate::matching::eta::open_roads(config)?;
         if let Some(roads) = &roads {
             sos.attach_roads(Arc::clone(roads));
         }
-        let eta = crate::eta::of(config, roads.clone())?;
+        let eta = crate::matching::eta::of(config, roads.clone())?;
         Ok(Self { verifier, key_reader, channels, providers, sinks, vault, roads, eta })
     }
 
@@ -469,7 +469,7 @@ impl NodeParts {
         let open = Arc::clone(&streams);
         let keys = verifier.clone();
         let runtime = Arc::clone(&self.runtime);
-        let app = App::new(http::Parts {
+        let app = App::new(crate::Parts {
             node: self.ledger.member().node,
             facts: self.facts(),
             documents: self.documents.clone(),
@@ -512,14 +512,14 @@ impl NodeParts {
         });
         if let Some(scrapers) = scrapers {
             let door = ClientListener::new(scrapers, SCRAPERS_MAX);
-            let serving = door.serve(http::metrics_only(app.clone()));
+            let serving = door.serve(routes::metrics_only(app.clone()));
             tasks.spawn(self.monitor.must_run("listener for monitoring", serving));
         }
         if let Some(gateways) = gateways {
             let serving = edge::listen(gateways, app.clone());
             tasks.spawn(self.monitor.must_run("listener for gateways", serving));
         }
-        let serving = clients.serve(http::endpoints(app));
+        let serving = clients.serve(routes::endpoints(app));
         tasks.spawn(self.monitor.must_run("listener for clients", serving));
     }
 }

@@ -3,8 +3,7 @@
 
 use super::{Build, Storage};
 use crate::config::Config;
-use crate::explanations;
-use crate::explanations::ExplanationStore;
+use crate::matching::explanations::{self, ExplanationStore};
 use crate::peer::replicas::LedgerPeers;
 use crate::random::SeededRandom;
 use crate::startup::error::StartError;
@@ -23,15 +22,15 @@ use std::time::Duration;
 
 /// Which disk starts, and for which time.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::startup) struct ThisStart {
+pub(super) struct ThisStart {
     /// For a simulated disk, only the id that it gets if it is blank.
-    pub(in crate::startup) disk: DiskId,
-    pub(in crate::startup) generation: u64,
+    pub(super) disk: DiskId,
+    pub(super) generation: u64,
 }
 
 /// Reads the id of the data directory, and increments its number of starts. An empty directory gets
 /// a random id, with a new store for the write-ahead log, which is returned too.
-pub(in crate::startup) async fn count_start(
+pub(super) async fn count_start(
     config: &Config,
     storage: &Storage,
     rng: &SeededRandom,
@@ -81,14 +80,14 @@ fn warn_if_open(path: &Path) {
 }
 
 /// The open stores of the ledger.
-pub(in crate::startup) enum Stores {
+pub(super) enum Stores {
     Disk { log: LogStore, snapshots: LogStore, pages: SledPages },
     Memory { log: MemoryStore, snapshots: MemoryStore, sync_takes: Duration, retention: Retention },
 }
 
 impl Stores {
     /// Returns the store of the write-ahead log.
-    pub(in crate::startup) fn log(&mut self) -> &mut dyn Store {
+    pub(super) fn log(&mut self) -> &mut dyn Store {
         match self {
             Self::Disk { log, .. } => log,
             Self::Memory { log, .. } => log,
@@ -97,7 +96,7 @@ impl Stores {
 }
 
 /// Opens the stores, all at once.
-pub(in crate::startup) async fn open_stores(
+pub(super) async fn open_stores(
     config: &Config,
     storage: Storage,
     disk: DiskId,
@@ -129,7 +128,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 }
 
 /// Opens the store of dispatch explanations, beside the ledger's stores.
-pub(in crate::startup) fn open_stories(
+pub(super) fn open_stories(
     config: &Config,
     stores: &Stores,
     clock: &Arc<dyn Clock>,
@@ -146,7 +145,7 @@ pub(in crate::startup) fn open_stories(
 }
 
 /// Starts the replicas that are stored on this node. It must be a member of a cluster.
-pub(in crate::startup) async fn open_ledger(
+pub(super) async fn open_ledger(
     config: &Config,
     stores: Stores,
     membership: &Membership,

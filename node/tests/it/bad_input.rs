@@ -1,7 +1,7 @@
 //! Tests of invalid requests: each gets a typed answer, and the node continues to serve.
 
 use crate::support::{TS, ask, driver, insist, rider, solo, text, wish};
-use proto::api::Problem;
+use api::Problem;
 use proto::{BookingId, DriverId, OfferId, RiderId, Slot, TripId, WallMs};
 use serde_json::{Value, json};
 

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use node::{Config, Node};
 use proto::code::Refusal;
 use proto::envelope::{Envelope, Reply, Route, Subject};
-use proto::record::ask::{Ask, GetRider};
+use proto::rpc::{Ask, GetRider};
 use proto::{Code, NodeId, RiderId, codec};
 use serde_json::Value;
 use std::net::SocketAddr;

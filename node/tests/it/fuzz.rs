@@ -221,7 +221,7 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
         offer.is_object()
     })
     .await;
-    let offer = text(&seen.into_inner().unwrap()["offer_id"]);
+    let offer = text(&seen.into_inner()["offer_id"]);
     let accept = json!({ "offer_id": offer });
     let (status, trip) =
         insist(at, "POST", "/v1/trips/accept", &[(d.0, d.1.as_str())], accept.clone()).await;

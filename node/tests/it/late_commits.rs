@@ -6,7 +6,7 @@ use crate::support::{
 };
 use node::peer::pool::Pool;
 use proto::envelope::{Envelope, Subject, decode_answer};
-use proto::record::ask::{Ask, Claim, ClaimAnswer, HoldAnswer, HoldDriver};
+use proto::rpc::{Ask, Claim, ClaimAnswer, HoldAnswer, HoldDriver};
 use proto::{BookingId, NodeId, OfferId, Slot, WallMs, codec};
 use serde_json::{Value, json};
 use std::net::SocketAddr;

@@ -1,17 +1,18 @@
 //! Tests of host names that move, with a name server that the test controls.
 
 use crate::support::{Disks, ask, config, environment, insist, own_address, rider, until};
+use connectors::stream::BoxStream;
 use futures_util::future::{BoxFuture, join_all};
 use membership::{Address, Datagrams};
 use node::clock::SystemClock;
-use node::net::{BoxStream, Listener, Net, Tcp};
+use node::net::{Listener, Net, Tcp};
 use node::{Node, NodeDeps};
+use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 const HOSTS: [&str; 3] = ["a", "b", "c"];
 

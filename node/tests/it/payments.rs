@@ -5,20 +5,20 @@ use crate::backup::{accepted, steps};
 use crate::support::{
     ClockAhead, accept, complete, driver, get, insist, rider, solo_by, solo_with, text, until, wish,
 };
-use ledger::BoxFuture;
-use node::Node;
-use node::payments::provider::{
+use actors::payments::provider::{
     Intent, IntentRef, IntentState, NewIntent, NewRefund, Payer, Provider, ProviderError, Setup,
     StatementPage, StatementQuery,
 };
-use proto::record::payment::{Card, Failure, RefundState, Returned};
+use ledger::BoxFuture;
+use node::Node;
+use parking_lot::Mutex;
+use proto::record::payments::{Card, Failure, RefundState, Returned};
 use proto::units::Clock;
 use proto::{PaymentId, RiderId};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
-use std::sync::atomic::Ordering;
 use std::sync::Arc;
-use parking_lot::Mutex;
+use std::sync::atomic::Ordering;
 
 const HERE: (f64, f64) = (40.7501, -73.98);
 

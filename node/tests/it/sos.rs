@@ -4,10 +4,11 @@ use crate::support::{
     Disks, PATIENCE, TS, accept, alone, ask, driver, environment, insist, rider, solo, start, text,
     told, until, wish,
 };
+use connectors::notifications::{Channel, Delivered, Failed, Notice, Recipient};
 use ledger::BoxFuture;
-use node::channel::{Channel, Delivered, Failed, Notice, Recipient};
 use node::clock::SystemClock;
 use node::{Node, NodeDeps};
+use parking_lot::Mutex;
 use proto::WallMs;
 use proto::record::Phone;
 use serde_json::{Value, json};
@@ -15,7 +16,6 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use tokio::time::timeout;
 
 /// Sends a request, and returns the status and the body.

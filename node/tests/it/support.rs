@@ -1,12 +1,12 @@
 //! Nodes for tests: in this process, on loopback, on simulated disks.
 
+use actors::payments::provider::Provider;
 use clap::Parser;
 use ledger::replicated::{Retention, last_addresses};
 use ledger::{MemoryDisk, TaskMonitor};
 use node::clock::SystemClock;
 use node::config::ConfigError;
 use node::net::Tcp;
-use node::payments::provider::Provider;
 use node::peer::handshake::Identity;
 use node::peer::pool::Pool;
 use node::random::SeededRandom;

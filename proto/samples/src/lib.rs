@@ -7,21 +7,23 @@
 //! This is a crate of its own, so that the crates that ship are built the same way for tests and
 //! without them.
 
-use proto::record::booking::{BookingDetails, Need, Terms};
 use proto::record::command::{CodeRule, Command, TripStep};
-use proto::record::driver::Kyc;
-use proto::record::fare::{ONE_BP, Quote, Tariff};
-use proto::record::party::Rating;
-use proto::record::payment::{Card, Method, PaymentTerms};
-use proto::record::trail::Meter;
-use proto::record::trip::{Ended, Ending, RiderCard};
-use proto::record::vehicle::Capabilities;
+use proto::record::payments::{Card, Method, PaymentTerms};
+use proto::record::people::party::Rating;
+use proto::record::people::vehicle::Capabilities;
+use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
+use proto::record::rides::booking::{BookingDetails, Need, Terms};
+use proto::record::rides::driver::Kyc;
+use proto::record::rides::trail::Meter;
+use proto::record::rides::trip::{Ended, Ending, RiderCard};
 use proto::record::{
     Actor, Booking, BookingState, CityId, Driver, Duty, Offer, Place, Profile, Rider, Trip,
     TripState, Vehicle, VehicleType,
 };
+use proto::units::{Clock, MonoMs};
 use proto::{BookingId, DriverId, OfferId, Point, RegionId, RiderId, Slot, TripId, WallMs};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The hash slot of the sample bookings, offers and trips.
 pub const SLOT: Slot = Slot(1);
@@ -299,4 +301,17 @@ pub fn ride(offer: &Offer, trip: TripId) -> [Command; 7] {
 /// Returns the command that frees a driver from an offer, without a strike.
 pub fn release(driver: DriverId, offer: OfferId, ended: Option<Ended>) -> Command {
     Command::Release { driver, offer, ended, with_strike: false }
+}
+
+/// A clock that stands still until a test sets it. Both of its times are the stored milliseconds.
+#[derive(Debug, Default)]
+pub struct ManualClock(pub AtomicU64);
+
+impl Clock for ManualClock {
+    fn mono(&self) -> MonoMs {
+        MonoMs(self.0.load(Ordering::Relaxed))
+    }
+    fn wall(&self) -> WallMs {
+        WallMs(self.0.load(Ordering::Relaxed))
+    }
 }

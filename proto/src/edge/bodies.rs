@@ -5,10 +5,11 @@ use super::fields::{Reader, put_point, status, status_byte, vehicle, vehicle_byt
 use super::{BODY_MAX, BadBody, Kind, put};
 use crate::code::{Code, Refusal};
 use crate::ids::{DriverId, NodeId};
-use crate::record::cell::PingCounts;
-use crate::record::driver::DriverStatus;
-use crate::record::pings::AT_MAX;
-use crate::record::vehicle::{Capabilities, VehicleType};
+use crate::record::VehicleType;
+use crate::record::people::vehicle::Capabilities;
+use crate::record::positions::cell::PingCounts;
+use crate::record::positions::pings::AT_MAX;
+use crate::record::rides::driver::DriverStatus;
 use crate::units::{Point, WallMs};
 
 /// The longest token, in bytes. The limit over HTTP is the same.

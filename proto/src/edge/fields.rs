@@ -1,8 +1,8 @@
 //! Reads and writes the fields of frame bodies.
 
 use super::BadBody;
-use crate::record::driver::DriverStatus;
-use crate::record::vehicle::VehicleType;
+use crate::record::VehicleType;
+use crate::record::rides::driver::DriverStatus;
 use crate::units::Point;
 
 /// The byte of each driver status.

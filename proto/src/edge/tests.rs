@@ -1,8 +1,9 @@
 use super::*;
 use crate::ids::{DriverId, NodeId};
-use crate::record::cell::PingCounts;
-use crate::record::driver::DriverStatus;
-use crate::record::vehicle::{Capabilities, VehicleType};
+use crate::record::VehicleType;
+use crate::record::people::vehicle::Capabilities;
+use crate::record::positions::cell::PingCounts;
+use crate::record::rides::driver::DriverStatus;
 use crate::units::{Point, WallMs};
 use proptest::prelude::*;
 

@@ -1,8 +1,8 @@
 //! Copies of trips on drivers' phones. If a region loses its disks, another one takes the trips
 //! back from there. Design: `docs/phone-backup.md`.
 
-use super::driver::Driver;
-use super::trip::{Ended, Trip};
+use super::rides::driver::Driver;
+use super::rides::trip::{Ended, Trip};
 use super::{Booking, Rider};
 use crate::ids::{IdError, RegionId, TripId};
 use crate::units::WallMs;

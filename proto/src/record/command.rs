@@ -13,21 +13,21 @@ pub use outcome::{Entity, Outcome};
 pub use steps::{CodeRule, OfferFate, TripStep};
 
 use super::backup::RideCopy;
-use super::booking::{BookingDetails, Offer, Terms};
-use super::contact::ContactsChange;
-use super::driver::Kyc;
-use super::market::Market;
-use super::party::Party;
-use super::payment::{BalanceChange, Card, Charge, Refunds, Returned, Signature};
-use super::queue::QueueStep;
-use super::rider::OwedRating;
-use super::sink::CursorMove;
-use super::trail::{TrailPiece, TrailPoint};
-use super::trip::{DriverCard, Ended};
+use super::events::sink::CursorMove;
+use super::matching::queue::QueueStep;
+use super::notifications::ContactsChange;
+use super::payments::{BalanceChange, Card, Charge, Refunds, Returned, Signature};
+use super::people::party::Party;
+use super::pricing::surge::Market;
+use super::rides::booking::{BookingDetails, Offer, Terms};
+use super::rides::driver::Kyc;
+use super::rides::rider::OwedRating;
+use super::rides::trail::{TrailPiece, TrailPoint};
+use super::rides::trip::{DriverCard, Ended};
 use super::{Actor, Attempt, Ban, CityId, Driver, Key, Payment, Profile};
 use crate::code::Code;
 use crate::ids::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId};
-use crate::record::vehicle::Vehicle;
+use crate::record::people::vehicle::Vehicle;
 use crate::slot::Slot;
 use crate::units::Point;
 use serde::{Deserialize, Serialize};
@@ -463,7 +463,7 @@ commands! {
     AskRider {
         trip: TripId,
         /// Why.
-        sign: super::safety::Sign,
+        sign: super::sos::safety::Sign,
     } => Key::Trip(*trip);
     /// Records that the rider of a trip has paid, so that the held earnings of its driver move to
     /// the balance. Belongs to the driver's partition, and follows the driver's release.

@@ -3,7 +3,7 @@
 use crate::codec::CodecError;
 use crate::ids::{BookingId, DriverId, PaymentId, RiderId, TripId, ZoneId};
 use crate::record::CityId;
-use crate::record::party::Party;
+use crate::record::people::party::Party;
 use crate::slot::Slot;
 use crate::units::WallMs;
 use bytes::Buf;

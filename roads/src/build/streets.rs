@@ -4,8 +4,8 @@
 
 use super::survey::{Survey, Way};
 use crate::geometry::{length_m, number, whole};
-use crate::law::Mark;
 use crate::report::Read;
+use crate::source::access::Mark;
 use proto::Point;
 
 /// Average wait at a traffic light, in milliseconds (OSRM's car profile).

@@ -4,10 +4,10 @@
 use super::rules::{Rule, Via, Void, rule};
 use crate::geometry::number;
 use crate::input::SourceError;
-use crate::law::{self, Drive, Mark};
 use crate::report::Read;
-use crate::source;
-use crate::source::{Element, Format, Tags};
+use crate::source::access;
+use crate::source::access::{Drive, Mark};
+use crate::source::{self, Element, Format, Tags};
 use indicatif::ProgressBar;
 use proto::Point;
 use std::collections::BTreeMap;
@@ -101,7 +101,7 @@ impl Survey {
             Element::Way { id, version, refs, tags } => {
                 read.ways += 1;
                 // Overpass can also write a way without its nodes.
-                let way = law::way(&tags).filter(|_| !refs.is_empty());
+                let way = access::way(&tags).filter(|_| !refs.is_empty());
                 let way = way.map(|way| way.map(|drive| (refs.to_vec(), drive, name(&tags))));
                 ways.add(id, version, way);
             }
@@ -142,7 +142,7 @@ impl Survey {
                     *known = Node { version, ..Node::default() };
                 }
                 if version == known.version {
-                    let Mark { blocked, gated, signal } = law::node(&tags);
+                    let Mark { blocked, gated, signal } = access::node(&tags);
                     known.at = Some(at);
                     known.mark.blocked |= blocked;
                     known.mark.gated |= gated;

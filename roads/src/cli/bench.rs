@@ -1,10 +1,10 @@
 //! `hansom roads bench`.
 
 use super::{City, Failure, answer, bar, percentile};
-use crate::hierarchy::Direction;
-use crate::index::Snap;
 use crate::places::Places;
 use crate::roads::{Oracle, Roads};
+use crate::routing::hierarchy::Direction;
+use crate::routing::index::Snap;
 use comfy_table::{CellAlignment, Table, presets};
 use proto::Point;
 use proto::units::Clock;

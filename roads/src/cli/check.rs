@@ -1,9 +1,9 @@
 //! `hansom roads check`.
 
 use super::{City, Failure, answer, bar};
-use crate::hierarchy::Direction;
 use crate::places::Places;
 use crate::report::figures;
+use crate::routing::hierarchy::Direction;
 use proto::units::Clock;
 use serde::Serialize;
 

@@ -18,7 +18,7 @@ compile_error!(
 
 pub mod clients;
 pub mod injector;
-pub mod laws;
+pub mod invariants;
 pub mod plan;
 pub mod random;
 pub mod run;

@@ -2,8 +2,8 @@
 
 use clap::Parser;
 use sim_cluster::plan::fault::Kind;
-use sim_cluster::plan::mutants::{ALL, Mutant};
 use sim_cluster::plan::schedule::{FaultWeights, Scenario, Schedule, of_kinds, usual};
+use sim_cluster::plan::seeded_bugs::{ALL, Mutant};
 use sim_cluster::run::{Job, Outcome, Run, run};
 use sim_cluster::search::report::Figures;
 use sim_cluster::search::results_file::ResultsFile;

@@ -13,14 +13,14 @@
 //! Several offers of one booking are out at once, to different drivers.
 #![expect(clippy::unwrap_used, reason = "a record that cannot be read must fail the test")]
 
-use actors::booking::reassign::former;
-use actors::fault::Faults;
 use actors::machine::{Machine, system};
+use actors::rides::booking::reassign::former;
+use actors::seeded_bugs::Faults;
 use proto::machine::{Level, StateMachine};
-use proto::record::attempt::ATTEMPTS_MAX;
-use proto::record::booking::OfferState;
 use proto::record::command::{Command, Entity, OfferFate, Outcome, TripStep};
-use proto::record::trip::{Ended, Ending};
+use proto::record::rides::attempt::ATTEMPTS_MAX;
+use proto::record::rides::booking::OfferState;
+use proto::record::rides::trip::{Ended, Ending};
 use proto::record::{
     Actor, Attempt, AttemptStatus, Booking, BookingState, Commitment, Driver, Key, Offer, Trip,
     TripState,
@@ -103,7 +103,7 @@ impl World {
         machine.check_invariants();
         let outcome: Outcome = codec::decode(&applied.outcome).unwrap();
         if let (Command::Release { offer, .. }, Ok(Entity::Driver(record))) = (&command, &outcome) {
-            let known = actors::driver::outcome(record, *offer).is_some();
+            let known = actors::rides::driver::outcome(record, *offer).is_some();
             let done = matches!(command, Command::Release { ended: Some(_), .. });
             assert!(known || done, "S4: {offer} was withdrawn without a mark");
         }
@@ -304,7 +304,7 @@ impl World {
         }
         for record in self.driver_records() {
             for offer in record.commitments().map(Commitment::offer) {
-                if actors::driver::outcome(&record, offer.id).is_some() {
+                if actors::rides::driver::outcome(&record, offer.id).is_some() {
                     return Err(format!("S4: {} holds {}, which has ended", record.id, offer.id));
                 }
             }
@@ -332,7 +332,7 @@ impl World {
             {
                 return Err(format!("{} is over, but has open attempts", booking.id));
             }
-            self.at_once = self.at_once.max(actors::booking::pending(&booking).count());
+            self.at_once = self.at_once.max(actors::rides::booking::pending(&booking).count());
             let of_it = |trip: &&Trip| trip.booking == booking.id;
             let left: Vec<TripId> = former(&booking).map(|(_, trip)| trip).collect();
             for trip in trips.iter().filter(of_it) {

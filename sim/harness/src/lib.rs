@@ -18,25 +18,21 @@
 //! * [`report`]: figures, tables and progress.
 
 pub mod bench;
-pub mod centre;
 pub mod chaos;
 pub mod checker;
 pub mod city;
 pub mod clients;
 pub mod demo;
-pub mod event_records;
 mod events;
 pub mod history;
 mod http_server;
-pub mod incident_records;
-pub mod incidents;
 pub mod money;
 pub mod nodes;
-pub mod payment_records;
-pub mod provider;
+pub mod payments;
 mod random;
 pub mod report;
 mod rounding;
 mod scheduler_delay;
+pub mod sos;
 pub mod stats;
 mod svg;

@@ -1,7 +1,7 @@
 //! Random numbers from a seed. Each client has its own generator, made from the run's seed and the
 //! client's name. So an additional rider does not change the actions of a driver.
 
-use proto::client::Key;
+use api::client::Key;
 use proto::slot::frozen_hash;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};

@@ -3,9 +3,9 @@
 //! machine and not the cluster.
 
 use crate::stats::Spread;
+use parking_lot::Mutex;
 use proto::units::Clock;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::task::JoinSet;
 

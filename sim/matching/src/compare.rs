@@ -9,11 +9,11 @@ use crate::random_draws::{Draws, Realism};
 use crate::score::{Difference, Score};
 use crate::shipped_policy::Ours;
 use indicatif::ProgressBar;
+use parking_lot::Mutex;
 use proto::units::Clock;
 use roads::Matrix;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use parking_lot::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The first seed for tuning, far from the seeds that are compared.
@@ -271,8 +271,7 @@ pub fn runs(
                     let Draw { requests, stands, draws } = &draws[which];
                     let city = (roads, requests.as_slice(), stands.as_slice());
                     let score = contender.run(city, terms, *draws, clock);
-                    scores.lock()[who][which] =
-                        score;
+                    scores.lock()[who][which] = score;
                     bar.inc(1);
                 }
             });

@@ -11,12 +11,13 @@
 use crate::city::Request;
 use crate::random_draws::{ACCEPTED_MAX, Draws};
 use actors::geo;
-use actors::market::{self, Census, Limits, SURGE_MAX_BP, Smoothed};
-pub use actors::market::{COUNT_AT_MS, MINUTE_MS};
+use actors::pricing::surge;
+pub use actors::pricing::surge::{COUNT_AT_MS, MINUTE_MS};
+use actors::pricing::surge::{Census, Limits, SURGE_MAX_BP, Smoothed};
 use h3o::{CellIndex, Resolution};
 use proto::Point;
-use proto::record::fare::ONE_BP;
-use proto::record::market::Market;
+use proto::record::pricing::fare::ONE_BP;
+use proto::record::pricing::surge::Market;
 use proto::record::{CityId, VehicleType};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +44,7 @@ pub enum Rule {
     Fixed(u32),
     /// In each area, `1 + 0.5 (bookings of 5 minutes / free cars - 1.2)`.
     Ratio,
-    /// The shipped rule, [`actors::market`].
+    /// The shipped rule, [`actors::pricing::surge`].
     Feedback,
     /// The shipped rule. Half of the cars that come free within [`SOON_MS`] count as free.
     FeedbackSoon,
@@ -165,7 +166,7 @@ impl Prices {
             Rule::Ratio | Rule::Feedback | Rule::FeedbackSoon => {
                 let minute = now_ms / MINUTE_MS;
                 let table = self.tables.iter().rfind(|table| table.minute <= minute);
-                market::surge_bp(table, minute, KIND, self.areas[from as usize], LIMITS)
+                surge::surge_bp(table, minute, KIND, self.areas[from as usize], LIMITS)
             }
         };
         self.shown_bp[rider] = surge_bp;
@@ -213,9 +214,9 @@ impl Prices {
         }
         let minute = now_ms / MINUTE_MS + 1;
         let table = if self.surge.rule == Rule::Ratio {
-            by_ratio(market::next(None, CITY, minute, &census, |_, _| LIMITS))
+            by_ratio(surge::next(None, CITY, minute, &census, |_, _| LIMITS))
         } else {
-            market::next(self.tables.last(), CITY, minute, &census, |_, _| LIMITS)
+            surge::next(self.tables.last(), CITY, minute, &census, |_, _| LIMITS)
         };
         self.tables.push(table);
     }
@@ -240,7 +241,7 @@ impl Prices {
         let areas: BTreeSet<u64> =
             requests.iter().map(|request| self.areas[request.from as usize]).collect();
         let all = areas.iter().map(|area| {
-            let shown = |it: &Market| market::surge_bp(Some(it), it.minute, KIND, *area, LIMITS);
+            let shown = |it: &Market| surge::surge_bp(Some(it), it.minute, KIND, *area, LIMITS);
             reversals(&self.tables.iter().map(shown).collect::<Vec<u32>>())
         });
         let hours = self.tables.len() as f64 / 60.0;
@@ -254,7 +255,7 @@ fn by_ratio(mut table: Market) -> Market {
         .rows
         .iter()
         .map(|row| {
-            let Smoothed { asked, free, .. } = market::smoothed(&table, KIND, row.area);
+            let Smoothed { asked, free, .. } = surge::smoothed(&table, KIND, row.area);
             let riders_a_car = asked as f64 / free.max(1) as f64;
             let surge = (1.0 + 0.5 * (riders_a_car - 1.2)).clamp(1.0, times(SURGE_MAX_BP));
             bp((surge * 10.0).round() / 10.0)

@@ -9,19 +9,19 @@ use ledger::{
 };
 use membership::{ClusterKey, Member, Membership, Purpose, View};
 use node::clock::SystemClock;
-use node::metrics::Metrics;
 use node::net::{Net, Tcp};
 use node::peer::handshake::Identity;
 use node::peer::pool::Pool;
 use node::peer::service;
 use node::random::SeededRandom;
 use node::router::{Actors, NodeRouter, Service};
+use node::telemetry::metrics::Metrics;
 use proto::code::Refusal;
 use proto::envelope::Subject;
 use proto::record::Ban;
-use proto::record::ask::{ActorRequest, Ask as _, Submit};
 use proto::record::command::Command;
-use proto::record::cell::Crowd;
+use proto::record::positions::cell::Crowd;
+use proto::rpc::{ActorRequest, Ask as _, Submit};
 use proto::slot::SlotMap;
 use proto::units::Clock;
 use proto::{GroupId, NodeId, RiderId, WallMs};
@@ -101,7 +101,10 @@ pub(super) async fn start(clock: Arc<SystemClock>) -> Result<Two, ForwardError> 
 
 /// Sends a request about a rider to the first node. Returns true if there was an answer.
 pub(super) async fn ask(router: Arc<NodeRouter>, rider: RiderId) -> bool {
-    router.send(request(rider).wrap(), context()).await.is_ok_and(|answer| answer.len() == ANSWER_BYTES)
+    router
+        .send(request(rider).wrap(), context())
+        .await
+        .is_ok_and(|answer| answer.len() == ANSWER_BYTES)
 }
 
 /// Returns a request of the size of a booking.

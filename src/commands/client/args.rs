@@ -2,9 +2,9 @@
 
 use super::error::CommandError;
 use crate::commands::Bearer;
+use api::client::{Key, Party, Token};
+use api::{NewBooking, NewDriver, NewQuote, NewVehicle};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use proto::api::{NewBooking, NewDriver, NewQuote, NewVehicle};
-use proto::client::{Key, Party, Token};
 use proto::record::VehicleType;
 use proto::{BookingId, DriverId, OfferId, Point, RiderId, TripId};
 use std::str::FromStr;

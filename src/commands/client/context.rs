@@ -2,10 +2,10 @@
 
 use super::args::{Keyed, Reaching};
 use super::error::CommandError;
+use api::client::{Call, Client, Config, Failure, Unreadable};
 use node::clock::SystemClock;
 use node::random::SeededRandom;
 use proto::WallMs;
-use proto::client::{Call, Client, Config, Failure, Unreadable};
 use proto::units::Clock as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

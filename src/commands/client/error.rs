@@ -1,9 +1,9 @@
 //! Why a command of `hansom client` failed, and what to do next.
 
 use crate::commands::hints::hint;
+use api::client::{Failure, NoAnswer, OutcomeUnknown};
 use node::print::Unwritten;
 use proto::Code;
-use proto::client::{Failure, NoAnswer, OutcomeUnknown};
 use std::fmt;
 
 /// Why a command has no result.
@@ -109,7 +109,7 @@ impl fmt::Display for CommandError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::client::{Key, Reason, Refused};
+    use api::client::{Key, Reason, Refused};
 
     fn unknown(last: &str) -> OutcomeUnknown {
         OutcomeUnknown {

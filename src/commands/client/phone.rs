@@ -4,9 +4,9 @@
 use super::context::CommandContext;
 use super::error::CommandError;
 use super::event_printer::{ClientEvent, EventPrinter};
+use api::Regions;
+use api::client::{BackedUp, BackupError, Client, Failure, Files, RegionPolicy};
 use node::print;
-use proto::api::Regions;
-use proto::client::{BackedUp, BackupError, Client, Failure, Files, RegionPolicy};
 use proto::units::Clock as _;
 use proto::{Code, DriverId, MonoMs, RegionId};
 use serde_json::json;

@@ -8,11 +8,11 @@ use super::context::CommandContext;
 use super::error::CommandError;
 use super::{Command, Register, drive, ride, tables};
 use crate::commands::client::ride::current;
-use node::print;
-use proto::api::{
+use api::client::{Around, Call, Client, Failure, Party};
+use api::{
     Booking, BookingStatus, DriverMeta, DriverStatus, Fix, Offers, PastTrip, Trip, TripStatus,
 };
-use proto::client::{Around, Call, Client, Failure, Party};
+use node::print;
 use proto::units::Clock as _;
 use proto::{Code, DriverId, OfferId, TripId, WallMs};
 use serde::de::DeserializeOwned;
@@ -314,7 +314,7 @@ pub(crate) async fn cancel(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::client::{Reason, Refused};
+    use api::client::{Reason, Refused};
     use serde_json::json;
 
     #[test]

@@ -1,13 +1,13 @@
 //! Formats answers of the API as tables. Status names are the API's.
 
 use crate::commands::word;
-use node::print::{list, record};
-use proto::WallMs;
-use proto::api::{
+use api::{
     Booking, BookingOffer, Driver, Fare, FixCounts, LatLng, Nearby, Offer, Offers, PastTrip,
     PaymentStatus, Place, Quotes, Receipt, Rider, Trip, TripRating, TripSummary, Vehicle,
 };
-use proto::record::fare::{Currency, money};
+use node::print::{list, record};
+use proto::WallMs;
+use proto::record::pricing::fare::{Currency, money};
 use std::fmt::Display;
 
 pub(in crate::commands) fn degrees(LatLng { lat, lng }: LatLng) -> String {

@@ -2,12 +2,12 @@
 
 use crate::commands::client::tables::{ago, degrees};
 use crate::commands::word;
-use node::print::{list, one_line, record};
-use proto::WallMs;
-use proto::api::{
+use api::{
     DeliveryOutcome, Incident, IncidentAction, IncidentAddress, IncidentDelivery, IncidentDetails,
     IncidentList, IncidentState, LastPosition, SosReceipt,
 };
+use node::print::{list, one_line, record};
+use proto::WallMs;
 
 /// The tasks of agents, from number 1.
 const TASKS: [&str; 3] = ["check the caller", "find the caller", "call the emergency number"];
@@ -176,7 +176,7 @@ pub(super) fn details(details: &IncidentDetails, options: &str, now: WallMs) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::api::IncidentTask;
+    use api::IncidentTask;
     use proto::{IncidentId, NodeId};
 
     #[test]

@@ -4,7 +4,7 @@ use super::{HANGS_UP_WITHIN, Raw, answers, applied, code_of, frame_of, near, pin
 use crate::nodes::{Cluster, eventually};
 use crate::people::SQUARE;
 use crate::tokens::{self, Issuer};
-use proto::client::edge::{Answer, EdgeClient, EdgeError};
+use api::client::edge::{Answer, EdgeClient, EdgeError};
 use proto::edge::{self, CONNECTION, HEADER_BYTES, Hello, Kind, Refused};
 use proto::{Code, DriverId, RiderId};
 use std::time::Duration;

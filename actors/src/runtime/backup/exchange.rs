@@ -2,16 +2,16 @@
 //! the orders for the phone.
 
 use crate::backup::{Known, OnPhone, Step, decide, driver_copy};
-use crate::fault::Fault;
 use crate::runtime::Runtime;
 use crate::runtime::deps::{Checked, Restoration};
-use crate::runtime::driver::Message;
-use crate::runtime::trip::release_request;
+use crate::runtime::rides::driver::Message;
+use crate::runtime::rides::trip::release_request;
+use crate::seeded_bugs::Fault;
 use proto::code::{Code, Refusal};
-use proto::record::ask::{GetRideCopy, RestoreTrip, SettleTrip};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, RideCopy, VALUE_LEN_MAX, Version};
-use proto::record::trip::Ended;
+use proto::record::rides::trip::Ended;
 use proto::record::{Commitment, Driver, Offer};
+use proto::rpc::{GetRideCopy, RestoreTrip, SettleTrip};
 use proto::{DriverId, OfferId, TripId};
 use tracing::warn;
 
@@ -147,7 +147,7 @@ impl<'a> Exchange<'a> {
         // The key of a trip that too many regions have moved is not valid.
         key.to_string().parse::<BackupKey>().ok()?;
         let value = if copy.trip.state.is_over() {
-            let earned = crate::trip::earned(&copy.trip);
+            let earned = crate::rides::trip::earned(&copy.trip);
             Backup::Over(Ended { trip: copy.trip.id, state: copy.trip.state, earned })
         } else {
             let driver = Box::new(driver_copy(self.record.clone()?));

@@ -2,11 +2,11 @@
 
 use crate::runtime::IN_FLIGHT_MAX;
 use crate::runtime::deps::Checked;
+use parking_lot::Mutex;
 use proto::DriverId;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{BackupKey, BackupOrders, PhoneState};
 use std::collections::{BTreeMap, BTreeSet};
-use parking_lot::Mutex;
 
 /// Maximum number of exchanges at once: a quarter of the requests in progress. Requests about trips
 /// can use the rest.
@@ -46,7 +46,7 @@ impl Phones {
 
 /// The exchanges with phones on this node.
 #[derive(Debug, Default)]
-pub(in crate::runtime) struct Backups {
+pub(crate) struct Backups {
     /// The drivers whose exchange is in progress.
     busy: Mutex<BTreeSet<DriverId>>,
     phones: Mutex<Phones>,
@@ -106,12 +106,12 @@ impl Backups {
     }
 
     /// Returns what a phone said last.
-    pub(in crate::runtime) fn phone(&self, driver: DriverId) -> Option<PhoneState> {
+    pub(crate) fn phone(&self, driver: DriverId) -> Option<PhoneState> {
         self.phones.lock().get(driver).map(|phone| phone.state.clone())
     }
 
     /// Forgets the phones of some drivers, whose partition has another leader.
-    pub(in crate::runtime) fn forget_those(&self, which: impl Fn(&DriverId) -> bool) {
+    pub(crate) fn forget_those(&self, which: impl Fn(&DriverId) -> bool) {
         let mut phones = self.phones.lock();
         phones.recent.retain(|driver, _| !which(driver));
         phones.older.retain(|driver, _| !which(driver));

@@ -2,14 +2,15 @@
 //! back from there.
 
 use crate::backup;
-use crate::fault::Fault;
-use crate::runtime::{Runtime, store, trip};
+use crate::runtime::rides::trip;
+use crate::runtime::{Runtime, store};
+use crate::seeded_bugs::Fault;
 use ledger::LiveRecords;
 use proto::code::{Code, Refusal};
-use proto::record::ask::SettleTrip;
 use proto::record::backup::RideCopy;
 use proto::record::command::Command;
 use proto::record::{Booking, Key, Rider, Trip};
+use proto::rpc::SettleTrip;
 use proto::{TripId, codec};
 use serde::de::DeserializeOwned;
 
@@ -25,7 +26,7 @@ fn find<T: DeserializeOwned>(live: &LiveRecords, key: Key) -> Option<T> {
 
 impl Runtime {
     /// Returns the records of a trip that its driver's phone stores.
-    pub(in crate::runtime) async fn ride_copy(&self, id: TripId) -> Result<RideCopy, Refusal> {
+    pub(crate) async fn ride_copy(&self, id: TripId) -> Result<RideCopy, Refusal> {
         let partitions = &self.world().partitions;
         let live = partitions.ledger().live(partitions.group(id.slot())).await;
         // All three records must be of the same moment.
@@ -45,10 +46,7 @@ impl Runtime {
     }
 
     /// Takes back a trip, or joins both versions. From then on, it has its shells as any trip.
-    pub(in crate::runtime) async fn restore_trip(
-        &self,
-        copy: Box<RideCopy>,
-    ) -> Result<Trip, Refusal> {
+    pub(crate) async fn restore_trip(&self, copy: Box<RideCopy>) -> Result<Trip, Refusal> {
         let id = copy.trip.id;
         let revives = self.world().faults.make(Fault::RestoreRevives);
         match self.trip(id).await {
@@ -71,7 +69,7 @@ impl Runtime {
     }
 
     /// Ends a trip that another region has ended, and releases its driver.
-    pub(in crate::runtime) async fn settle_trip(&self, ask: SettleTrip) -> Result<Trip, Refusal> {
+    pub(crate) async fn settle_trip(&self, ask: SettleTrip) -> Result<Trip, Refusal> {
         let SettleTrip { ended, region } = ask;
         let id = ended.trip;
         let trip = self.propose::<Trip>(None, Command::Settle { ended, region }).await?;

@@ -1,18 +1,18 @@
 //! The steps of a charge.
 
 use super::{Pause, Shell, State};
-use crate::fault::Fault;
-use crate::payment::share_intents;
-use crate::runtime::RuntimeDeps;
-use crate::runtime::provider::{
+use crate::payments::payment::share_intents;
+use crate::payments::provider::{
     Intent, IntentRef, IntentState, NewIntent, Payer, Provider, ProviderError,
 };
+use crate::runtime::RuntimeDeps;
+use crate::seeded_bugs::Fault;
 use ledger::BoxFuture;
 use proto::RiderId;
 use proto::code::{Code, Refusal};
 use proto::record::Payment;
 use proto::record::command::{Command, Idempotency};
-use proto::record::payment::{Card, Charge, Failure, PaymentState};
+use proto::record::payments::{Card, Charge, Failure, PaymentState};
 use tracing::{debug, error, warn};
 
 /// The first pauses between looks at a payment without a result, in milliseconds.

@@ -3,13 +3,13 @@
 
 use super::collect::{Stop, intent_of};
 use super::{ANSWER_WITHIN, Pause, Shell, State};
-use crate::fault::Fault;
-use crate::payment::{corrected, no_refunds, settle_refund};
-use crate::runtime::driver::Reply;
-use crate::runtime::provider::{NewRefund, ProviderError};
+use crate::payments::payment::{corrected, no_refunds, settle_refund};
+use crate::payments::provider::{NewRefund, ProviderError};
+use crate::runtime::registry::Reply;
+use crate::seeded_bugs::Fault;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
-use proto::record::payment::{PaymentState, RefundState};
+use proto::record::payments::{PaymentState, RefundState};
 use proto::record::{Payment, Refunds};
 use std::pin::pin;
 use tokio::time::timeout;

@@ -22,6 +22,7 @@ use openraft::alias::EntryOf;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
+use parking_lot::Mutex;
 use proto::machine::Level;
 use proto::{GroupId, NodeId, WallMs, codec};
 use std::collections::BTreeMap;
@@ -29,7 +30,6 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 const ENTRY: &[u8] = b"l";
 const VOTE: &[u8] = b"v";

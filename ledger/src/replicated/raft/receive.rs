@@ -8,12 +8,12 @@ use crate::replicated::state::snapshot::SnapshotAssembler;
 use crate::replicated::state::values::listed;
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use parking_lot::Mutex;
 use proto::{GroupId, NodeId, codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use parking_lot::Mutex;
 
 pub(crate) const SNAPSHOTS_IN: usize = 8;
 

@@ -10,11 +10,11 @@ use crate::replicated::state::snapshot::StateSnapshot;
 use crate::replicated::state::snapshot_files::{LoadedSnapshot, Snapshots};
 use crate::replicated::state::{EventsAt, State, archive};
 use crate::store::Pair;
+use parking_lot::{Mutex, MutexGuard};
 use proto::machine::{Level, StateMachine};
 use proto::{GroupId, WallMs, codec};
 use std::io;
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 
 /// Creates the empty state machine of a group.
 pub(crate) type NewMachine = Arc<dyn Fn(GroupId) -> Box<dyn StateMachine> + Send + Sync>;

@@ -14,10 +14,10 @@ use super::archive;
 use crate::replicated::journal::{Journal, JournalFailed};
 use crate::replicated::state::values::{Piece, Segment, SegmentId, SegmentList, Track};
 use crate::store::{Batch, Pages, Pair, Store, StoreError};
+use parking_lot::Mutex;
 use proto::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 const SEGMENT: &[u8] = b"h";
 const INDEXED: &[u8] = b"i";

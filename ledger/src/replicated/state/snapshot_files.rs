@@ -12,11 +12,11 @@ use crate::replicated::journal::{Journal, JournalFailed};
 use crate::replicated::state::snapshot::{Header, ImageError, SnapshotAssembler, StateSnapshot};
 use crate::replicated::state::values::{Piece, SegmentId, SegmentList, listed};
 use crate::store::{Batch, Store, StoreError};
+use parking_lot::Mutex;
 use proto::{GroupId, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 /// Approximate size of a chunk, in bytes. Large enough that one sync per chunk costs little. Small
 /// enough that a snapshot being written needs a few hundred kilobytes of memory, not a copy of the
@@ -195,8 +195,12 @@ impl Snapshots {
         meta: Vec<u8>,
         image: &StateSnapshot,
     ) -> Result<(), JournalFailed> {
-        let number =
-            self.shelf.lock().get(&group).and_then(|all| all.last()).map_or(1, |last| last.number + 1);
+        let number = self
+            .shelf
+            .lock()
+            .get(&group)
+            .and_then(|all| all.last())
+            .map_or(1, |last| last.number + 1);
         let mut chunks = 0;
         for pieces in image.chunks(CHUNK_BYTES) {
             self.journal.put(chunk_key(group, number, chunks), codec::encode(&pieces)).await?;

@@ -13,8 +13,8 @@ use crate::replicated::cluster::CLUSTER_GROUP;
 use crate::replicated::messages::{Body, Reply};
 use crate::replicated::shared::LocalReplica;
 use proto::{GroupId, MonoMs, NodeId};
-use std::sync::atomic::Ordering;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Mutex;
 

@@ -16,7 +16,7 @@ const OVERLAP: [&str; 2] = ["ClusterOrAddresses", "BookingOrOffer"];
 type Ids = BTreeMap<String, Object>;
 
 /// Completes a document.
-pub(in crate::http) fn complete(document: &mut OpenApi) {
+pub(crate) fn complete(document: &mut OpenApi) {
     let ids = take_ids(document);
     let optional = optional_bodies(document);
     for operation in document.paths.paths.values_mut().flat_map(operations) {
@@ -137,7 +137,7 @@ fn of_schema(schema: &mut RefOr<Schema>, ids: &Ids) {
 
 #[cfg(test)]
 mod tests {
-    use crate::http::document;
+    use crate::startup::routes::document;
     use serde_json::Value;
     use std::collections::BTreeSet;
 

@@ -1,13 +1,14 @@
 //! A network of pipes within the process, and a clock that tests move forward.
 
-use crate::net::{BoxStream, Listener, Net};
+use crate::net::{Listener, Net};
+use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
 use membership::Datagrams;
+use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs, WallMs};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
 

@@ -4,18 +4,18 @@
 use super::{
     EVENT, Held, IncidentStore, PAGE, POSITION, Write, entry, row, summary_key, unreadable,
 };
-use actors::incident::retention;
+use actors::sos::incident::retention;
 use ledger::Batch;
 use ledger::replicated::JournalFailed;
 use proto::code::{Code, Refusal};
-use proto::record::incident::{Entry, EntryKey, Incident, Numbers};
+use proto::record::sos::incident::{Entry, EntryKey, Incident, Numbers};
 use proto::{IncidentId, WallMs, codec};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
 impl IncidentStore {
     /// Deletes all details of incidents that were closed `keep_ms` ago, and later the rest.
-    pub(in crate::sos) async fn let_leave(&self, keep_ms: u64) -> Result<(), Refusal> {
+    pub(crate) async fn let_leave(&self, keep_ms: u64) -> Result<(), Refusal> {
         let now = self.clock.wall();
         let is_due = |incident: &Incident| {
             retention::has_left(incident, now, keep_ms) && !retention::is_outline(incident)
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
     use ledger::{MemoryDisk, Store as _};
     use proto::Point;
-    use proto::record::incident::{EntryKind, Fix, PHONE};
+    use proto::record::sos::incident::{EntryKind, Fix, PHONE};
 
     const KEEP_MS: u64 = 90 * DAY_MS;
 

@@ -11,11 +11,11 @@
 
 use super::super::table::QuotaKey;
 use super::{Origin, Sender, SosCaller, Table};
-use actors::fault::{Fault, Faults};
-use actors::incident::{self, State, retention};
+use actors::seeded_bugs::{Fault, Faults};
+use actors::sos::incident::{self, State, retention};
 use proto::code::{Code, Refusal};
-use proto::record::incident::{Entry, EntryKind, Incident, Numbers, PHONE, UNVERIFIED};
-use proto::record::party::Party;
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{Entry, EntryKind, Incident, Numbers, PHONE, UNVERIFIED};
 
 /// The most open incidents of one rider or driver that count as verified. It limits the harm of a
 /// stolen token.
@@ -114,7 +114,7 @@ fn has_room(incident: &Incident, entry: &Entry) -> bool {
 
 /// Returns true if there is no room for positions or for other entries. The phone need not send
 /// again what is missing.
-pub(in crate::sos) fn is_full(incident: &Incident) -> bool {
+pub(crate) fn is_full(incident: &Incident) -> bool {
     let room = room(incident);
     incident.positions >= room.positions
         || others(incident) >= room.others
@@ -191,8 +191,8 @@ mod tests {
     use super::super::tests::{nobody, sender, start};
     use super::*;
     use ledger::MemoryDisk;
-    use proto::record::contact::Private;
-    use proto::record::incident::{EntryKey, Fix, Raised};
+    use proto::record::notifications::Private;
+    use proto::record::sos::incident::{EntryKey, Fix, Raised};
     use proto::{IncidentId, MonoMs, Point, RiderId, WallMs};
     use std::net::IpAddr;
 

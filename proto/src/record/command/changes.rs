@@ -1,8 +1,8 @@
 //! New values for the details of riders and drivers.
 
 use crate::record::CityId;
-use crate::record::party::{Phone, Pin};
-use crate::record::vehicle::Vehicle;
+use crate::record::people::party::{Phone, Pin};
+use crate::record::people::vehicle::Vehicle;
 use serde::{Deserialize, Serialize};
 
 /// New values for the details of a rider. `None` keeps a value, and `Some(None)` removes it.

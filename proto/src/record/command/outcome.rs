@@ -1,8 +1,8 @@
 //! The results of commands.
 
 use crate::code::{Code, Refusal};
-use crate::record::contact::Contacts;
-use crate::record::sink::Cursors;
+use crate::record::events::sink::Cursors;
+use crate::record::notifications::Contacts;
 use crate::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! Steps of trips and offers, as commands name them.
 
-use crate::record::party::Pin;
-use crate::record::trip::Ending;
+use crate::record::people::party::Pin;
+use crate::record::rides::trip::Ending;
 use serde::{Deserialize, Serialize};
 
 /// One step of a trip.

@@ -1,7 +1,7 @@
 //! The consumer of the events of a storm.
 
 use super::{City, LOOK_EVERY};
-use crate::laws::Broken;
+use crate::invariants::Broken;
 use crate::world::libc_overrides;
 use std::time::Duration;
 use tokio::time::sleep;

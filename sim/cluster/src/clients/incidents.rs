@@ -3,21 +3,21 @@
 
 use super::{CORNER, City, ms, now_ms};
 use crate::clients::phone::{get_once, sos_once};
-use crate::laws::Broken;
+use crate::invariants::Broken;
 use crate::random::SeededRng;
 use crate::world::hosts::name;
 use crate::world::libc_overrides;
+use api::client::SosRequest;
+use api::{IncidentDetails, IncidentList, IncidentTrail};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use proto::api::{IncidentDetails, IncidentList, IncidentTrail};
-use proto::client::SosRequest;
 use proto::{IncidentId, MonoMs, Point, WallMs};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use sim_harness::checker::incidents::judge_incidents;
 use sim_harness::history::{IncidentSeen, Read, Seen, What};
-use sim_harness::incident_records::{IncidentAtEnd, IncidentsAtEnd, Reach};
-use sim_harness::incidents::{Act, Agent, Caller, CallerPlan, Outcome, SosAnswer, Step};
+use sim_harness::sos::records::{IncidentAtEnd, IncidentsAtEnd, Reach};
+use sim_harness::sos::{Act, Agent, Caller, CallerPlan, Outcome, SosAnswer, Step};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

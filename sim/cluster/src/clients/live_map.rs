@@ -3,7 +3,7 @@
 
 use super::{CORNER, City, id, now_ms, settled};
 use crate::clients::phone::{Party, Phone};
-use crate::laws::live_map::{idle, once};
+use crate::invariants::live_map::{idle, once};
 use crate::world::hosts::http;
 use crate::world::libc_overrides;
 use proto::DriverId;

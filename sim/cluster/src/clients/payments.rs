@@ -4,18 +4,18 @@
 
 use super::{City, settled, text};
 use crate::clients::phone::{Party, Phone, Refused, get_once};
-use crate::laws::Broken;
+use crate::invariants::Broken;
 use crate::world::libc_overrides;
 use crate::world::provider::SimulatedProvider;
-use proto::api::{Books, Payment, PaymentStatus};
+use api::{Books, Payment, PaymentStatus};
 use proto::{PaymentId, RiderId, TripId};
 use serde_json::{Value, json};
 use sim_harness::checker::Violation;
 use sim_harness::checker::payments::{PaymentLaw, judge_payments};
 use sim_harness::history::{PaymentSeen, Read, Seen, What};
 use sim_harness::money::Money;
-use sim_harness::payment_records::{PaymentsAtEnd, total, unbalanced};
-use sim_harness::provider::TestCard;
+use sim_harness::payments::TestCard;
+use sim_harness::payments::records::{PaymentsAtEnd, total, unbalanced};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;

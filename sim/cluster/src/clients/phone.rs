@@ -4,8 +4,9 @@
 //! streams.
 
 use crate::clients::retries::{Budget, Rules, TRY_WITHIN};
-use crate::laws::Broken;
-use crate::laws::answers::{self, Said};
+use crate::invariants::Broken;
+use crate::invariants::responses;
+use crate::invariants::responses::Said;
 use crate::random::SeededRng;
 use crate::world::hosts::sos;
 use crate::world::{libc_overrides, nodes};
@@ -209,7 +210,7 @@ impl Phone {
             match timeout(rules.try_within(), exchange(node, request)).await {
                 Ok(Ok(Response { status, body })) => {
                     let name = format!("{method} {path} at {}", nodes::name(node));
-                    match answers::said(&name, status, &body) {
+                    match responses::said(&name, status, &body) {
                         Ok(Said::Ok) => {
                             count(&self.lines.ok);
                             return Ok(body);
@@ -309,7 +310,7 @@ impl Phone {
         let answer = answer.map_err(|_| Failed::without_pause("no answer in time"))?;
         let Response { status, body } = answer.map_err(Failed::without_pause)?;
         let name = format!("{method} {path} at {}", nodes::name(node));
-        match answers::said(&name, status, &body) {
+        match responses::said(&name, status, &body) {
             Ok(Said::Ok) => {
                 count(&self.lines.ok);
                 Ok(body)

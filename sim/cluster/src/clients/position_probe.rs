@@ -2,7 +2,7 @@
 
 use super::{CORNER, City, Split, maybe_id, now_ms, place};
 use crate::clients::phone::{Party, Phone};
-use crate::laws::located::{self, Look};
+use crate::invariants::located::{self, Look};
 use crate::world::hosts::{name, names};
 use crate::world::libc_overrides;
 use proto::DriverId;

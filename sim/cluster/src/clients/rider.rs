@@ -4,7 +4,7 @@
 use super::{City, Manners, as_booking, id, maybe_id, ms, place, prices, settled, text};
 use crate::clients::payments::Payer;
 use crate::clients::phone::{LOST, NO_ANSWER, Party, Phone, Refused};
-use crate::laws::converged;
+use crate::invariants::converged;
 use crate::world::libc_overrides;
 use proto::{BookingId, RiderId, TripId};
 use serde_json::{Value, json};

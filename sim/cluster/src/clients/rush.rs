@@ -13,13 +13,13 @@
 //! phones repeat them.
 //!
 //! # Not done
-//! The nodes' own admission control (`actors::overload`) measures how long ready tasks wait. In the
+//! The nodes' own admission control (`actors::load_shedding`) measures how long ready tasks wait. In the
 //! simulation they never wait, so it has no effect.
 
 use super::{City, id, place, text};
 use crate::clients::driver::drive;
 use crate::clients::phone::Party;
-use crate::laws::recovered::{Hail, PATIENCE};
+use crate::invariants::recovered::{Hail, PATIENCE};
 use crate::random::SeededRng;
 use crate::world::libc_overrides;
 use proto::BookingId;

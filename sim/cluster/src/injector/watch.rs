@@ -3,7 +3,7 @@
 
 use super::{Active, FaultInjector, World};
 use crate::clients::Split;
-use crate::laws::{Broken, able};
+use crate::invariants::{Broken, able};
 use crate::plan::fault::{Fault, Shape};
 use crate::plan::schedule::PARTITIONS;
 use crate::world::hosts::name;

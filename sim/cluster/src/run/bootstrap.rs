@@ -13,8 +13,8 @@
 //! * [`ALL_JOIN`]: if at most one disk was lost, all machines are members of a working cluster soon
 //!   after the last fault.
 
-use crate::laws::Broken;
-use crate::laws::covered::Happened;
+use crate::invariants::Broken;
+use crate::invariants::covered::Happened;
 use crate::plan::fault::Kind;
 use crate::plan::schedule::PARTITIONS;
 use crate::random::SeededRng;

@@ -1,6 +1,6 @@
 //! Figures of many runs: faults, completed work, and broken laws.
 
-use crate::laws::covered::{self, Checks};
+use crate::invariants::covered::{self, Checks};
 use crate::plan::fault::Kind;
 use crate::run::{Outcome, replay};
 use comfy_table::{ContentArrangement, Table, presets};
@@ -344,7 +344,7 @@ fn text(spread: Spread) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::laws::Broken;
+    use crate::invariants::Broken;
 
     #[test]
     fn a_bound_is_stated_only_where_nothing_was_found() {

@@ -2,12 +2,12 @@
 //! nodes call, without sockets. All nodes share one. One answer in ten is none until it is calmed.
 
 use crate::world::libc_overrides;
+use connectors::notifications::{Channel, Delivered, Failed, Notice, Recipient};
 use ledger::BoxFuture;
-use node::channel::{Channel, Delivered, Failed, Notice, Recipient};
-use proto::{IncidentId, MonoMs};
-use sim_harness::centre::{CentreFaults, CentreReply, DispatchCentre};
-use sim_harness::incident_records::AlarmLine;
 use parking_lot::Mutex;
+use proto::{IncidentId, MonoMs};
+use sim_harness::sos::centre::{CentreFaults, CentreReply, DispatchCentre};
+use sim_harness::sos::records::AlarmLine;
 use std::time::Duration;
 use tokio::time::sleep;
 

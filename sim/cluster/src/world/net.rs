@@ -3,15 +3,16 @@
 
 use super::{hosts, libc_overrides};
 use crate::random::SeededRng;
+use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
 use membership::{Address, Datagrams};
-use node::net::{BoxStream, Listener, Net};
+use node::net::{Listener, Net};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};

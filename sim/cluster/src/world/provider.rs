@@ -2,20 +2,20 @@
 //! sockets. All nodes share one. It has the faults of a real provider until it is calmed.
 
 use crate::world::libc_overrides;
-use ledger::BoxFuture;
-use node::outside::Response;
-use node::payments::provider::{
+use actors::payments::provider::{
     Intent, IntentRef, IntentState, NewIntent, NewRefund, Payer, Provider, ProviderError, Setup,
     StatementPage, StatementQuery,
 };
-use proto::record::payment::{Card, Failure, RefundState, Returned};
+use connectors::http_client::Response;
+use ledger::BoxFuture;
+use parking_lot::Mutex;
+use proto::record::payments::{Card, Failure, RefundState, Returned};
 use proto::{PaymentId, RiderId, WallMs};
 use serde_json::Value;
-use sim_harness::payment_records::Statement;
-use sim_harness::provider::{
+use sim_harness::payments::records::Statement;
+use sim_harness::payments::{
     Decline, Emulator, Faults, IntentStatus, PROVIDER, Reply, Request, SetupStatus, TestCard,
 };
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -106,7 +106,7 @@ impl SimulatedProvider {
                 sleep(Duration::from_millis(after_ms)).await;
                 // The code that nodes ship decides what the response means.
                 let response = Response::new(status, body.as_bytes());
-                match node::payments::judge(&response) {
+                match connectors::payments::judge(&response) {
                     Ok(()) | Err(ProviderError::Refused(_)) => Ok((status, response.json)),
                     Err(error) => Err(error),
                 }

@@ -3,16 +3,16 @@
 
 use crate::random::SeededRng;
 use crate::world::libc_overrides;
+use api::Event;
+use connectors::events::{Sink, SinkError, Start, Target};
 use ledger::BoxFuture;
-use node::sinks::{Sink, SinkError, Start, Target};
-use proto::api::Event;
+use parking_lot::Mutex;
 use sim_harness::checker::Violation;
 use sim_harness::checker::events::judge_events;
-use sim_harness::event_records::Received;
 use sim_harness::history::AtEnd;
+use sim_harness::history::events::Received;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::sleep;
 

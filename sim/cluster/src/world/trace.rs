@@ -2,13 +2,13 @@
 //! node, hashed in order. turmoil's events cover every byte that is sent and delivered.
 
 use super::libc_overrides;
+use parking_lot::Mutex;
 use proto::slot::frozen_hash;
 use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::path::Path;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id};
 use tracing::{Event, Level, Metadata, Subscriber};

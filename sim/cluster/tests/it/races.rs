@@ -3,6 +3,7 @@
 //! must show the same result. Each race is run many times, and both results must occur.
 
 use crate::number;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{Lines, Party, Phone, Refused};
 use sim_cluster::clients::retries::Rules;
@@ -13,7 +14,6 @@ use sim_cluster::world::libc_overrides;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::task::spawn_local;
 use tokio::time::sleep;

@@ -3,9 +3,9 @@
 //! mistakes of phones do not need the feature `plant`.
 
 use crate::seeds;
-use sim_cluster::laws::recovered;
-use sim_cluster::plan::mutants::UNBOUNDED_RETRIES;
+use sim_cluster::invariants::recovered;
 use sim_cluster::plan::schedule::{Schedule, usual};
+use sim_cluster::plan::seeded_bugs::UNBOUNDED_RETRIES;
 use sim_cluster::run::{Job, Run, run};
 use sim_cluster::world::trace::Detail;
 

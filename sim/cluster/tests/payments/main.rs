@@ -11,11 +11,11 @@
 mod ride;
 mod service;
 
-use actors::fault::{Fault, Faults};
 use actors::machine::{Machine, system};
+use actors::seeded_bugs::{Fault, Faults};
 use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, Outcome};
-use proto::record::payment::{Charge, Failure, PaymentState, RefundState};
+use proto::record::payments::{Charge, Failure, PaymentState, RefundState};
 use proto::record::{Key, Payment, Refunds};
 use proto::{PaymentId, WallMs, codec};
 use rand::rngs::ChaCha8Rng;

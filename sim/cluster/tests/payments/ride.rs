@@ -2,7 +2,7 @@
 
 use proto::TripId;
 use proto::record::command::Command;
-use proto::record::payment::Method;
+use proto::record::payments::Method;
 use samples::{ada, card, create_booking, dee, nth_offer, register, terms_paid_by, trip_id};
 
 pub(crate) fn trip() -> TripId {

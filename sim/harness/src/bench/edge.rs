@@ -66,7 +66,7 @@ mod tests {
     use super::*;
     use proto::code::Refusal;
     use proto::edge::Pinged;
-    use proto::record::cell::PingCounts;
+    use proto::record::positions::cell::PingCounts;
     use proto::{Code, NodeId};
     use tokio::net::TcpListener;
 

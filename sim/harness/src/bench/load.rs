@@ -8,7 +8,7 @@ use super::progress::wait;
 use super::series::Sample;
 use super::traffic::Flock;
 use proto::edge::{Kind, Pinged, put};
-use proto::record::cell::PingCounts;
+use proto::record::positions::cell::PingCounts;
 use proto::units::Clock;
 use std::sync::Arc;
 use std::time::Duration;

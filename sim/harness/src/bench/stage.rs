@@ -2,20 +2,21 @@
 //! searches return no others.
 
 use super::BenchError;
-use super::line::{self, Line};
 use super::machine::Usage;
 use super::progress::Steps;
+use super::raw_http::Line;
+use crate::bench::raw_http;
 use crate::clients::client::client_of;
 use crate::demo::raise_file_limit;
 use crate::nodes::metrics::Counters;
 use crate::nodes::process::{Cluster, ClusterError, Plan};
 use crate::random::SeededRng;
-use proto::client::{Client, RetryPolicy};
+use api::client::{Client, RetryPolicy};
+use parking_lot::Mutex;
 use proto::units::Clock;
 use proto::{DriverId, NodeId, Point};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
@@ -182,7 +183,7 @@ async fn register(line: &mut Line, number: usize) -> Result<(), BenchError> {
 /// Repeats a request until it gets a final answer.
 async fn settle(line: &mut Line, path: &str, headers: &str, body: &str) -> Result<(), BenchError> {
     let mut request = Vec::new();
-    line::put(path, headers, body, &mut request);
+    raw_http::put(path, headers, body, &mut request);
     let mut last = String::new();
     for _ in 0..TRIES_MAX {
         let asked = line.ask(&request).await;

@@ -3,8 +3,8 @@
 
 use crate::random::SeededRng;
 use h3o::{CellIndex, LatLng, Resolution};
-use proto::record::cell::Ping;
-use proto::record::pings;
+use proto::record::positions::cell::Ping;
+use proto::record::positions::pings;
 use proto::{DriverId, Point, WallMs};
 
 /// The area of the cars.
@@ -235,7 +235,7 @@ impl Flock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::record::pings::PING_BYTES;
+    use proto::record::positions::pings::PING_BYTES;
 
     fn drivers(count: u64) -> Vec<DriverId> {
         (0..count).map(DriverId::from_raw).collect()

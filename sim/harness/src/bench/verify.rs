@@ -8,7 +8,7 @@ use super::progress::Steps;
 use super::traffic::Car;
 use proto::Point;
 use proto::edge::{Found, Kind, Near};
-use proto::record::vehicle::Capabilities;
+use proto::record::people::vehicle::Capabilities;
 use proto::units::Clock;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -129,7 +129,7 @@ mod tests {
     use super::super::traffic::Flock;
     use super::*;
     use proto::edge::Spotted;
-    use proto::record::driver::DriverStatus;
+    use proto::record::rides::driver::DriverStatus;
     use proto::{DriverId, WallMs};
 
     #[test]

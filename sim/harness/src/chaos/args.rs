@@ -1,10 +1,10 @@
 //! The flags of `hansom chaos`, and the settings that they produce.
 
 use super::fault::{Kind, Needs};
-use super::notices::NoticeServices;
-use crate::centre::CentreServer;
+use super::notifications::NoticeServices;
 use crate::demo::DemoError;
-use crate::provider::ProviderServer;
+use crate::payments::ProviderServer;
+use crate::sos::centre::CentreServer;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,11 +2,11 @@
 //! requests.
 
 use crate::clients::counters::ClientCounters;
+use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs};
 use serde::Serialize;
 use std::convert::Infallible;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 
 const EVERY: Duration = Duration::from_secs(1);

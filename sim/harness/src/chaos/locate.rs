@@ -8,15 +8,15 @@ use crate::clients::client::{Client, client_of};
 use crate::clients::context::WorkloadError;
 use crate::clients::register::{must, sedan};
 use crate::random::SeededRng;
-use proto::api::Fix;
-use proto::client::{Around, RetryPolicy};
+use api::Fix;
+use api::client::{Around, RetryPolicy};
+use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs};
 use proto::{DriverId, Point};
 use serde::Serialize;
 use std::convert::Infallible;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
-use parking_lot::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Interval of the checks of each seat.
@@ -49,7 +49,7 @@ pub struct Look {
 /// Checks every seat whose node is up.
 #[derive(Debug)]
 pub(super) struct Locator {
-    seats: Vec<(proto::client::Client, DriverId, Point)>,
+    seats: Vec<(api::client::Client, DriverId, Point)>,
     clock: Arc<dyn Clock>,
     began: MonoMs,
     // Two a second for each seat: an hour with five seats has 36,000 of 24 bytes.

@@ -14,11 +14,11 @@ mod relay;
 use crate::nodes::process::Ground;
 use crate::random::SeededRng;
 use namespaces::Namespaces;
+use parking_lot::Mutex;
 use proxies::Proxies;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use parking_lot::Mutex;
 
 /// One direction of a link, as the numbers of the sender and the receiver.
 pub(super) type Link = (usize, usize);

@@ -3,7 +3,7 @@
 //! they check how soon changes apply on every node, and compare quotes. At the end, they check the
 //! history of the policy, the city of each ride, the lists, and where riders saw parked cars.
 
-use super::laws::Broken;
+use super::invariants::Broken;
 use crate::checker::cars;
 use crate::checker::cities::{self, Ride};
 use crate::checker::documents::{self, AckedVersion, Version, VersionsPage};
@@ -19,9 +19,9 @@ use crate::clients::workload::People;
 use crate::demo::cities::{policy, prices};
 use crate::history::{History, Seen, Step, What};
 use crate::random::SeededRng;
+use api::client::{Party, RetryPolicy};
+use api::{BookingList, Cars, DriverFix, Fix, ListedBooking, NewQuote};
 use futures_util::future::join_all;
-use proto::api::{BookingList, Cars, DriverFix, Fix, ListedBooking, NewQuote};
-use proto::client::{Party, RetryPolicy};
 use proto::record::VehicleType;
 use proto::units::{Clock, Point};
 use proto::{BookingId, DriverId, RiderId, TripId};
@@ -93,7 +93,7 @@ pub(super) struct Operators<'a> {
     client: &'a Client,
     history: &'a History,
     /// For each seat, a client that uses only its node.
-    seats: Vec<proto::client::Client>,
+    seats: Vec<api::client::Client>,
     /// The city of each driver.
     homes: BTreeMap<DriverId, u16>,
     clock: Arc<dyn Clock>,

@@ -7,12 +7,13 @@ mod timeline;
 
 use super::fault::Kind;
 use super::fault_record::{FaultRecord, OfKind};
-use super::laws::{self, Broken};
+use super::invariants::Broken;
 use super::locate::{Look, Served};
-use super::notices::{Journal, NoticeFigures};
+use super::notifications::{Journal, NoticeFigures};
 use super::operators::Done;
 use crate::bench::machine::Machine;
 use crate::chaos::counter_series::Second;
+use crate::chaos::invariants;
 use crate::clients::counters::ClientCounters;
 use crate::report::Report;
 use crate::stats::Spread;
@@ -192,14 +193,14 @@ impl ChaosReport {
             broken.push(Broken::new("not ended", what));
         }
         broken.extend(sources.found);
-        broken.extend(laws::recovers(&records));
-        broken.extend(laws::answers(&tally.outcomes()));
-        broken.extend(laws::notices(&sources.journal));
-        broken.extend(laws::locations(&records, &looks, setup.nodes));
+        broken.extend(invariants::recovers(&records));
+        broken.extend(invariants::answers(&tally.outcomes()));
+        broken.extend(invariants::notices(&sources.journal));
+        broken.extend(invariants::locations(&records, &looks, setup.nodes));
         broken.extend(sources.fallen.into_iter().map(|what| Broken::new("stands", what)));
         broken.extend(sources.panics.into_iter().map(|what| Broken::new("no panic", what)));
         let asked = (sources.asked, sources.settled);
-        let mut void = laws::void(&setup.kinds, &by_kind, asked, sources.hopeless);
+        let mut void = invariants::void(&setup.kinds, &by_kind, asked, sources.hopeless);
         void.extend(city.void.clone());
         let notices = sources.journal.figures;
         if notices.pushes == 0 || notices.sms == 0 {
@@ -234,7 +235,7 @@ impl ChaosReport {
             whole_ms: Spread::of(whole),
             stall_ms: sources.stall_ms,
             located: Served::of(looks.iter()),
-            located_in_cuts: laws::served_in_cuts(&records, &looks),
+            located_in_cuts: invariants::served_in_cuts(&records, &looks),
             operated: sources.operated,
             notices,
             notice_after_ms: sources.notice_after_ms,

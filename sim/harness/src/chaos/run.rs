@@ -3,24 +3,22 @@
 
 use super::args::Settings;
 use super::fault::Kind;
-use super::laws;
 use super::locate::Locator;
 use super::network::Network;
-use super::notices::NoticeServices;
+use super::notifications::NoticeServices;
 use super::operators::Operators;
 use super::report::{ChaosReport, Setup, Sources};
 use super::stage::{Board, Stage};
 use super::view::View;
 use crate::bench::machine::Machine;
-use crate::centre::CentreFaults;
 use crate::chaos::counter_series::CounterSeries;
 use crate::chaos::cpu_limit::SmallDisk;
+use crate::chaos::invariants;
 use crate::checker;
 use crate::checker::incidents::judge_incidents;
 use crate::checker::payments::judge_payments;
-use crate::city::City;
 use crate::city::pace::CityMs;
-use crate::city::synthetic;
+use crate::city::{City, synthetic};
 use crate::clients::client::Client;
 use crate::clients::constant_load::ConstantLoad;
 use crate::clients::context::{Habits, WorkloadError};
@@ -32,17 +30,18 @@ use crate::demo::nemesis::Nemesis;
 use crate::demo::{Failure, cities, millis, payments, secret};
 use crate::events::{Bus, NatsServer};
 use crate::history::History;
-use crate::incidents::Emergencies;
 use crate::nodes::flags;
 use crate::nodes::process::Plan;
 use crate::nodes::takeover::{By, Probes};
-use crate::provider::Faults;
+use crate::payments::Faults;
 use crate::report::progress::say;
 use crate::report::{
     Harm, IncidentFigures, PaymentFigures, PhoneFigures, Report, Run, Sources as CitySources,
 };
 use crate::rounding::saturating_round;
 use crate::scheduler_delay::SchedulerDelay;
+use crate::sos::Emergencies;
+use crate::sos::centre::CentreFaults;
 use proto::units::Clock;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -316,7 +315,7 @@ impl Settings {
         let panics = panics(&nemesis.cluster().logs());
         let journal = self.notices.as_ref().map(NoticeServices::journal).unwrap_or_default();
         if events.is_some() {
-            found.extend(laws::notices_are_true(&journal, event_times.keys()));
+            found.extend(invariants::notices_are_true(&journal, event_times.keys()));
         }
         let report = ChaosReport::of(Sources {
             setup: self.setup(network, left_out),

@@ -20,10 +20,10 @@ use crate::nodes::process::ClusterError;
 use crate::nodes::takeover::Probes;
 use crate::random::SeededRng;
 use crate::report::progress::Voice;
-use std::convert::Infallible;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::Arc;
 use parking_lot::Mutex;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// How long the load runs before the first fault.

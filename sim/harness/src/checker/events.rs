@@ -2,9 +2,9 @@
 //! message is missing, and a repeated one says the same.
 
 use super::Violation;
-use crate::event_records::Received;
 use crate::history::AtEnd;
-use proto::api::{BookingStatus, TripEvent, TripStatus, TripStepped};
+use crate::history::events::Received;
+use api::{BookingStatus, TripEvent, TripStatus, TripStepped};
 use proto::{BookingId, TripId};
 use std::collections::BTreeMap;
 
@@ -86,7 +86,7 @@ fn trips(received: &Received, at_end: &AtEnd) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::history::{BookingAtEnd, Read};
-    use proto::api::Event;
+    use api::Event;
     use proto::{EventId, GroupId, Slot, WallMs};
 
     /// Returns the first message of a topic, about one booking.

@@ -12,9 +12,9 @@
 
 use super::Violation;
 use crate::history::{IncidentSeen, Seen, What};
-use crate::incident_records::{AlarmLine, IncidentAtEnd, IncidentsAtEnd};
+use crate::sos::records::{AlarmLine, IncidentAtEnd, IncidentsAtEnd};
+use api::IncidentState;
 use proto::IncidentId;
-use proto::api::IncidentState;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,7 +8,7 @@
 use super::Violation;
 use super::phones::PhoneLaw;
 use crate::history::{AtEnd, PhoneSeen, Read, Seen, Step, TripAtEnd, What};
-use proto::api::TripStatus;
+use api::TripStatus;
 use proto::{RiderId, TripId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
     use crate::checker::judge;
     use crate::history::{BookingAtEnd, DriverAtEnd};
-    use proto::api::BookingStatus;
+    use api::BookingStatus;
     use proto::{BookingId, DriverId, OfferId, Slot, WallMs};
 
     fn booking(n: u64) -> BookingId {

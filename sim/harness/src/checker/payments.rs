@@ -18,8 +18,8 @@
 use super::Violation;
 use crate::history::{PaymentSeen, Read, Seen, What};
 use crate::money::Money;
-use crate::payment_records::{Earnings, PaymentsAtEnd, RefundLine, total};
-use proto::api::PaymentStatus;
+use crate::payments::records::{Earnings, PaymentsAtEnd, RefundLine, total};
+use api::PaymentStatus;
 use proto::{PaymentId, RiderId};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,10 +2,10 @@
 //! When another node replaces it, that node takes over the seat with its own addresses. Clients
 //! then find the new node there, as behind a load balancer.
 
-use proto::client::Seeds;
+use api::client::Seeds;
+use parking_lot::RwLock;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use parking_lot::RwLock;
 
 /// The addresses of all seats. Clones are cheap, and share all changes.
 #[derive(Debug, Clone)]

@@ -7,11 +7,11 @@ use crate::clients::addresses::NodeAddresses;
 use crate::clients::counters::ClientCounters;
 use crate::history::What;
 use crate::random::SeededRng;
-use proto::Code;
-use proto::client::{
+use api::client::{
     AttemptResult, BuildError, Call, CallAttempt, CallObserver, Config, Failure, Refused,
     RetryPolicy, Routing, Seeds,
 };
+use proto::Code;
 use proto::units::{Clock, MonoMs};
 use serde::de::DeserializeOwned;
 use std::net::SocketAddr;
@@ -29,7 +29,7 @@ const NOT_EXECUTED: u16 = 429;
 #[derive(Debug, Clone)]
 pub(crate) struct Client {
     /// The calls of the API.
-    pub(crate) api: proto::client::Client,
+    pub(crate) api: api::client::Client,
     doors: NodeAddresses,
     tally: Arc<ClientCounters>,
     clock: Arc<dyn Clock>,
@@ -113,9 +113,9 @@ pub(crate) fn client_of(
     doors: impl Seeds + 'static,
     patience: RetryPolicy,
     clock: Arc<dyn Clock>,
-) -> Result<proto::client::Client, BuildError> {
+) -> Result<api::client::Client, BuildError> {
     let config = Config { way: Routing::AnySeed, patience, ..Config::new(doors, 0) };
-    proto::client::Client::new(config, clock)
+    api::client::Client::new(config, clock)
 }
 
 /// Counts the tries of one call.
@@ -219,9 +219,9 @@ pub(crate) fn is_overload(failure: &Failure) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use api::client::NoAnswer;
     use node::clock::SystemClock;
     use proto::NodeId;
-    use proto::client::NoAnswer;
 
     fn client() -> Client {
         let doors =

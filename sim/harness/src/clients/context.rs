@@ -9,7 +9,7 @@ use crate::clients::counters::ClientCounters;
 use crate::clients::payments::Payments;
 use crate::clients::region::RegionInUse;
 use crate::history::History;
-use proto::client::{BuildError, Failure};
+use api::client::{BuildError, Failure};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;

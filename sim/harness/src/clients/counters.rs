@@ -1,9 +1,9 @@
 //! Counters of a run, for the progress line and the report. The verdict does not use them: it comes
 //! from [`crate::history`] only.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use parking_lot::Mutex;
 
 /// Number of hop counters: for 0, 1 and 2 forwards, and one for more, which must not happen.
 pub const HOPS: usize = 4;

@@ -14,13 +14,13 @@ use crate::city::pace::CityMs;
 use crate::city::travel::Leg;
 use crate::clients::context::ClientContext;
 use crate::random::SeededRng;
+use api::Trip;
 use copies::Copies;
-use proto::api::Trip;
+use parking_lot::Mutex;
 use proto::units::Point;
 use proto::{DriverId, OfferId, TripId};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 

@@ -2,8 +2,8 @@
 
 use crate::clients::client::Client;
 use crate::random::SeededRng;
+use api::PastTrip;
 use proto::DriverId;
-use proto::api::PastTrip;
 
 /// Reads all past trips of a driver. They end where the cluster gives no answer for a minute.
 pub(crate) async fn past_trips(client: &Client, driver: DriverId, seed: u64) -> Vec<PastTrip> {

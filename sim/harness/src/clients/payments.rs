@@ -7,19 +7,17 @@ pub(crate) use records::read_payments;
 
 use crate::clients::client::{Client, client_of};
 use crate::history::{History, PaymentSeen, What};
-use crate::provider::{ProviderServer, TestCard};
+use crate::payments::{ProviderServer, TestCard};
 use crate::random::SeededRng;
+use api::client::{BuildError, Failure, RetryPolicy};
+use api::{BookingStatus, CardSetup, NewBooking, NewRefund, Payment, PaymentStatus, RefundStatus};
 use futures_util::stream::{self, StreamExt};
-use proto::api::{
-    BookingStatus, CardSetup, NewBooking, NewRefund, Payment, PaymentStatus, RefundStatus,
-};
-use proto::client::{BuildError, Failure, RetryPolicy};
+use parking_lot::Mutex;
 use proto::code::Code;
 use proto::units::Clock;
 use proto::{DriverId, PaymentId, RiderId, TripId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 
 /// One card in this many is declined at first, one needs the cardholder's authentication, and one
@@ -53,7 +51,7 @@ const PAYERS: usize = 48;
 pub(crate) struct Payments {
     client: Client,
     /// For requests that wait for the provider. They would count as late otherwise.
-    slow: proto::client::Client,
+    slow: api::client::Client,
     history: Arc<History>,
     provider: Arc<ProviderServer>,
     /// Payments that were not final when their rider last looked.

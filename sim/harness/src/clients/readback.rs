@@ -4,9 +4,9 @@
 use crate::clients::client::Client;
 use crate::history::{AtEnd, BookingAtEnd, DriverAtEnd, PhoneSeen, Read, Seen, TripAtEnd, What};
 use crate::random::SeededRng;
+use api::Driver;
+use api::client::{Call, Failure};
 use futures_util::stream::{self, StreamExt};
-use proto::api::Driver;
-use proto::client::{Call, Failure};
 use proto::{BookingId, DriverId, TripId};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,13 +7,13 @@
 use crate::clients::addresses::NodeAddresses;
 use crate::history::{History, PhoneSeen, What};
 use crate::rounding::saturating_round;
-use proto::api::Regions;
-use proto::client::{BuildError, Client, Config, RegionPolicy};
+use api::Regions;
+use api::client::{BuildError, Client, Config, RegionPolicy};
+use parking_lot::Mutex;
 use proto::units::Clock;
 use proto::{BookingId, DriverId, TripId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
 

@@ -4,9 +4,9 @@ use crate::clients::client::Client;
 use crate::clients::context::WorkloadError;
 use crate::clients::payments::Payments;
 use crate::random::SeededRng;
+use api::client::{Call, Party};
+use api::{NewDevice, NewDriver, NewVehicle, PushService};
 use proto::RiderId;
-use proto::api::{NewDevice, NewDriver, NewVehicle, PushService};
-use proto::client::{Call, Party};
 use proto::record::VehicleType;
 
 /// A driver with an ordinary car.

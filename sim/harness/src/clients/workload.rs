@@ -5,8 +5,7 @@
 //! Everything is a task on one runtime: 4,500 drivers are 9,000 tasks and 4,500 sockets, without
 //! threads. Only the addresses of the nodes are known here.
 
-use super::driver;
-use super::rider;
+use super::{driver, rider};
 use crate::city::pace::Pace;
 use crate::city::{City, Request};
 use crate::clients::addresses::NodeAddresses;
@@ -20,11 +19,11 @@ use crate::clients::payments::Payments;
 use crate::clients::region::RegionInUse;
 use crate::clients::register::{must, register_device, save_card, sedan};
 use crate::history::{History, What};
-use crate::provider::ProviderServer;
+use crate::payments::ProviderServer;
 use crate::random::SeededRng;
+use api::client::Party;
+use api::{NewDriver, NewRider};
 use futures_util::stream::{self, StreamExt};
-use proto::api::{NewDriver, NewRider};
-use proto::client::Party;
 use proto::units::{Clock, Point};
 use proto::{DriverId, RiderId};
 use std::convert::Infallible;

@@ -4,9 +4,9 @@ use crate::clients::client::Client;
 use crate::history::AtEnd;
 use crate::random::SeededRng;
 use crate::report::Bills;
+use api::client::Party;
+use api::{DistanceSource, Receipt, TripStatus};
 use futures_util::stream::{self, StreamExt};
-use proto::api::{DistanceSource, Receipt, TripStatus};
-use proto::client::Party;
 use proto::{BookingId, DriverId, TripId};
 
 /// The highest speed of a run whose bills are compared. Nodes measure a way every two seconds, and

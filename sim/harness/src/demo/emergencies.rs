@@ -3,12 +3,12 @@
 
 use super::nemesis::Nemesis;
 use super::{DemoError, millis};
-use crate::centre::{CentreServer, DispatchCentre};
 use crate::clients::context::WorkloadError;
 use crate::history::History;
-use crate::incident_records::IncidentsAtEnd;
-use crate::incidents::Emergencies;
 use crate::report::Harm;
+use crate::sos::Emergencies;
+use crate::sos::centre::{CentreServer, DispatchCentre};
+use crate::sos::records::IncidentsAtEnd;
 use proto::units::Clock;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};

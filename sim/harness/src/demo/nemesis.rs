@@ -7,11 +7,11 @@ use crate::clients::client::Client;
 use crate::nodes::metrics::Counters;
 use crate::nodes::partitions::{Lacking, Partitions};
 use crate::nodes::process::{Cluster, ClusterError};
-use proto::api::Addresses;
+use api::Addresses;
+use parking_lot::{Mutex, MutexGuard};
 use proto::units::{Clock, MonoMs};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -1,7 +1,7 @@
 //! The payment provider of a run. It runs in this process, so no fault of a node stops it.
 
 use super::DemoError;
-use crate::provider::{Emulator, ProviderServer};
+use crate::payments::{Emulator, ProviderServer};
 use proto::units::Clock;
 use serde::Deserialize;
 use std::io::Write as _;

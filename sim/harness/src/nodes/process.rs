@@ -2,18 +2,18 @@
 //! same disk. If a disk is lost, a new node replaces the old one. A `Ground` decides where nodes
 //! run, by default on loopback. Dropping a cluster kills all its processes.
 
-pub(crate) mod ground;
 mod kill_on_drop;
 mod node;
+pub(crate) mod sandbox;
 
-pub(crate) use ground::Ground;
-pub use ground::Place;
 pub use kill_on_drop::KillOnDrop;
 pub use node::Node;
+pub(crate) use sandbox::Ground;
+pub use sandbox::Place;
 
 use crate::clients::addresses::NodeAddresses;
-use ground::Loopback;
 use rustix::process::Signal;
+use sandbox::Loopback;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -7,8 +7,8 @@ use crate::clients::client::{Client, client_of};
 use crate::clients::context::WorkloadError;
 use crate::clients::register::{must, sedan};
 use crate::random::SeededRng;
+use api::client::{BuildError, RetryPolicy};
 use futures_util::stream::{self, StreamExt};
-use proto::client::{BuildError, RetryPolicy};
 use proto::slot::SlotMap;
 use proto::units::{Clock, MonoMs};
 use proto::{DriverId, RiderId};
@@ -68,7 +68,7 @@ enum Who {
 #[derive(Debug)]
 struct Tries {
     /// For each seat, a client that uses only its node.
-    apis: Vec<proto::client::Client>,
+    apis: Vec<api::client::Client>,
     pause: Duration,
 }
 

@@ -1,9 +1,9 @@
 //! What a consumer of events has received, in figures.
 
-use crate::event_records::Received;
+use crate::history::events::Received;
 use crate::stats::Spread;
-use proto::api::TripStepped;
-use proto::record::fare::{Currency, money};
+use api::TripStepped;
+use proto::record::pricing::fare::{Currency, money};
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! How emergencies were answered and reported.
 
 use crate::history::{IncidentSeen, Seen, What};
-use crate::incident_records::AlarmLine;
+use crate::sos::records::AlarmLine;
 use crate::stats::Spread;
 use proto::IncidentId;
 use serde::Serialize;

@@ -1,9 +1,9 @@
 //! How riders paid, and how long it took.
 
-use crate::payment_records::PaymentsAtEnd;
+use crate::payments::records::PaymentsAtEnd;
 use crate::stats::Spread;
+use api::PaymentStatus;
 use proto::PaymentId;
-use proto::api::PaymentStatus;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -97,8 +97,8 @@ mod tests {
     use super::*;
     use crate::history::Read;
     use crate::money::Money;
-    use crate::payment_records::ChargeLine;
-    use proto::api::Payment;
+    use crate::payments::records::ChargeLine;
+    use api::Payment;
     use proto::{Slot, TripId, WallMs};
 
     #[test]

@@ -3,8 +3,8 @@
 
 use crate::clients::client::Client;
 use crate::clients::counters::{ClientCounters, Count};
+use api::Addresses;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use proto::api::Addresses;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use crate::checker::Violation;
 use crate::checker::lost_region::LostRegion;
 use crate::history::{PhoneSeen, Seen, Shown, What};
 use crate::stats::Spread;
-use proto::api::Drill;
+use api::Drill;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@
 use super::harm::{Harm, times};
 use super::{CityRides, IncidentFigures, PaymentFigures, RegionFigures, Report};
 use crate::nodes::takeover::FirstSuccess;
-use proto::record::fare::{Currency, money};
+use proto::record::pricing::fare::{Currency, money};
 
 /// A heading with its lines.
 type Section = (&'static str, Vec<String>);

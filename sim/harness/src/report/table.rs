@@ -7,7 +7,7 @@ use super::{
 use crate::checker::Violation;
 use crate::stats::Spread;
 use comfy_table::{ContentArrangement, Table, presets};
-use proto::record::fare::{Currency, money};
+use proto::record::pricing::fare::{Currency, money};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 

@@ -1,17 +1,17 @@
 //! The cells of the city as one node would have them: the index of each ring key, and the demand
 //! board.
 
-use actors::cell::board::{Board, WAKE_MAX};
-use actors::cell::crowd::CrowdCounter;
-use actors::cell::index::{ENDING_MAX, Query, Restood, Supply};
-use actors::cell::recent::RecentRiders;
 use actors::geo::{self, Flat};
 use actors::policy::Policy;
+use actors::positions::board::{Board, WAKE_MAX};
+use actors::positions::crowd::CrowdCounter;
+use actors::positions::index::{ENDING_MAX, Query, Restood, Supply};
+use actors::positions::recent::RecentRiders;
 use h3o::{CellIndex, Resolution};
-use proto::record::CityId;
-use proto::record::cell::{Candidate, Crowd, Demand, Ending, Ping};
-use proto::record::driver::{DriverAvailability, DriverStatus, NextStop};
-use proto::record::vehicle::{Capabilities, VehicleType};
+use proto::record::people::vehicle::Capabilities;
+use proto::record::positions::cell::{Candidate, Crowd, Demand, Ending, Ping};
+use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
+use proto::record::{CityId, VehicleType};
 use proto::{BookingId, DriverId, MonoMs, Point, WallMs};
 use std::collections::BTreeMap;
 

@@ -4,16 +4,16 @@
 use super::{Due, NODES, PING_MS, REFILL_MS, Run, TAKEOVER_MS, booking, car_of, driver};
 use crate::fleet::{DWELL_MS, Does, Rider};
 use crate::surge::{self, Cars};
-use actors::cell::index::Query;
-use actors::dispatch::{
+use actors::geo;
+use actors::matching::dispatch::{
     self, CANDIDATES_MAX, Event, Findings, Prospect, Ranked, SEARCH_RADII_M, WIDEST_M, cost,
 };
-use actors::{geo, reassign};
-use proto::record::Offer;
-use proto::record::ask::OfferNews;
-use proto::record::booking::Need;
-use proto::record::cell::{Candidate, Demand, Ending, Seek};
-use proto::record::vehicle::VehicleType;
+use actors::matching::reassign;
+use actors::positions::index::Query;
+use proto::record::positions::cell::{Candidate, Demand, Ending, Seek};
+use proto::record::rides::booking::Need;
+use proto::record::{Offer, VehicleType};
+use proto::rpc::OfferNews;
 use proto::{DriverId, MonoMs, OfferId, Slot, WallMs};
 use std::collections::BTreeSet;
 
@@ -311,7 +311,7 @@ impl Run<'_, '_> {
         }
         for car in (node..self.desks.len()).step_by(NODES) {
             let desk = &mut self.desks[car];
-            desk.claims = actors::claim::Claims::default();
+            desk.claims = actors::matching::claim::Claims::default();
             let lost = std::mem::take(&mut desk.waiting);
             for (rider, life) in lost.into_values() {
                 let silent = Event::Claimed(driver(car), None);

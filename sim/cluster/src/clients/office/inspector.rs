@@ -4,8 +4,8 @@
 use crate::clients::phone::{Party, Phone};
 use crate::clients::retries::TRY_WITHIN;
 use crate::clients::{CORNER, City, id, ms, now_ms, settled};
-use crate::laws::Broken;
-use proto::api::{BookingList, Cars};
+use crate::invariants::Broken;
+use api::{BookingList, Cars};
 use proto::record::VehicleType;
 use proto::{DriverId, Point, TripId};
 use serde_json::{Value, json};

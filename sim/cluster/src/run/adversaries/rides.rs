@@ -8,7 +8,7 @@ use crate::world::libc_overrides;
 use node::auth::Role;
 use proto::{DriverId, RiderId, TripId};
 use serde_json::{Value, json};
-use sim_harness::provider::TestCard;
+use sim_harness::payments::TestCard;
 use std::time::Duration;
 use tokio::time::sleep;
 

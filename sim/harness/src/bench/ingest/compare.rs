@@ -4,12 +4,13 @@
 use super::super::BenchError;
 use super::super::converse::{Manner, Phase};
 use super::super::helper::Helper;
-use super::super::line::{self, Line, Requests};
 use super::super::load::{Under, WRITE_AT};
 use super::super::redis::{self, Commands};
 use super::super::traffic::Flock;
 use super::row::Ratio;
 use super::{Bench, Plan, Row};
+use crate::bench::raw_http;
+use crate::bench::raw_http::{Line, Requests};
 use proto::units::Clock;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -104,7 +105,7 @@ fn requests(mut flock: Flock, clock: Arc<dyn Clock>) -> impl FnMut(&mut Vec<u8>)
             point.lng()
         );
         let path = format!("/v1/drivers/{driver}/location");
-        line::put(&path, &format!("x-driver-id: {driver}\r\n"), &body, to);
+        raw_http::put(&path, &format!("x-driver-id: {driver}\r\n"), &body, to);
     }
 }
 

@@ -17,7 +17,7 @@ use super::super::verify::near;
 use super::{Bench, Plan};
 use crate::random::SeededRng;
 use crate::stats::Spread;
-use proto::client::edge::EdgeClient;
+use api::client::edge::EdgeClient;
 use proto::edge::Near;
 use proto::units::Clock;
 use proto::{DriverId, MonoMs, NodeId, Point};

@@ -3,11 +3,12 @@
 
 use super::super::BenchError;
 use super::super::converse::{Manner, Phase, Talk};
-use super::super::line::{self, Line};
 use super::super::load::{Under, WRITE_AT, span};
 use super::super::series::Series;
 use super::super::traffic::Area;
 use super::{Bench, PARKED_EVERY_S, Row, WARM, figures};
+use crate::bench::raw_http;
+use crate::bench::raw_http::Line;
 use crate::random::SeededRng;
 use std::time::Duration;
 
@@ -56,16 +57,18 @@ impl Call {
         match self {
             Self::Search { nearest, radius_m } => {
                 let at = format!("lat={lat:.7}&lng={lng:.7}");
-                line::get(&format!("/v1/nearby?{at}&radius_m={radius_m}&limit={nearest}"), to);
+                raw_http::get(&format!("/v1/nearby?{at}&radius_m={radius_m}&limit={nearest}"), to);
             }
             Self::Quote => {
                 let body = format!(
                     "{{\"pickup\":{{\"lat\":{lat:.7},\"lng\":{lng:.7}}},\
                      \"destination\":{{\"lat\":{north:.7},\"lng\":{lng:.7}}}}}"
                 );
-                line::put("/v1/quotes", "", &body, to);
+                raw_http::put("/v1/quotes", "", &body, to);
             }
-            Self::People => line::put("/v1/search", "", &format!("{{\"text\":\"{digits}\"}}"), to),
+            Self::People => {
+                raw_http::put("/v1/search", "", &format!("{{\"text\":\"{digits}\"}}"), to)
+            }
         }
     }
 }
@@ -85,7 +88,7 @@ impl Talk for Calls {
         true
     }
     fn hear(&mut self, heard: &[u8], counts: bool) -> Result<Option<(usize, u32)>, BenchError> {
-        let Some((bytes, body)) = line::success(heard)? else { return Ok(None) };
+        let Some((bytes, body)) = raw_http::success(heard)? else { return Ok(None) };
         let is_partial = || body.windows(PARTIAL.len()).any(|part| part == PARTIAL);
         self.partial += u64::from(counts && matches!(self.call, Call::People) && is_partial());
         Ok(Some((bytes, 1)))

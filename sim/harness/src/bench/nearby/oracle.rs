@@ -61,7 +61,7 @@ mod tests {
     use super::super::super::traffic::Flock;
     use super::*;
     use crate::rounding::saturating_u32;
-    use proto::record::driver::DriverStatus;
+    use proto::record::rides::driver::DriverStatus;
     use proto::{DriverId, WallMs};
 
     #[test]

@@ -8,10 +8,10 @@ use crate::demo::nemesis::Nemesis;
 use crate::history::History;
 use crate::nodes::metrics::Counters;
 use crate::stats::Spread;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use parking_lot::Mutex;
 use std::time::Duration;
 
 /// Interval of the readings.

@@ -12,6 +12,7 @@ use super::{Cut, Link, State, States};
 use crate::chaos::network::addresses::{HUB_ADDRESS, TUNNEL_PORT, address};
 use crate::nodes::process::{Ground, Place};
 use crate::random::SeededRng;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -20,7 +21,6 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 /// Tests everything that is needed, before this kind of network is chosen.
 const TRIAL: &str = "ip link set lo up && ip link add hub type bridge && mount -t tmpfs none /run \

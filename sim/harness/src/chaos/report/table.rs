@@ -1,9 +1,9 @@
 //! The report for a terminal.
 
 use super::super::fault_record::OfKind;
-use super::super::notices::NoticeFigures;
 use super::super::operators::Done;
 use super::ChaosReport;
+use crate::chaos::notifications::NoticeFigures;
 use crate::report::{EventFigures, IncidentFigures, PaymentFigures, PhoneFigures};
 use crate::stats::Spread;
 use comfy_table::{ContentArrangement, Table, presets};

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::history::Read;
-use crate::incident_records::Reach;
+use crate::sos::records::Reach;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 

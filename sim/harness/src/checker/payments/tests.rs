@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::money::Sums;
-use crate::payment_records::{ChargeLine, Statement};
-use crate::provider::{Account, Metadata, NewIntent, TestCard};
-use proto::api::{AccountSum, Books, PartitionBooks, Payment};
+use crate::payments::records::{ChargeLine, Statement};
+use crate::payments::{Account, Metadata, NewIntent, TestCard};
+use api::{AccountSum, Books, PartitionBooks, Payment};
 use proto::{BookingId, DriverId, Slot, TripId, WallMs};
 
 fn trip(n: u64) -> TripId {

@@ -2,6 +2,7 @@
 //! answers, the next one is asked.
 
 use crate::clients::addresses::NodeAddresses;
+use api::Problem;
 use axum::Json;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::http::request::Parts;
@@ -9,7 +10,6 @@ use axum::http::uri::PathAndQuery;
 use axum::http::{HeaderValue, StatusCode, header, response};
 use axum::response::{IntoResponse, Response};
 use proto::Code;
-use proto::api::Problem;
 use serde_json::{Map, Value};
 use std::net::SocketAddr;
 use std::sync::OnceLock;

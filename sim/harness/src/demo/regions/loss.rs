@@ -10,8 +10,8 @@ use crate::demo::Failure;
 use crate::demo::page::timeline::{FaultKind, Timeline};
 use crate::history::History;
 use crate::report::progress::Voice;
+use api::Drill;
 use proto::DriverId;
-use proto::api::Drill;
 use proto::units::MonoMs;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +54,7 @@ impl Stage<'_> {
     /// `known` is the list of regions that phones have stored.
     pub(super) async fn lose(
         self,
-        known: proto::api::Regions,
+        known: api::Regions,
         mut office: Office,
     ) -> Result<Loss, Failure> {
         let Regions { first, second, doors, keys } = self.regions;
@@ -115,7 +115,7 @@ impl Stage<'_> {
     /// Returns the result of the last drill.
     async fn drilled(&self) -> Option<Drill> {
         let shown = self.client.text_of(0, "/v1/regions").await.ok()?;
-        let regions: proto::api::Regions = serde_json::from_str(&shown).ok()?;
+        let regions: api::Regions = serde_json::from_str(&shown).ok()?;
         regions.drill.filter(|drill| drill.done)
     }
 

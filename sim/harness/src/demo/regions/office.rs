@@ -3,8 +3,8 @@
 use crate::clients::addresses::NodeAddresses;
 use crate::clients::context::WorkloadError;
 use crate::random::SeededRng;
-use proto::api::{RegionPlace, Regions, RegionsFile};
-use proto::client::{BuildError, Reason, Refused, Seeds as _};
+use api::client::{BuildError, Reason, Refused, Seeds as _};
+use api::{RegionPlace, Regions, RegionsFile};
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
 use std::collections::BTreeMap;

@@ -13,7 +13,7 @@ const TAIL_BYTES: u64 = 32_768;
 /// A node process.
 #[derive(Debug)]
 pub struct Node {
-    pub(in crate::nodes::process) id: usize,
+    pub(super) id: usize,
     /// The flags that only this node has, such as its `--seeds`.
     pub own_flags: Vec<String>,
     pub place: Place,
@@ -33,7 +33,7 @@ impl Node {
     }
 
     /// Creates a node with an empty disk. It does not run yet.
-    pub(in crate::nodes::process) fn new(
+    pub(super) fn new(
         (id, seat): (usize, usize),
         directory: &Path,
         ground: &mut dyn Ground,
@@ -50,16 +50,12 @@ impl Node {
         Ok(node)
     }
 
-    pub(in crate::nodes::process) fn name(&self) -> String {
+    pub(super) fn name(&self) -> String {
         format!("n{}", self.id)
     }
 
     /// Starts the plan's program on a ground.
-    pub(in crate::nodes::process) fn launch(
-        &mut self,
-        plan: &Plan,
-        ground: &dyn Ground,
-    ) -> Result<(), ClusterError> {
+    pub(super) fn launch(&mut self, plan: &Plan, ground: &dyn Ground) -> Result<(), ClusterError> {
         let mut command = ground.command(self.id, &plan.program);
         // Variables for another node on this machine do not apply here, except those of its log.
         for (name, _) in std::env::vars_os() {

@@ -1,6 +1,7 @@
 //! A proxy between the clients and a correct node. It injects faults that the node does not have:
 //! some that correct clients survive, and some that the checker must find.
 
+use api::{DriverMessage, Problem};
 use axum::body::{Body, to_bytes};
 use axum::extract::ws::{self, WebSocket};
 use axum::extract::{Request, State, WebSocketUpgrade};
@@ -10,7 +11,6 @@ use axum::routing::get;
 use axum::{Json, Router};
 use futures_util::{SinkExt, StreamExt};
 use proto::Code;
-use proto::api::{DriverMessage, Problem};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

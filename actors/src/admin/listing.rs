@@ -1,0 +1,219 @@
+//! Lists of a partition's live records, for operators: which records a page has, and what each row
+//! shows. A page begins at an id and ends at one. So a record that stays for the whole time is in
+//! exactly one page, whatever else comes or goes.
+
+use proto::codec::{self, CodecError};
+use proto::record::admin::list::{
+    BookingPhase, BookingRow, DriverRow, HoldsRow, ListPage, ListQuery, ListRow, Listed, TripRow,
+};
+use proto::record::{
+    Booking, BookingState, CityId, Commitment, Driver, DriverStatus, Key, OfferState, Payment,
+    Rider, Trip, TripState,
+};
+use proto::{BookingId, DriverId, PaymentId, TripId, WallMs};
+use serde::de::DeserializeOwned;
+
+/// Maximum number of records that one page reads. At a few microseconds each, a page occupies its
+/// thread for some milliseconds.
+pub const READ_MAX: usize = 4_096;
+
+/// Returns the first key of a page.
+pub fn first_key(query: &ListQuery) -> Key {
+    match query.of {
+        Listed::Bookings(_) => Key::Booking(BookingId::from_raw(query.from)),
+        Listed::Trips(_) => Key::Trip(TripId::from_raw(query.from)),
+        Listed::Payments => Key::Payment(PaymentId::from_raw(query.from)),
+        Listed::Drivers(_) | Listed::Holds => {
+            Key::Driver(DriverId::from_raw(u64::try_from(query.from).unwrap_or(u64::MAX)))
+        }
+    }
+}
+
+/// Returns a page. `records` are the keys and values from [`first_key`] on, in order. `find`
+/// returns the values of other keys: a row also shows names and cities from related records.
+pub fn page<'a>(
+    query: &ListQuery,
+    now: WallMs,
+    records: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+    find: impl Fn(Key) -> Option<&'a [u8]>,
+) -> Result<ListPage, CodecError> {
+    let reader = Reader { query, now, find };
+    let mut page = ListPage::default();
+    for (read, (key, value)) in (1..).zip(records) {
+        let (row, next) = match (&query.of, Key::from_bytes(key)?) {
+            (Listed::Bookings(phases), Key::Booking(id)) => {
+                (reader.booking(value, phases)?, id.to_raw().checked_add(1))
+            }
+            (Listed::Trips(states), Key::Trip(id)) => {
+                (reader.trip(value, states)?, id.to_raw().checked_add(1))
+            }
+            (Listed::Drivers(statuses), Key::Driver(id)) => {
+                (reader.driver(value, statuses)?, id.to_raw().checked_add(1).map(u128::from))
+            }
+            (Listed::Holds, Key::Driver(id)) => {
+                (reader.holds(value)?, id.to_raw().checked_add(1).map(u128::from))
+            }
+            (Listed::Payments, Key::Payment(id)) => {
+                let payment: Payment = codec::decode(value)?;
+                let is_old = reader.is_old(Some(payment.opened_at));
+                (is_old.then_some(ListRow::Payment(payment)), id.to_raw().checked_add(1))
+            }
+            // Keys are ordered by kind, so there are no more records of this one.
+            _ => break,
+        };
+        page.rows.extend(row);
+        if page.rows.len() >= query.max.into() || read == READ_MAX {
+            page.next = next;
+            break;
+        }
+    }
+    Ok(page)
+}
+
+struct Reader<'q, F> {
+    query: &'q ListQuery,
+    now: WallMs,
+    find: F,
+}
+
+impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
+    fn read<T: DeserializeOwned>(&self, key: Key) -> Result<Option<T>, CodecError> {
+        (self.find)(key).map(codec::decode).transpose()
+    }
+
+    /// Returns true if a state has lasted long enough. Without a time, it is only listed if any age
+    /// is wanted.
+    fn is_old(&self, since: Option<WallMs>) -> bool {
+        let ms = self.query.older_than_ms;
+        ms == 0 || since.is_some_and(|since| self.now.since(since) >= ms)
+    }
+
+    fn is_in(&self, city: CityId) -> bool {
+        self.query.city.is_none_or(|wanted| wanted == city)
+    }
+
+    fn booking(
+        &self,
+        value: &[u8],
+        phases: &[BookingPhase],
+    ) -> Result<Option<ListRow>, CodecError> {
+        let booking: Booking = codec::decode(value)?;
+        let phase = BookingPhase::from(&booking.state);
+        let since = booking_since(&booking);
+        let wanted = phases.is_empty() || phases.contains(&phase);
+        if !wanted || !self.is_old(Some(since)) || !self.is_in(booking.need.city) {
+            return Ok(None);
+        }
+        let rider: Option<Rider> = self.read(Key::Rider(booking.rider))?;
+        let comes =
+            |state: &OfferState| matches!(state, OfferState::Accepted | OfferState::Promised);
+        let won = booking.offers.iter().find(|(_, state)| comes(state));
+        Ok(Some(ListRow::Booking(BookingRow {
+            id: booking.id,
+            rider: booking.rider,
+            rider_name: rider.map(|rider| rider.name),
+            phase,
+            since,
+            city: booking.need.city,
+            kind: booking.need.kind,
+            driver: won.map(|(offer, _)| offer.driver),
+            trip: booking.trip,
+            pickup: booking.pickup,
+            destination: booking.destination,
+        })))
+    }
+
+    fn trip(&self, value: &[u8], states: &[TripState]) -> Result<Option<ListRow>, CodecError> {
+        let trip: Trip = codec::decode(value)?;
+        let since = trip.transitions.last().map_or(trip.id.minted_at(), |last| last.at);
+        let wanted = states.is_empty() || states.contains(&trip.state);
+        if !wanted || !self.is_old(Some(since)) {
+            return Ok(None);
+        }
+        // A trip has no city of its own. Its booking is in the same partition, and leaves with it.
+        let booking: Option<Booking> = self.read(Key::Booking(trip.booking))?;
+        let Some(city) = booking.map(|booking| booking.need.city).filter(|it| self.is_in(*it))
+        else {
+            return Ok(None);
+        };
+        Ok(Some(ListRow::Trip(TripRow {
+            id: trip.id,
+            booking: trip.booking,
+            rider: trip.rider,
+            rider_name: trip.rider_card.name,
+            driver: trip.driver,
+            driver_name: trip.driver_card.name,
+            state: trip.state,
+            since,
+            city,
+            pickup: trip.pickup,
+            destination: trip.destination,
+        })))
+    }
+
+    fn holds(&self, value: &[u8]) -> Result<Option<ListRow>, CodecError> {
+        let Driver { id, name, city, mut holds, .. } = codec::decode(value)?;
+        holds.retain(|hold| self.is_old(Some(hold.since)));
+        let is_listed = !holds.is_empty() && self.is_in(city);
+        Ok(is_listed.then_some(ListRow::Holds(HoldsRow { driver: id, name, holds })))
+    }
+
+    fn driver(
+        &self,
+        value: &[u8],
+        statuses: &[DriverStatus],
+    ) -> Result<Option<ListRow>, CodecError> {
+        let driver: Driver = codec::decode(value)?;
+        let status = driver.standing().status;
+        let since = driver_since(&driver, status);
+        let wanted = statuses.is_empty() || statuses.contains(&status);
+        if !wanted || !self.is_old(since) || !self.is_in(driver.city) {
+            return Ok(None);
+        }
+        let mut row = DriverRow {
+            id: driver.id,
+            name: driver.name,
+            status,
+            since,
+            city: driver.city,
+            kind: driver.vehicle.kind,
+            offer: None,
+            booking: None,
+            trip: None,
+        };
+        match driver.current {
+            Some(Commitment::Offered { offer }) => row.offer = Some(offer.id),
+            Some(Commitment::Accepted { offer, trip, .. }) => {
+                row.booking = Some(offer.booking);
+                row.trip = trip;
+            }
+            None => {}
+        }
+        Ok(Some(ListRow::Driver(row)))
+    }
+}
+
+/// Returns when the state of a booking last changed. A search counts from the creation of the
+/// booking, even if a promised driver did not come.
+fn booking_since(booking: &Booking) -> WallMs {
+    match &booking.state {
+        BookingState::Open | BookingState::Offering => booking.created_at,
+        BookingState::Promised { since, .. } => *since,
+        BookingState::Assigned { trip, .. } => trip.minted_at(),
+        BookingState::Cancelled { .. }
+        | BookingState::Expired
+        | BookingState::Completed
+        | BookingState::Paid => booking.updated_at,
+    }
+}
+
+/// Returns when a driver began to wait for a ride, or accepted one. The record has no time for
+/// drivers off duty.
+fn driver_since(driver: &Driver, status: DriverStatus) -> Option<WallMs> {
+    match (status, &driver.current) {
+        (DriverStatus::Offline, _) => None,
+        (_, Some(Commitment::Accepted { trip: Some(trip), .. })) => Some(trip.minted_at()),
+        (_, Some(Commitment::Accepted { offer, .. })) => Some(offer.created_at),
+        (_, Some(Commitment::Offered { .. }) | None) => Some(driver.idle_since),
+    }
+}

@@ -1,0 +1,329 @@
+//! The replicated state of a partition: its riders, drivers, bookings and trips.
+//!
+//! This module is the one place where a command becomes a change. Each register evaluates its own
+//! guards. This module only finds the entities, keeps related ones consistent, and returns the
+//! changed keys to the ledger.
+//!
+//! A refused command changes nothing, and only its outcome shows the refusal. The one exception is
+//! a wrong start code, which uses up one try.
+
+mod backup;
+mod commands;
+mod events;
+pub mod idempotency;
+mod invariants;
+mod notifications;
+mod payments;
+mod people;
+mod pricing;
+mod rides;
+mod stored;
+
+use crate::machine::idempotency::IdempotencyTable;
+use crate::payments::payment;
+use crate::people::{rating, strikes};
+use crate::pricing::fare;
+use crate::rides::booking::{self, reassign};
+use crate::rides::{driver, history, rider};
+use crate::seeded_bugs::{Fault, Faults};
+use proto::record::command::{Command, Entity, Outcome, Proposal};
+use proto::record::events::event::{Event, EventKind};
+use proto::record::events::sink::Cursors;
+use proto::record::notifications::Contacts;
+use proto::record::payments::{Books, PaymentState, RefundState};
+use proto::record::people::party::Party;
+use proto::record::pricing::surge::Market;
+use proto::record::{
+    Booking, BookingState, CityId, Commitment, Driver, Key, Payment, Queue, Refunds, Rider, Trip,
+    TripState,
+};
+use proto::{BookingId, Code, DriverId, PaymentId, RiderId, Slot, TripId, WallMs, ZoneId, codec};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The state machine of one partition's log.
+#[derive(Debug, Default)]
+pub struct Machine {
+    riders: BTreeMap<RiderId, Rider>,
+    drivers: BTreeMap<DriverId, Driver>,
+    bookings: BTreeMap<BookingId, Booking>,
+    trips: BTreeMap<TripId, Trip>,
+    /// The queues that contain at least one driver.
+    queues: BTreeMap<ZoneId, Queue>,
+    /// The last two surge tables of each city, by minute.
+    markets: BTreeMap<(CityId, u64), Market>,
+    /// The payments that are neither paid nor written off.
+    payments: BTreeMap<PaymentId, Payment>,
+    refunds: BTreeMap<PaymentId, Refunds>,
+    /// The accounts of each slot in use.
+    books: BTreeMap<Slot, Books>,
+    /// The parties that can be reached by mail or push, or have named people for an emergency.
+    contacts: BTreeMap<Party, Contacts>,
+    /// The cursors of sinks, under the first slot of the partition.
+    cursors: BTreeMap<Slot, Cursors>,
+    answers: IdempotencyTable,
+    /// Entities that need an action of the leader. The set follows from the other fields. It is
+    /// kept so that a takeover need not scan all entities.
+    open: BTreeSet<Key>,
+    /// Ended bookings in the order in which they move to the archive. This follows from the other
+    /// fields too.
+    ended: BTreeSet<(WallMs, BookingId)>,
+    /// The payments with refunds in the order in which these move to the archive.
+    refunds_by_age: BTreeSet<(WallMs, PaymentId)>,
+    faults: Faults,
+}
+
+/// The changes that one command has made so far.
+#[derive(Debug, Default)]
+struct Effects {
+    changed: BTreeSet<Key>,
+    events: Vec<Event>,
+    archived: Vec<(Key, Vec<u8>)>,
+}
+
+impl Effects {
+    fn changed(&mut self, subject: Key, what: Vec<EventKind>) {
+        self.changed.insert(subject);
+        self.events.extend(what.into_iter().map(|what| Event { subject, what }));
+    }
+}
+
+impl Machine {
+    /// Returns an empty partition that makes the given mistakes. Only tests pass any.
+    pub fn with_faults(faults: Faults) -> Self {
+        Self { faults, ..Self::default() }
+    }
+
+    /// Applies one command, or returns the stored answer of its idempotency key.
+    fn propose(&mut self, at: WallMs, proposal: Proposal, effects: &mut Effects) -> Outcome {
+        let Proposal { idempotency, command } = proposal;
+        let asked = idempotency.zip(self.party(&command));
+        if let Some((asked, party)) = asked
+            && let Some(outcome) = self.answers.known(party, asked, at)
+        {
+            let again = matches!(command, Command::Accept { .. });
+            if again && self.faults.make(Fault::AcceptAgainRefused) {
+                return Err(Code::OfferAlreadyAccepted);
+            }
+            return outcome;
+        }
+        let outcome = self.command(at, command, effects);
+        // A party that does not exist has no table. The refusal of an unauthorized caller is not
+        // stored in another party's table, so that only the party itself can fill it. After
+        // `RETRY`, the same key is executed again.
+        let stranger = matches!(outcome, Err(Code::Unauthorized | Code::UnauthorizedDriver));
+        let is_final = !stranger && outcome != Err(Code::Retry);
+        let keeps = |party: Party| self.exists(party) && is_final;
+        if let Some((asked, party)) = asked.filter(|(_, party)| keeps(*party)) {
+            effects.changed.extend(self.answers.keep(party, asked, at, &outcome));
+        }
+        let changed: Vec<Key> = effects.changed.iter().copied().collect();
+        changed.into_iter().for_each(|key| self.note(key));
+        self.let_leave(at, effects);
+        outcome
+    }
+
+    /// Returns the party whose table stores the answer. `None` if the command's entity does not
+    /// exist.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "clients change no other records")]
+    fn party(&self, command: &Command) -> Option<Party> {
+        match command.subject() {
+            Key::Rider(id) => Some(Party::Rider(id)),
+            Key::Driver(id) => Some(Party::Driver(id)),
+            Key::Booking(id) => self.bookings.get(&id).map(|booking| Party::Rider(booking.rider)),
+            Key::Trip(id) => self.trips.get(&id).map(|trip| Party::Rider(trip.rider)),
+            Key::Payment(id) => self.payments.get(&id).map(|payment| Party::Rider(payment.payer)),
+            _ => None,
+        }
+    }
+
+    fn exists(&self, party: Party) -> bool {
+        match party {
+            Party::Rider(id) => self.riders.contains_key(&id),
+            Party::Driver(id) => self.drivers.contains_key(&id),
+        }
+    }
+
+    /// Changes a rider. If `change` fails, nothing changes.
+    fn on_rider(
+        &mut self,
+        id: RiderId,
+        effects: &mut Effects,
+        change: impl FnOnce(&mut Rider) -> Result<(), Code>,
+    ) -> Outcome {
+        let rider = self.riders.get_mut(&id).ok_or(Code::RiderNotFound)?;
+        change(rider)?;
+        effects.changed(Key::Rider(id), Vec::new());
+        Ok(Entity::Rider(Box::new(rider.clone())))
+    }
+
+    /// Changes a driver. If `change` fails, nothing changes.
+    fn on_driver(
+        &mut self,
+        at: WallMs,
+        id: DriverId,
+        effects: &mut Effects,
+        change: impl FnOnce(&mut Driver, &mut Vec<EventKind>) -> Result<(), Code>,
+    ) -> Outcome {
+        let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
+        let mut what = Vec::new();
+        let refused = driver.refused;
+        driver::noting_idle(driver, at, |driver| change(driver, &mut what))?;
+        strikes::count_refusal(driver, refused, at);
+        effects.changed(Key::Driver(id), what);
+        Ok(Entity::Driver(Box::new(driver.clone())))
+    }
+
+    /// Changes a booking, and frees its rider if it has ended. If `change` fails, nothing changes.
+    fn on_booking(
+        &mut self,
+        at: WallMs,
+        id: BookingId,
+        effects: &mut Effects,
+        change: impl FnOnce(&mut Booking, &mut Vec<EventKind>) -> Result<(), Code>,
+    ) -> Outcome {
+        let booking = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
+        let mut what = Vec::new();
+        change(booking, &mut what)?;
+        let before = booking.updated_at;
+        booking::touch(booking, at);
+        let booking = booking.clone();
+        // The booking may have ended long ago. `ended` is ordered by the time of the last change.
+        self.ended.remove(&(before, id));
+        effects.changed(Key::Booking(id), what);
+        self.let_rider_go(&booking, effects);
+        Ok(Entity::Booking(Box::new(booking)))
+    }
+
+    fn let_rider_go(&mut self, booking: &Booking, effects: &mut Effects) {
+        let trip = booking.trip.and_then(|id| self.trips.get(&id));
+        if let Some(rider) = self.riders.get_mut(&booking.rider)
+            && booking.state.is_over()
+            && rider.active == Some(booking.id)
+        {
+            rider::finish(rider, booking.id);
+            // It is no strike to give up a driver who does not come.
+            if !trip.is_some_and(|trip| fare::was_driver_late(trip, booking)) {
+                strikes::count_booking(rider, &booking.state);
+            }
+            if let Some(trip) = trip {
+                rating::open(rider, trip);
+            }
+            effects.changed(Key::Rider(rider.id), Vec::new());
+        }
+    }
+
+    /// Returns true if the leader must act for an entity.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other records have no open work")]
+    fn is_open(&self, key: Key) -> bool {
+        match key {
+            Key::Booking(id) => self.bookings.get(&id).is_some_and(|booking| {
+                // An assigned booking with a pending offer waits for the answer of the other
+                // driver. A promised booking waits for its driver, but only for a limited time.
+                let promised = matches!(booking.state, BookingState::Promised { .. });
+                let asks = booking::pending(booking).next().is_some();
+                booking.state.is_searching() || promised || asks
+            }),
+            // The leader adds live positions to the distance of a trip that is under way.
+            Key::Trip(id) => self.trips.get(&id).is_some_and(|trip| {
+                let is_under_way = matches!(trip.state, TripState::InProgress | TripState::Paused);
+                is_under_way || trip.release_due && !payment::awaits_cash(trip)
+            }),
+            Key::Driver(id) => self.drivers.get(&id).is_some_and(|driver| {
+                driver.commitments().any(|commitment| match commitment {
+                    Commitment::Offered { .. } => true,
+                    Commitment::Accepted { trip, .. } => trip.is_none(),
+                })
+            }),
+            Key::Queue(id) => self.queues.contains_key(&id),
+            // The leader sends ratings and paid trips to the drivers' partitions.
+            Key::Rider(id) => {
+                let rider = self.riders.get(&id);
+                rider.is_some_and(|rider| rider.owed.is_some() || !rider.collected.is_empty())
+            }
+            // The leader charges the card.
+            Key::Payment(id) => {
+                let payment = self.payments.get(&id);
+                payment.is_some_and(|payment| payment.state == PaymentState::Processing)
+            }
+            Key::Refunds(id) => {
+                let refunds = self.refunds.get(&id);
+                refunds.is_some_and(|refunds| refunds.state == RefundState::Processing)
+            }
+            _ => false,
+        }
+    }
+
+    /// Updates what follows from an entity: `open`, `refunds_by_age`, and `ended` for its booking.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only bookings and trips end")]
+    fn note(&mut self, key: Key) {
+        match self.is_open(key) {
+            true => self.open.insert(key),
+            false => self.open.remove(&key),
+        };
+        if let Key::Refunds(id) = key
+            && let Some(refunds) = self.refunds.get(&id)
+        {
+            self.refunds_by_age.insert((refunds.paid_at, id));
+        }
+        let booking = match key {
+            Key::Booking(id) => self.bookings.get(&id),
+            Key::Trip(id) => self.trips.get(&id).and_then(|trip| self.bookings.get(&trip.booking)),
+            _ => None,
+        };
+        if let Some(booking) = booking
+            && history::has_ended(booking, |id| self.trips.get(&id))
+        {
+            self.ended.insert((booking.updated_at, booking.id));
+        }
+    }
+
+    /// Moves to the archive the bookings that ended long ago or are too many, with their trips, and
+    /// old answers. Deletes the oldest answers.
+    ///
+    /// At most two of each leave per command, so that no command takes long.
+    fn let_leave(&mut self, now: WallMs, effects: &mut Effects) {
+        for _ in 0..history::LEAVE_AT_ONCE {
+            let Some((at, id)) = self.ended.first().copied() else { break };
+            if self.ended.len() <= history::ENDED_MAX && now.since(at) < history::STAY_MS {
+                break;
+            }
+            self.ended.pop_first();
+            let Some(booking) = self.bookings.remove(&id) else { continue };
+            let trips = reassign::trips(&booking).filter_map(|id| self.trips.remove(&id));
+            for (key, value) in history::records(&booking, &trips.collect::<Vec<_>>()) {
+                effects.changed.insert(key);
+                effects.archived.push((key, value));
+            }
+        }
+        self.archive_refunds(now, history::LEAVE_AT_ONCE, effects);
+        let left = self.answers.archive_older_than(now, history::STAY_MS, history::LEAVE_AT_ONCE);
+        for (key, old, outcome) in left {
+            effects.changed.insert(key);
+            effects.archived.push((old, outcome));
+        }
+        effects.changed.extend(self.answers.forget_old(now, history::LEAVE_AT_ONCE));
+    }
+
+    /// Returns the outcome of a command about an archived booking. An archived booking never
+    /// changes, so the command runs on a copy. If a phone has brought the booking back since the
+    /// command was applied, the outcome is `RETRY`.
+    pub fn answer_from_history(
+        at: WallMs,
+        booking: Booking,
+        trips: Vec<Trip>,
+        command: Command,
+    ) -> Outcome {
+        if !history::has_ended(&booking, |id| trips.iter().find(|trip| trip.id == id)) {
+            return Err(Code::Retry);
+        }
+        let mut copy = Self::default();
+        copy.trips.extend(trips.into_iter().map(|trip| (trip.id, trip)));
+        copy.bookings.insert(booking.id, booking);
+        copy.command(at, command, &mut Effects::default())
+    }
+}
+
+/// Encodes a command that the system proposes itself, without an idempotency key.
+pub fn system(command: Command) -> Vec<u8> {
+    codec::encode(&Proposal { idempotency: None, command })
+}

@@ -1,0 +1,72 @@
+//! Commands that count strikes: the release of a driver, and the ban that follows from strikes.
+
+use super::{Effects, Machine};
+use crate::people::strikes::{self, Penalty};
+use crate::rides::{driver, history};
+use crate::seeded_bugs::Fault;
+use proto::record::command::{Entity, Outcome};
+use proto::record::people::party::Party;
+use proto::record::rides::trip::Ended;
+use proto::record::{Key, TripState};
+use proto::{Code, DriverId, OfferId, WallMs};
+
+impl Machine {
+    /// Frees a driver from an offer. If there was a trip, it goes to the driver's history.
+    pub(super) fn release(
+        &mut self,
+        at: WallMs,
+        id: DriverId,
+        offer: OfferId,
+        ended: Option<Ended>,
+        with_strike: bool,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let faults = self.faults;
+        let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
+        // A repeated command finds the driver without the offer.
+        if with_strike && driver.commitment(offer).is_some() {
+            strikes::add(&mut driver.strikes);
+        }
+        let mut what = Vec::new();
+        let state = ended.map(|ended| ended.state);
+        let current = driver.current.as_ref().map(|current| current.offer().id);
+        let offer = current.filter(|_| faults.make(Fault::ReleaseFreesAll)).unwrap_or(offer);
+        let left = driver::release(driver, offer, state, at, &mut what);
+        // A repeated release finds the driver without the offer, so nothing is posted twice.
+        let earns = left.is_some() || faults.make(Fault::ReleasePostsAgain);
+        if let Some(left) = left
+            && let Some(ended) = ended
+        {
+            if ended.state == TripState::Completed {
+                strikes::make_up(&mut driver.strikes);
+            }
+            effects.archived.push(history::driven(id, &left, ended, at));
+        }
+        effects.changed(Key::Driver(id), what);
+        if let Some(Ended { trip, earned: Some(earned), .. }) = ended.filter(|_| earns) {
+            self.earn(at, id, (trip, earned), effects);
+        }
+        let driver = self.drivers.get(&id).ok_or(Code::DriverNotFound)?;
+        Ok(Entity::Driver(Box::new(driver.clone())))
+    }
+
+    /// Bans a party if they have enough strikes.
+    pub(super) fn penalise(
+        &mut self,
+        at: WallMs,
+        party: Party,
+        penalty: Penalty,
+        effects: &mut Effects,
+    ) -> Outcome {
+        match party {
+            Party::Rider(id) => self.on_rider(id, effects, |rider| {
+                strikes::penalise_rider(rider, penalty);
+                Ok(())
+            }),
+            Party::Driver(id) => self.on_driver(at, id, effects, |driver, what| {
+                strikes::penalise_driver(driver, penalty, at, what);
+                Ok(())
+            }),
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! Commands that change several entities at once, such as a booking and its rider, or a trip and
+//! its booking. Each is one log entry, so no reader sees a part of the change.
+
+use super::{Effects, Machine};
+use crate::people::profile;
+use crate::pricing::fare;
+use crate::rides::trip::{self, Stamp};
+use crate::rides::{booking, rider};
+use crate::seeded_bugs::Fault;
+use proto::record::command::{Command, Entity, Outcome, RiderChanges, TripStep};
+use proto::record::events::event::EventKind;
+use proto::record::rides::trail::{TrailPiece, TrailPoint};
+use proto::record::rides::trip::RiderCard;
+use proto::record::sos::safety::Sign;
+use proto::record::{Actor, Booking, Key, Profile, TripState};
+use proto::{Code, DriverId, RiderId, TripId, WallMs, codec};
+use std::collections::BTreeMap;
+
+impl Machine {
+    pub(super) fn create_booking(
+        &mut self,
+        at: WallMs,
+        command: Command,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let Command::CreateBooking { booking: id, rider: rider_id, details, terms } = command
+        else {
+            return Err(Code::BadRequest);
+        };
+        if let Some(booking) = self.bookings.get(&id) {
+            // The same command again, maybe long after. An ended booking must not start again.
+            return Ok(Entity::Booking(Box::new(booking.clone())));
+        }
+        let rider = self.riders.get_mut(&rider_id).ok_or(Code::RiderNotFound)?;
+        let terms = terms?;
+        rider::begin(rider, id, terms.payment, at)?;
+        let card = rider.card.clone();
+        effects.changed(Key::Rider(rider_id), Vec::new());
+        let booking = Booking { card, ..Booking::new(id, rider_id, details, terms, at) };
+        self.open_booking(booking.clone(), effects);
+        Ok(Entity::Booking(Box::new(booking)))
+    }
+
+    pub(super) fn open_booking(&mut self, booking: Booking, effects: &mut Effects) {
+        effects.changed(Key::Booking(booking.id), vec![EventKind::BookingCreated]);
+        effects.changed(Key::RiderBooking(booking.rider, booking.id), Vec::new());
+        self.bookings.insert(booking.id, booking);
+    }
+
+    /// Assigns the driver to the booking and creates the trip, in one entry. If the booking had
+    /// another driver, that driver's trip ends in the same entry.
+    pub(super) fn assign(
+        &mut self,
+        at: WallMs,
+        command: Command,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let Command::Assign { booking: id, offer, driver, trip: minted, card, code, top_speed_kmh } =
+            command
+        else {
+            return Err(Code::BadRequest);
+        };
+        let faults = self.faults;
+        let booking = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
+        let mut what = Vec::new();
+        match booking::assign(booking, offer, driver, minted, &mut what)? {
+            booking::Decision::Again(_) if faults.make(Fault::AssignAgainRefused) => {
+                Err(Code::OfferTaken)
+            }
+            booking::Decision::Again(trip) => {
+                let trip = self.trips.get(&trip).ok_or(Code::TripNotFound)?;
+                Ok(Entity::Trip(Box::new(trip.clone())))
+            }
+            booking::Decision::Born(trip_id, left) => {
+                booking::touch(booking, at);
+                if faults.make(Fault::HashOrder) {
+                    in_hash_order(booking);
+                }
+                effects.changed(Key::Booking(id), what);
+                if let Some(trip) = left.and_then(|id| self.trips.get_mut(&id)) {
+                    let mut what = Vec::new();
+                    trip::leave(trip, Stamp { at, region: trip_id.region() }, &mut what);
+                    effects.changed(Key::Trip(trip.id), what);
+                }
+                let mut what = Vec::new();
+                let rider = self.riders.get(&booking.rider);
+                let profile = rider.map(|rider| rider.profile.clone()).unwrap_or_default();
+                let name = rider.map(|rider| rider.name.clone()).unwrap_or_default();
+                let Profile { phone, pin, quiet_ride, .. } = profile;
+                let parties = trip::Parties {
+                    rider: RiderCard { name, phone, quiet_ride },
+                    pin,
+                    driver: card,
+                    code,
+                    top_speed_kmh: if faults.make(Fault::NoTopSpeed) { 0 } else { top_speed_kmh },
+                };
+                let trip = trip::born(booking, trip_id, parties, at, &mut what)
+                    .ok_or(Code::OfferNotFound)?;
+                self.trips.insert(trip_id, trip.clone());
+                effects.changed(Key::Trip(trip_id), what);
+                Ok(Entity::Trip(Box::new(trip)))
+            }
+        }
+    }
+
+    /// Moves a trip, and updates its booking and rider in the same entry. If the driver cancelled,
+    /// a new booking replaces this one in the same entry.
+    pub(super) fn step_trip(
+        &mut self,
+        at: WallMs,
+        command: Command,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let Command::StepTrip { trip: id, step, by, driver, rider, rebook, car, region } = command
+        else {
+            return Err(Code::BadRequest);
+        };
+        let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
+        let mut what = Vec::new();
+        let mover = trip::Mover { by, driver, rider, car };
+        let stepped = trip::step(trip, &step, mover, Stamp { at, region }, &mut what);
+        if stepped == Err(Code::InvalidOtp) {
+            effects.changed(Key::Trip(id), Vec::new()); // uses up one try
+        }
+        stepped?;
+        let ended = !what.is_empty() && trip.state.is_over();
+        let booking = self.bookings.get(&trip.booking).filter(|_| ended);
+        if booking.is_some_and(|booking| fare::was_driver_late(trip, booking)) {
+            trip.bill = None; // no fee for a driver who does not come
+        }
+        effects.changed(Key::Trip(id), what);
+        let trip = trip.clone();
+        if ended || matches!(step, TripStep::Cash { .. }) {
+            self.open_payment(at, &trip, effects);
+        }
+        let asks = |booking: &Booking| booking::pending(booking).next().is_some();
+        if !ended && !self.bookings.get(&trip.booking).is_some_and(asks) {
+            return Ok(Entity::Trip(Box::new(trip)));
+        }
+        let why = trip.transitions.last().map_or(String::new(), |last| last.reason.clone());
+        let rebook = rebook.filter(|_| by == Actor::Driver && trip.state == TripState::Cancelled);
+        let mut next = None;
+        self.on_booking(at, trip.booking, effects, |booking, what| {
+            booking::follow(booking, trip.state, by, &why, what);
+            next = rebook.and_then(|id| booking::replace(booking, id, trip.driver, at, what));
+            Ok(())
+        })?;
+        let Some(next) = next else { return Ok(Entity::Trip(Box::new(trip))) };
+        if let Some(rider) = self.riders.get_mut(&next.rider) {
+            rider::go_on(rider, next.id);
+            effects.changed(Key::Rider(next.rider), Vec::new());
+        }
+        let replaced_by = Some(next.id);
+        self.open_booking(next, effects);
+        let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
+        trip.replaced_by = replaced_by;
+        Ok(Entity::Trip(Box::new(trip.clone())))
+    }
+
+    /// Changes the details of a rider. The driver of their current trip gets the new phone number,
+    /// and learns whether the rider now wants a quiet ride.
+    pub(super) fn change_rider(
+        &mut self,
+        id: RiderId,
+        changes: RiderChanges,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let changed = self.on_rider(id, effects, |rider| {
+            profile::change_rider(rider, changes);
+            Ok(())
+        })?;
+        if let Some(rider) = self.riders.get(&id)
+            && let Some(booking) = rider.active.and_then(|id| self.bookings.get(&id))
+            && let Some(trip) = booking.trip.and_then(|id| self.trips.get_mut(&id))
+        {
+            let Profile { phone, quiet_ride, .. } = rider.profile.clone();
+            let card = RiderCard { phone, quiet_ride, ..trip.rider_card.clone() };
+            if trip.rider_card != card {
+                trip.rider_card = card;
+                effects.changed(Key::Trip(trip.id), Vec::new());
+            }
+        }
+        Ok(changed)
+    }
+
+    /// Tells the rider's app that it must ask them, unless the ride is over.
+    pub(super) fn ask_rider(&self, id: TripId, sign: Sign, effects: &mut Effects) -> Outcome {
+        let trip = self.trips.get(&id).ok_or(Code::TripNotFound)?;
+        if !trip.state.is_over() {
+            effects.changed(Key::Trip(id), vec![EventKind::SafetyCheck { sign }]);
+        }
+        Ok(Entity::Trip(Box::new(trip.clone())))
+    }
+
+    /// Adds recorded positions to the distance of trips. A piece that belongs to no trip under way
+    /// is skipped. Its sender reads the trip afterwards and finds the reason there.
+    pub(super) fn trail_batch(
+        &mut self,
+        at: WallMs,
+        pieces: Vec<(TripId, DriverId, TrailPiece)>,
+        effects: &mut Effects,
+    ) -> Outcome {
+        // One batch can contain several pieces of one trip, because a phone may send again before
+        // it has its answer.
+        let mut by_trip: BTreeMap<TripId, Vec<TrailPoint>> = BTreeMap::new();
+        for (id, driver, piece) in pieces {
+            let Some(trip) = self.trips.get_mut(&id) else { continue };
+            let before = trip.meter.clone();
+            let new = trip::trail(trip, driver, &piece, at);
+            if trip.meter != before {
+                effects.changed(Key::Trip(id), Vec::new());
+            }
+            if !new.is_empty() {
+                by_trip.entry(id).or_default().extend(new);
+            }
+        }
+        for (id, points) in by_trip {
+            let piece = TrailPiece::pack(&points);
+            effects.archived.push((Key::TripTrail(id, at), codec::encode(&piece)));
+        }
+        Ok(Entity::Nothing)
+    }
+
+    pub(super) fn sighted(
+        &mut self,
+        at: WallMs,
+        seen: Vec<(TripId, TrailPoint)>,
+        effects: &mut Effects,
+    ) -> Outcome {
+        for (id, point) in seen {
+            if self.trips.get_mut(&id).is_some_and(|trip| trip::sighted(trip, point, at)) {
+                effects.changed(Key::Trip(id), Vec::new());
+            }
+        }
+        Ok(Entity::Nothing)
+    }
+}
+
+/// The mistake that [`Fault::HashOrder`] injects.
+#[expect(clippy::disallowed_types, reason = "the injected mistake needs a random order")]
+fn in_hash_order(booking: &mut Booking) {
+    use std::hash::BuildHasher;
+    let state = std::hash::RandomState::new();
+    booking.offers.sort_by_key(|(offer, _)| state.hash_one(offer.id));
+}

@@ -1,0 +1,421 @@
+//! The search of one booking for its driver. It is a value that takes events and returns effects.
+//! The shell around it sends the requests to cells, drivers and the ledger.
+//!
+//! ```text
+//! search the cells -> rank by estimated pickup time, drop drivers over the cap
+//!   -> claim the best -> record the offer -> hold the driver -> wait for the answer
+//!   lost, busy, declined, expired -> the next candidate; none left -> a wider radius
+//!   fewer free drivers than the policy wants to choose from -> a wider radius at once
+//!   no driver, or all lost -> post on the demand boards, search again after 1 s, then every 2 s
+//! ```
+//!
+//! The policy sets how many offers are pending at once, one by default. Their claims, records and
+//! holds do not wait for each other, up to [`UNDER_WAY_MAX`]. The first driver that accepts gets
+//! the booking, and the others are released. An operator may offer the booking to further drivers.
+//!
+//! Each effect that is a request is answered by exactly one event, even after a timeout. So at most
+//! one search is under way, and one claim, record or hold per driver.
+//!
+//! A driver whose trip ends soon is claimed like a free one, if they would arrive first. A granted
+//! claim means that the driver is *counted on*: the booking takes no driver that would arrive
+//! later, and searches again soon. This binds neither the driver nor the booking. When the driver
+//! is free, any booking can claim them.
+//!
+//! Binding them was tried, and made riders wait a third longer where cars were scarce
+//! (docs/matching.md). The policy can still turn it on. Then the driver is offered the booking as
+//! their next ride, like a free one.
+//!
+//! # Not done
+//! * The fan-out does not adapt to the local acceptance rate.
+
+pub mod cost;
+mod events;
+mod flight;
+mod radius;
+mod responses;
+mod trace;
+
+pub use events::{Effect, Event, Findings, Prospect, Ranked, Start};
+pub use radius::{SEARCH_RADII_M, Step, WIDEST_M};
+
+use crate::backup::CLOCKS_DIFFER_MS;
+use crate::policy::Policy;
+use cost::BookingFactors;
+use flight::{Flight, Out};
+use proto::record::Offer;
+use proto::record::command::OfferFate;
+use proto::record::matching::explain::{Fate, Searched};
+use proto::record::positions::cell::Crowd;
+use proto::record::rides::booking::OFFERS_MAX;
+use proto::rpc::OfferNews;
+use proto::{DriverId, MonoMs, OfferId};
+use radius::Steps;
+use std::collections::{BTreeMap, BTreeSet};
+use trace::Trace;
+
+/// First pause between searches of a booking that found no driver, in milliseconds. Later ones last
+/// up to [`REBID_MAX_MS`]. The boards wake the booking when a car becomes free, so a search only
+/// renews its post.
+pub const REBID_MS: u64 = 1_000;
+/// The longest pause between searches, in milliseconds. It is below the boards' `POST_TTL_MS`.
+/// Where cars are scarce, hundreds of bookings wait, and one search a second each took both cores.
+pub const REBID_MAX_MS: u64 = 2_000;
+/// How long after their search candidates are claimed, in milliseconds. Eight rounds of claims take
+/// as long in a healthy cluster, if each claim waits for its window.
+pub const CANDIDATES_LIVE_MS: u64 = 1_200;
+/// Number of candidates that one search returns if few offers are pending at once.
+pub const CANDIDATES: u16 = 32;
+/// Maximum number of candidates that one search returns.
+///
+/// Of the drivers that are near in a straight line, few may be near by road. In Manhattan with
+/// 3,500 cars, some riders got no driver. For half of their searches a free car was in reach, but
+/// not among the first 32. At some 60 bytes each, an answer stays below 8 KB.
+pub const CANDIDATES_MAX: u16 = 128;
+/// Number of lost claims before the booking pauses, for each offer that may be pending at once.
+pub const CLAIM_ROUNDS: u32 = 8;
+/// Maximum number of claims, records and holds under way at once. The widest fan-out takes two
+/// rounds of them. That is some 20 ms on an idle node, and half a second if each claim waits for
+/// its window.
+pub const UNDER_WAY_MAX: usize = 32;
+/// How much longer the booking's own timer runs than the driver's, in milliseconds. So the driver's
+/// answer normally arrives first, even a late one.
+pub const OFFER_GRACE_MS: u64 = 2_000;
+
+/// A node that takes over a booking searches for at least the booking's time divided by this. That
+/// is 10 s of the usual minute. By then, new owners of cells know the cars there.
+const TAKEOVER_PARTS: u64 = 6;
+
+/// Returns how many candidates a search of this radius returns under a policy. It is twice the
+/// number of simultaneous offers, and the maximum from the second radius on.
+pub fn candidates_max(policy: &Policy, radius_m: u32) -> u16 {
+    if radius_m >= SEARCH_RADII_M[1] {
+        return CANDIDATES_MAX;
+    }
+    policy.max_offers_per_attempt.saturating_mul(2).clamp(CANDIDATES, CANDIDATES_MAX)
+}
+
+/// The step that is under way for the whole booking. At most one is at a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Doing {
+    Nothing,
+    Searching,
+    Expiring,
+    Done,
+}
+
+/// One booking's search for a driver.
+#[derive(Debug)]
+pub struct Dispatch {
+    policy: Policy,
+    /// When the booking was created, on this process's clock. If that was before the process
+    /// started, this is the start of the search and `age_before_ms` holds the rest.
+    began_at: MonoMs,
+    age_before_ms: u64,
+    ride_ms: u64,
+    promise_lapsed: bool,
+    expires_at: MonoMs,
+    steps: Steps,
+    doing: Doing,
+    candidates: Vec<Ranked>,
+    /// When the first of them was found.
+    found_at: MonoMs,
+    /// True if the last search returned candidates that are not used up.
+    found_some: bool,
+    contended: bool,
+    /// The other bookings that had been made nearby before the last search.
+    crowd: Crowd,
+    /// True if a queue zone answered the last search.
+    queued: bool,
+    /// True if the last search had the widest radius and found no free driver that could arrive in
+    /// time.
+    stranded: bool,
+    /// When the driver that is counted on would arrive. The next search clears it.
+    counted_on: Option<MonoMs>,
+    /// When the booking first counted on each of these drivers. A trip that has been about to end
+    /// for long may never end.
+    awaited: BTreeMap<DriverId, MonoMs>,
+    rounds_lost: u32,
+    /// Number of searches in a row without an offer that found no driver, or had the widest radius.
+    fruitless: u32,
+    next_search_at: MonoMs,
+    flight: Flight,
+    offers_made: usize,
+    passed_over: BTreeSet<DriverId>,
+    /// Drivers whose actor did not answer a claim. Their node is probably down, though the cells
+    /// still return them. They are skipped until no other driver is found.
+    silent: BTreeSet<DriverId>,
+    /// Drivers whose bookings were asked to yield them. Cleared when no other such driver is left.
+    appealed: BTreeSet<DriverId>,
+    /// True if a request to yield a driver is under way.
+    appeals: bool,
+    trace: Trace,
+}
+
+impl Dispatch {
+    /// Starts a search from the state in the booking's record. Pending offers are sent to their
+    /// drivers again.
+    pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
+        let Start { age_ms, ride_ms, attempt, offers_made, passed_over, pending, waited_ms } =
+            start;
+        let ttl_ms = u64::from(policy.booking_ttl_ms);
+        // The booking did not search while it waited for a promised driver.
+        let looked_ms = age_ms.saturating_sub(waited_ms.unwrap_or_default());
+        // The age follows from the clocks of two nodes. If this one is ahead, it is too high. If it
+        // is higher than that explains, the cluster was down, and the rider has left.
+        let excess_ms = looked_ms.saturating_sub(ttl_ms - ttl_ms / TAKEOVER_PARTS);
+        let excess_ms = if excess_ms > CLOCKS_DIFFER_MS { 0 } else { excess_ms };
+        let age_ms = age_ms - excess_ms;
+        let left_ms = ttl_ms.saturating_sub(looked_ms - excess_ms);
+        let mut dispatch = Self {
+            began_at: now,
+            age_before_ms: age_ms,
+            ride_ms,
+            promise_lapsed: waited_ms.is_some(),
+            expires_at: now.plus_ms(left_ms),
+            steps: Steps::begin(now, &policy, attempt),
+            doing: Doing::Nothing,
+            candidates: Vec::new(),
+            found_at: now,
+            found_some: false,
+            contended: false,
+            crowd: Crowd::default(),
+            queued: false,
+            stranded: false,
+            counted_on: None,
+            awaited: BTreeMap::new(),
+            rounds_lost: 0,
+            fruitless: 0,
+            next_search_at: now,
+            flight: Flight::default(),
+            offers_made,
+            passed_over,
+            silent: BTreeSet::new(),
+            appealed: BTreeSet::new(),
+            appeals: false,
+            trace: Trace::default(),
+            policy,
+        };
+        for offer in pending {
+            dispatch.passed_over.insert(offer.driver);
+            dispatch.await_answer(now, &offer);
+            out.push(Effect::Hold(Box::new(offer)));
+        }
+        dispatch.go_on(now, out);
+        dispatch
+    }
+
+    /// Applies an event. Late and repeated events are harmless.
+    pub fn step(&mut self, now: MonoMs, event: Event, out: &mut Vec<Effect>) {
+        if self.doing == Doing::Done {
+            return;
+        }
+        self.forget_old_candidates(now);
+        match event {
+            Event::Found(findings) => self.found(now, findings, out),
+            Event::Deferred => self.deferred(now),
+            Event::Claimed(driver, answer) => self.claimed(now, driver, answer, out),
+            Event::Taken(driver, with) => self.taken(driver, with),
+            Event::Started(driver, offer) => self.started(now, driver, offer, out),
+            Event::Held(offer, answer) => self.held(now, offer, answer, out),
+            Event::Chosen(offer) => self.chosen(now, offer, out),
+            Event::News(offer, news) => {
+                let fate = match news {
+                    OfferNews::Declined => OfferFate::Declined,
+                    OfferNews::Expired => OfferFate::Expired,
+                };
+                self.end_offer(offer, fate, out);
+                self.look_again(now);
+            }
+            Event::Woken(prospect) => self.woken(now, &prospect),
+            Event::YieldRequested(asked) => self.was_appealed(asked),
+            Event::Settled(won) => {
+                self.doing = Doing::Done;
+                for (offer, Out { driver, .. }) in self.flight.take_out() {
+                    // The winner's driver has the trip, and a release would free them during it.
+                    if won != Some(offer) {
+                        out.push(Effect::Release(driver, offer));
+                    }
+                }
+                out.push(Effect::Finish);
+                return;
+            }
+            Event::Tick => {}
+        }
+        self.go_on(now, out);
+    }
+
+    /// Returns the age of the booking, in milliseconds.
+    pub fn age_ms(&self, now: MonoMs) -> u32 {
+        let age_ms = self.age_before_ms.saturating_add(now.since(self.began_at));
+        u32::try_from(age_ms).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the booking's priority for a driver that would arrive after `arrival_ms`. It is in
+    /// milliseconds of pickup time, and higher wins.
+    pub fn priority_ms(&self, now: MonoMs, arrival_ms: u64) -> i64 {
+        cost::priority_ms(&self.policy, self.asks(now), arrival_ms)
+    }
+
+    fn asks(&self, now: MonoMs) -> BookingFactors {
+        BookingFactors {
+            age_ms: self.age_ms(now),
+            crowd: self.crowd,
+            attempt: self.steps.now().number,
+            ride_ms: self.ride_ms,
+            promise_lapsed: self.promise_lapsed,
+            stranded: self.stranded,
+        }
+    }
+
+    /// Returns the widest radius searched so far, in metres.
+    pub fn radius_m(&self) -> u32 {
+        self.steps.now().radius_m
+    }
+
+    /// Returns the radius steps so far, oldest first. The last one is under way.
+    pub fn steps(&self) -> &[Step] {
+        self.steps.all()
+    }
+
+    /// Returns the searches so far, oldest first, and the number of older ones that were dropped.
+    pub fn searches(&self) -> (Vec<Searched>, u32) {
+        self.trace.searches()
+    }
+
+    /// Returns the drivers that get no further offer: they had one, or cancelled the trip.
+    pub const fn passed_over(&self) -> &BTreeSet<DriverId> {
+        &self.passed_over
+    }
+
+    /// Returns true if the booking has a driver, or has ended.
+    pub fn is_done(&self) -> bool {
+        self.doing == Doing::Done
+    }
+
+    /// Starts the next step, unless the booking must wait for one that is under way.
+    fn go_on(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
+        self.expire_offers(now, out);
+        if self.doing != Doing::Nothing {
+            return self.wake(out);
+        }
+        let over = now >= self.expires_at || self.offers_made >= OFFERS_MAX;
+        if over && self.flight.places() == 0 && self.flight.nothing_out() {
+            self.doing = Doing::Expiring;
+            out.push(Effect::Expire);
+            return;
+        }
+        if over {
+            self.next_search_at = self.expires_at; // no more searches
+            return self.wake(out);
+        }
+        self.claim_next(now, out);
+        if self.room() == 0 || self.flight.under_way() > 0 {
+            return self.wake(out);
+        }
+        if self.used_up() && self.steps.widen(now) {
+            self.next_search_at = now;
+        }
+        if now >= self.next_search_at {
+            self.steps.widen_if_due(now);
+            self.doing = Doing::Searching;
+            out.push(Effect::Search { radius_m: self.radius_m() });
+        }
+        self.wake(out);
+    }
+
+    /// Claims the best candidates, as many as the policy allows at once.
+    fn claim_next(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
+        let contended = self.contended;
+        while self.room() > 0
+            && self.flight.under_way() < UNDER_WAY_MAX
+            && self.rounds_lost < self.rounds_max()
+            && let Some(next) = self.candidates.iter().position(|it| !self.flight.asks(it.driver))
+        {
+            let candidate = self.candidates.remove(next);
+            let priority_ms = self.priority_ms(now, u64::from(candidate.eta_s) * 1_000);
+            self.flight.claim(candidate);
+            self.trace.fate(candidate.driver, Fate::Asked);
+            out.push(Effect::Claim { candidate, priority_ms, contended });
+        }
+    }
+
+    /// Returns how many more drivers may be claimed now.
+    fn room(&self) -> usize {
+        let at_once = usize::from(self.policy.max_offers_per_attempt);
+        let left = OFFERS_MAX.saturating_sub(self.offers_made + self.flight.not_yet_offers());
+        at_once.saturating_sub(self.flight.places()).min(left)
+    }
+
+    fn rounds_max(&self) -> u32 {
+        CLAIM_ROUNDS * u32::from(self.policy.max_offers_per_attempt.max(1))
+    }
+
+    /// Requests a wake-up for the next deadline that no answer will come before. Each answer leads
+    /// to a new decision anyway. While requests are under way, a passed deadline must not cause a
+    /// wake-up, because the shell would loop until the answer arrives.
+    fn wake(&self, out: &mut Vec<Effect>) {
+        let idle = self.is_idle();
+        let full = self.room() == 0;
+        // After its end, a booking only waits for its pending offers.
+        let search = Some(self.next_search_at).filter(|at| idle && !full && *at < self.expires_at);
+        let end = (idle && self.flight.nothing_out()).then_some(self.expires_at);
+        if let Some(at) = self.flight.deadlines().chain(search).chain(end).min() {
+            out.push(Effect::WakeAt(at));
+        }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.doing == Doing::Nothing && self.flight.under_way() == 0
+    }
+
+    /// Returns true, once, if a search returned candidates, none of them is left, and no offer is
+    /// pending.
+    fn used_up(&mut self) -> bool {
+        self.flight.nothing_out()
+            && self.rounds_lost < self.rounds_max()
+            && std::mem::take(&mut self.found_some)
+    }
+
+    /// Drops candidates that are older than [`CANDIDATES_LIVE_MS`]. Where claims take long, many
+    /// bookings wait, and drivers found a second ago have an offer by now. At 250 rides a second on
+    /// two cores, bookings claimed such drivers 20 times for each ride.
+    fn forget_old_candidates(&mut self, now: MonoMs) {
+        if !self.queued && now.since(self.found_at) >= CANDIDATES_LIVE_MS {
+            self.candidates.clear();
+            self.found_some = false;
+        }
+    }
+
+    /// Starts a new search, because the candidates are as old as the offer that just ended.
+    fn look_again(&mut self, now: MonoMs) {
+        if self.is_idle() {
+            self.candidates.clear();
+            self.found_some = false;
+            self.next_search_at = now;
+        }
+    }
+
+    /// Returns the time of the next search. The pause doubles with each failed search until an
+    /// offer is made.
+    fn rebid_at(&self, now: MonoMs, pause_ms: u64) -> MonoMs {
+        let doubled = pause_ms << self.fruitless.saturating_sub(1).min(2);
+        now.plus_ms(doubled.min(REBID_MAX_MS))
+    }
+
+    fn await_answer(&mut self, now: MonoMs, offer: &Offer) {
+        self.flight.out(offer, now.plus_ms(u64::from(offer.ttl_ms) + OFFER_GRACE_MS));
+    }
+
+    fn end_offer(&mut self, offer: OfferId, fate: OfferFate, out: &mut Vec<Effect>) {
+        if self.flight.end(offer) {
+            out.push(Effect::EndOffer(offer, fate));
+        }
+    }
+
+    fn expire_offers(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
+        for offer in self.flight.late(now) {
+            self.end_offer(offer, OfferFate::Expired, out);
+            self.look_again(now);
+        }
+    }
+}

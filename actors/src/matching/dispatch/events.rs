@@ -1,0 +1,170 @@
+//! Events and effects of a dispatch.
+
+use proto::record::Offer;
+use proto::record::command::OfferFate;
+use proto::record::matching::explain::{Asked, Dropped};
+use proto::record::positions::cell::{Candidate, Crowd};
+use proto::rpc::{ClaimAnswer, HoldAnswer, OfferNews};
+use proto::{BookingId, DriverId, MonoMs, OfferId, WallMs};
+use std::collections::BTreeSet;
+
+/// A candidate with the values that the matcher computed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ranked {
+    pub driver: DriverId,
+    /// The position in the search result, from 1.
+    pub rank: u16,
+    /// Straight-line metres to the pickup.
+    pub distance_m: u32,
+    /// Estimated seconds to the pickup.
+    pub eta_s: u32,
+    /// The value that the matcher sorts by, in milliseconds.
+    pub cost_ms: i64,
+    /// True if the driver is on a trip that ends soon. The booking can count on them, or bind them.
+    pub soon: bool,
+    /// True if the driver is offered the booking as their next ride, instead of only being counted
+    /// on.
+    pub binds: bool,
+    /// The version of the driver's record that the search knew. 0 if it knew none.
+    pub version: u64,
+}
+
+/// A driver that a search or a board returned, with estimates that the shell adds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Prospect {
+    /// The driver and their position. If their trip ends soon, it is the position where it ends.
+    pub candidate: Candidate,
+    /// Estimated driving time from there to the pickup, in milliseconds.
+    pub eta_ms: u64,
+    /// Time until the driver's trip ends, in milliseconds. 0 if they are free.
+    pub free_in_ms: u64,
+    /// How long a free driver has waited for a ride, in milliseconds.
+    pub idle_ms: u64,
+}
+
+impl Prospect {
+    /// Returns a free driver, with the estimated driving time to the pickup.
+    pub fn free(candidate: Candidate, eta_ms: u64, now: WallMs) -> Self {
+        let idle_ms = now.since(candidate.idle_since);
+        Self { candidate, eta_ms, free_in_ms: 0, idle_ms }
+    }
+}
+
+/// The result of a search. It is empty if no cell answered.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Findings {
+    /// The drivers found.
+    pub candidates: Vec<Prospect>,
+    /// Number of other bookings that wait nearby.
+    pub waiting: u32,
+    /// The other bookings that were made nearby lately.
+    pub crowd: Crowd,
+    /// True if an owner did not answer in time.
+    pub partial: bool,
+    /// The owners that were asked.
+    pub asked: Vec<Asked>,
+    /// Drivers that the owners checked and left out.
+    pub dropped: Vec<Dropped>,
+    /// True if the candidates come from the queue of the pickup's zone. They are offered the
+    /// booking in this order, regardless of their distance, and no other driver is.
+    pub queued: bool,
+}
+
+/// The state of the booking's record when a dispatch begins.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Start {
+    /// Age of the booking, in milliseconds.
+    pub age_ms: u64,
+    /// Estimated length of the ride, in milliseconds.
+    pub ride_ms: u64,
+    /// The last attempt. 0 before the first.
+    pub attempt: u16,
+    /// Number of offers made so far.
+    pub offers_made: usize,
+    /// Drivers that get no further offer: they had one, or cancelled the trip.
+    pub passed_over: BTreeSet<DriverId>,
+    /// Offers that were pending when the last shell stopped.
+    pub pending: Vec<Offer>,
+    /// Time that lapsed promises took, in milliseconds. `None` if there was none.
+    pub waited_ms: Option<u64>,
+}
+
+/// An event for a dispatch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// The result of a search.
+    Found(Findings),
+    /// The node is overloaded. Search again a little later.
+    Deferred,
+    /// The answer to a claim on a driver. `None` after a timeout.
+    Claimed(DriverId, Option<ClaimAnswer>),
+    /// The driver is no longer free, as their record shows. No claim was sent. Contains the booking
+    /// that they are busy with, if any.
+    Taken(DriverId, Option<BookingId>),
+    /// The offer to a driver was recorded. `None` if it was refused.
+    Started(DriverId, Option<Offer>),
+    /// The driver's answer to a hold. `None` after a timeout.
+    Held(OfferId, Option<HoldAnswer>),
+    /// The driver's actor reports the end of an offer.
+    News(OfferId, OfferNews),
+    /// An operator offers the booking to a driver of their choice. The offer is recorded.
+    Chosen(Offer),
+    /// A car became free nearby.
+    Woken(Prospect),
+    /// A booking was asked to yield this driver. `None` if there was no booking to ask.
+    YieldRequested(Option<DriverId>),
+    /// The booking needs no driver any more. An offer won, or `None` if it was cancelled or has
+    /// expired.
+    Settled(Option<OfferId>),
+    /// A timer fired.
+    Tick,
+}
+
+/// An action for the shell.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Effect {
+    /// Search the cells within a radius, and post on their boards. Answered by `Found` or
+    /// `Deferred`.
+    Search {
+        /// In metres.
+        radius_m: u32,
+    },
+    /// Claim a driver. Answered by `Claimed` or `Taken`.
+    Claim {
+        /// The driver and their cost.
+        candidate: Ranked,
+        /// Priority of this booking, in milliseconds of pickup time.
+        priority_ms: i64,
+        /// True if other bookings wait nearby.
+        contended: bool,
+    },
+    /// Create and record an offer. Answered by `Started`.
+    Start {
+        /// The driver.
+        candidate: Ranked,
+        attempt: u16,
+    },
+    /// Hold the driver of a recorded offer. Answered by `Held`.
+    Hold(Box<Offer>),
+    /// Hold a driver with a rider aboard for their next ride. Answered by `Held`.
+    HoldNext(Box<Offer>),
+    /// Record that an offer ended.
+    EndOffer(OfferId, OfferFate),
+    /// Free the driver of an offer that can no longer become a trip.
+    Release(DriverId, OfferId),
+    /// Ask another booking to yield a driver that is on the way to its rider, because no free
+    /// driver can come. Answered by `YieldRequested`. If the driver becomes free, the boards wake
+    /// this booking.
+    RequestYield {
+        /// Maximum driving time to the pickup, in milliseconds.
+        within_ms: u64,
+        /// Drivers that were requested before, without success.
+        but_not: BTreeSet<DriverId>,
+    },
+    /// Record that the search ended without a driver. Answered by `Settled`.
+    Expire,
+    /// Remove the posts from the boards, and stop.
+    Finish,
+    /// Send a `Tick` at this time.
+    WakeAt(MonoMs),
+}

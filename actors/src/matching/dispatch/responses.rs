@@ -1,0 +1,276 @@
+//! Handlers for the answers that a dispatch receives: of a search, a claim, a record, a hold or a
+//! board.
+
+use super::{
+    CANDIDATES_MAX, Dispatch, Doing, Effect, Findings, OFFER_GRACE_MS, Prospect, REBID_MAX_MS,
+    REBID_MS, Ranked, cost,
+};
+use crate::policy::Policy;
+use proto::record::Offer;
+use proto::record::command::OfferFate;
+use proto::record::matching::explain::{Dropped, Fate, Filter};
+use proto::record::positions::cell::Candidate;
+use proto::rpc::{ClaimAnswer, HoldAnswer};
+use proto::{BookingId, DriverId, MonoMs, OfferId};
+use std::cmp::Reverse;
+
+impl Dispatch {
+    pub(super) fn found(&mut self, now: MonoMs, mut findings: Findings, out: &mut Vec<Effect>) {
+        if self.doing != Doing::Searching {
+            return;
+        }
+        self.doing = Doing::Nothing;
+        self.found_at = now;
+        self.rounds_lost = 0;
+        self.contended = findings.waiting > 0;
+        self.crowd = findings.crowd;
+        self.queued = findings.queued;
+        self.counted_on = None;
+        let mut fitting = Vec::new();
+        let mut unfit = Vec::with_capacity(findings.candidates.len());
+        for prospect in &findings.candidates {
+            match self.appraise(now, prospect) {
+                Ok(fit) => fitting.push((fit, prospect.idle_ms)),
+                Err(filter) => {
+                    let Candidate { driver, distance_m, .. } = prospect.candidate;
+                    unfit.push(Dropped { driver, filter, distance_m });
+                }
+            }
+        }
+        if !self.queued {
+            // Drivers who stand at one place cost the same. The longest waiting one comes first.
+            fitting.sort_by_key(|(fit, idle_ms)| (fit.cost_ms, Reverse(*idle_ms), fit.driver));
+        }
+        let mut ranked: Vec<Ranked> = fitting.into_iter().map(|(fit, _)| fit).collect();
+        ranked.dedup_by_key(|candidate| candidate.driver);
+        for (place, candidate) in (1..).zip(&mut ranked) {
+            candidate.rank = place;
+        }
+        let nobody_free = !self.queued && ranked.iter().all(|candidate| candidate.soon);
+        self.stranded = nobody_free && self.steps.is_widest();
+        self.steps.found(findings.candidates.len());
+        let search = (self.steps.now().number, self.radius_m(), self.age_ms(now));
+        self.trace.searched(search, &mut findings, &ranked, unfit);
+        self.candidates = ranked;
+        self.found_some = !self.candidates.is_empty();
+        if self.candidates.is_empty() {
+            self.silent.clear();
+        }
+        self.appeal(now, out);
+        // Widen at once if there are too few drivers to choose from, unless a pending offer may
+        // still be accepted. With a wider radius, a free driver may also arrive before a trip here
+        // ends.
+        let soon = self.candidates.first().is_some_and(|best| best.soon);
+        if (soon || self.has_few()) && self.flight.nothing_out() && self.steps.widen(now) {
+            self.candidates.clear();
+            self.found_some = false;
+            self.next_search_at = now;
+            return;
+        }
+        // If there is no driver at any radius, wait for the boards or for the next search.
+        let in_vain = !self.found_some || self.steps.is_widest();
+        self.fruitless = self.fruitless.saturating_add(u32::from(in_vain));
+        self.next_search_at = self.rebid_at(now, REBID_MS);
+    }
+
+    /// Returns true if the last search found fewer free drivers than the booking wants to choose
+    /// from. In a queue zone, only the next driver counts.
+    fn has_few(&self) -> bool {
+        let free = self.candidates.iter().filter(|candidate| !candidate.soon).count();
+        let wanted = if self.queued { 1 } else { self.policy.search_drivers };
+        free < usize::from(wanted)
+    }
+
+    /// Delays the search. The booking still claims drivers that the boards wake it for.
+    pub(super) fn deferred(&mut self, now: MonoMs) {
+        if self.doing == Doing::Searching {
+            self.doing = Doing::Nothing;
+            self.next_search_at = now.plus_ms(REBID_MS);
+        }
+    }
+
+    /// Asks another booking to yield its driver, if no free driver can come.
+    fn appeal(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
+        let within_ms = cost::appeal_ms(&self.policy, self.asks(now));
+        if let Some(within_ms) = within_ms.filter(|_| !self.appeals && self.flight.nothing_out()) {
+            self.appeals = true;
+            out.push(Effect::RequestYield { within_ms, but_not: self.appealed.clone() });
+        }
+    }
+
+    /// Handles the end of a request to yield. If the driver does not become free, the next request
+    /// is for another one.
+    pub(super) fn was_appealed(&mut self, asked: Option<DriverId>) {
+        self.appeals = false;
+        match asked {
+            Some(driver) => {
+                self.appealed.insert(driver);
+            }
+            None => self.appealed.clear(),
+        }
+    }
+
+    /// Returns a driver with their cost, or the reason why they may not be offered this booking.
+    fn appraise(&self, now: MonoMs, prospect: &Prospect) -> Result<Ranked, Filter> {
+        let Candidate { driver, distance_m, version, .. } = prospect.candidate;
+        if self.passed_over.contains(&driver) {
+            return Err(Filter::OfferedBefore);
+        }
+        if self.silent.contains(&driver) {
+            return Err(Filter::Silent);
+        }
+        if !self.queued {
+            cost::fits(&self.policy, prospect, self.asks(now))?;
+        }
+        let awaited = self.awaited.get(&driver);
+        let binds = cost::binds(&self.policy, prospect, self.asks(now));
+        let awaited = awaited.filter(|_| !binds);
+        if prospect.free_in_ms > 0 && awaited.is_some_and(|since| self.was_due(now, *since)) {
+            return Err(Filter::Busy);
+        }
+        let arrival_ms = cost::arrival_ms(&self.policy, prospect);
+        let eta_s = u32::try_from(arrival_ms.div_ceil(1_000)).unwrap_or(u32::MAX);
+        let cost_ms = cost::cost_ms(&self.policy, prospect);
+        let soon = prospect.free_in_ms > 0;
+        Ok(Ranked { driver, rank: 1, distance_m, eta_s, cost_ms, soon, binds, version })
+    }
+
+    /// Returns true if a driver that was first counted on at `since` should have been free by now.
+    fn was_due(&self, now: MonoMs, since: MonoMs) -> bool {
+        let Policy { soon_ms, soon_margin_ms, .. } = self.policy;
+        now.since(since) > u64::from(soon_ms) + u64::from(soon_margin_ms)
+    }
+
+    pub(super) fn claimed(
+        &mut self,
+        now: MonoMs,
+        driver: DriverId,
+        answer: Option<ClaimAnswer>,
+        out: &mut Vec<Effect>,
+    ) {
+        let Some(candidate) = self.flight.claimed(driver) else { return };
+        let fate = match answer {
+            Some(ClaimAnswer::Granted) => Fate::Granted,
+            Some(ClaimAnswer::Lost(to)) => Fate::Lost(to),
+            Some(ClaimAnswer::Busy(with)) => Fate::Busy(with),
+            None => Fate::Silent,
+        };
+        self.trace.fate(driver, fate);
+        if candidate.soon && !(candidate.binds && fate == Fate::Granted) {
+            if fate == Fate::Granted {
+                // No other driver could arrive earlier, so none farther away is asked.
+                self.candidates.clear();
+                self.found_some = false;
+                self.awaited.entry(driver).or_insert(now);
+                self.counted_on = Some(now.plus_ms(u64::from(candidate.eta_s) * 1_000));
+                self.next_search_at = now.plus_ms(REBID_MAX_MS);
+            }
+            return;
+        }
+        if fate == Fate::Granted {
+            self.flight.start(&candidate);
+            out.push(Effect::Start { candidate, attempt: self.steps.now().number });
+            return;
+        }
+        if fate == Fate::Silent {
+            self.silent.insert(driver);
+        }
+        self.rounds_lost += 1;
+        if self.rounds_lost == self.rounds_max() {
+            self.candidates.clear();
+            let pause_ms = u64::from(self.policy.claim_reserve_ms);
+            self.next_search_at = self.rebid_at(now, pause_ms.min(REBID_MS));
+        }
+    }
+
+    /// Skips a driver. It is no lost round, because no driver was asked.
+    pub(super) fn taken(&mut self, driver: DriverId, with: Option<BookingId>) {
+        if self.flight.claimed(driver).is_some() {
+            self.trace.fate(driver, Fate::Busy(with));
+        }
+    }
+
+    pub(super) fn started(
+        &mut self,
+        now: MonoMs,
+        driver: DriverId,
+        offer: Option<Offer>,
+        out: &mut Vec<Effect>,
+    ) {
+        let Some(binds) = self.flight.started(driver) else { return };
+        // A refusal means that the booking was settled. That event follows.
+        let Some(offer) = offer else {
+            self.next_search_at = self.rebid_at(now, REBID_MS);
+            return;
+        };
+        self.fruitless = 0;
+        self.flight.hold(offer.id);
+        self.recorded(now, &offer);
+        let offer = Box::new(offer);
+        out.push(if binds { Effect::HoldNext(offer) } else { Effect::Hold(offer) });
+    }
+
+    /// Sends the offer of an operator to its driver. The search goes on.
+    pub(super) fn chosen(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
+        self.recorded(now, &offer);
+        out.push(Effect::Hold(Box::new(offer)));
+    }
+
+    /// Counts a new offer, and waits for its driver's answer. An offer that is sent again counts
+    /// once.
+    fn recorded(&mut self, now: MonoMs, offer: &Offer) {
+        if self.flight.is_out(offer.id) {
+            return;
+        }
+        self.offers_made += 1;
+        self.passed_over.insert(offer.driver);
+        self.candidates.retain(|candidate| candidate.driver != offer.driver);
+        self.trace.offered(offer.driver, offer.id);
+        self.await_answer(now, offer);
+    }
+
+    pub(super) fn held(
+        &mut self,
+        now: MonoMs,
+        offer: OfferId,
+        answer: Option<HoldAnswer>,
+        out: &mut Vec<Effect>,
+    ) {
+        self.flight.held(offer);
+        match answer {
+            Some(HoldAnswer::Held) => {
+                let wait_ms = u64::from(self.policy.offer_ttl_ms) + OFFER_GRACE_MS;
+                self.flight.wait_until(offer, now.plus_ms(wait_ms));
+            }
+            Some(HoldAnswer::Busy | HoldAnswer::Gone) => {
+                self.end_offer(offer, OfferFate::NotHeld, out);
+            }
+            // The hold timed out. If the driver has the offer all the same, their own timer frees
+            // them.
+            None => self.end_offer(offer, OfferFate::Expired, out),
+        }
+    }
+
+    pub(super) fn woken(&mut self, now: MonoMs, prospect: &Prospect) {
+        if self.queued {
+            return; // the queue decides which driver is next
+        }
+        let Ok(ranked) = self.appraise(now, prospect) else { return };
+        let there = now.plus_ms(u64::from(ranked.eta_s) * 1_000);
+        if self.counted_on.is_some_and(|counted_on| counted_on <= there) {
+            return;
+        }
+        if self.candidates.iter().all(|known| known.driver != ranked.driver) {
+            // The same car woke other bookings too.
+            self.contended = true;
+            self.rounds_lost = 0;
+            if self.candidates.is_empty() {
+                self.found_at = now;
+            }
+            let place = self.candidates.partition_point(|known| known.cost_ms <= ranked.cost_ms);
+            self.candidates.insert(place, ranked);
+            self.candidates.truncate(CANDIDATES_MAX.into());
+            self.trace.woken(&ranked);
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! The search of one booking for a better driver while its own is on the way. It is a value that
+//! takes events and returns effects.
+//!
+//! Every few seconds it checks for a better driver, claims them, offers them the ride and waits for
+//! the answer. It does the same once when it is asked to yield its current driver. At most one
+//! request is under way at a time, and at most one offer is pending.
+//!
+//! It releases the new driver only after the booking has decided to keep the old one. Until then,
+//! an accept that is under way may still succeed.
+
+use super::{better, instead, look_in_ms};
+use crate::matching::dispatch::{OFFER_GRACE_MS, Prospect, Ranked, cost};
+use crate::policy::Policy;
+use proto::record::Offer;
+use proto::record::command::OfferFate;
+use proto::rpc::{ClaimAnswer, HoldAnswer, OfferNews};
+use proto::{DriverId, MonoMs, OfferId};
+use std::collections::BTreeSet;
+
+/// The state of the records when the search begins.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Start {
+    /// Number of driver changes so far.
+    pub changes: u16,
+    /// The last attempt of the booking.
+    pub attempt: u16,
+    /// Drivers that get no further offer: they had one, or cancelled the trip.
+    pub passed_over: BTreeSet<DriverId>,
+    /// The offer that was pending when the last shell stopped.
+    pub pending: Option<Offer>,
+    /// True if the search begins with a request to yield the driver.
+    pub yields: bool,
+}
+
+/// The result of a check.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Seen {
+    /// Time until the assigned driver arrives, in milliseconds.
+    pub left_ms: u64,
+    /// Maximum time until another driver arrives, in milliseconds.
+    pub within_ms: u64,
+    /// Drivers near the pickup.
+    pub near: Vec<Prospect>,
+}
+
+/// An event for the search.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// The result of a check. `None` if it failed.
+    Looked(Option<Seen>),
+    /// The assigned driver could reach a stranded booking in time, and should be yielded.
+    Yield,
+    /// The answer to a claim on a driver. `None` after a timeout.
+    Claimed(DriverId, Option<ClaimAnswer>),
+    /// The offer to a driver was recorded. `None` if it was refused.
+    Started(DriverId, Option<Offer>),
+    /// The driver's answer to a hold. `None` after a timeout.
+    Held(OfferId, Option<HoldAnswer>),
+    /// The driver's actor reports the end of an offer.
+    News(OfferId, OfferNews),
+    /// The booking keeps its driver, because they have arrived or the trip is over.
+    Kept,
+    /// A timer fired.
+    Tick,
+}
+
+/// An action for the shell.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Effect {
+    /// Get the assigned driver's remaining time, and the free drivers that are nearer. If `yields`
+    /// is true, get the free drivers in the widest search radius. Answered by `Looked`.
+    Look {
+        /// True if the booking was asked to yield its driver.
+        yields: bool,
+    },
+    /// Claim a driver. Answered by `Claimed`.
+    Claim(Ranked),
+    /// Create and record an offer of this attempt. Answered by `Started`.
+    Start(Ranked, u16),
+    /// Hold the driver of a recorded offer. Answered by `Held`.
+    Hold(Box<Offer>),
+    /// Record that an offer ended.
+    EndOffer(OfferId, OfferFate),
+    /// Free the driver of an offer that can no longer become a trip.
+    Release(DriverId, OfferId),
+    /// Send a `Tick` at this time.
+    WakeAt(MonoMs),
+    /// Stop.
+    Finish,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Doing {
+    Rests(MonoMs),
+    Looks {
+        yields: bool,
+    },
+    Claims(Ranked),
+    Starts(DriverId),
+    /// An offer is pending until this time.
+    Asks(DriverId, OfferId, MonoMs),
+    Done,
+}
+
+/// The search of one booking for a better driver. See the module's text.
+#[derive(Debug)]
+pub struct ReassignSearch {
+    policy: Policy,
+    changes: u16,
+    attempt: u16,
+    passed_over: BTreeSet<DriverId>,
+    doing: Doing,
+}
+
+impl ReassignSearch {
+    /// Starts the search for a booking that has just got its driver, or from the state in its
+    /// record.
+    pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
+        let Start { changes, attempt, passed_over, pending, yields } = start;
+        let rest_ms = policy.reassign_rest_ms.max(policy.reassign_every_ms);
+        let mut watch = Self { policy, changes, attempt, passed_over, doing: Doing::Done };
+        match pending {
+            Some(offer) => watch.ask(now, offer, out),
+            None if yields => watch.look(yields, out),
+            None if changes < watch.policy.reassign_max => {
+                watch.rest_until(now.plus_ms(rest_ms.into()), out);
+            }
+            None => out.push(Effect::Finish),
+        }
+        watch
+    }
+
+    /// Applies an event. Late and repeated events are harmless.
+    pub fn step(&mut self, now: MonoMs, event: Event, out: &mut Vec<Effect>) {
+        match (self.doing, event) {
+            (Doing::Done, _) => {}
+            (doing, Event::Kept) => {
+                if let Doing::Asks(driver, offer, _) = doing {
+                    out.push(Effect::Release(driver, offer));
+                }
+                self.finish(out);
+            }
+            (Doing::Rests(until), Event::Tick) if now >= until => self.look(false, out),
+            (Doing::Rests(_), Event::Yield) => self.look(true, out),
+            (Doing::Looks { yields }, Event::Looked(seen)) => self.looked(now, yields, seen, out),
+            (Doing::Claims(candidate), Event::Claimed(driver, answer))
+                if candidate.driver == driver =>
+            {
+                if answer == Some(ClaimAnswer::Granted) {
+                    self.doing = Doing::Starts(driver);
+                    out.push(Effect::Start(candidate, self.attempt.saturating_add(1)));
+                } else {
+                    self.rest(now, out);
+                }
+            }
+            (Doing::Starts(asked), Event::Started(driver, offer)) if asked == driver => match offer
+            {
+                Some(offer) => self.ask(now, offer, out),
+                None => self.rest(now, out),
+            },
+            (Doing::Asks(driver, out_now, _), Event::Held(offer, answer)) if out_now == offer => {
+                match answer {
+                    Some(HoldAnswer::Held) => {
+                        let until = self.patience(now);
+                        self.doing = Doing::Asks(driver, offer, until);
+                        out.push(Effect::WakeAt(until));
+                    }
+                    Some(HoldAnswer::Busy | HoldAnswer::Gone) => {
+                        self.end(now, offer, OfferFate::NotHeld, out);
+                    }
+                    None => self.end(now, offer, OfferFate::Expired, out),
+                }
+            }
+            (Doing::Asks(_, out_now, _), Event::News(offer, news)) if out_now == offer => {
+                let fate = match news {
+                    OfferNews::Declined => OfferFate::Declined,
+                    OfferNews::Expired => OfferFate::Expired,
+                };
+                self.end(now, offer, fate, out);
+            }
+            (Doing::Asks(_, offer, until), Event::Tick) if now >= until => {
+                self.end(now, offer, OfferFate::Expired, out);
+            }
+            (_, _) => {}
+        }
+    }
+
+    fn look(&mut self, yields: bool, out: &mut Vec<Effect>) {
+        self.doing = Doing::Looks { yields };
+        out.push(Effect::Look { yields });
+    }
+
+    fn looked(&mut self, now: MonoMs, yields: bool, seen: Option<Seen>, out: &mut Vec<Effect>) {
+        let Some(Seen { left_ms, within_ms, mut near }) = seen else { return self.rest(now, out) };
+        if !yields && look_in_ms(&self.policy, left_ms, self.changes).is_none() {
+            return self.finish(out);
+        }
+        near.retain(|it| !self.passed_over.contains(&it.candidate.driver));
+        let other = match yields {
+            true => instead(&self.policy, (left_ms, within_ms, self.changes), &near),
+            false => better(&self.policy, (left_ms, self.changes), &near),
+        };
+        match other {
+            Some(best) => {
+                let candidate = Ranked {
+                    driver: best.candidate.driver,
+                    rank: 1,
+                    distance_m: best.candidate.distance_m,
+                    eta_s: u32::try_from(best.eta_ms.div_ceil(1_000)).unwrap_or(u32::MAX),
+                    cost_ms: cost::cost_ms(&self.policy, best),
+                    soon: false,
+                    binds: false,
+                    version: best.candidate.version,
+                };
+                self.doing = Doing::Claims(candidate);
+                out.push(Effect::Claim(candidate));
+            }
+            None => self.rest(now, out),
+        }
+    }
+
+    fn ask(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
+        let until = self.patience(now);
+        self.passed_over.insert(offer.driver);
+        self.attempt = self.attempt.max(offer.attempt);
+        self.doing = Doing::Asks(offer.driver, offer.id, until);
+        out.extend([Effect::Hold(Box::new(offer)), Effect::WakeAt(until)]);
+    }
+
+    /// Returns when to stop waiting for an offer's answer. The driver's own timer ends earlier, so
+    /// that their answer normally arrives first, even a late one.
+    fn patience(&self, now: MonoMs) -> MonoMs {
+        now.plus_ms(u64::from(self.policy.offer_ttl_ms) + OFFER_GRACE_MS)
+    }
+
+    fn end(&mut self, now: MonoMs, offer: OfferId, fate: OfferFate, out: &mut Vec<Effect>) {
+        out.push(Effect::EndOffer(offer, fate));
+        self.rest(now, out);
+    }
+
+    /// Waits for the next check, or stops if the booking may not change to a better driver.
+    fn rest(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
+        if self.changes >= self.policy.reassign_max {
+            return self.finish(out);
+        }
+        self.rest_until(now.plus_ms(self.policy.reassign_every_ms.into()), out);
+    }
+
+    fn rest_until(&mut self, until: MonoMs, out: &mut Vec<Effect>) {
+        self.doing = Doing::Rests(until);
+        out.push(Effect::WakeAt(until));
+    }
+
+    fn finish(&mut self, out: &mut Vec<Effect>) {
+        self.doing = Doing::Done;
+        out.push(Effect::Finish);
+    }
+}

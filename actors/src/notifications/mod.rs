@@ -1,0 +1,544 @@
+//! Which notifications follow from an event, as a function without I/O. The caller reads the
+//! records that [`sources`] names, and sends the notices that [`notices`] returns.
+//!
+//! | event | recipient | way |
+//! |---|---|---|
+//! | a driver has an offer | the driver, if the app is not connected | push |
+//! | the offered ride is taken | the same driver | push that replaces the offer |
+//! | a booking has a driver, or another one | the rider | push, SMS |
+//! | the driver has arrived or started | the rider | push |
+//! | no driver was found | the rider | push; SMS if there was one before |
+//! | a safety check | the rider | push |
+//! | a trip was cancelled | the other party | push; SMS if it is the rider |
+//! | a trip is completed | the rider | push, and a bill by mail |
+//! | a payment has failed | the rider | push |
+//! | the ride was paid by card or in cash, or a card was refunded | the rider | receipt by mail |
+
+pub mod contact;
+
+use crate::rides::trip;
+use proto::record::command::Command;
+use proto::record::events::event::{Event, EventKind};
+use proto::record::payments::{Card, Method, PaymentState};
+use proto::record::people::party::Party;
+use proto::record::pricing::fare::{Bill, Currency, money};
+use proto::record::rides::driver::{DriverStatus, OfferEnd};
+use proto::record::{Actor, Booking, Key, Offer, Payment, Place, Trip, TripState, Vehicle};
+use proto::{BookingId, DriverId, OfferId, PaymentId, TripId};
+use std::collections::BTreeMap;
+
+/// How long a push to a driver about an offer is valid, in milliseconds. Phones show an offer for
+/// not much longer.
+const OFFER_MS: u64 = 10_000;
+/// How long a notice about a driver on the way is valid, in milliseconds.
+const RIDE_MS: u64 = 60_000;
+/// How long a notice about the end of a booking is valid, in milliseconds.
+const END_MS: u64 = 5 * 60_000;
+/// How long the request for a rating is valid, in milliseconds.
+const RATING_MS: u64 = 60 * 60_000;
+/// How long the request for a payment is valid, in milliseconds: a day. The rider cannot book until
+/// they have paid.
+const PAYMENT_MS: u64 = 24 * 60 * 60_000;
+/// How long a mail may wait for its server, in milliseconds. The log keeps the events for so long.
+const MAIL_MS: u64 = 72 * 60 * 60_000;
+/// The longest address in a notice, in characters.
+const ADDRESS_MAX: usize = 100;
+
+/// How a notice reaches its recipient.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Way {
+    /// A push to each device.
+    Push,
+    Sms,
+    Mail,
+}
+
+macro_rules! messages {
+    ($($(#[doc = $doc:literal])* $kind:ident = $name:literal, [$($value:literal),*];)*) => {
+        /// What a notice says. Its title and text are templates in the language of the recipient.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Message { $($(#[doc = $doc])* $kind,)* }
+
+        impl Message {
+            /// All messages.
+            pub const ALL: [Self; [$($name),*].len()] = [$(Self::$kind),*];
+
+            /// Returns the name, as apps and documents have it.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$kind => $name,)* }
+            }
+
+            /// Returns the names of the values that a template can use.
+            pub const fn values(self) -> &'static [&'static str] {
+                match self { $(Self::$kind => &[$($value),*],)* }
+            }
+        }
+    };
+}
+
+// Apps and documents of operators use these names, so they stay for ever.
+messages! {
+    /// A driver has an offer.
+    Offer = "offer", ["fare", "km", "minutes", "pickup_minutes"];
+    /// The ride of an offer is no longer available.
+    OfferTaken = "offer_taken", [];
+    /// A booking has a driver.
+    Assigned = "assigned", ["driver", "plate", "vehicle"];
+    /// A booking has another driver, who arrives earlier.
+    Reassigned = "reassigned", ["driver", "plate", "vehicle"];
+    /// The driver waits at the pickup.
+    Arrived = "arrived", ["driver", "plate", "vehicle"];
+    /// The rider is on board.
+    Started = "started", ["driver", "plate", "vehicle"];
+    /// The rider is asked whether they are safe.
+    SafetyCheck = "safety_check", ["driver"];
+    /// The trip is completed, and the rider can rate the driver.
+    Completed = "completed", ["driver"];
+    /// The payment for a trip has failed, and the rider must pay in the app.
+    PaymentDue = "payment_due", ["total"];
+    /// No driver was found.
+    Expired = "expired", [];
+    /// The driver has cancelled the trip.
+    DriverCancelled = "driver_cancelled", ["driver"];
+    /// The driver has cancelled the trip, and the search for another one has begun.
+    SearchesAgain = "searches_again", ["driver"];
+    /// The rider has cancelled the trip.
+    RiderCancelled = "rider_cancelled", ["rider"];
+    /// An operator has cancelled the trip.
+    Cancelled = "cancelled", [];
+    /// A driver who arrives earlier has taken over.
+    TakenOver = "taken_over", ["rider"];
+    /// The receipt for a ride that a card has paid.
+    Receipt = "receipt", [
+        "card", "destination", "driver", "km", "minutes", "pickup", "plate", "rider", "tax",
+        "total", "trip"
+    ];
+    /// The bill of a ride that is paid in another way.
+    Bill = "bill", [
+        "destination", "driver", "km", "minutes", "pickup", "plate", "rider", "tax", "total",
+        "trip"
+    ];
+    /// The receipt for a ride that was paid in cash.
+    CashReceipt = "cash_receipt", [
+        "destination", "driver", "km", "minutes", "pickup", "plate", "rider", "tax", "total",
+        "trip"
+    ];
+    /// The fee for a cancellation.
+    Fee = "fee", ["rider", "total", "trip"];
+    /// A refund.
+    Refund = "refund", ["amount", "rider", "total", "trip"];
+    /// A rider or driver has pressed the emergency button. Their emergency contacts get it by SMS.
+    Emergency = "emergency", ["name", "place", "car"];
+}
+
+/// The record that the notices of an event need.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// None.
+    Nothing,
+    Booking(BookingId),
+    Trip(TripId),
+    /// A payment and its trip.
+    Payment(PaymentId),
+}
+
+/// The record of a [`Source`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Records {
+    /// None.
+    Nothing,
+    Booking(Box<Booking>),
+    Trip(Box<Trip>),
+    /// A trip and its payment.
+    Payment(Box<(Trip, Payment)>),
+}
+
+impl Records {
+    /// Returns where the ride begins. Its city has the language for people who have named none.
+    pub fn pickup(&self) -> Option<proto::Point> {
+        match self {
+            Self::Nothing => None,
+            Self::Booking(booking) => Some(booking.pickup.point),
+            Self::Trip(trip) => Some(trip.pickup.point),
+            Self::Payment(paid) => Some(paid.0.pickup.point),
+        }
+    }
+}
+
+/// A notice that has no text yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Draft {
+    /// The recipient.
+    pub to: Party,
+    /// How it is sent.
+    pub way: Way,
+    /// What it says.
+    pub message: Message,
+    /// The values for the places of the template.
+    pub values: BTreeMap<&'static str, String>,
+    /// How long it is valid after the event, in milliseconds.
+    pub valid_ms: u64,
+    /// A push replaces an earlier one with the same topic.
+    pub topic: Option<String>,
+    /// The ids that the app needs to show more.
+    pub ids: BTreeMap<&'static str, String>,
+    /// True if it is only for a party whom nothing better reaches: a push if their app has no
+    /// connection, and an SMS if they have no device for pushes.
+    pub if_away: bool,
+}
+
+impl Draft {
+    fn new(to: Party, way: Way, message: Message, valid_ms: u64) -> Self {
+        Self {
+            to,
+            way,
+            message,
+            values: BTreeMap::new(),
+            valid_ms,
+            topic: None,
+            ids: BTreeMap::new(),
+            if_away: false,
+        }
+    }
+
+    fn with<const N: usize>(mut self, values: [(&'static str, String); N]) -> Self {
+        self.values.extend(values);
+        self
+    }
+
+    /// Adds the ids of a trip. A later push about the same booking replaces this one.
+    fn about(mut self, trip: &Trip) -> Self {
+        self.ids.insert("booking_id", trip.booking.to_string());
+        self.ids.insert("trip_id", trip.id.to_string());
+        if self.way == Way::Push {
+            self.topic = Some(trip.booking.to_string());
+        }
+        self
+    }
+
+    /// Adds who comes, and in which vehicle.
+    fn with_driver(self, trip: &Trip) -> Self {
+        let vehicle = &trip.driver_card.vehicle;
+        self.with([
+            ("driver", trip.driver_card.name.clone()),
+            ("plate", vehicle.plate.clone()),
+            ("vehicle", described(vehicle)),
+        ])
+    }
+}
+
+/// Returns colour, make and model of a vehicle, or its type if they are not known.
+pub fn described(vehicle: &Vehicle) -> String {
+    let words = [&*vehicle.color, &vehicle.make, &vehicle.model];
+    let words: Vec<&str> = words.into_iter().filter(|word| !word.is_empty()).collect();
+    match words.is_empty() {
+        true => vehicle.kind.as_str().to_lowercase(),
+        false => words.join(" "),
+    }
+}
+
+/// Returns false for frequent commands that never lead to notices. Their events need not be read.
+pub const fn may_follow(command: &Command) -> bool {
+    !matches!(
+        command,
+        Command::TrailBatch { .. }
+            | Command::Sighted { .. }
+            | Command::MoveQueue { .. }
+            | Command::SetMarket { .. }
+            | Command::Rehearse { .. }
+    )
+}
+
+/// Returns the events of one command that lead to notices. Each has its number within the command
+/// and the record that its notices need.
+pub fn sources(events: &[Event]) -> Vec<(usize, Source)> {
+    // Drivers know an offer that only moves up, because another one ends in the same command. They
+    // also know one that is accepted at once, because their phone has brought back its trip.
+    let knows = |event: &Event| {
+        let accepted = EventKind::Standing(DriverStatus::Accepted);
+        event.what == accepted || matches!(event.what, EventKind::OfferEnded { .. })
+    };
+    let is_known = |offer: &Event| {
+        matches!(offer.what, EventKind::OfferPut { .. })
+            && events.iter().any(|event| event.subject == offer.subject && knows(event))
+    };
+    let numbered = events.iter().enumerate().filter(|(_, event)| !is_known(event));
+    numbered.filter_map(|(n, event)| Some((n, source(event)?))).collect()
+}
+
+fn source(event: &Event) -> Option<Source> {
+    match (event.subject, &event.what) {
+        (_, EventKind::OfferPut { offer } | EventKind::NextPut { offer }) => {
+            Some(Source::Booking(offer.booking))
+        }
+        (_, EventKind::OfferEnded { how, .. } | EventKind::NextEnded { how, .. }) => {
+            (*how == OfferEnd::Taken).then_some(Source::Nothing)
+        }
+        (
+            _,
+            EventKind::BookingAssigned { trip, .. } | EventKind::BookingReassigned { trip, .. },
+        ) => Some(Source::Trip(*trip)),
+        (Key::Booking(booking), EventKind::BookingExpired) => Some(Source::Booking(booking)),
+        // Nobody is informed of a trip that comes from a phone, because both parties know it.
+        (Key::Trip(trip), EventKind::TripMoved { from: Some(from), to, .. }) => {
+            let goes_on = *from == TripState::Paused;
+            match to {
+                TripState::Arrived | TripState::Completed | TripState::Cancelled => true,
+                TripState::InProgress => !goes_on,
+                TripState::Assigned | TripState::Paused => false,
+            }
+            .then_some(Source::Trip(trip))
+        }
+        (Key::Trip(trip), EventKind::SafetyCheck { .. }) => Some(Source::Trip(trip)),
+        (
+            Key::Payment(payment),
+            EventKind::PaymentChanged { state: PaymentState::Paid | PaymentState::Failed(_) },
+        )
+        | (Key::Refunds(payment), EventKind::PaymentRefunded { .. }) => {
+            Some(Source::Payment(payment))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the notices of an event, with the record that [`sources`] has named.
+pub fn notices(event: &Event, records: &Records) -> Vec<Draft> {
+    match (event.subject, &event.what, records) {
+        (
+            _,
+            EventKind::OfferPut { offer } | EventKind::NextPut { offer },
+            Records::Booking(booking),
+        ) => vec![put(offer, booking)],
+        (
+            Key::Driver(driver),
+            EventKind::OfferEnded { offer, .. } | EventKind::NextEnded { offer, .. },
+            Records::Nothing,
+        ) => vec![taken(driver, *offer)],
+        (_, EventKind::BookingAssigned { .. }, Records::Trip(trip)) => {
+            with_sms(to_rider(trip, Message::Assigned, RIDE_MS).with_driver(trip))
+        }
+        (_, EventKind::BookingReassigned { .. }, Records::Trip(trip)) => {
+            with_sms(to_rider(trip, Message::Reassigned, RIDE_MS).with_driver(trip))
+        }
+        (_, EventKind::BookingExpired, Records::Booking(booking)) => {
+            let rider = Party::Rider(booking.rider);
+            let mut draft = Draft::new(rider, Way::Push, Message::Expired, END_MS);
+            draft.topic = Some(booking.id.to_string());
+            draft.ids.insert("booking_id", booking.id.to_string());
+            match booking.replaces {
+                Some(_) => with_sms(draft),
+                None => vec![draft],
+            }
+        }
+        (_, EventKind::TripMoved { to, by, .. }, Records::Trip(trip)) => moved(trip, *to, *by),
+        (_, EventKind::SafetyCheck { .. }, Records::Trip(trip)) => {
+            let driver = ("driver", trip.driver_card.name.clone());
+            vec![to_rider(trip, Message::SafetyCheck, RIDE_MS).with([driver])]
+        }
+        (
+            _,
+            EventKind::PaymentChanged { state: PaymentState::Failed(_) },
+            Records::Payment(unpaid),
+        ) => {
+            let (trip, payment) = &**unpaid;
+            due(trip, payment).into_iter().collect()
+        }
+        (_, EventKind::PaymentChanged { .. }, Records::Payment(paid)) => {
+            let (trip, payment) = &**paid;
+            bill(trip, payment.card.as_ref()).into_iter().collect()
+        }
+        (_, EventKind::PaymentRefunded { minor, .. }, Records::Payment(paid)) => {
+            let (trip, payment) = &**paid;
+            let rider = Party::Rider(trip.rider);
+            let refund = Draft::new(rider, Way::Mail, Message::Refund, MAIL_MS).about(trip).with([
+                ("amount", amount(*minor, payment.currency)),
+                ("rider", trip.rider_card.name.clone()),
+                ("total", amount(payment.total_minor, payment.currency)),
+                ("trip", trip.id.to_string()),
+            ]);
+            vec![refund]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the push of an offer. Like the offer in the app, it has distances and no addresses.
+fn put(offer: &Offer, booking: &Booking) -> Draft {
+    let quote = &booking.quote;
+    let valid_ms = OFFER_MS.min(offer.shown_ms.into());
+    let draft = Draft::new(Party::Driver(offer.driver), Way::Push, Message::Offer, valid_ms);
+    of_offer(draft, offer.id).with([
+        ("fare", amount(quote.total_minor, quote.tariff.currency)),
+        ("km", km(quote.distance_m)),
+        ("minutes", minutes(quote.duration_s.into())),
+        ("pickup_minutes", minutes(offer.eta_s.into())),
+    ])
+}
+
+fn taken(driver: DriverId, offer: OfferId) -> Draft {
+    of_offer(Draft::new(Party::Driver(driver), Way::Push, Message::OfferTaken, OFFER_MS), offer)
+}
+
+fn of_offer(mut draft: Draft, offer: OfferId) -> Draft {
+    draft.if_away = true;
+    draft.topic = Some(offer.to_string());
+    draft.ids.insert("offer_id", offer.to_string());
+    draft
+}
+
+fn to_rider(trip: &Trip, message: Message, valid_ms: u64) -> Draft {
+    Draft::new(Party::Rider(trip.rider), Way::Push, message, valid_ms).about(trip)
+}
+
+/// Returns a push to a rider, and the same as an SMS. The first SMS of a ride names the driver who
+/// comes. So another one follows whenever that driver does not come.
+fn with_sms(push: Draft) -> Vec<Draft> {
+    let sms = Draft { way: Way::Sms, topic: None, ..push.clone() };
+    vec![push, sms]
+}
+
+fn to_driver(trip: &Trip, message: Message) -> Draft {
+    Draft::new(Party::Driver(trip.driver), Way::Push, message, END_MS).about(trip)
+}
+
+/// Returns the notices after a change of a trip's state.
+fn moved(trip: &Trip, to: TripState, by: Actor) -> Vec<Draft> {
+    if last_reason(trip) == trip::SETTLED {
+        return Vec::new(); // The region that ended the trip has informed both parties.
+    }
+    // A payment comes first. The rider then gets a receipt.
+    let mail = || bill(trip, None).filter(|_| trip.method == Method::External);
+    match to {
+        TripState::Assigned | TripState::Paused => Vec::new(),
+        TripState::Arrived => {
+            let push = to_rider(trip, Message::Arrived, RIDE_MS).with_driver(trip);
+            let sms = Draft { way: Way::Sms, topic: None, if_away: true, ..push.clone() };
+            vec![push, sms]
+        }
+        TripState::InProgress => {
+            vec![to_rider(trip, Message::Started, RIDE_MS).with_driver(trip)]
+        }
+        TripState::Completed => {
+            let driver = ("driver", trip.driver_card.name.clone());
+            let rating = to_rider(trip, Message::Completed, RATING_MS).with([driver]);
+            [Some(rating), mail()].into_iter().flatten().collect()
+        }
+        TripState::Cancelled => cancelled(trip, by).into_iter().chain(mail()).collect(),
+    }
+}
+
+/// Returns the notices to those who have not cancelled the trip themselves.
+fn cancelled(trip: &Trip, by: Actor) -> Vec<Draft> {
+    let rider = || [("rider", trip.rider_card.name.clone())];
+    match by {
+        Actor::Rider => vec![to_driver(trip, Message::RiderCancelled).with(rider())],
+        Actor::Driver => {
+            let message = match trip.replaced_by {
+                Some(_) => Message::SearchesAgain,
+                None => Message::DriverCancelled,
+            };
+            let driver = ("driver", trip.driver_card.name.clone());
+            with_sms(to_rider(trip, message, END_MS).with([driver]))
+        }
+        Actor::System => match last_reason(trip) {
+            trip::REASSIGNED => vec![to_driver(trip, Message::TakenOver).with(rider())],
+            // The rider is on another trip.
+            trip::RESTORED => vec![to_driver(trip, Message::Cancelled)],
+            _ => {
+                let both = Message::Cancelled;
+                let mut all = with_sms(to_rider(trip, both, END_MS));
+                all.push(to_driver(trip, both));
+                all
+            }
+        },
+    }
+}
+
+fn last_reason(trip: &Trip) -> &str {
+    trip.transitions.last().map_or("", |last| last.reason.as_str())
+}
+
+/// Returns the push about a payment that has failed. `None` after a further attempt: the rider has
+/// started it in the app, and sees there how it ends.
+fn due(trip: &Trip, payment: &Payment) -> Option<Draft> {
+    let is_due = payment.attempt == 1 && matches!(payment.state, PaymentState::Failed(_));
+    let total = ("total", amount(payment.total_minor, payment.currency));
+    is_due.then(|| {
+        let push = to_rider(trip, Message::PaymentDue, PAYMENT_MS).with([total]);
+        // The request for a rating is sent at the same time, and must not replace this push.
+        Draft { topic: Some(payment.id.to_string()), ..push }
+    })
+}
+
+/// Returns the mail with the charge for a trip. `None` if the trip cost nothing.
+fn bill(trip: &Trip, card: Option<&Card>) -> Option<Draft> {
+    let currency = trip.quote.tariff.currency;
+    let bill = trip.bill.as_ref().filter(|bill| bill.total_minor() > 0)?;
+    let mail = |message| {
+        let rider = Party::Rider(trip.rider);
+        Draft::new(rider, Way::Mail, message, MAIL_MS).about(trip).with([
+            ("rider", trip.rider_card.name.clone()),
+            ("total", amount(bill.total_minor(), currency)),
+            ("trip", trip.id.to_string()),
+        ])
+    };
+    let Bill::Ride { fare, distance_m, moving_ms, paused_ms, .. } = bill else {
+        return Some(mail(Message::Fee));
+    };
+    let mail = match card {
+        Some(card) => {
+            mail(Message::Receipt).with([("card", format!("{} {}", card.brand, card.last4))])
+        }
+        None if trip.method == Method::CashPaid => mail(Message::CashReceipt),
+        None => mail(Message::Bill),
+    };
+    Some(mail.with([
+        ("destination", address(&trip.destination)),
+        ("driver", trip.driver_card.name.clone()),
+        ("km", km(*distance_m)),
+        ("minutes", minutes((moving_ms + paused_ms) / 1_000)),
+        ("pickup", address(&trip.pickup)),
+        ("plate", trip.driver_card.vehicle.plate.clone()),
+        ("tax", amount(fare.tax_minor, currency)),
+    ]))
+}
+
+fn amount(minor: u64, currency: Currency) -> String {
+    format!("{} {currency}", money(minor, currency.decimals()))
+}
+
+fn km(distance_m: u32) -> String {
+    format!("{}.{}", distance_m / 1_000, distance_m % 1_000 / 100)
+}
+
+/// Returns a duration in whole minutes, at least one.
+fn minutes(duration_s: u64) -> String {
+    duration_s.div_ceil(60).max(1).to_string()
+}
+
+/// Returns the beginning of an address, or the position if there is none.
+fn address(place: &Place) -> String {
+    match place.address.trim() {
+        "" => format!("{:?}", place.point),
+        address => address.chars().take(ADDRESS_MAX).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_are_written_for_people() {
+        assert_eq!([km(8_549), km(90)], ["8.5", "0.0"]);
+        assert_eq!([minutes(0), minutes(60), minutes(61)], ["1", "1", "2"]);
+        assert_eq!(amount(18_600, "INR".parse().unwrap()), "186.00 INR");
+    }
+
+    #[test]
+    fn each_message_has_a_name_of_its_own() {
+        let names: std::collections::BTreeSet<_> =
+            Message::ALL.iter().map(|message| message.name()).collect();
+        assert_eq!(names.len(), Message::ALL.len());
+    }
+}

@@ -1,0 +1,188 @@
+//! The accounts. Every posting debits one account and credits another, so the sums of a currency
+//! are always 0 together.
+//!
+//! | when | debit | credit |
+//! |---|---|---|
+//! | a trip with a bill ends | receivable | transfers (driver's part), revenue, tax |
+//! | its driver is released | transfers | held |
+//! | the rider has paid a ride without a doubt, or staff release it | held | drivers |
+//! | staff withhold the earnings | held | corrections |
+//! | the driver has got cash | transfers | revenue, tax |
+//! | that driver is released | drivers | transfers |
+//! | the card is charged | provider | receivable |
+//! | the payment is written off | losses | receivable |
+//! | a refund is confirmed | corrections | provider |
+//! | a refund fails later | provider | corrections |
+//! | the rider's bank takes money back, or returns it | losses, or provider | provider, or losses |
+//! | a driver's balance is adjusted | corrections, or drivers | drivers, or corrections |
+//! | a driver has received money | drivers | payouts |
+//! | a driver has paid the platform | payouts | drivers |
+//!
+//! Each hash slot has accounts of its own. So a partition needs no record that all its riders and
+//! drivers share, and its slots can move to another partition.
+
+use proto::record::payments::{Account, Adjustment, AdjustmentKind, Books, Method};
+use proto::record::pricing::fare::{Bill, Currency, Fare};
+use proto::record::rides::trip::Earned;
+
+/// An amount that is debited to one account and credited to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Posting {
+    /// The account whose sum rises.
+    pub debit: Account,
+    /// The account whose sum falls.
+    pub credit: Account,
+    /// The amount, in minor units.
+    pub minor: u64,
+}
+
+impl Posting {
+    /// Returns a posting.
+    pub const fn new(debit: Account, credit: Account, minor: u64) -> Self {
+        Self { debit, credit, minor }
+    }
+}
+
+/// Posts an amount.
+pub fn post(books: &mut Books, currency: Currency, posting: Posting) {
+    let Posting { debit, credit, minor } = posting;
+    let minor = signed(minor); // both accounts get the same amount
+    add(books, debit, currency, minor);
+    add(books, credit, currency, -minor);
+}
+
+/// Converts an amount. No currency has larger ones than the limit.
+fn signed(minor: u64) -> i64 {
+    i64::try_from(minor).unwrap_or(i64::MAX)
+}
+
+/// Adds the sums of other accounts.
+pub fn merge(books: &mut Books, other: &Books) {
+    for ((account, currency), minor) in &other.sums {
+        add(books, *account, *currency, *minor);
+    }
+}
+
+/// An account without a balance is left out.
+fn add(books: &mut Books, account: Account, currency: Currency, minor: i64) {
+    let sum = books.sums.entry((account, currency)).or_default();
+    // Even after an overflow, the sums are 0 together.
+    *sum = sum.wrapping_add(minor);
+    if *sum == 0 {
+        books.sums.remove(&(account, currency));
+    }
+}
+
+/// Returns the postings of a new bill. `payer` is the account that owes its total: `Receivable`, or
+/// `Transfers` if the driver has got cash.
+pub fn of_bill(bill: &Bill, payer: Account) -> [Posting; 3] {
+    let (revenue_minor, tax_minor) = match bill {
+        Bill::Ride { fare: Fare { platform_minor, tax_minor, .. }, .. } => {
+            (*platform_minor, *tax_minor)
+        }
+        Bill::Cancellation { .. } => (0, 0),
+    };
+    [
+        Posting::new(payer, Account::Transfers, bill.driver_minor()),
+        Posting::new(payer, Account::Revenue, revenue_minor),
+        Posting::new(payer, Account::Tax, tax_minor),
+    ]
+}
+
+/// Returns the posting of a driver's release, and the change of the driver's balance. Earnings by
+/// card are held. A driver with cash owes what belongs to others. `None` if others collect the fare.
+pub fn of_release(earned: &Earned) -> Option<(Posting, i64)> {
+    let Earned { total_minor, driver_minor, method, .. } = *earned;
+    match method {
+        Method::External | Method::Cash => None,
+        Method::Card | Method::CashNotPaid => {
+            Some((Posting::new(Account::Transfers, Account::Held, driver_minor), 0))
+        }
+        Method::CashPaid => {
+            let owed_minor = total_minor.saturating_sub(driver_minor);
+            let posting = Posting::new(Account::Drivers, Account::Transfers, owed_minor);
+            Some((posting, -signed(owed_minor)))
+        }
+    }
+}
+
+/// Returns the posting of an adjustment, and the change of the driver's balance.
+pub fn of_adjustment(adjustment: &Adjustment) -> (Posting, i64) {
+    let minor = adjustment.minor;
+    let change = signed(minor);
+    match adjustment.kind {
+        AdjustmentKind::Credit => {
+            (Posting::new(Account::Corrections, Account::Drivers, minor), change)
+        }
+        AdjustmentKind::Debit => {
+            (Posting::new(Account::Drivers, Account::Corrections, minor), -change)
+        }
+        AdjustmentKind::Payout => {
+            (Posting::new(Account::Drivers, Account::Payouts, minor), -change)
+        }
+        AdjustmentKind::Deposit => {
+            (Posting::new(Account::Payouts, Account::Drivers, minor), change)
+        }
+        AdjustmentKind::Release => (Posting::new(Account::Held, Account::Drivers, minor), change),
+        AdjustmentKind::Withhold => (Posting::new(Account::Held, Account::Corrections, minor), 0),
+    }
+}
+
+/// Returns the posting that changes what has gone back to a payer. `account` bears that cost.
+pub fn of_correction(account: Account, before_minor: u64, after_minor: u64) -> Posting {
+    let minor = before_minor.abs_diff(after_minor);
+    match after_minor > before_minor {
+        true => Posting::new(account, Account::Provider, minor),
+        false => Posting::new(Account::Provider, account, minor),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    const ACCOUNTS: [Account; 10] = [
+        Account::Receivable,
+        Account::Transfers,
+        Account::Revenue,
+        Account::Tax,
+        Account::Drivers,
+        Account::Provider,
+        Account::Losses,
+        Account::Corrections,
+        Account::Payouts,
+        Account::Held,
+    ];
+
+    #[test]
+    fn a_driver_with_cash_owes_what_is_not_theirs() {
+        let change = |method| {
+            let currency = "EUR".parse().unwrap();
+            let earned =
+                Earned { currency, total_minor: 642, driver_minor: 480, method, doubt: None };
+            of_release(&earned).map(|(_, change)| change)
+        };
+        assert_eq!((change(Method::Card), change(Method::CashPaid)), (Some(0), Some(-162)));
+        assert_eq!((change(Method::CashNotPaid), change(Method::External)), (Some(0), None));
+    }
+
+    proptest! {
+        #[test]
+        fn the_sums_of_a_currency_are_0_together(
+            postings in prop::collection::vec((0..10_usize, 0..10_usize, any::<u64>(), any::<bool>()), 0..50)
+        ) {
+            let mut books = Books::default();
+            for (debit, credit, minor, euros) in postings {
+                let currency = if euros { "EUR" } else { "USD" }.parse().unwrap();
+                post(&mut books, currency, Posting::new(ACCOUNTS[debit], ACCOUNTS[credit], minor));
+            }
+            for currency in ["EUR", "USD"] {
+                let currency: Currency = currency.parse().unwrap();
+                let own = books.sums.iter().filter(|((_, of), _)| *of == currency);
+                let total = own.fold(0_i64, |total, (_, sum)| total.wrapping_add(*sum));
+                prop_assert_eq!(total, 0);
+            }
+        }
+    }
+}

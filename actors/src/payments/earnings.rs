@@ -1,0 +1,83 @@
+//! A driver's money: what they can be paid out, and what is held.
+//!
+//! A driver reports their own rides, so a ride alone must not create money that can be paid out.
+//! The earnings of each ride that the cluster charges begin as a [`Hold`]. They move to the balance
+//! in one of two ways:
+//!
+//! * The rider pays, and the bill has no [`Doubt`](proto::record::pricing::fare::Doubt). For a plain ride by
+//!   card, that takes a second.
+//! * Staff release them. Staff can also withhold them for good.
+//!
+//! Each function returns the posting that the caller adds to the books.
+
+use crate::payments::accounts;
+use crate::payments::accounts::Posting;
+use proto::record::Driver;
+use proto::record::payments::{Account, Adjustment, AdjustmentKind, BalanceChange, Hold};
+use proto::record::pricing::fare::Currency;
+use proto::record::rides::trip::Earned;
+use proto::{Code, TripId, WallMs};
+
+/// The reason of the ban of a driver with too many holds.
+pub const BAN_REASON: &str = "HOLDS";
+
+/// Holds what a trip has earned, or subtracts what the driver owes of its cash. `None` if others
+/// collect the fare.
+pub fn earn(driver: &mut Driver, trip: TripId, earned: Earned, at: WallMs) -> Option<Posting> {
+    let (posting, change) = accounts::of_release(&earned)?;
+    let Earned { currency, doubt, .. } = earned;
+    change_balance(driver, currency, change);
+    if posting.credit == Account::Held && posting.minor > 0 {
+        let minor = posting.minor;
+        driver.holds.push(Hold { trip, minor, currency, is_collected: false, doubt, since: at });
+    }
+    Some(posting)
+}
+
+/// Notes that the rider of a trip has paid. Returns true if its hold can end now. A repeat finds no
+/// hold, or changes nothing.
+pub fn note_collected(driver: &mut Driver, trip: TripId) -> bool {
+    let Some(hold) = driver.holds.iter_mut().find(|hold| hold.trip == trip) else { return false };
+    hold.is_collected = true;
+    hold.doubt.is_none()
+}
+
+/// Changes the balance. Returns the amount and its posting.
+///
+/// # Errors
+/// * `PAYOUT_TOO_LARGE` if a payout is more than the balance, and not forced.
+/// * `HOLD_NOT_FOUND` if the earnings of the trip are not held.
+pub fn adjust(driver: &mut Driver, change: BalanceChange) -> Result<(Adjustment, Posting), Code> {
+    let adjustment = match change {
+        BalanceChange::Post { adjustment, force } => {
+            let balance = driver.balances.get(&adjustment.currency).copied().unwrap_or(0);
+            let is_covered = i128::from(adjustment.minor) <= i128::from(balance);
+            match adjustment.kind {
+                AdjustmentKind::Payout if !is_covered && !force => {
+                    return Err(Code::PayoutTooLarge);
+                }
+                AdjustmentKind::Release | AdjustmentKind::Withhold => return Err(Code::BadRequest),
+                AdjustmentKind::Credit
+                | AdjustmentKind::Debit
+                | AdjustmentKind::Payout
+                | AdjustmentKind::Deposit => adjustment,
+            }
+        }
+        BalanceChange::Release(trip) => end_hold(driver, trip, AdjustmentKind::Release)?,
+        BalanceChange::Withhold(trip) => end_hold(driver, trip, AdjustmentKind::Withhold)?,
+    };
+    let (posting, change) = accounts::of_adjustment(&adjustment);
+    change_balance(driver, adjustment.currency, change);
+    Ok((adjustment, posting))
+}
+
+fn end_hold(driver: &mut Driver, trip: TripId, kind: AdjustmentKind) -> Result<Adjustment, Code> {
+    let place = driver.holds.iter().position(|hold| hold.trip == trip);
+    let Hold { minor, currency, .. } = driver.holds.remove(place.ok_or(Code::HoldNotFound)?);
+    Ok(Adjustment { kind, minor, currency })
+}
+
+fn change_balance(driver: &mut Driver, currency: Currency, change: i64) {
+    let balance = driver.balances.entry(currency).or_default();
+    *balance = balance.wrapping_add(change);
+}

@@ -1,0 +1,9 @@
+//! Money after the ride. [`payment`] decides charges and refunds, [`accounts`] is the double-entry
+//! bookkeeping, [`earnings`] has what drivers are owed, and [`provider`] is the interface of a
+//! payment service.
+
+pub mod accounts;
+pub mod earnings;
+pub mod payment;
+pub mod provider;
+pub mod totals;

@@ -1,0 +1,268 @@
+//! The payment register: one payment for each charged trip, and its refunds.
+//!
+//! | state | charged | declined, current attempt | pay again | write off |
+//! |---|---|---|---|---|
+//! | processing | paid | failed | next attempt | written off |
+//! | failed | paid | unchanged | processing, next attempt | written off |
+//!
+//! A charge counts for every attempt, because the payment intent succeeds only once. A payment that
+//! is paid or written off leaves the state, and the archive keeps it as it is.
+//!
+//! For a ride in cash, the driver's report opens the payment: as paid, or as failed. The driver is
+//! released after the report, so the release can move what they owe.
+
+use crate::pricing::fare::step_of;
+use proto::record::payments::{
+    Card, Charge, Failure, Method, Payment, PaymentState, RefundState, Refunds, Returned,
+    UNPAID_MAX, Unpaid,
+};
+use proto::record::pricing::fare::Bill;
+use proto::record::{Rider, Trip};
+use proto::{Code, PaymentId, WallMs};
+
+/// How long a payment can be refunded, in milliseconds: 120 days, the limit of most disputes about
+/// cards.
+pub const REFUNDABLE_MS: u64 = 120 * 24 * 60 * 60 * 1_000;
+
+fn total_minor(trip: &Trip) -> u64 {
+    trip.bill.as_ref().map_or(0, Bill::total_minor)
+}
+
+/// Returns true if the trip has a payment.
+pub fn is_charged(trip: &Trip) -> bool {
+    let is_open = matches!(trip.method, Method::Card | Method::CashPaid | Method::CashNotPaid);
+    is_open && total_minor(trip) > 0
+}
+
+/// Returns true if the driver must still report whether the rider has paid in cash.
+pub fn awaits_cash(trip: &Trip) -> bool {
+    trip.method == Method::Cash && total_minor(trip) > 0
+}
+
+/// Stores the driver's report about the cash. It is final.
+pub fn report_cash(trip: &mut Trip, paid: bool) -> Result<(), Code> {
+    if !awaits_cash(trip) {
+        return Err(Code::CashNotDue);
+    }
+    trip.method = if paid { Method::CashPaid } else { Method::CashNotPaid };
+    Ok(())
+}
+
+/// Returns the payment of a trip that has just ended, or whose cash was just reported. `None` if
+/// the trip has no payment.
+pub fn open(trip: &Trip, card: Option<&Card>, at: WallMs) -> Option<Payment> {
+    if !is_charged(trip) {
+        return None;
+    }
+    // Nobody charges a card on the word of a driver. The rider starts that payment.
+    let card = card.filter(|_| trip.method == Method::Card);
+    let state = match (trip.method, card) {
+        (Method::CashPaid, _) => PaymentState::Paid,
+        (Method::CashNotPaid, _) => PaymentState::Failed(Failure::CashNotPaid),
+        (Method::External | Method::Card | Method::Cash, Some(_)) => PaymentState::Processing,
+        (Method::External | Method::Card | Method::Cash, None) => {
+            PaymentState::Failed(Failure::CardMissing)
+        }
+    };
+    Some(Payment {
+        id: PaymentId::of(trip.id),
+        payer: trip.rider,
+        payee: trip.driver,
+        total_minor: total_minor(trip),
+        currency: trip.quote.tariff.currency,
+        card: card.cloned(),
+        intent: None,
+        attempt: 1,
+        state,
+        opened_at: at,
+        tried_at: at,
+        settled_at: state.is_settled().then_some(at),
+    })
+}
+
+/// Stores the payment intent. The first one stays, unless `replaces` names it.
+pub fn set_intent(payment: &mut Payment, intent: String, replaces: Option<&str>) {
+    if payment.intent.as_deref() == replaces {
+        payment.intent = Some(intent);
+    }
+}
+
+/// Stores the result of an attempt. A late result of an earlier attempt counts only if the card was
+/// charged.
+pub fn settle(payment: &mut Payment, result: Charge, at: WallMs) {
+    match (payment.state, result) {
+        (PaymentState::Processing | PaymentState::Failed(_), Charge::Paid) => {
+            (payment.state, payment.settled_at) = (PaymentState::Paid, Some(at));
+        }
+        (PaymentState::Processing, Charge::Failed { attempt, why })
+            if attempt == payment.attempt =>
+        {
+            payment.state = PaymentState::Failed(why);
+        }
+        (_, Charge::Paid | Charge::Failed { .. }) => {}
+    }
+}
+
+/// Returns true if one payment intent can charge both cards. An intent belongs to one customer of
+/// one provider. A rider who removes the card and saves another one becomes a new customer.
+pub fn share_intents(one: &Card, other: &Card) -> bool {
+    one.provider == other.provider && one.customer == other.customer
+}
+
+/// Begins the next attempt with the saved card. An intent that can't charge it must have been
+/// cancelled before.
+pub fn pay_again(
+    payment: &mut Payment,
+    card: Option<&Card>,
+    cancelled: Option<&str>,
+    at: WallMs,
+) -> Result<(), Code> {
+    let card = card.ok_or(Code::CardMissing)?;
+    let lives = payment.intent.as_deref().is_some_and(|intent| cancelled != Some(intent));
+    let moves = payment.card.as_ref().is_some_and(|old| !share_intents(old, card));
+    if lives && moves {
+        return Err(Code::Retry);
+    }
+    if !lives {
+        payment.intent = None;
+    }
+    payment.card = Some(card.clone());
+    payment.attempt = payment.attempt.saturating_add(1);
+    payment.state = PaymentState::Processing;
+    payment.tried_at = at;
+    Ok(())
+}
+
+/// Gives up the amount. `intent` is the one that was cancelled. If the payment has another one by
+/// now, the caller must cancel that one first.
+pub fn write_off(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Result<(), Code> {
+    if payment.intent.as_deref() != intent {
+        return Err(Code::Retry);
+    }
+    (payment.state, payment.settled_at) = (PaymentState::WrittenOff, Some(at));
+    Ok(())
+}
+
+/// Updates the unpaid payments of a rider after a change of one. After a failure, further attempts
+/// do not let the rider book until one succeeds. A payment that is paid enters the rider's outbox
+/// for its driver.
+pub fn note_debt(rider: &mut Rider, payment: &Payment) {
+    rider.unpaid.retain(|unpaid| unpaid.payment != payment.id);
+    if payment.state == PaymentState::Paid {
+        rider.collected.push((payment.id.trip(), payment.payee));
+    }
+    if !payment.state.is_settled() {
+        let failed = payment.attempt > 1 || matches!(payment.state, PaymentState::Failed(_));
+        let unpaid = Unpaid { payment: payment.id, opened_at: payment.opened_at, failed };
+        let place = rider.unpaid.partition_point(|other| other.opened_at <= unpaid.opened_at);
+        rider.unpaid.insert(place, unpaid);
+    }
+}
+
+/// Returns true if the rider must pay for an earlier ride before the next booking. A payment whose
+/// result is unknown counts only after `grace_ms`, so that riders can book while the provider is
+/// down.
+pub fn is_due(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
+    let counts = |unpaid: &Unpaid| unpaid.failed || now.since(unpaid.opened_at) > grace_ms;
+    rider.unpaid.len() >= UNPAID_MAX || rider.unpaid.iter().any(counts)
+}
+
+/// Begins a refund of a payment. `known` are its refunds so far.
+pub fn start_refund(
+    known: Option<&Refunds>,
+    payment: &Payment,
+    minor: Option<u64>,
+    now: WallMs,
+) -> Result<Refunds, Code> {
+    let paid_at = payment.settled_at.filter(|_| payment.state == PaymentState::Paid);
+    let paid_at = paid_at.ok_or(Code::RefundTooLarge)?;
+    if payment.card.is_none() {
+        return Err(Code::PaidInCash);
+    }
+    if now.since(paid_at) > REFUNDABLE_MS {
+        return Err(Code::RefundTooLate);
+    }
+    if known.is_some_and(|known| known.state == RefundState::Processing) {
+        return Err(Code::RefundProcessing);
+    }
+    let known = known.copied().unwrap_or_else(|| no_refunds(payment));
+    let gone_minor = known.refunded_minor.saturating_add(known.disputed_minor);
+    let left_minor = payment.total_minor.saturating_sub(gone_minor);
+    let minor = minor.unwrap_or(left_minor);
+    if minor == 0 || minor > left_minor {
+        return Err(Code::RefundTooLarge);
+    }
+    if !minor.is_multiple_of(step_of(payment.currency).into()) {
+        return Err(Code::AmountNotRound);
+    }
+    Ok(Refunds {
+        number: known.number.saturating_add(1),
+        minor,
+        state: RefundState::Processing,
+        ..known
+    })
+}
+
+/// Returns the record of a paid payment of which nothing has gone back to the payer.
+pub fn no_refunds(payment: &Payment) -> Refunds {
+    Refunds {
+        payment: payment.id,
+        paid_at: payment.settled_at.unwrap_or(payment.opened_at),
+        paid_minor: payment.total_minor,
+        currency: payment.currency,
+        refunded_minor: 0,
+        disputed_minor: 0,
+        number: 0,
+        minor: 0,
+        state: RefundState::Refused,
+    }
+}
+
+/// Returns the refunds with the provider's sums. The provider was asked after `asked` was read. If
+/// a refund was under way then or has begun since, its sum may or may not contain that one, so only
+/// the disputes count.
+pub fn corrected(current: Refunds, asked: &Refunds, returned: Returned) -> Refunds {
+    let is_comparable = current == *asked && asked.state != RefundState::Processing;
+    let refunded_minor =
+        if is_comparable { returned.refunded_minor } else { current.refunded_minor };
+    Refunds { refunded_minor, disputed_minor: returned.disputed_minor, ..current }
+}
+
+/// Stores the provider's decision about a refund. Returns true if that is a new refund.
+pub fn settle_refund(refunds: &mut Refunds, number: u16, refunded: bool) -> bool {
+    if refunds.number != number || refunds.state != RefundState::Processing {
+        return false;
+    }
+    if !refunded {
+        refunds.state = RefundState::Refused;
+        return false;
+    }
+    refunds.refunded_minor += refunds.minor;
+    refunds.state = RefundState::Refunded;
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refund_of_dinars_is_a_multiple_of_ten() {
+        let paid = Payment {
+            id: PaymentId::of(proto::TripId::from_raw(1)),
+            payer: proto::RiderId::from_raw(1),
+            payee: proto::DriverId::from_raw(2),
+            total_minor: 2_600,
+            currency: "KWD".parse().unwrap(),
+            card: Some(samples::card()),
+            intent: None,
+            attempt: 1,
+            state: PaymentState::Paid,
+            opened_at: WallMs(1),
+            tried_at: WallMs(1),
+            settled_at: Some(WallMs(1)),
+        };
+        let refund = |minor| start_refund(None, &paid, Some(minor), WallMs(2)).map(|it| it.minor);
+        assert_eq!([refund(125), refund(120)], [Err(Code::AmountNotRound), Ok(120)]);
+    }
+}

@@ -1,0 +1,60 @@
+//! Changes of the details of riders and drivers.
+
+use crate::rides::driver;
+use proto::record::command::{DriverChanges, RiderChanges};
+use proto::record::events::event::EventKind;
+use proto::record::{Actor, Driver, Rider};
+use proto::{Code, WallMs};
+
+/// Changes the named details of a rider.
+pub fn change_rider(rider: &mut Rider, changes: RiderChanges) {
+    let RiderChanges { name, phone, pin, locale, quiet_ride, tier } = changes;
+    let Rider { profile, .. } = rider;
+    profile.phone = phone.unwrap_or(profile.phone.take());
+    profile.pin = pin.unwrap_or(profile.pin);
+    profile.locale = locale.unwrap_or(profile.locale.take());
+    profile.quiet_ride = quiet_ride.unwrap_or(profile.quiet_ride);
+    rider.name = name.unwrap_or_else(|| std::mem::take(&mut rider.name));
+    rider.tier = tier.unwrap_or(rider.tier);
+}
+
+/// Changes the named details of a driver.
+///
+/// An offer and a trip show the vehicle to the rider, so vehicle and city stay as they are until
+/// both have ended. A driver who changes type, seats, capabilities or plate has to be verified
+/// again, because the verification covers them.
+pub fn change_driver(
+    driver: &mut Driver,
+    changes: DriverChanges,
+    by: Actor,
+    now: WallMs,
+    what: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    let DriverChanges { name, phone, locale, vehicle, city } = changes;
+    let vehicle = vehicle.filter(|vehicle| *vehicle != driver.vehicle);
+    let city = city.filter(|city| *city != driver.city);
+    if (vehicle.is_some() || city.is_some()) && driver.current.is_some() {
+        return Err(Code::DriverBusy);
+    }
+    let Driver { profile, .. } = driver;
+    profile.phone = phone.unwrap_or(profile.phone.take());
+    profile.locale = locale.unwrap_or(profile.locale.take());
+    driver.name = name.unwrap_or_else(|| std::mem::take(&mut driver.name));
+    let matters = vehicle.is_some() || city.is_some();
+    driver.city = city.unwrap_or(driver.city);
+    if let Some(new) = vehicle {
+        let old = std::mem::replace(&mut driver.vehicle, new);
+        let new = &driver.vehicle;
+        let verified = old.kind == new.kind
+            && old.seats == new.seats
+            && old.capabilities == new.capabilities
+            && old.plate == new.plate;
+        if by == Actor::Driver && !verified {
+            driver::set_kyc(driver, None, now, what);
+        }
+    }
+    if matters {
+        driver::stand(driver, what);
+    }
+    Ok(())
+}

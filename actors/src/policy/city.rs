@@ -1,0 +1,502 @@
+//! Cities: where each one is, and which rides it serves.
+//!
+//! Without any city document there is one city, number 1, which is the whole globe.
+
+use crate::geo::{center_of, surrounds};
+use h3o::{CellIndex, LatLng};
+use jiff::tz::TimeZone;
+use proto::record::CityId;
+use proto::record::pricing::fare::Currency;
+use proto::{Code, Point, WallMs};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Maximum number of cities.
+pub const CITIES_MAX: usize = 512;
+/// Maximum length of a name, in bytes.
+const NAME_MAX: usize = 64;
+/// Maximum number of rings of a city.
+pub const RINGS_MAX: usize = 8;
+/// Maximum number of corners of all rings together.
+pub const CORNERS_MAX: usize = 512;
+/// Maximum number of languages.
+const LANGUAGES_MAX: usize = 8;
+/// Maximum number of other cities where a ride may end.
+const TO_MAX: usize = 32;
+/// The largest value of `ride_max_km`, and its value where there is no city document. It refuses
+/// coordinates whose parts are swapped.
+const RIDE_MOST_KM: u16 = 500;
+/// Half of the way around the globe, in 1e-7 degrees.
+const HALF_CIRCLE_E7: i32 = 1_800_000_000;
+
+/// A city, as its document describes it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct City {
+    /// The name that riders see.
+    pub name: String,
+    /// The borders: polygons of `[lat, lng]` in degrees. A ring inside another is a hole,
+    /// and rings that overlap are both served. A side
+    /// goes the shorter way around the globe, so it may cross 180 degrees.
+    pub rings: Vec<Vec<(f64, f64)>>,
+    /// The currency of all prices (ISO 4217).
+    pub currency: String,
+    /// Languages by their tags, the default first.
+    pub languages: Vec<String>,
+    /// The time zone, by its IANA name.
+    pub time_zone: String,
+    /// The longest ride by road, in kilometres.
+    #[serde(default = "ride_max_km")]
+    pub ride_max_km: u16,
+    /// Other cities where a ride may end.
+    #[serde(default)]
+    pub to: Vec<u16>,
+}
+
+const fn ride_max_km() -> u16 {
+    80
+}
+
+/// A checked city.
+#[derive(Debug, Clone)]
+struct Served {
+    name: String,
+    /// The rings, each with the number of rings that are nested around it. An odd number is a hole.
+    rings: Vec<(usize, Vec<Point>)>,
+    /// True if a side crosses 180 degrees. Then the corners in `rings` are [`turned`].
+    is_turned: bool,
+    south_west: (i32, i32),
+    north_east: (i32, i32),
+    currency: Currency,
+    languages: Vec<String>,
+    time_zone: TimeZone,
+    ride_max_km: u16,
+    to: Vec<CityId>,
+}
+
+impl Served {
+    /// Checks a document. The error says what is invalid.
+    fn of(city: City) -> Result<Self, String> {
+        let City { name, rings, currency, languages, time_zone, ride_max_km, to } = city;
+        if !(1..=NAME_MAX).contains(&name.len()) || name.chars().any(char::is_control) {
+            return Err(format!(
+                "name must have 1 to {NAME_MAX} bytes, without control characters"
+            ));
+        }
+        let corners = rings.iter().map(Vec::len).sum::<usize>();
+        let shapes = rings.iter().all(|ring| ring.len() >= 3);
+        if !(1..=RINGS_MAX).contains(&rings.len()) || !shapes || corners > CORNERS_MAX {
+            return Err(format!(
+                "rings must be 1 to {RINGS_MAX} polygons of at least 3 corners, and at most \
+                 {CORNERS_MAX} corners together; `hansom documents set --border` simplifies a border"
+            ));
+        }
+        let point = |&(lat, lng): &(f64, f64)| {
+            Point::from_degrees(lat, lng).map_err(|_| {
+                format!("rings has the corner [{lat}, {lng}], which is not on the globe")
+            })
+        };
+        let ring = |ring: &Vec<(f64, f64)>| ring.iter().map(point).collect::<Result<Vec<_>, _>>();
+        let mut rings = rings.iter().map(ring).collect::<Result<Vec<_>, _>>()?;
+        let is_turned = rings.iter().any(|ring| crosses_180(ring));
+        if is_turned {
+            rings.iter_mut().flatten().for_each(|corner| *corner = turned(*corner));
+        }
+        let mut south_west = (i32::MAX, i32::MAX);
+        let mut north_east = (i32::MIN, i32::MIN);
+        for (lat, lng) in rings.iter().flatten().map(|corner| corner.to_e7()) {
+            south_west = (south_west.0.min(lat), south_west.1.min(lng));
+            north_east = (north_east.0.max(lat), north_east.1.max(lng));
+        }
+        if !(1..=LANGUAGES_MAX).contains(&languages.len()) {
+            return Err(format!("languages must be 1 to {LANGUAGES_MAX} tags, such as pt-BR"));
+        }
+        if !(1..=RIDE_MOST_KM).contains(&ride_max_km) {
+            return Err(format!("ride_max_km must be 1 to {RIDE_MOST_KM}"));
+        }
+        if to.len() > TO_MAX {
+            return Err(format!("to must be at most {TO_MAX} cities"));
+        }
+        Ok(Self {
+            name,
+            rings: nested(rings),
+            is_turned,
+            south_west,
+            north_east,
+            currency: self::currency(&currency).map_err(|why| format!("currency: {why}"))?,
+            languages,
+            time_zone: TimeZone::get(&time_zone)
+                .map_err(|_| format!("time_zone `{time_zone}` is not an IANA name"))?,
+            ride_max_km,
+            to: to.into_iter().map(CityId).collect(),
+        })
+    }
+
+    fn contains(&self, point: Point) -> bool {
+        let point = if self.is_turned { turned(point) } else { point };
+        let (lat, lng) = point.to_e7();
+        let Self { south_west: (south, west), north_east: (north, east), .. } = *self;
+        let around = self.rings.iter().filter(|(_, ring)| surrounds([ring.as_slice()], point));
+        (south..=north).contains(&lat)
+            && (west..=east).contains(&lng)
+            && around.map(|(depth, _)| depth).max().is_some_and(|depth| depth.is_multiple_of(2))
+    }
+}
+
+/// Reads the code of a currency that exists (ISO 4217). The error says what is wrong.
+pub fn currency(code: &str) -> Result<Currency, String> {
+    let currency = code.parse().map_err(|error| format!("{error}"))?;
+    let known = iso_currency::Currency::from_code(code).map(|_| currency);
+    known.ok_or_else(|| format!("ISO 4217 has no currency {code}; the yuan, for example, is CNY"))
+}
+
+/// Returns each ring with the number of rings that are nested around it.
+fn nested(rings: Vec<Vec<Point>>) -> Vec<(usize, Vec<Point>)> {
+    let is_within = |inner: usize, outer: usize| {
+        is_inside(&rings[inner], &rings[outer]) && !is_inside(&rings[outer], &rings[inner])
+    };
+    let all = || 0..rings.len();
+    let around: Vec<Vec<usize>> =
+        all().map(|inner| all().filter(|outer| is_within(inner, *outer)).collect()).collect();
+    let mut depths = vec![0; rings.len()];
+    for _ in all() {
+        depths = around
+            .iter()
+            .map(|outer| outer.iter().map(|n| depths[*n] + 1).max().unwrap_or(0))
+            .collect();
+    }
+    depths.into_iter().zip(rings).collect()
+}
+
+/// Returns true if all corners of a ring lie in another. Each is moved by a thousandth towards the
+/// ring's middle before, so that a hole may touch the border around it.
+fn is_inside(inner: &[Point], outer: &[Point]) -> bool {
+    let count = i64::try_from(inner.len()).unwrap_or(i64::MAX).max(1);
+    let wide = |corner: &Point| (i64::from(corner.to_e7().0), i64::from(corner.to_e7().1));
+    let sum = inner.iter().map(wide).fold((0, 0), |sum, at| (sum.0 + at.0, sum.1 + at.1));
+    let moved = |e7: i64, sum: i64| i32::try_from(e7 + (sum / count - e7) / 1_000).ok();
+    inner.iter().map(wide).all(|(lat, lng)| {
+        let corner = moved(lat, sum.0).zip(moved(lng, sum.1));
+        corner
+            .and_then(|(lat, lng)| Point::from_e7(lat, lng).ok())
+            .is_some_and(|at| surrounds([outer], at))
+    })
+}
+
+/// Returns true if a side of a ring crosses 180 degrees.
+fn crosses_180(ring: &[Point]) -> bool {
+    let half_e7 = HALF_CIRCLE_E7.unsigned_abs();
+    let nexts = ring.iter().cycle().skip(1);
+    let mut sides = ring.iter().zip(nexts);
+    sides.any(|(a, b)| {
+        let width_e7 = a.to_e7().1.abs_diff(b.to_e7().1);
+        // A side of a whole circle surrounds the globe.
+        width_e7 > half_e7 && width_e7 < 2 * half_e7
+    })
+}
+
+/// Returns the point with a longitude that is half a circle away. So 180 degrees become 0.
+fn turned(point: Point) -> Point {
+    let (lat_e7, lng_e7) = point.to_e7();
+    let turn_e7 = if lng_e7 > 0 { -HALF_CIRCLE_E7 } else { HALF_CIRCLE_E7 };
+    Point::from_e7(lat_e7, lng_e7 + turn_e7).unwrap_or(point) // it is always on the globe
+}
+
+/// All cities of the cluster.
+#[derive(Debug, Clone, Default)]
+pub struct Cities(BTreeMap<CityId, Served>);
+
+/// What riders and apps need to know about a city.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct About<'a> {
+    pub name: &'a str,
+    /// The currency. `None` if there are no city documents: the tariff has one.
+    pub currency: Option<Currency>,
+    /// Languages by their tags, the default first.
+    pub languages: &'a [String],
+}
+
+impl Cities {
+    /// Adds a city, or replaces it. The error says what is invalid.
+    pub fn set(&mut self, id: CityId, city: City) -> Result<(), String> {
+        if self.0.len() >= CITIES_MAX && !self.0.contains_key(&id) {
+            return Err(format!("a cluster has at most {CITIES_MAX} cities"));
+        }
+        self.0.insert(id, Served::of(city)?);
+        Ok(())
+    }
+
+    /// Returns true if drivers may work in this city.
+    pub fn has(&self, id: CityId) -> bool {
+        self.0.is_empty() || self.0.contains_key(&id)
+    }
+
+    /// Returns all cities.
+    pub fn ids(&self) -> Vec<CityId> {
+        if self.0.is_empty() { vec![CityId(1)] } else { self.0.keys().copied().collect() }
+    }
+
+    /// Returns true if an H3 cell belongs to a city: its centre lies there, or its first corner
+    /// that lies in any city. So the cells along a coast belong to the city beside them.
+    pub fn has_area(&self, id: CityId, area: CellIndex) -> bool {
+        let Some(city) = self.0.get(&id) else { return self.ids() == [id] };
+        let corner = |at: &LatLng| Point::from_degrees(at.lat(), at.lng()).ok();
+        let corners = area.boundary().iter().filter_map(corner).collect::<Vec<Point>>();
+        let places = || std::iter::once(center_of(area)).chain(corners.iter().copied());
+        // Most areas are far away. The city's bounding box excludes them.
+        places().any(|place| city.contains(place))
+            && places().find_map(|place| self.at(place)) == Some(id)
+    }
+
+    /// Returns the city of a point. If several contain it, it is the first by id.
+    pub fn at(&self, point: Point) -> Option<CityId> {
+        if self.0.is_empty() {
+            return Some(CityId(1));
+        }
+        self.0.iter().find(|(_, city)| city.contains(point)).map(|(id, _)| *id)
+    }
+
+    /// Returns the city that serves a ride. A ride ends in its own city, or in one that the city
+    /// names.
+    pub fn serving(&self, from: Point, to: Point) -> Result<CityId, Code> {
+        let id = self.at(from).ok_or(Code::NotServed)?;
+        let Some(city) = self.0.get(&id) else { return Ok(id) };
+        let others = city.to.iter().filter_map(|other| self.0.get(other));
+        let ends = city.contains(to) || others.into_iter().any(|other| other.contains(to));
+        if ends { Ok(id) } else { Err(Code::NotServed) }
+    }
+
+    /// Refuses a ride that is longer by road than its city allows.
+    pub fn allows(&self, id: CityId, road_m: u32) -> Result<(), Code> {
+        let most_km = self.0.get(&id).map_or(RIDE_MOST_KM, |city| city.ride_max_km);
+        if road_m <= u32::from(most_km) * 1_000 { Ok(()) } else { Err(Code::RideTooLong) }
+    }
+
+    /// Returns what apps show of a city.
+    pub fn about(&self, id: CityId) -> Option<About<'_>> {
+        if self.0.is_empty() {
+            return Some(About { name: "", currency: None, languages: &[] });
+        }
+        let Served { name, currency, languages, .. } = self.0.get(&id)?;
+        Some(About { name, currency: Some(*currency), languages })
+    }
+
+    /// Returns the minute of the week in a city, from Monday 00:00. It is in UTC without city
+    /// documents.
+    pub fn minute_of_week(&self, id: CityId, at: WallMs) -> u16 {
+        const DAY_MINUTES: i32 = 24 * 60;
+        let zone = self.0.get(&id).map_or(TimeZone::UTC, |city| city.time_zone.clone());
+        let at = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+        let local = at.unwrap_or_default().to_zoned(zone);
+        let day = i32::from(local.weekday().to_monday_zero_offset());
+        let minute = day * DAY_MINUTES + i32::from(local.hour()) * 60 + i32::from(local.minute());
+        u16::try_from(minute).unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::array::uniform3;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    /// A square city of one degree, with its south-west corner here.
+    fn square(lat: f64, lng: f64, to: Vec<u16>) -> City {
+        City {
+            name: "Sampletown".into(),
+            rings: vec![vec![
+                (lat, lng),
+                (lat, lng + 1.0),
+                (lat + 1.0, lng + 1.0),
+                (lat + 1.0, lng),
+            ]],
+            currency: "BRL".into(),
+            languages: vec!["pt-BR".into()],
+            time_zone: "America/Sao_Paulo".into(),
+            ride_max_km: 60,
+            to,
+        }
+    }
+
+    fn at(lat: f64, lng: f64) -> Point {
+        Point::from_degrees(lat, lng).unwrap()
+    }
+
+    #[test]
+    fn a_ride_begins_in_its_city_and_ends_there_or_where_the_city_allows() {
+        let mut cities = Cities::default();
+        assert_eq!(cities.serving(at(10.0, 20.0), at(-50.0, 20.0)), Ok(CityId(1)), "the globe");
+        cities.set(CityId(7), square(10.0, 20.0, vec![8])).unwrap();
+        cities.set(CityId(8), square(10.0, 21.0, vec![])).unwrap();
+        cities.set(CityId(9), square(10.5, 20.5, vec![])).unwrap();
+        let [seven, eight, out] = [at(10.6, 20.6), at(10.5, 21.5), at(12.0, 20.5)];
+        assert_eq!(cities.at(seven), Some(CityId(7)), "the first by id of two");
+        assert_eq!(cities.serving(seven, seven), Ok(CityId(7)));
+        assert_eq!(cities.serving(seven, eight), Ok(CityId(7)));
+        assert_eq!(cities.serving(eight, seven), Err(Code::NotServed), "only one direction");
+        assert_eq!(cities.serving(out, seven), Err(Code::NotServed));
+        assert_eq!(cities.allows(CityId(7), 60_000), Ok(()));
+        assert_eq!(cities.allows(CityId(7), 60_001), Err(Code::RideTooLong));
+        assert!(cities.has(CityId(7)) && !cities.has(CityId(1)));
+    }
+
+    #[test]
+    fn a_ring_inside_another_is_a_hole() {
+        let mut city = square(10.0, 20.0, vec![]);
+        city.rings.push(vec![(10.4, 20.4), (10.4, 20.6), (10.6, 20.6), (10.6, 20.4)]);
+        let mut cities = Cities::default();
+        cities.set(CityId(7), city).unwrap();
+        assert_eq!(cities.at(at(10.5, 20.5)), None);
+        assert_eq!(cities.at(at(10.3, 20.5)), Some(CityId(7)));
+    }
+
+    #[test]
+    fn a_city_may_lie_on_both_sides_of_180_degrees() {
+        let city = |south, west, north, east| {
+            let ring = vec![(south, west), (south, east), (north, east), (north, west)];
+            City { rings: vec![ring], ..square(0.0, 0.0, vec![]) }
+        };
+        let mut cities = Cities::default();
+        // Taveuni, an island of Fiji.
+        cities.set(CityId(7), city(-17.1, 179.8, -16.6, -179.8)).unwrap();
+        for (lng, expected) in [
+            (179.7, None),
+            (179.9, Some(CityId(7))),
+            (180.0, Some(CityId(7))),
+            (-180.0, Some(CityId(7))),
+            (-179.9, Some(CityId(7))),
+            (-179.7, None),
+            (0.0, None),
+            (145.8, None),
+        ] {
+            assert_eq!(cities.at(at(-16.9, lng)), expected, "{lng}");
+        }
+        assert_eq!(cities.serving(at(-16.9, 179.9), at(-16.9, -179.9)), Ok(CityId(7)));
+        cities.set(CityId(8), city(-90.0, -180.0, 90.0, 180.0)).unwrap();
+        assert_eq!(cities.at(at(-16.9, 145.8)), Some(CityId(8)), "the globe");
+    }
+
+    #[test]
+    fn an_area_belongs_to_the_city_of_its_centre_or_else_of_a_corner() {
+        let cell = |lat, lng| {
+            let at = LatLng::new(lat, lng).unwrap();
+            at.to_cell(h3o::Resolution::Seven)
+        };
+        let mut cities = Cities::default();
+        let inside = cell(10.5, 20.5);
+        assert!(cities.has_area(CityId(1), inside) && !cities.has_area(CityId(2), inside));
+        cities.set(CityId(7), square(10.0, 20.0, vec![])).unwrap();
+        cities.set(CityId(8), square(10.0, 21.0, vec![])).unwrap();
+        assert_eq!(cities.ids(), [CityId(7), CityId(8)]);
+        // The border to the sea, and the border between the cities.
+        let along = |lng| (0..50).map(move |n| cell(10.01 + 0.019 * f64::from(n), lng));
+        let mut beyond = 0;
+        for area in along(20.0).chain(along(21.0)).chain([inside, cell(30.0, 20.5)]) {
+            let owners: Vec<CityId> =
+                cities.ids().into_iter().filter(|id| cities.has_area(*id, area)).collect();
+            let center = cities.at(center_of(area));
+            assert!(owners.len() <= 1, "{area} belongs to {owners:?}");
+            assert!(center.is_none() || owners == center.as_slice(), "{area}");
+            beyond += usize::from(center.is_none() && !owners.is_empty());
+        }
+        assert!(beyond > 5, "{beyond} cells have their centre in the sea");
+        assert!(
+            !cities.has_area(CityId(1), inside) && !cities.has_area(CityId(7), cell(30.0, 20.5))
+        );
+    }
+
+    #[test]
+    fn the_minute_of_the_week_is_in_city_time() {
+        let mut cities = Cities::default();
+        // Monday, 5 January 1970, 02:30 UTC.
+        let monday = WallMs((4 * 24 * 60 + 150) * 60_000);
+        assert_eq!(cities.minute_of_week(CityId(1), monday), 150);
+        cities.set(CityId(7), square(10.0, 20.0, vec![])).unwrap();
+        assert_eq!(cities.minute_of_week(CityId(7), monday), 7 * 24 * 60 - 30, "Sunday 23:30");
+    }
+
+    #[test]
+    fn an_invalid_city_is_refused_with_the_field() {
+        let base = || square(10.0, 20.0, vec![]);
+        for (city, says) in [
+            (City { name: String::new(), ..base() }, "name"),
+            (City { rings: vec![], ..base() }, "rings"),
+            (City { rings: vec![vec![(91.0, 0.0); 3]], ..base() }, "not on the globe"),
+            (City { currency: "eur".into(), ..base() }, "currency"),
+            (City { time_zone: "Sampletown".into(), ..base() }, "time_zone"),
+            (City { ride_max_km: 0, ..base() }, "ride_max_km"),
+            (City { languages: vec![], ..base() }, "languages"),
+            (City { to: vec![2; 33], ..base() }, "to must"),
+        ] {
+            let refused = Cities::default().set(CityId(7), city).unwrap_err();
+            assert!(refused.contains(says), "{refused}");
+        }
+    }
+
+    /// Latitude and longitude in tenths of a degree, from the middle of a map.
+    type Tenths = (i32, i32);
+
+    /// Returns true if a triangle contains a place: it is on the same hand of all sides. `None` if
+    /// it is on the line of a side.
+    fn is_in([a, b, c]: [Tenths; 3], (lat, lng): Tenths) -> Option<bool> {
+        let hands = [(a, b), (b, c), (c, a)].map(|(from, to)| {
+            ((to.0 - from.0) * (lng - from.1) - (to.1 - from.1) * (lat - from.0)).signum()
+        });
+        (!hands.contains(&0)).then(|| hands.iter().all(|hand| *hand == hands[0]))
+    }
+
+    proptest! {
+        #[test]
+        fn the_city_of_a_point_is_the_first_with_a_ring_around_it(
+            middle_lng in prop_oneof![Just(0), Just(1_800), -1_800..1_800],
+            maps in vec(vec(uniform3((-20..20, -20..20)), 1..4), 1..5),
+            places in vec((-22..22, -22..22), 50),
+        ) {
+            let degrees = |(lat, lng): Tenths| {
+                let lng = (middle_lng + lng + 1_800).rem_euclid(3_600) - 1_800;
+                (f64::from(lat) / 10.0, f64::from(lng) / 10.0)
+            };
+            let mut cities = Cities::default();
+            for (triangles, id) in maps.iter().zip(1..) {
+                let rings = triangles.iter().map(|corners| corners.map(degrees).into()).collect();
+                cities.set(CityId(id), City { rings, ..square(0.0, 0.0, vec![]) }).unwrap();
+            }
+            for place in places {
+                // In two rings, a place may be in a hole. The examples above cover that.
+                let has = |triangles: &Vec<[Tenths; 3]>| {
+                    let around = triangles.iter().map(|ring| is_in(*ring, place).map(u8::from));
+                    around.sum::<Option<u8>>().filter(|count| *count < 2).map(|count| count == 1)
+                };
+                let Some(has) = maps.iter().map(has).collect::<Option<Vec<_>>>() else { continue };
+                let first = (1..).zip(has).find_map(|(id, has)| has.then_some(CityId(id)));
+                let (lat, lng) = degrees(place);
+                prop_assert_eq!(cities.at(at(lat, lng)), first, "{}, {}", lat, lng);
+            }
+        }
+    }
+
+    #[test]
+    fn rings_that_overlap_are_both_served_and_a_currency_exists() {
+        let square = |south, west, north, east| {
+            vec![(south, west), (south, east), (north, east), (north, west)]
+        };
+        let town = square(41.10, -8.70, 41.19, -8.55);
+        let airport = square(41.17, -8.72, 41.27, -8.64);
+        let hole_at_the_border = square(41.10, -8.60, 41.12, -8.55);
+        let porto = |currency: &str| City {
+            name: "Porto".into(),
+            rings: vec![town.clone(), airport.clone(), hole_at_the_border.clone()],
+            currency: currency.into(),
+            languages: vec!["pt".into()],
+            time_zone: "Europe/Lisbon".into(),
+            ride_max_km: 80,
+            to: Vec::new(),
+        };
+        let served = Served::of(porto("EUR")).unwrap();
+        let is_served = |lat, lng| served.contains(Point::from_degrees(lat, lng).unwrap());
+        assert!(is_served(41.18, -8.67) && is_served(41.25, -8.70) && is_served(41.15, -8.60));
+        assert!(!is_served(41.11, -8.57) && !is_served(41.25, -8.60));
+        assert!(Served::of(porto("RMB")).unwrap_err().contains("no currency RMB"));
+    }
+}

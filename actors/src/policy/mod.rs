@@ -1,0 +1,499 @@
+//! The dispatch policy: all settings of dispatch with unit and default. Each value is a product
+//! decision, not a protocol timer. If all of them are shortened by the same factor, the city only
+//! runs faster.
+
+pub mod city;
+pub mod flags;
+pub mod rulebook;
+pub mod rules;
+pub mod zone;
+
+use crate::geo::straight_drive;
+use crate::policy::zone::QueueZones;
+use crate::pricing::surge::Limits;
+use proto::Point;
+use proto::record::payments::{METHODS, Method, PaymentTerms};
+use proto::record::people::vehicle::VehicleTypes;
+use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
+use serde::{Deserialize, Serialize};
+
+/// Number of radius steps of a search.
+pub const ATTEMPTS: usize = 3;
+
+/// Upper limit of `search_drivers`: as many as one search returns at most.
+const SEARCH_DRIVERS_MOST: u16 = 128;
+
+/// Upper limit of `reassign_max`. Each change needs an offer, and a booking has at most 64.
+const REASSIGN_MOST: u16 = 8;
+/// Upper limit of `fairness_max_ms`. A larger credit would change the order instead of breaking
+/// ties.
+const FAIRNESS_MOST_MS: u32 = 600_000;
+/// Lower limit of `reassign_every_ms`. Each period costs a search for every booking whose driver is
+/// on the way.
+const REASSIGN_LEAST_MS: u32 = 100;
+
+/// Upper limit of `last_chance_weight_pct`. At ten times the time, such a booking already comes
+/// before all others.
+const LAST_CHANCE_WEIGHT_MOST: u16 = 1_000;
+/// Upper limit of `yield_ms`.
+const YIELD_MOST_MS: u32 = 3_600_000;
+/// Upper limit of `stranded_ms`. With an hour, such a booking already comes before all others.
+const STRANDED_MOST_MS: u32 = 3_600_000;
+
+/// Upper limit of surge, in basis points.
+const SURGE_MOST_BP: u32 = 25_000;
+/// Limits of `safety_answer_ms`. Most riders need some seconds to find their phone.
+const SAFETY_ANSWER_MS: std::ops::RangeInclusive<u32> = 1_000..=3_600_000;
+/// Lower limit of `top_speed_kmh`. Below it, honest rides in a city would be cut.
+const TOP_SPEED_LEAST_KMH: u32 = 30;
+/// Upper limit of `strikes_ban_s`: 30 days.
+const BAN_MOST_S: u32 = 30 * 24 * 60 * 60;
+
+/// The current settings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Policy {
+    /// How long a driver has to answer an offer, in milliseconds.
+    pub offer_ttl_ms: u32,
+    /// How long the driver's phone shows an offer, in milliseconds. At most `offer_ttl_ms`.
+    pub offer_shown_ms: u32,
+    /// How long a booking searches for a driver before it expires, in milliseconds.
+    pub booking_ttl_ms: u32,
+    /// How long one radius is searched before the next, wider one, in milliseconds.
+    pub attempt_ms: u32,
+    /// How many free drivers a booking wants to choose from, 1 to 128. The search widens at once
+    /// until it has found so many who may come. There are three radii.
+    pub search_drivers: u16,
+    /// Maximum number of offers of one booking that are pending at once, 1 to 64.
+    pub max_offers_per_attempt: u16,
+    /// How long claims on a contended driver are collected, in milliseconds.
+    pub claim_window_ms: u32,
+    /// How long a granted claim reserves its driver, in milliseconds.
+    pub claim_reserve_ms: u32,
+    /// Maximum driving time of a driver to the pickup, in milliseconds.
+    pub pickup_cap_ms: u32,
+    /// Maximum time from the booking to the driver's arrival, in milliseconds: how long riders are
+    /// assumed to wait. 0 means no limit.
+    pub pickup_within_ms: u32,
+    /// The pickup cap of each attempt, in percent of `pickup_cap_ms`, 1 to 100. With lower values
+    /// first, new bookings are only offered to near drivers.
+    pub attempt_cap_pct: [u16; ATTEMPTS],
+    /// Weight of a booking's waiting time against pickup time where several want one driver, in
+    /// percent. With 100 the longest waiting booking wins, with 0 the nearest.
+    pub age_weight_pct: u16,
+    /// Weight of the ride's duration against a booking where several want one driver, in percent.
+    /// Where cars are scarce, serving short rides first serves more riders.
+    pub ride_weight_pct: u16,
+    /// The last part of a booking's time, in percent of it. A booking that a driver would reach
+    /// only then may not find another one. The same holds for a booking with only that much search
+    /// time left. The time is `pickup_within_ms`, or `booking_ttl_ms` if that is 0. 0 turns this
+    /// off.
+    pub last_chance_pct: u16,
+    /// Priority of a booking in that last part, in percent of the time that has passed of it. It
+    /// does not apply in a crowded place.
+    pub last_chance_weight_pct: u16,
+    /// Priority of a booking whose widest search found no free driver that could arrive in time, in
+    /// milliseconds of pickup time. Other bookings that want the same driver may have other drivers
+    /// to choose. It applies while less than a third of a crowd waits: in a crowd most bookings are
+    /// stranded.
+    pub stranded_ms: u32,
+    /// A place is crowded if at least this share of its other recent bookings waits for a driver,
+    /// in percent. There `crowded_age_weight_pct` replaces `age_weight_pct`. 0 means never.
+    ///
+    /// Recent bookings are those of the last `booking_ttl_ms`. So the share is also the mean time
+    /// until a booking has a driver, in percent of the longest one.
+    ///
+    /// The default is the best limit of the Manhattan hour with 3,000 cars, where riders wait for
+    /// 300 s. It was 250 other bookings. 16,010 riders an hour are 1,334 in 300 s, and 250 of them
+    /// are 19 %.
+    pub crowded_pct: u16,
+    /// Weight of the waiting time in a crowded place, in percent.
+    pub crowded_age_weight_pct: u16,
+    /// Drivers whose trip ends within this time are counted on, in milliseconds. A booking that
+    /// such a driver reaches sooner than any free one waits for them. 0 turns this off.
+    pub soon_ms: u32,
+    /// Time added to the estimated end of a trip, in milliseconds, because the rider has to get
+    /// out.
+    pub soon_margin_ms: u32,
+    /// Drivers whose trip ends within this time, in milliseconds, are offered the booking as their
+    /// next ride. They must reach it sooner than any free driver. A driver that accepts is bound to
+    /// it. 0 turns this off.
+    pub next_within_ms: u32,
+    /// How long a booking waits for a driver that is bound to it, in milliseconds. Then it searches
+    /// on, for free drivers only.
+    pub next_patience_ms: u32,
+    /// Addition to a driver's cost for each of their capabilities that the booking does not need,
+    /// in milliseconds. It keeps drivers with rare capabilities for the bookings that need them.
+    pub spare_capability_ms: u32,
+    /// Credit for a driver's waiting time since the last ride, in percent of it. The driver's cost
+    /// is lower by that much. 0 turns this off.
+    pub fairness_pct: u16,
+    /// Maximum credit for waiting, in milliseconds. It should only break ties: larger values made
+    /// riders wait longer where cars are plentiful.
+    pub fairness_max_ms: u32,
+    /// Assumed driving speed of estimates, in centimetres a second.
+    pub speed_cms: u32,
+    /// Length of a road in percent of the straight line, at least 100.
+    pub detour_pct: u32,
+    /// True if driving times follow the roads on nodes that have them. If false, all estimates use
+    /// the straight line, `speed_cms` and `detour_pct`.
+    pub roads_eta: bool,
+    /// Positions older than this are not matched, in milliseconds since the node received them.
+    pub fresh_ms: u32,
+    /// Maximum delay for a rider whose driver is yielded to a stranded booking, in milliseconds. 0
+    /// means that no driver is yielded.
+    pub yield_ms: u32,
+    /// How often a booking may change to a better driver before its pickup. 0 means never.
+    pub reassign_max: u16,
+    /// How much sooner the new driver must arrive, in milliseconds.
+    pub reassign_gain_ms: u32,
+    /// A driver nearer to the pickup than this is not replaced, in milliseconds of estimated
+    /// driving.
+    pub reassign_left_ms: u32,
+    /// Minimum time that a booking keeps each driver, in milliseconds.
+    pub reassign_rest_ms: u32,
+    /// Interval between searches for a better driver, in milliseconds.
+    pub reassign_every_ms: u32,
+    /// The prices of rides. The currency is that of the city, if the city has a document.
+    pub tariff: Tariff,
+    /// The lowest surge, in basis points. If it equals the highest one, surge is fixed.
+    pub surge_min_bp: u32,
+    /// The highest surge, in basis points. 10,000 turns surge off.
+    pub surge_max_bp: u32,
+    /// Vehicle types that may serve a booking too, at its price.
+    #[serde(with = "proto::record::people::vehicle::names")]
+    pub also_vehicles: VehicleTypes,
+    /// Seats that apps show for a ride.
+    pub seats: u8,
+    /// Half of the width of a quote's price range, in percent.
+    pub quote_range_pct: u8,
+    /// The order in which apps show rides.
+    pub ride_order: RideOrder,
+    /// Number of strikes after which a rider or driver is banned. 0 means never. Rules can change
+    /// this and the next setting for whole cities only.
+    pub strikes_max: u8,
+    /// Duration of that ban, in seconds.
+    pub strikes_ban_s: u32,
+    /// How long a rider has to answer whether they are safe, in milliseconds. They are asked if the
+    /// ride leaves its way, stops for long or takes much too long. Without an answer, support is
+    /// told. 0 means that the cluster asks nobody.
+    pub safety_answer_ms: u32,
+    /// The code that a driver must enter to start a trip.
+    pub start_code: StartRule,
+    /// The queue zones, where drivers are offered bookings in order of arrival.
+    pub queue_zones: QueueZones,
+    /// The payment methods that a booking may name, of `CASH`, `CARD` and `EXTERNAL`.
+    /// The first one is the default. For `CARD`, the cluster charges the saved card. For `CASH`,
+    /// the driver collects the fare and reports it. If the list is empty, a booking may name any
+    /// method, and the cluster keeps no accounts.
+    pub payment_methods: Vec<String>,
+    /// How long a rider may book although the result of an earlier payment is unknown, in
+    /// milliseconds. Riders can thus book while the payment service is down.
+    pub payment_grace_ms: u64,
+    /// The highest mean speed of a ride, in km/h. No rider is billed for more distance than it
+    /// allows between start and end. A simulated city that runs faster than the clock needs a
+    /// multiple. 0 believes every step of a driver; it is for tests whose rides take no time.
+    pub top_speed_kmh: u32,
+}
+
+/// The code that a driver must enter to start a trip.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StartRule {
+    /// No code.
+    #[default]
+    None,
+    /// Four random digits for each trip.
+    PerTrip,
+    /// The four digits that the rider registered with. Random digits if there are none.
+    Pin,
+}
+
+/// The order of the rides of a quote.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RideOrder {
+    /// The lowest price first.
+    #[default]
+    Cheapest,
+    /// The nearest car first.
+    Soonest,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self {
+            offer_ttl_ms: 15_000,
+            offer_shown_ms: 10_000,
+            booking_ttl_ms: 60_000,
+            attempt_ms: 20_000,
+            search_drivers: 1,
+            max_offers_per_attempt: 1,
+            claim_window_ms: 300,
+            claim_reserve_ms: 500,
+            pickup_cap_ms: 300_000,
+            pickup_within_ms: 0,
+            attempt_cap_pct: [100; ATTEMPTS],
+            age_weight_pct: 100,
+            ride_weight_pct: 10,
+            last_chance_pct: 33,
+            last_chance_weight_pct: 200,
+            stranded_ms: 300_000,
+            crowded_pct: 19,
+            crowded_age_weight_pct: 20,
+            soon_ms: 5_000,
+            soon_margin_ms: 30_000,
+            next_within_ms: 0,
+            next_patience_ms: 180_000,
+            spare_capability_ms: 0,
+            fairness_pct: 0,
+            fairness_max_ms: 15_000,
+            speed_cms: 600,
+            detour_pct: 130,
+            roads_eta: true,
+            fresh_ms: 10_000,
+            yield_ms: 0,
+            reassign_max: 0,
+            reassign_gain_ms: 45_000,
+            reassign_left_ms: 20_000,
+            reassign_rest_ms: 30_000,
+            reassign_every_ms: 5_000,
+            tariff: Tariff {
+                currency: "EUR".parse().expect("three capital letters"),
+                base_minor: 250,
+                per_km_minor: 120,
+                per_minute_minor: 30,
+                per_paused_minute_minor: 30,
+                minimum_minor: 600,
+                tax_bp: 700,
+                platform_bp: 2_000,
+                driver_minute_minor: 0,
+                cancel_free_ms: 120_000,
+                cancel_fee_minor: 400,
+            },
+            surge_min_bp: ONE_BP,
+            surge_max_bp: ONE_BP,
+            also_vehicles: VehicleTypes::default(),
+            seats: 4,
+            quote_range_pct: 15,
+            ride_order: RideOrder::Cheapest,
+            strikes_max: 0,
+            strikes_ban_s: 900,
+            safety_answer_ms: 0,
+            start_code: StartRule::None,
+            queue_zones: QueueZones::default(),
+            payment_methods: Vec::new(),
+            payment_grace_ms: 3_600_000,
+            top_speed_kmh: crate::pricing::meter::TOP_SPEED_KMH,
+        }
+    }
+}
+
+/// An invalid setting.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{field} {problem}")]
+pub struct PolicyError {
+    /// The name of the field.
+    pub field: &'static str,
+    /// What is wrong, and which values are valid.
+    pub problem: String,
+}
+
+impl Policy {
+    /// Returns the bounds of surge. `is_off` is true while an operator has turned surge off.
+    pub const fn surge_limits(&self, is_off: bool) -> Limits {
+        match is_off {
+            true => Limits::OFF,
+            false => Limits { min_bp: self.surge_min_bp, max_bp: self.surge_max_bp },
+        }
+    }
+
+    /// Returns how often a booking may change its driver before its pickup, for any reason: to a
+    /// better driver, or once to yield the driver to a stranded booking.
+    pub fn changes_max(&self) -> u16 {
+        self.reassign_max.max(u16::from(self.yield_ms > 0))
+    }
+    /// Returns how a booking is paid that names this method. `None` if it is not allowed.
+    pub fn payment(&self, named: &str) -> Option<(String, PaymentTerms)> {
+        let grace_ms = self.payment_grace_ms;
+        let (name, method) = match self.payment_methods.first() {
+            None if named.is_empty() => ("EXTERNAL", Method::External),
+            None => (named, Method::External),
+            Some(first) => {
+                let name: &str = if named.is_empty() { first } else { named };
+                self.payment_methods.iter().find(|allowed| *allowed == name)?;
+                let method = match name {
+                    "CARD" => Method::Card,
+                    "CASH" => Method::Cash,
+                    _ => Method::External,
+                };
+                (name, method)
+            }
+        };
+        Some((name.to_owned(), PaymentTerms { method, grace_ms }))
+    }
+    /// Returns how a booking is paid that names no method.
+    pub fn usual_payment(&self) -> PaymentTerms {
+        self.payment("").map_or_else(PaymentTerms::default, |(_, terms)| terms)
+    }
+    /// Returns the quote for a ride in a straight line, without surge.
+    pub fn quote(&self, from: Point, to: Point) -> Quote {
+        let drive = straight_drive(from, to, self.speed_cms, self.detour_pct);
+        crate::pricing::fare::quote(self.tariff, ONE_BP, drive.road_m, drive.seconds())
+    }
+    /// Checks that the values are valid and fit together.
+    pub fn check(&self) -> Result<(), PolicyError> {
+        let refuse = |field, problem: &str| Err(PolicyError { field, problem: problem.into() });
+        if self.offer_ttl_ms == 0 || self.booking_ttl_ms == 0 || self.attempt_ms == 0 {
+            return refuse("offer_ttl_ms, booking_ttl_ms, attempt_ms", "must be above 0");
+        }
+        if self.offer_shown_ms > self.offer_ttl_ms {
+            return refuse("offer_shown_ms", "must be at most offer_ttl_ms");
+        }
+        if !(1..=SEARCH_DRIVERS_MOST).contains(&self.search_drivers) {
+            return refuse("search_drivers", "must be 1 to 128");
+        }
+        if self.max_offers_per_attempt == 0 || self.max_offers_per_attempt > 64 {
+            return refuse("max_offers_per_attempt", "must be 1 to 64");
+        }
+        if self.claim_window_ms >= self.claim_reserve_ms {
+            return refuse("claim_window_ms", "must be below claim_reserve_ms");
+        }
+        if !self.attempt_cap_pct.iter().all(|pct| (1..=100).contains(pct)) {
+            return refuse("attempt_cap_pct", "must be 1 to 100");
+        }
+        let shares = [self.age_weight_pct, self.crowded_age_weight_pct, self.ride_weight_pct];
+        if shares.into_iter().any(|pct| pct > 100) || self.last_chance_pct > 100 {
+            let weights =
+                "age_weight_pct, crowded_age_weight_pct, ride_weight_pct, last_chance_pct";
+            return refuse(weights, "must be at most 100");
+        }
+        if self.crowded_pct > 100 {
+            return refuse("crowded_pct", "must be at most 100");
+        }
+        if self.last_chance_weight_pct > LAST_CHANCE_WEIGHT_MOST {
+            return refuse("last_chance_weight_pct", "must be at most 1000");
+        }
+        if self.stranded_ms > STRANDED_MOST_MS {
+            return refuse("stranded_ms", "must be at most 3600000");
+        }
+        if self.fairness_pct > 100 || self.fairness_max_ms > FAIRNESS_MOST_MS {
+            return refuse("fairness_pct, fairness_max_ms", "must be at most 100, and 600000");
+        }
+        if self.speed_cms == 0 || self.detour_pct < 100 {
+            return refuse("speed_cms, detour_pct", "must be above 0 and at least 100");
+        }
+        if self.fresh_ms == 0 {
+            return refuse("fresh_ms", "must be above 0");
+        }
+        if self.next_patience_ms <= self.next_within_ms {
+            return refuse("next_patience_ms", "must be above next_within_ms");
+        }
+        if self.reassign_max > REASSIGN_MOST {
+            return refuse("reassign_max", "must be at most 8");
+        }
+        if self.yield_ms > YIELD_MOST_MS {
+            return refuse("yield_ms", "must be at most 3600000");
+        }
+        if self.reassign_every_ms < REASSIGN_LEAST_MS {
+            return refuse("reassign_every_ms", "must be at least 100");
+        }
+        if self.tariff.tax_bp > ONE_BP || self.tariff.platform_bp > ONE_BP {
+            return refuse("tariff", "must have tax_bp and platform_bp of at most 10000");
+        }
+        let surge = ONE_BP..=SURGE_MOST_BP;
+        if !surge.contains(&self.surge_min_bp)
+            || !surge.contains(&self.surge_max_bp)
+            || self.surge_min_bp > self.surge_max_bp
+        {
+            let problem = "must be 10000 to 25000, and surge_min_bp at most surge_max_bp";
+            return refuse("surge_min_bp, surge_max_bp", problem);
+        }
+        if self.quote_range_pct > 50 {
+            return refuse("quote_range_pct", "must be at most 50");
+        }
+        if !(1..=64).contains(&self.seats) {
+            return refuse("seats", "must be 1 to 64");
+        }
+        if self.strikes_max > 0 && !(60..=BAN_MOST_S).contains(&self.strikes_ban_s) {
+            return refuse("strikes_ban_s", "must be 60 to 2592000");
+        }
+        if self.safety_answer_ms > 0 && !SAFETY_ANSWER_MS.contains(&self.safety_answer_ms) {
+            return refuse("safety_answer_ms", "must be 0, or 1000 to 3600000");
+        }
+        if let Some(problem) = self.queue_zones.problem() {
+            return refuse("queue_zones", &problem);
+        }
+        let methods = &self.payment_methods;
+        let known = |name: &String| METHODS.contains(&name.as_str());
+        if !methods.iter().all(known) || methods.len() > METHODS.len() {
+            return refuse("payment_methods", "must be a list of CASH, CARD and EXTERNAL");
+        }
+        if (1..TOP_SPEED_LEAST_KMH).contains(&self.top_speed_kmh) {
+            return refuse("top_speed_kmh", "must be 0, or at least 30");
+        }
+        Ok(())
+    }
+    /// Refuses new base values with which no booking would get a driver. [`Self::check`] allows
+    /// them: nodes must accept a stored policy that has them, and a rule may set them for some
+    /// bookings.
+    pub fn check_new(&self) -> Result<(), PolicyError> {
+        if self.offer_shown_ms == 0 || self.pickup_cap_ms == 0 {
+            let field = "offer_shown_ms, pickup_cap_ms";
+            return Err(PolicyError { field, problem: "must be above 0".into() });
+        }
+        let currency = crate::policy::city::currency(&self.tariff.currency.to_string());
+        currency.map_err(|why| PolicyError { field: "tariff.currency:", problem: why })?;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_defaults_fit_together() {
+        assert_eq!(Policy::default().check(), Ok(()));
+    }
+
+    #[test]
+    fn values_that_cannot_be_meant_are_named() {
+        let shown = Policy { offer_shown_ms: 20_000, ..Policy::default() };
+        assert_eq!(shown.check().map_err(|e| e.field), Err("offer_shown_ms"));
+        for dark in [
+            Policy { offer_shown_ms: 0, ..Policy::default() },
+            Policy { pickup_cap_ms: 0, ..Policy::default() },
+        ] {
+            assert_eq!(dark.check(), Ok(()), "a stored policy stays in use");
+            assert_eq!(dark.check_new().map_err(|e| e.field), Err("offer_shown_ms, pickup_cap_ms"));
+        }
+        let next = Policy { next_within_ms: 180_000, ..Policy::default() };
+        assert_eq!(next.check().map_err(|e| e.field), Err("next_patience_ms"));
+        let coins = Policy { payment_methods: vec!["COINS".into()], ..Policy::default() };
+        assert_eq!(coins.check().map_err(|e| e.field), Err("payment_methods"));
+        let hasty = Policy { safety_answer_ms: 999, ..Policy::default() };
+        assert_eq!(hasty.check().map_err(|e| e.field), Err("safety_answer_ms"));
+        let nobody = Policy { search_drivers: 0, ..Policy::default() };
+        assert_eq!(nobody.check().map_err(|e| e.field), Err("search_drivers"));
+    }
+    #[test]
+    fn cards_are_charged_and_cash_is_booked_only_if_the_policy_names_them() {
+        let methods = |names: &[&str]| {
+            let payment_methods = names.iter().map(|name| (*name).to_owned()).collect();
+            Policy { payment_methods, ..Policy::default() }
+        };
+        let paid = |policy: &Policy, named| {
+            policy.payment(named).map(|(name, terms)| (name, terms.method))
+        };
+        let external = methods(&[]);
+        assert_eq!(paid(&external, ""), Some(("EXTERNAL".into(), Method::External)));
+        assert_eq!(paid(&external, "CASH"), Some(("CASH".into(), Method::External)));
+        let charged = methods(&["CARD", "CASH"]);
+        assert_eq!(paid(&charged, ""), Some(("CARD".into(), Method::Card)));
+        assert_eq!(paid(&charged, "CASH"), Some(("CASH".into(), Method::Cash)));
+        assert_eq!(paid(&charged, "EXTERNAL"), None);
+        let wallet = methods(&["CARD", "WALLET"]).check().map_err(|error| error.field);
+        assert_eq!(wallet, Err("payment_methods"), "nothing would collect the fare");
+    }
+}

@@ -1,0 +1,107 @@
+//! Counts of drivers by r7 cell and vehicle type, and the load of each r8 cell. Every change
+//! updates the counts, so that reading them needs no scan of the drivers.
+
+use super::{Known, Supply, index};
+use h3o::{CellIndex, Resolution};
+use proto::MonoMs;
+use proto::record::VehicleType;
+use proto::record::rides::driver::DriverStatus;
+
+/// The cost of a search that checks a cell's drivers, in pings.
+pub const SEARCH_LOAD: u64 = 16;
+
+/// Counts of the drivers of one vehicle type on duty in an area. Drivers with an unknown standing
+/// are not counted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Tally {
+    /// Number of drivers.
+    pub drivers: u32,
+    /// Number of drivers with a pending offer or a booking.
+    pub busy: u32,
+    /// Sum of the drivers' acceptance rates, each 0 to 100.
+    pub accepts_pct: u64,
+    /// Sum of the times of the drivers' last pings, in milliseconds of this node's clock.
+    pub seen_ms: u64,
+}
+
+/// The counts of one r7 cell.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Area {
+    /// The r7 cell.
+    pub cell: CellIndex,
+    /// Counts by vehicle type, in the order of [`VehicleType`].
+    pub by_kind: [Tally; VehicleType::ALL.len()],
+}
+
+impl Tally {
+    /// Returns the average time since the last ping, in milliseconds. 0 if there is no driver.
+    pub fn silent_ms(&self, now: MonoMs) -> u64 {
+        let heard = self.seen_ms.checked_div(self.drivers.into());
+        heard.map_or(0, |heard| now.since(MonoMs(heard)))
+    }
+}
+
+impl Area {
+    /// Counts a driver that was added, or whose standing became known.
+    pub(super) fn came(&mut self, known: Known, seen: MonoMs) {
+        let Some(tally) = self.tally(known) else { return };
+        tally.drivers += 1;
+        tally.busy += u32::from(known.status != DriverStatus::Free);
+        tally.accepts_pct += u64::from(known.accepts_pct);
+        tally.seen_ms += seen.0;
+    }
+
+    /// Removes a driver from the counts. The values must equal those of [`Self::came`], except for
+    /// `seen`.
+    pub(super) fn went(&mut self, known: Known, seen: MonoMs) {
+        let Some(tally) = self.tally(known) else { return };
+        tally.drivers -= 1;
+        tally.busy -= u32::from(known.status != DriverStatus::Free);
+        tally.accepts_pct -= u64::from(known.accepts_pct);
+        tally.seen_ms -= seen.0;
+    }
+
+    /// Updates the counts after a ping.
+    pub(super) fn heard(&mut self, known: Known, before: MonoMs, now: MonoMs) {
+        if let Some(tally) = self.tally(known) {
+            tally.seen_ms = tally.seen_ms + now.0 - before.0;
+        }
+    }
+
+    /// Returns the counts that include this driver. `None` if the driver is off duty.
+    fn tally(&mut self, known: Known) -> Option<&mut Tally> {
+        let on_duty = known.status != DriverStatus::Offline;
+        on_duty.then(|| &mut self.by_kind[known.kind as usize])
+    }
+}
+
+/// Returns the index of the area of an r8 cell, and adds the area if it is new. A ring key has at
+/// most 7 areas.
+pub(super) fn of(areas: &mut Vec<Area>, cell: CellIndex) -> u32 {
+    let parent = cell.parent(Resolution::Seven).unwrap_or(cell);
+    let known = areas.iter().position(|area| area.cell == parent);
+    index(known.unwrap_or_else(|| {
+        areas.push(Area { cell: parent, by_kind: Default::default() });
+        areas.len() - 1
+    }))
+}
+
+impl Supply {
+    /// Returns the counts by r7 cell.
+    pub fn areas(&self) -> &[Area] {
+        &self.areas
+    }
+
+    /// Returns the r7 cell and the vehicle type of each driver who went off duty in the last five
+    /// minutes and has not come back here.
+    pub fn left(&self, now: MonoMs) -> impl Iterator<Item = (CellIndex, VehicleType)> {
+        self.left.values(now).copied()
+    }
+
+    /// Returns the load of each r8 cell since the last call. A ping counts 1, and a search that
+    /// checks the cell counts [`SEARCH_LOAD`].
+    pub fn take_load(&mut self) -> Vec<(CellIndex, u64)> {
+        let busy = self.buckets.iter_mut().filter(|bucket| bucket.load > 0);
+        busy.map(|bucket| (bucket.cell, std::mem::take(&mut bucket.load))).collect()
+    }
+}

@@ -1,0 +1,62 @@
+//! Age and accuracy of a position in two bytes. An entry of the index has no room for more.
+
+use proto::record::positions::cell::Ping;
+
+/// Number of bits for the time.
+const HELD_BITS: u32 = 12;
+/// The longest time, in milliseconds. Only whether it is below [`super::ORDERED_MS`] matters.
+const HELD_MAX_MS: u16 = (1 << HELD_BITS) - 1;
+/// Step of the accuracy in metres. It has four bits.
+const STEP_M: u16 = 8;
+/// The largest number of steps: 120 m. A position this inaccurate never counts for a distance.
+const STEPS_MAX: u16 = 15;
+
+/// The time from a position to its driver's last ping, and the position's accuracy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Quality(u16);
+
+impl Quality {
+    /// Returns the quality of a position that arrives now.
+    pub(super) fn of(ping: &Ping) -> Self {
+        Self(ping.accuracy_m.div_ceil(STEP_M).min(STEPS_MAX) << HELD_BITS)
+    }
+
+    /// Returns the quality with a new time, when a ping confirms the position after so many
+    /// milliseconds.
+    pub(super) fn held(self, ms: u64) -> Self {
+        let held = u16::try_from(ms).unwrap_or(HELD_MAX_MS).min(HELD_MAX_MS);
+        Self(self.0 & !HELD_MAX_MS | held)
+    }
+
+    pub(super) fn held_ms(self) -> u64 {
+        u64::from(self.0 & HELD_MAX_MS)
+    }
+
+    /// Returns the accuracy in metres, rounded up to a step. 0 if the phone does not report it.
+    pub(super) fn accuracy_m(self) -> u16 {
+        (self.0 >> HELD_BITS) * STEP_M
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::positions::index::ORDERED_MS;
+    use proto::{DriverId, Point, WallMs};
+
+    #[test]
+    fn both_numbers_keep_what_is_asked_of_them() {
+        assert!(ORDERED_MS <= HELD_MAX_MS.into());
+        let point = Point::from_degrees(40.75, -73.98).unwrap();
+        for (accuracy_m, kept_m) in [(0, 0), (1, 8), (8, 8), (25, 32), (120, 120), (u16::MAX, 120)]
+        {
+            let driver = DriverId::from_raw(1);
+            let at = WallMs(1);
+            let ping = Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m, at };
+            for (ms, kept_ms) in [(0, 0), (2_999, 2_999), (4_095, 4_095), (70_000, 4_095)] {
+                let quality = Quality::of(&ping).held(9).held(ms);
+                assert_eq!((quality.accuracy_m(), quality.held_ms()), (kept_m, kept_ms));
+            }
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! The search for drivers near a point. It visits the buckets by their smallest possible distance,
+//! and stops when no remaining bucket can improve the answer. So it works "ring by ring", without
+//! visiting cells that are empty or belong to another ring key. Within a bucket, a driver costs a
+//! few multiplications and no trigonometry ([`Flat`]).
+
+use super::availability::at_second;
+use super::{Entry, Known, SEARCH_LOAD, Supply};
+use crate::geo::{Flat, SEARCH_RADIUS_MAX_M, distance_within};
+use crate::positions::{spare_of, unmet};
+use h3o::CellIndex;
+use proto::record::matching::explain::{DROPPED_MAX, Dropped, Filter};
+use proto::record::people::vehicle::Capabilities;
+use proto::record::positions::cell::{Candidate, Ending, Seek};
+use proto::record::rides::booking::Need;
+use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
+use proto::{DriverId, MonoMs, Point, WallMs};
+
+/// A search for drivers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Query {
+    /// Centre of the circle. It need not lie in this ring key.
+    pub center: Point,
+    /// Radius in metres, inclusive. At most [`SEARCH_RADIUS_MAX_M`].
+    pub radius_m: u32,
+    /// The requirements of the booking. `None` finds all drivers.
+    pub need: Option<Need>,
+    /// The wanted status.
+    pub seek: Seek,
+    /// Drivers without a ping for longer than this are left out, in milliseconds.
+    pub fresh_ms: u32,
+    /// Maximum number of drivers.
+    pub max: u16,
+    /// Also finds drivers whose rides end in the circle, at most this many straight metres from
+    /// their position. 0 finds none.
+    pub ending_m: u32,
+}
+
+/// Maximum number of drivers with a ride that ends soon in one answer. More are not worth comparing
+/// with the free drivers.
+pub const ENDING_MAX: usize = 8;
+
+/// The result of a search.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Hits {
+    /// The drivers, nearest first, then by id.
+    pub candidates: Vec<Candidate>,
+    /// Drivers whose rides end soon, at most [`ENDING_MAX`]. They are ordered by the straight way
+    /// to the end of the ride and from there to the centre.
+    pub ending: Vec<Ending>,
+    /// Checked drivers that were left out, if requested. At most [`DROPPED_MAX`].
+    pub dropped: Vec<Dropped>,
+}
+
+impl Supply {
+    /// Returns the drivers in a circle, nearest first, then by id. Drivers without a standing are
+    /// left out.
+    pub fn search(&mut self, query: &Query, now: MonoMs) -> Vec<Candidate> {
+        self.find(query, now, false).candidates
+    }
+
+    /// Like [`Self::search`], with the drivers whose rides end soon and the ones that were left
+    /// out.
+    pub fn search_and_tell(&mut self, query: &Query, now: MonoMs) -> Hits {
+        self.find(query, now, true)
+    }
+
+    /// Like [`Self::search_and_tell`]. Returns the drivers that were left out only if `tell` is
+    /// true.
+    pub fn find(&mut self, query: &Query, now: MonoMs, tell: bool) -> Hits {
+        self.counts.searches += 1;
+        let max = usize::from(query.max);
+        let radius_m = query.radius_m.min(SEARCH_RADIUS_MAX_M);
+        if max == 0 {
+            return Hits::default();
+        }
+        let query = &Query { radius_m, ..*query };
+        let flat = Flat::around(query.center);
+        let mut order: Vec<(u32, CellIndex, usize)> = self
+            .buckets
+            .iter()
+            .enumerate()
+            .filter(|(_, bucket)| !bucket.slots.is_empty())
+            .map(|(at, bucket)| (bucket.shape.nearest_on(&flat), bucket.cell, at))
+            .filter(|(nearest_m, ..)| *nearest_m <= radius_m)
+            .collect();
+        order.sort_unstable();
+        let mut found = Vec::<Candidate>::new();
+        let mut dropped = Vec::new();
+        let mut ending: Vec<Ending> = Vec::new();
+        let mut ending_within_m = radius_m;
+        // Drivers farther than this are skipped. It is the radius, or the distance of the worst
+        // driver of a full answer.
+        let mut within_m = radius_m;
+        for (nearest_m, _, at) in order {
+            let full = found.len() >= max;
+            if full && within_m < nearest_m {
+                break;
+            }
+            self.counts.cells_touched += 1;
+            let bucket = &mut self.buckets[at];
+            bucket.load += SEARCH_LOAD;
+            for slot in &bucket.slots {
+                let entry = &self.entries[*slot as usize];
+                if full && flat.surely_beyond(entry.point, within_m) {
+                    continue;
+                }
+                if query.seek == Seek::Fetching
+                    && let Some(NextStop::Dropoff { .. }) = self.stops.get(slot)
+                {
+                    continue; // a rider is aboard
+                }
+                let filter = match entry.candidate(query, &flat, now) {
+                    Ok(candidate) => {
+                        let idle_since = at_second(self.idle_since_s[*slot as usize]);
+                        found.push(Candidate { idle_since, ..candidate });
+                        continue;
+                    }
+                    Err(filter) => filter,
+                };
+                if filter == Filter::Busy
+                    && query.ending_m > 0
+                    && let Some(NextStop::Dropoff { at: ends, counts: true }) = self.stops.get(slot)
+                    && !flat.surely_beyond(*ends, ending_within_m)
+                    && let Some(soon) = entry.ending(query, *ends, &flat, now)
+                {
+                    ending.push(soon);
+                    if ending.len() > ENDING_MAX {
+                        least_way_first(&mut ending);
+                        let worst_m = ending.last().map_or(0, Ending::way_m);
+                        ending_within_m = ending_within_m.min(worst_m);
+                    }
+                } else if tell && dropped.len() < DROPPED_MAX {
+                    let distance_m = flat.distance_m(entry.point);
+                    dropped.push(Dropped { driver: entry.driver, filter, distance_m });
+                }
+            }
+            if found.len() >= max {
+                let (_, worst, _) = found.select_nth_unstable_by_key(max - 1, nearest_first);
+                within_m = worst.distance_m;
+                found.truncate(max);
+            }
+        }
+        found.sort_unstable_by_key(nearest_first);
+        least_way_first(&mut ending);
+        Hits { candidates: found, ending, dropped }
+    }
+}
+
+/// Returns the key by which the drivers of an answer are sorted.
+const fn nearest_first(candidate: &Candidate) -> (u32, DriverId) {
+    (candidate.distance_m, candidate.driver)
+}
+
+/// Sorts the drivers by their way to the centre, and keeps the first [`ENDING_MAX`].
+fn least_way_first(ending: &mut Vec<Ending>) {
+    ending.sort_unstable_by_key(|it| (it.way_m(), it.car.driver));
+    ending.truncate(ENDING_MAX);
+}
+
+impl Entry {
+    /// Returns a driver with a rider aboard as a result of the search. `None` if the end of the
+    /// ride is too far, or the driver does not meet the need.
+    fn ending(&self, query: &Query, ends: Point, flat: &Flat, now: MonoMs) -> Option<Ending> {
+        let left_m = distance_within(self.point, ends, query.ending_m)?;
+        let seek = Seek::All;
+        // Checks the driver as if they were at the end of the ride.
+        let there = Self { point: ends, ..*self };
+        let car = there.candidate(&Query { seek, ..*query }, flat, now).ok()?;
+        Some(Ending { car: Candidate { point: self.point, ..car }, ends, left_m })
+    }
+
+    /// Returns the driver as a result of the search, or the reason why they are left out.
+    fn candidate(&self, query: &Query, flat: &Flat, now: MonoMs) -> Result<Candidate, Filter> {
+        let known = self.known.ok_or(Filter::Unknown)?;
+        let Known { version, capabilities, city, kind, status, seats_free, accepts_pct } = known;
+        let Self { driver, point, at, seen, .. } = *self;
+        let sought = match query.seek {
+            Seek::Free => status == DriverStatus::Free,
+            Seek::Fetching => status == DriverStatus::Accepted,
+            Seek::All => true,
+        };
+        if !sought {
+            return Err(match status {
+                DriverStatus::Offline => Filter::Offline,
+                DriverStatus::Free | DriverStatus::Offered | DriverStatus::Accepted => Filter::Busy,
+            });
+        }
+        if now.since(seen) > u64::from(query.fresh_ms) {
+            return Err(Filter::Stale);
+        }
+        // The caller sets it.
+        let idle_since = WallMs(0);
+        let next_stop = None;
+        let mut spare = 0;
+        if let Some(need) = query.need {
+            let standing = DriverAvailability {
+                driver,
+                status,
+                city,
+                kind,
+                capabilities: Capabilities(capabilities.into()),
+                seats_free,
+                version,
+                accepts_pct,
+                idle_since,
+                next_stop,
+            };
+            unmet(&standing, &need).map_or(Ok(()), Err)?;
+            spare = spare_of(&standing, &need);
+        }
+        let distance_m = flat.distance_within(point, query.radius_m).ok_or(Filter::TooFar)?;
+        Ok(Candidate { driver, point, at, distance_m, status, version, spare, idle_since })
+    }
+}

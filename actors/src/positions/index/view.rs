@@ -1,0 +1,47 @@
+//! The cars of a [`Supply`] for the live map. A caller that holds a lock reads a few thousand slots
+//! at a time.
+
+use super::{Entry, NOWHERE, Supply, index};
+use proto::MonoMs;
+use proto::record::admin::map::{CarState, MapBox, MapCar};
+use proto::record::rides::driver::{DriverStatus, NextStop};
+
+impl Supply {
+    /// Returns the number of slots, with and without a driver.
+    pub fn slots(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns the drivers on duty in these slots that have sent a ping within `fresh_ms` and are
+    /// in the box, if there is one. Drivers with an unknown standing are left out.
+    pub fn on_duty<'a>(
+        &'a self,
+        slots: std::ops::Range<usize>,
+        within: Option<&'a MapBox>,
+        now: MonoMs,
+        fresh_ms: u64,
+    ) -> impl Iterator<Item = MapCar> + 'a {
+        let end = slots.end.min(self.entries.len());
+        let start = slots.start.min(end);
+        let some = self.entries[start..end].iter().zip(start..);
+        some.filter_map(move |(entry, slot)| {
+            let Entry { driver, point, at, seen, known, bucket, .. } = *entry;
+            let here = bucket != NOWHERE && now.since(seen) <= fresh_ms;
+            if !here || within.is_some_and(|within| !within.holds(point)) {
+                return None;
+            }
+            let state = match known?.status {
+                DriverStatus::Offline => return None,
+                DriverStatus::Free => CarState::Free,
+                DriverStatus::Offered => CarState::Offered,
+                DriverStatus::Accepted => match self.stops.get(&index(slot)) {
+                    Some(NextStop::Pickup(at)) => CarState::ToPickup(*at),
+                    Some(NextStop::Dropoff { at, .. }) => CarState::WithRider(*at),
+                    // The partition always tells where a driver with a ride is going.
+                    None => CarState::ToPickup(point),
+                },
+            };
+            Some(MapCar { driver, point, at, state })
+        })
+    }
+}

@@ -1,0 +1,187 @@
+//! Riders who booked in the last five minutes and drivers who went off duty, each once. Surge
+//! compares them with the free drivers.
+
+use super::demand::WINDOW_MS;
+use h3o::CellIndex;
+use proto::record::VehicleType;
+use proto::record::positions::cell::{Crowd, Demand};
+use proto::{BookingId, MonoMs, Slot};
+use std::collections::BTreeMap;
+
+/// Maximum number of entries. A ring key of 36 km² has some thousand riders in five minutes of a
+/// busy hour. Beyond this number, new ones are not counted until others are forgotten.
+const ENTRIES_MAX: usize = 4_096;
+
+/// Entries that count for [`WINDOW_MS`], one for each key.
+#[derive(Debug)]
+pub struct Recent<K, V> {
+    entries: BTreeMap<K, (MonoMs, V)>,
+}
+
+impl<K, V> Default for Recent<K, V> {
+    fn default() -> Self {
+        Self { entries: BTreeMap::new() }
+    }
+}
+
+impl<K: Ord, V> Recent<K, V> {
+    /// Adds an entry, or replaces the one of this key.
+    pub fn put(&mut self, key: K, value: V, at: MonoMs) {
+        if self.entries.len() < ENTRIES_MAX || self.entries.contains_key(&key) {
+            self.entries.insert(key, (at, value));
+        }
+    }
+
+    /// Removes an entry.
+    pub fn remove(&mut self, key: &K) {
+        self.entries.remove(key);
+    }
+
+    /// Removes the entries that no longer count.
+    pub fn expire(&mut self, now: MonoMs) {
+        self.entries.retain(|_, (at, _)| now.since(*at) < WINDOW_MS);
+    }
+
+    /// Returns the entries that count.
+    pub fn values(&self, now: MonoMs) -> impl Iterator<Item = &V> {
+        let counts = move |(at, _): &&(MonoMs, V)| now.since(*at) < WINDOW_MS;
+        self.entries.values().filter(counts).map(|(_, value)| value)
+    }
+}
+
+/// A rider who has booked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Rider {
+    /// The r7 cell of the pickup.
+    pub area: CellIndex,
+    /// The requested vehicle type.
+    pub kind: VehicleType,
+    /// Whether the rider got a driver.
+    pub found: bool,
+    booking: BookingId,
+}
+
+/// Riders by the slot that their bookings share with them. Among 500 riders, about two pairs have
+/// the same slot and count as one.
+pub type RecentRiders = Recent<Slot, Rider>;
+
+impl RecentRiders {
+    /// Counts the rider of a waiting booking with its pickup in this area. Of several bookings, the
+    /// newest one counts.
+    pub fn asked(&mut self, demand: &Demand, area: CellIndex, now: MonoMs) {
+        let Demand { booking, need, age_ms, .. } = *demand;
+        let at = MonoMs(now.0.saturating_sub(age_ms.into()));
+        let slot = booking.slot();
+        let known = self.entries.get(&slot);
+        if known.is_none_or(|(known_at, rider)| rider.booking != booking && *known_at <= at) {
+            self.put(slot, Rider { area, kind: need.kind, found: false, booking }, at);
+        }
+    }
+
+    /// Counts the riders who booked within `within_ms`, at most [`WINDOW_MS`], and those of them
+    /// whose booking waits.
+    pub fn crowd(
+        &self,
+        within_ms: u64,
+        now: MonoMs,
+        is_waiting: impl Fn(BookingId) -> bool,
+    ) -> Crowd {
+        let within_ms = within_ms.min(WINDOW_MS);
+        let mut crowd = Crowd::default();
+        for (_, rider) in self.entries.values().filter(|(at, _)| now.since(*at) < within_ms) {
+            crowd.recent += 1;
+            crowd.waiting += u32::from(!rider.found && is_waiting(rider.booking));
+        }
+        crowd
+    }
+
+    /// Returns true if the rider of a booking is counted by that booking.
+    pub fn has(&self, booking: BookingId) -> bool {
+        self.entries.get(&booking.slot()).is_some_and(|(_, rider)| rider.booking == booking)
+    }
+
+    /// Notes that a booking got a driver.
+    pub fn found(&mut self, booking: BookingId) {
+        let rider = self.entries.get_mut(&booking.slot()).map(|(_, rider)| rider);
+        if let Some(rider) = rider.filter(|rider| rider.booking == booking) {
+            rider.found = true;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::geo::cell_of;
+    use proto::record::rides::booking::Need;
+    use proto::{Point, WallMs};
+
+    fn pickup() -> Point {
+        Point::from_degrees(40.758, -73.9855).unwrap()
+    }
+
+    fn area() -> CellIndex {
+        cell_of(pickup()).parent(h3o::Resolution::Seven).unwrap()
+    }
+
+    fn demand(slot: u16, number: u64, age_ms: u32) -> Demand {
+        Demand {
+            booking: BookingId::mint(Slot(slot), WallMs(1), number),
+            pickup: pickup(),
+            need: Need::seat(VehicleType::Suv),
+            age_ms,
+            radius_m: 1_000,
+            priority_ms: 0,
+        }
+    }
+
+    fn counts(riders: &RecentRiders, now: u64) -> (usize, usize) {
+        let asked = riders.values(MonoMs(now)).count();
+        (asked, riders.values(MonoMs(now)).filter(|rider| rider.found).count())
+    }
+
+    #[test]
+    fn a_rider_counts_once_and_by_the_newest_booking() {
+        let mut riders = RecentRiders::default();
+        let [first, second, other] = [demand(1, 1, 0), demand(1, 2, 0), demand(2, 3, 0)];
+        riders.asked(&first, area(), MonoMs(1_000));
+        riders.asked(&other, area(), MonoMs(1_000));
+        riders.found(first.booking);
+        assert_eq!(counts(&riders, 1_000), (2, 1));
+        // A post that was delayed, after the booking has got its driver.
+        riders.asked(&Demand { age_ms: 2_000, ..first }, area(), MonoMs(3_000));
+        assert_eq!(counts(&riders, 3_000), (2, 1));
+        riders.asked(&second, area(), MonoMs(4_000));
+        assert_eq!(counts(&riders, 4_000), (2, 0), "the driver has cancelled");
+        riders.found(first.booking);
+        riders.asked(&Demand { age_ms: 9_000, ..first }, area(), MonoMs(9_000));
+        assert_eq!(counts(&riders, 9_000), (2, 0), "messages about the earlier booking are late");
+        riders.found(second.booking);
+        assert_eq!(counts(&riders, 9_000), (2, 1));
+    }
+
+    #[test]
+    fn a_rider_counts_for_five_minutes_from_the_booking() {
+        let mut riders = RecentRiders::default();
+        // The booking has waited for 20 s when this node becomes the owner of the cell.
+        riders.asked(&demand(1, 1, 20_000), area(), MonoMs(50_000));
+        assert_eq!(counts(&riders, 30_000 + WINDOW_MS - 1), (1, 0));
+        assert_eq!(counts(&riders, 30_000 + WINDOW_MS), (0, 0));
+        riders.expire(MonoMs(30_000 + WINDOW_MS));
+        assert_eq!(riders.entries.len(), 0);
+    }
+
+    #[test]
+    fn the_number_of_entries_has_a_bound() {
+        let mut recent = Recent::default();
+        for key in 0..=ENTRIES_MAX {
+            recent.put(key, 'a', MonoMs(1));
+        }
+        recent.put(0, 'b', MonoMs(2));
+        assert_eq!(recent.values(MonoMs(2)).count(), ENTRIES_MAX);
+        assert_eq!(recent.values(MonoMs(2)).next(), Some(&'b'));
+        recent.expire(MonoMs(1 + WINDOW_MS));
+        recent.put(ENTRIES_MAX, 'c', MonoMs(2));
+        assert_eq!(recent.values(MonoMs(2)).collect::<String>(), "bc");
+    }
+}

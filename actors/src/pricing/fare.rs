@@ -1,0 +1,367 @@
+//! The price of a ride. It uses integers only. Each line is rounded half up, once, and the lines
+//! add up.
+//!
+//! ```text
+//! base + distance + time + pauses   as the tariff has them
+//!      + surge                      the same, times (surge - 1)
+//!      + what is missing to the minimum
+//!      = subtotal;  + tax on it = total
+//! ```
+//!
+//! In currencies with three decimals, lines are rounded to ten minor units. Payment services refuse
+//! to charge other amounts. [`chargeable`] does the same to the fixed prices of a tariff.
+//!
+//! # What a driver can't make up
+//!
+//! Steps and positions come from the driver's phone, and a phone can lie. Only the times of the
+//! steps are the cluster's own. So a bill has bounds that follow from these times and from the
+//! quote, and a ride that looks wrong gets a [`Doubt`]. The rider is charged the bounded amount,
+//! and the driver's earnings are held until staff decide.
+//!
+//! | | billed at most | doubted above |
+//! |---|---|---|
+//! | distance | what the top speed allows between start and end | the same |
+//! | distance | 3 times the quote, and 5 km | 1.5 times the quote, and 1 km |
+//! | time | 3 times the quote, and 2 hours | 2 times the quote, and 30 minutes |
+
+use crate::pricing::meter;
+use proto::record::pricing::fare::{Bill, Currency, Doubt, Fare, Measure, ONE_BP, Quote, Tariff};
+use proto::record::rides::trail::Meter;
+use proto::record::rides::trip::{Ending, TRIES_MAX, Transition, Trip};
+use proto::record::{Actor, Booking, TripState};
+use proto::{Point, WallMs};
+
+/// A kilometre in millimetres.
+const KM_MM: u64 = 1_000_000;
+/// A minute in milliseconds.
+const MINUTE_MS: u64 = 60_000;
+/// Tolerance between odometer and trail in metres, on top of a fifth of the trail.
+const ODOMETER_SLACK_M: u64 = 500;
+/// A trail with fewer points does not measure the distance.
+const TRAIL_MIN: u32 = 2;
+/// Nor does a trail that ends before this share of the trip's time, in percent.
+const COVERED_PCT: u64 = 50;
+/// An upload above this share of the quote, in percent, is not used if the live positions
+/// contradict it. The value is a first guess.
+const UPLOAD_MAX_PCT: u64 = 130;
+/// An upload that is longer by a detour around a block is used anyway, in millimetres.
+const DETOUR_SLACK_MM: u64 = 200_000;
+/// Live positions agree with an upload if they reach this share of it, in percent. There are fewer
+/// of them, so they cut corners.
+const CONFIRMED_PCT: u64 = 75;
+
+/// A way below this share of the quote is doubted, in percent.
+const TOO_SHORT_PCT: u64 = 25;
+/// The bounds of the table above: distances in millimetres, times in milliseconds.
+const DISTANCE_DOUBTED: Margin = Margin { pct: 150, plus: KM_MM };
+const DISTANCE_MAX: Margin = Margin { pct: 300, plus: 5 * KM_MM };
+const TIME_DOUBTED: Margin = Margin { pct: 200, plus: 30 * MINUTE_MS };
+const TIME_MAX: Margin = Margin { pct: 300, plus: 120 * MINUTE_MS };
+/// A car within this distance of a pickup or destination is there, in millimetres. Riders set their
+/// pins a block away, and a large station has several entrances.
+const THERE_MM: u64 = 500_000;
+
+/// A driver whose phone has sent no position for so long may have forgotten the ride, in
+/// milliseconds.
+const SILENT_MS: u64 = 600_000;
+/// How late a driver may be before the rider can cancel free of charge, in milliseconds.
+const DRIVER_LATE_MS: u64 = 300_000;
+
+/// A bound that follows from an estimate: a share of it in percent, and an addition in its unit.
+#[derive(Debug, Clone, Copy)]
+struct Margin {
+    pct: u64,
+    plus: u64,
+}
+
+impl Margin {
+    const fn over(self, estimate: u64) -> u64 {
+        estimate * self.pct / 100 + self.plus
+    }
+}
+
+/// Returns the number of minor units of which all amounts in a currency are multiples.
+pub(crate) const fn step_of(currency: Currency) -> u32 {
+    if currency.decimals() == 3 { 10 } else { 1 }
+}
+
+/// Returns a tariff whose base price, minimum price and cancellation fee can be charged. Operators
+/// set prices without a currency, because that comes from the city.
+pub fn chargeable(tariff: Tariff) -> Tariff {
+    let step = step_of(tariff.currency);
+    let rounded = |minor: u32| minor.saturating_add(step / 2) / step * step;
+    Tariff {
+        base_minor: rounded(tariff.base_minor),
+        minimum_minor: rounded(tariff.minimum_minor),
+        cancel_fee_minor: rounded(tariff.cancel_fee_minor),
+        ..tariff
+    }
+}
+
+/// Returns the fare for a distance in millimetres and times in milliseconds.
+pub fn fare(
+    tariff: &Tariff,
+    surge_bp: u32,
+    distance_mm: u64,
+    moving_ms: u64,
+    paused_ms: u64,
+) -> Fare {
+    let step = u64::from(step_of(tariff.currency));
+    let base_minor = u64::from(tariff.base_minor);
+    let distance_minor = share(distance_mm, tariff.per_km_minor, KM_MM, step);
+    let time_minor = share(moving_ms, tariff.per_minute_minor, MINUTE_MS, step);
+    let paused_minor = share(paused_ms, tariff.per_paused_minute_minor, MINUTE_MS, step);
+    let plain = base_minor + distance_minor + time_minor + paused_minor;
+    let surge_minor = share(plain, surge_bp.saturating_sub(ONE_BP), ONE_BP.into(), step);
+    let minimum_minor = u64::from(tariff.minimum_minor).saturating_sub(plain + surge_minor);
+    let subtotal_minor = plain + surge_minor + minimum_minor;
+    let platform_minor = share(subtotal_minor, tariff.platform_bp.min(ONE_BP), ONE_BP.into(), 1);
+    let least_minor = share(moving_ms, tariff.driver_minute_minor, MINUTE_MS, 1);
+    let least_minor = least_minor.min(subtotal_minor);
+    let tax_minor = share(subtotal_minor, tariff.tax_bp, ONE_BP.into(), step);
+    Fare {
+        base_minor,
+        distance_minor,
+        time_minor,
+        paused_minor,
+        surge_minor,
+        minimum_minor,
+        subtotal_minor,
+        tax_minor,
+        total_minor: subtotal_minor + tax_minor,
+        platform_minor: platform_minor.min(subtotal_minor - least_minor),
+    }
+}
+
+/// Returns the quote for a ride of `distance_m` metres and `duration_s` seconds.
+pub fn quote(tariff: Tariff, surge_bp: u32, distance_m: u32, duration_s: u32) -> Quote {
+    let distance_mm = u64::from(distance_m) * 1_000;
+    let moving_ms = u64::from(duration_s) * 1_000;
+    let total_minor = fare(&tariff, surge_bp, distance_mm, moving_ms, 0).total_minor;
+    Quote { tariff, surge_bp, distance_m, duration_s, total_minor }
+}
+
+/// Returns the bill of a trip that has just ended and whose trail is settled. `None` if the trip is
+/// free of charge.
+pub fn bill(trip: &Trip) -> Option<Bill> {
+    let ended = trip.transitions.last()?;
+    match trip.state {
+        TripState::Completed => Some(ride(trip, ended.at)),
+        TripState::Cancelled => {
+            let since_assigned_ms = ended.at.since(trip.transitions.first()?.at);
+            let fee_minor = cancellation_fee(&trip.quote.tariff, ended.by, since_assigned_ms);
+            // A rider is not charged if the driver entered too many wrong codes.
+            let locked = trip.code.is_some_and(|code| code.wrong >= TRIES_MAX);
+            (!locked && fee_minor > 0).then_some(Bill::Cancellation { fee_minor })
+        }
+        TripState::Assigned | TripState::Arrived | TripState::InProgress | TripState::Paused => {
+            None
+        }
+    }
+}
+
+/// Returns the bill of a completed ride.
+fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
+    let Quote { tariff, surge_bp, distance_m, duration_s, .. } = &trip.quote;
+    let started_at = started_at(trip).unwrap_or(ended_at);
+    let quoted_mm = u64::from(*distance_m) * 1_000;
+    let quoted_ms = u64::from(*duration_s) * 1_000;
+    let seen_at = trip.meter.settled_at.max(trip.live.settled_at).max(started_at);
+    let is_silent = ended_at.since(seen_at) > SILENT_MS;
+
+    // If the phone has no power at the destination, the driver ends the ride hours later. So after
+    // the last position, time counts only up to the quoted time, in a pause as well.
+    let mut until = started_at.plus_ms(TIME_MAX.over(quoted_ms));
+    if is_silent {
+        let (_, paused_ms) = times(trip, seen_at);
+        until = until.min(seen_at.max(started_at.plus_ms(quoted_ms + paused_ms)));
+    }
+    let (moving_ms, paused_ms) = times(trip, until);
+
+    let known = |meter| covers(meter, trip, ended_at).then_some(meter.settled_mm);
+    // A driver who ends a forgotten ride is no longer where the rider got out.
+    let dropoff = trip.ending.and_then(|ending| ending.dropoff).filter(|_| !is_silent);
+    let Way { distance_mm, measure, doubt } = way(Evidence {
+        quoted_mm,
+        estimated_mm: dropoff.map_or(quoted_mm, |dropoff| part_of_quote(trip, quoted_mm, dropoff)),
+        reach_mm: meter::reach_mm(trip.top_speed_kmh, ended_at.since(started_at)),
+        upload_mm: known(&trip.meter),
+        live_mm: if has_moved(trip) { None } else { known(&trip.live) },
+    });
+
+    let is_checked = trip.top_speed_kmh > 0;
+    let signs = [
+        (trip.was_away, Doubt::StartedAway),
+        (distance_mm < quoted_mm / 100 * TOO_SHORT_PCT, Doubt::TooShort),
+        (measure == Measure::Quote && !has_moved(trip), Doubt::Unmeasured),
+        (moving_ms + paused_ms > TIME_DOUBTED.over(quoted_ms), Doubt::TooSlow),
+    ];
+    let sign = signs.into_iter().find_map(|(holds, doubt)| (holds && is_checked).then_some(doubt));
+    let odometer_m = trip.ending.and_then(|Ending { odometer_m, .. }| odometer_m);
+    Bill::Ride {
+        fare: fare(tariff, *surge_bp, distance_mm, moving_ms, paused_ms),
+        distance_m: metres(distance_mm),
+        measure,
+        moving_ms,
+        paused_ms,
+        odometer_doubted: measure == Measure::Trail
+            && odometer_m.is_some_and(|odometer_m| {
+                let trail_m = distance_mm / 1_000;
+                trail_m.abs_diff(odometer_m.into()) > trail_m / 5 + ODOMETER_SLACK_M
+            }),
+        doubt: doubt.or(sign),
+    }
+}
+
+/// Returns true if a car is at the pickup of a trip. `slack_mm` is how far it may be beyond that,
+/// because its position is inexact or was recorded later.
+pub(crate) fn is_at_pickup(trip: &Trip, car: Point, slack_mm: u64) -> bool {
+    meter::distance_mm(trip.pickup.point, car) <= THERE_MM.saturating_add(slack_mm)
+}
+
+/// Returns the part of the quoted distance up to the place where the rider got out, in millimetres.
+fn part_of_quote(trip: &Trip, quoted_mm: u64, dropoff: Point) -> u64 {
+    let (pickup, destination) = (trip.pickup.point, trip.destination.point);
+    let whole_mm = meter::distance_mm(pickup, destination);
+    let part_mm = meter::distance_mm(pickup, dropoff);
+    if part_mm >= whole_mm || meter::distance_mm(dropoff, destination) <= THERE_MM {
+        return quoted_mm;
+    }
+    let scaled = u128::from(quoted_mm) * u128::from(part_mm) / u128::from(whole_mm);
+    u64::try_from(scaled).unwrap_or(quoted_mm)
+}
+
+/// Returns the fee for cancelling a trip this long after its driver was assigned.
+pub fn cancellation_fee(tariff: &Tariff, by: Actor, since_assigned_ms: u64) -> u64 {
+    match since_assigned_ms > u64::from(tariff.cancel_free_ms) && by == Actor::Rider {
+        true => tariff.cancel_fee_minor.into(),
+        false => 0,
+    }
+}
+
+/// Returns true if a trip was cancelled while its driver was on the way, but should have arrived
+/// long before. A driver who has reported the arrival is still on the way if their car is not
+/// there. The accepted offer of the booking has the estimated pickup time.
+pub fn was_driver_late(trip: &Trip, booking: &Booking) -> bool {
+    let accepted = booking.offers.iter().find(|(offer, _)| offer.id == trip.offer);
+    let Some((offer, _)) = accepted else { return false };
+    let [assigned, .., ended] = &trip.transitions[..] else { return false };
+    let late_after_ms = u64::from(offer.eta_s) * 1_000 + DRIVER_LATE_MS;
+    let was_on_the_way = match ended.from {
+        Some(TripState::Arrived) => trip.was_away,
+        from => from == Some(TripState::Assigned),
+    };
+    was_on_the_way && ended.at.since(assigned.at) > late_after_ms
+}
+
+/// What is known about the distance of a trip, in millimetres.
+#[derive(Debug, Clone, Copy)]
+struct Evidence {
+    quoted_mm: u64,
+    /// The quote, or its part up to the dropoff. It is billed if no trail is usable.
+    estimated_mm: u64,
+    /// The longest way that the time between start and end allows.
+    reach_mm: u64,
+    /// The trail that the phone uploaded, if it covers enough of the trip.
+    upload_mm: Option<u64>,
+    /// The live positions, in the same way.
+    live_mm: Option<u64>,
+}
+
+/// The distance that is billed.
+#[derive(Debug, PartialEq, Eq)]
+struct Way {
+    distance_mm: u64,
+    measure: Measure,
+    doubt: Option<Doubt>,
+}
+
+/// Selects the distance of a trip. The phone's upload and the live positions are two measures of
+/// it. Both are too short where positions are missing, so the longer one counts. They come from one
+/// phone, so they can contradict each other, but never confirm each other. A trail that is
+/// contradicted or impossible is no evidence, and the estimate takes its place.
+fn way(evidence: Evidence) -> Way {
+    let Evidence { quoted_mm, estimated_mm, reach_mm, upload_mm, live_mm } = evidence;
+    let estimate = |doubt: Option<Doubt>| Way {
+        distance_mm: estimated_mm.min(reach_mm),
+        measure: Measure::Quote,
+        doubt: doubt.or((estimated_mm > reach_mm).then_some(Doubt::TooFast)),
+    };
+    let is_contradicted = upload_mm.zip(live_mm).is_some_and(|(upload_mm, live_mm)| {
+        upload_mm > quoted_mm / 100 * UPLOAD_MAX_PCT + DETOUR_SLACK_MM
+            && live_mm < upload_mm / 100 * CONFIRMED_PCT
+    });
+    match upload_mm.max(live_mm) {
+        None => estimate(None),
+        Some(trail_mm) if trail_mm > reach_mm => estimate(Some(Doubt::TooFast)),
+        Some(_) if is_contradicted => estimate(Some(Doubt::Contradicted)),
+        Some(trail_mm) => Way {
+            distance_mm: trail_mm.min(DISTANCE_MAX.over(quoted_mm)),
+            measure: Measure::Trail,
+            doubt: (trail_mm > DISTANCE_DOUBTED.over(quoted_mm)).then_some(Doubt::TooLong),
+        },
+    }
+}
+
+/// Returns true if a meter covers enough of a trip to measure its distance.
+fn covers(meter: &Meter, trip: &Trip, ended_at: WallMs) -> bool {
+    let Some(started_at) = started_at(trip) else { return false };
+    let whole_ms = ended_at.since(started_at);
+    let known_ms = meter.settled_at.since(started_at);
+    meter.taken >= TRAIL_MIN
+        && u128::from(known_ms) * 100 >= u128::from(whole_ms) * u128::from(COVERED_PCT)
+}
+
+/// Returns true if another region has started the ride than the one that ends it. The latter has no
+/// live positions from before it took the ride back.
+fn has_moved(trip: &Trip) -> bool {
+    let started = trip.transitions.iter().find(|step| step.to == TripState::InProgress);
+    let both = started.zip(trip.transitions.last());
+    both.is_some_and(|(started, ended)| started.region != ended.region)
+}
+
+/// Returns how long a trip was moving and how long it was paused before `until`, in milliseconds.
+fn times(trip: &Trip, until: WallMs) -> (u64, u64) {
+    let mut moving_ms = 0;
+    let mut paused_ms = 0;
+    for (from, to) in trip.transitions.iter().zip(trip.transitions.iter().skip(1)) {
+        let lasted_ms = to.at.min(until).since(from.at);
+        match from.to {
+            TripState::InProgress => moving_ms += lasted_ms,
+            TripState::Paused => paused_ms += lasted_ms,
+            TripState::Assigned
+            | TripState::Arrived
+            | TripState::Completed
+            | TripState::Cancelled => {}
+        }
+    }
+    (moving_ms, paused_ms)
+}
+
+/// Returns how long a trip under way has been moving, in milliseconds.
+pub(crate) fn moving_ms(trip: &Trip, now: WallMs) -> u64 {
+    let moves = |last: &&Transition| last.to == TripState::InProgress;
+    let last_ms = trip.transitions.last().filter(moves).map_or(0, |last| now.since(last.at));
+    times(trip, WallMs(u64::MAX)).0 + last_ms
+}
+
+/// Returns when a trip was started.
+pub fn started_at(trip: &Trip) -> Option<WallMs> {
+    trip.transitions.iter().find(|step| step.to == TripState::InProgress).map(|step| step.at)
+}
+
+/// Converts millimetres into metres, rounded.
+pub fn metres(mm: u64) -> u32 {
+    u32::try_from((mm + 500) / 1_000).unwrap_or(u32::MAX)
+}
+
+/// Returns `amount` times `rate` over `whole`, rounded half up to a multiple of `step`.
+fn share(amount: u64, rate: u32, whole: u64, step: u64) -> u64 {
+    let exact = u128::from(amount) * u128::from(rate);
+    let whole = u128::from(whole) * u128::from(step);
+    let steps = (exact + whole / 2) / whole;
+    u64::try_from(steps * u128::from(step)).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests;

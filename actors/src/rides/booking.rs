@@ -1,0 +1,295 @@
+//! The booking register. It decides which driver gets the ride. An accepted offer counts only once
+//! the booking has assigned its driver, and that decision never changes.
+//!
+//! ```text
+//!          OfferStart                Assign
+//!   open <------------> offering -------------> assigned ---> completed | cancelled
+//!     |    OfferEnd        |
+//!     +--------------------+--- Cancel ---> cancelled
+//!                          +--- Expire ---> expired
+//! ```
+//!
+//! Before the pickup, an assigned booking may change to a better driver: see [`reassign`]. A driver
+//! that is still on another ride can be promised to a booking before the assignment: see
+//! [`promise`]. A phone can bring back a trip: see [`restore`].
+
+pub mod attempts;
+pub mod promise;
+pub mod reassign;
+pub mod restore;
+
+use proto::record::command::OfferFate;
+use proto::record::events::event::{EventKind, OfferClose};
+use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, OfferState};
+use proto::record::{Actor, Attempt, TripState};
+use proto::{BookingId, Code, DriverId, OfferId, TripId, WallMs};
+
+/// Maximum number of replacements of a booking whose drivers cancelled.
+pub const REPLACEMENTS_MAX: u8 = 5;
+
+/// The decision about an accepted offer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision {
+    /// The booking takes this driver. The caller creates a trip with the first id. The second id is
+    /// the booking's former trip, which ends.
+    Born(TripId, Option<TripId>),
+    /// The booking took this driver before. This is the trip.
+    Again(TripId),
+}
+
+/// Records the intent to offer. Refused if the booking has ended, the attempt is past, the driver
+/// was offered this booking before, or the booking has [`OFFERS_MAX`] offers.
+pub fn offer_start(
+    booking: &mut Booking,
+    offer: &Offer,
+    attempts: &[Attempt],
+    what: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    searching(booking)?;
+    if let Some((known, _)) = booking.offers.iter().find(|(known, _)| known.driver == offer.driver)
+    {
+        return if known.id == offer.id { Ok(()) } else { Err(Code::OfferExpired) };
+    }
+    if offer.attempt < booking.attempt || booking.offers.len() >= OFFERS_MAX {
+        return Err(Code::OfferExpired);
+    }
+    booking.attempt = offer.attempt;
+    booking.offers.push((offer.clone(), OfferState::Pending));
+    booking.state = BookingState::Offering;
+    attempts::note(booking, attempts, what);
+    attempts::offered(booking, offer.attempt);
+    let Offer { id, driver, attempt, .. } = *offer;
+    let row = booking.attempts.iter().rfind(|row| row.number == attempt);
+    what.push(EventKind::OfferMade {
+        offer: id,
+        driver,
+        attempt,
+        radius_m: row.map_or(0, |row| row.radius_m),
+        candidates: row.map_or(0, |row| row.candidates_found),
+    });
+    Ok(())
+}
+
+/// Ends a pending offer. An offer that ended before does not change.
+pub fn offer_end(
+    booking: &mut Booking,
+    offer: OfferId,
+    fate: OfferFate,
+    what: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    let (state, why) = match fate {
+        OfferFate::Declined => (OfferState::Declined, OfferClose::Declined),
+        OfferFate::NotHeld => (OfferState::Declined, OfferClose::NotHeld),
+        OfferFate::Expired => (OfferState::Expired, OfferClose::Expired),
+    };
+    let entry = booking.offers.iter_mut().find(|(known, _)| known.id == offer);
+    let (made, known) = entry.ok_or(Code::OfferNotFound)?;
+    if *known == OfferState::Pending {
+        *known = state;
+        what.push(closed(made, why));
+    }
+    if booking.state == BookingState::Offering && pending(booking).next().is_none() {
+        booking.state = BookingState::Open;
+    }
+    Ok(())
+}
+
+/// Assigns the driver of an accepted offer. A repeated call returns the same trip.
+pub fn assign(
+    booking: &mut Booking,
+    offer: OfferId,
+    driver: DriverId,
+    trip: TripId,
+    what: &mut Vec<EventKind>,
+) -> Result<Decision, Code> {
+    // The decision stays after the trip has ended, because the same accept may arrive again.
+    let won = accepted(booking).zip(booking.trip);
+    let before = reassign::former(booking).chain(won).find(|(known, _)| *known == offer);
+    if let Some((_, born)) = before {
+        return Ok(Decision::Again(born));
+    }
+    let searches = booking.state.is_searching();
+    let has = won.map(|(_, trip)| trip);
+    let live = |(known, state): &&(Offer, OfferState)| {
+        known.id == offer
+            && known.driver == driver
+            && matches!(state, OfferState::Pending | OfferState::Promised)
+    };
+    let Some((Offer { attempt, .. }, _)) = booking.offers.iter().find(live) else {
+        return Err(if searches { Code::OfferExpired } else { Code::OfferTaken });
+    };
+    let attempt = *attempt;
+    for (known, state) in &mut booking.offers {
+        *state = match (*state, has) {
+            (OfferState::Pending | OfferState::Promised, _) if known.id == offer => {
+                OfferState::Accepted
+            }
+            (OfferState::Pending, _) => {
+                what.push(closed(known, OfferClose::Assigned));
+                OfferState::Cancelled
+            }
+            (OfferState::Accepted, Some(trip)) => OfferState::Reassigned { trip },
+            (other, _) => other,
+        };
+    }
+    what.push(match has {
+        None => {
+            attempts::won(booking, attempt);
+            EventKind::BookingAssigned { driver, trip }
+        }
+        Some(_) => EventKind::BookingReassigned { driver, trip },
+    });
+    booking.state = BookingState::Assigned { offer, driver, trip };
+    booking.trip = Some(trip);
+    Ok(Decision::Born(trip, has))
+}
+
+/// Cancels a booking before it has a driver. A second call changes nothing.
+pub fn cancel(
+    booking: &mut Booking,
+    by: Actor,
+    reason: &str,
+    attempts: &[Attempt],
+    at: WallMs,
+    what: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    match booking.state {
+        // Another booking has replaced this one. The rider must cancel that one.
+        BookingState::Cancelled { .. } if booking.replaced_by.is_some() => {
+            return Err(Code::BookingEnded);
+        }
+        BookingState::Cancelled { .. } => return Ok(()),
+        BookingState::Promised { .. } => promise::lapse(booking, at, OfferClose::Cancelled, what),
+        BookingState::Open
+        | BookingState::Offering
+        | BookingState::Assigned { .. }
+        | BookingState::Expired
+        | BookingState::Completed
+        | BookingState::Paid => searching(booking)?,
+    }
+    end_offers(booking, OfferClose::Cancelled, what);
+    attempts::note(booking, attempts, what);
+    attempts::called_off(booking);
+    booking.state = BookingState::Cancelled { by, reason: reason.into() };
+    what.push(EventKind::BookingCancelled { by });
+    Ok(())
+}
+
+/// Ends the search without a driver. A booking that has a driver or has ended does not change.
+pub fn expire(booking: &mut Booking, attempts: &[Attempt], what: &mut Vec<EventKind>) {
+    if booking.state.is_searching() {
+        end_offers(booking, OfferClose::Expired, what);
+        attempts::note(booking, attempts, what);
+        attempts::gave_up(booking);
+        booking.state = BookingState::Expired;
+        what.push(EventKind::BookingExpired);
+    }
+}
+
+/// Updates a booking after a step of its trip. Pending offers to better drivers end, because a
+/// booking keeps its driver from the pickup on.
+pub fn follow(
+    booking: &mut Booking,
+    trip: TripState,
+    by: Actor,
+    reason: &str,
+    what: &mut Vec<EventKind>,
+) {
+    let why = match trip {
+        TripState::Cancelled => OfferClose::Cancelled,
+        TripState::Assigned
+        | TripState::Arrived
+        | TripState::InProgress
+        | TripState::Paused
+        | TripState::Completed => OfferClose::Assigned,
+    };
+    end_offers(booking, why, what);
+    match trip {
+        TripState::Completed => {
+            booking.state = BookingState::Completed;
+            what.push(EventKind::BookingCompleted);
+        }
+        TripState::Cancelled => {
+            booking.state = BookingState::Cancelled { by, reason: reason.into() };
+            what.push(EventKind::BookingCancelled { by });
+        }
+        TripState::Assigned | TripState::Arrived | TripState::InProgress | TripState::Paused => {}
+    }
+}
+
+/// Returns a new booking with the same wishes, for one whose driver cancelled. It is not offered to
+/// that driver again. `None` after [`REPLACEMENTS_MAX`] replacements.
+pub fn replace(
+    booking: &mut Booking,
+    id: BookingId,
+    driver: DriverId,
+    at: WallMs,
+    what: &mut Vec<EventKind>,
+) -> Option<Booking> {
+    if booking.replacements >= REPLACEMENTS_MAX {
+        return None;
+    }
+    booking.replaced_by = Some(id);
+    what.push(EventKind::BookingReplaced { by: id });
+    let mut next = Booking {
+        id,
+        state: BookingState::Open,
+        attempt: 0,
+        offers: Vec::new(),
+        attempts: Vec::new(),
+        trip: None,
+        created_at: at,
+        updated_at: at,
+        replaces: Some(booking.id),
+        replaced_by: None,
+        replacements: booking.replacements + 1,
+        ..booking.clone()
+    };
+    next.passed_over.push(driver);
+    Some(next)
+}
+
+/// Returns the pending offers.
+pub fn pending(booking: &Booking) -> impl Iterator<Item = &Offer> {
+    let is_pending = |(_, state): &&(Offer, OfferState)| *state == OfferState::Pending;
+    booking.offers.iter().filter(is_pending).map(|(offer, _)| offer)
+}
+
+/// Returns the accepted offer, which belongs to the current trip.
+fn accepted(booking: &Booking) -> Option<OfferId> {
+    let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
+    won.map(|(offer, _)| offer.id)
+}
+
+/// Stores the time of the last change.
+pub fn touch(booking: &mut Booking, at: WallMs) {
+    attempts::touch(booking, at);
+    booking.updated_at = at;
+}
+
+/// Returns why a booking gets no further offers, if its search is over.
+pub fn searching(booking: &Booking) -> Result<(), Code> {
+    match booking.state {
+        BookingState::Open | BookingState::Offering => Ok(()),
+        BookingState::Assigned { .. } | BookingState::Promised { .. } => Err(Code::BookingAssigned),
+        BookingState::Cancelled { .. }
+        | BookingState::Expired
+        | BookingState::Completed
+        | BookingState::Paid => Err(Code::BookingEnded),
+    }
+}
+
+/// Ends the pending offers of a booking that needs them no more.
+fn end_offers(booking: &mut Booking, why: OfferClose, what: &mut Vec<EventKind>) {
+    for (offer, state) in &mut booking.offers {
+        if *state == OfferState::Pending {
+            *state = OfferState::Cancelled;
+            what.push(closed(offer, why));
+        }
+    }
+}
+
+/// Returns the event of an offer that has ended without a trip.
+const fn closed(offer: &Offer, why: OfferClose) -> EventKind {
+    EventKind::OfferClosed { offer: offer.id, driver: offer.driver, why }
+}

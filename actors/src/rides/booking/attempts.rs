@@ -1,0 +1,139 @@
+//! The rows that dispatch adds to a booking, one per attempt. Times and candidate counts come from
+//! the leader that searches. The end of a row follows from the booking, so that no late report can
+//! change it.
+
+use proto::WallMs;
+use proto::record::events::event::EventKind;
+use proto::record::rides::attempt::{ATTEMPTS_MAX, Attempt, AttemptError, AttemptStatus};
+use proto::record::{Booking, Offer, OfferState};
+
+/// Merges the rows that dispatch reports. A row that has ended keeps its end. Beyond
+/// [`ATTEMPTS_MAX`] no row is added. The row of a wider search is an event.
+pub(super) fn note(booking: &mut Booking, noted: &[Attempt], what: &mut Vec<EventKind>) {
+    let rows = &mut booking.attempts;
+    for said in noted.iter().take(ATTEMPTS_MAX) {
+        if !rows.iter().any(|row| row.is(said)) {
+            if rows.len() == ATTEMPTS_MAX {
+                continue;
+            }
+            let leader = (said.node, said.term);
+            for row in rows.iter_mut().filter(|row| (row.node, row.term) != leader) {
+                end(row, AttemptStatus::Expired, Some(AttemptError::LeaderChanged));
+            }
+            let widest = rows.iter().max_by_key(|row| row.number);
+            if let Some(before) = widest.filter(|row| row.number < said.number) {
+                let Attempt { number: attempt, radius_m, .. } = *said;
+                let why = before.error.unwrap_or(unserved(before));
+                what.push(EventKind::SearchWidened { attempt, radius_m, why });
+            }
+            let status = AttemptStatus::Searching;
+            let ended_at = None;
+            let error = None;
+            rows.push(Attempt { status, ended_at, error, ..*said });
+        }
+        for row in rows.iter_mut().filter(|row| row.is(said)) {
+            row.candidates_found = row.candidates_found.max(said.candidates_found);
+            if let Some(at) = said.ended_at {
+                let error = unserved(row);
+                end(row, AttemptStatus::Expired, Some(error));
+                row.ended_at.get_or_insert(at);
+            }
+        }
+    }
+}
+
+/// Marks that an offer was made in this attempt.
+pub(super) fn offered(booking: &mut Booking, number: u16) {
+    let rows = booking.attempts.iter_mut().filter(|row| is_open(row));
+    if let Some(row) = rows.filter(|row| row.number == number).last() {
+        row.status = AttemptStatus::OffersSent;
+    }
+}
+
+/// Marks the attempt in which the booking found its driver.
+pub(super) fn won(booking: &mut Booking, number: u16) {
+    // A wider attempt may have begun while the offer was pending.
+    let winner = booking.attempts.iter().rposition(|row| row.number == number);
+    for (place, row) in booking.attempts.iter_mut().enumerate() {
+        if Some(place) == winner {
+            (row.status, row.error, row.ended_at) = (AttemptStatus::Assigned, None, None);
+        } else {
+            end(row, AttemptStatus::Expired, Some(AttemptError::NobodyAccepted));
+        }
+    }
+}
+
+/// Reopens the attempt whose driver does not come.
+pub(super) fn go_on(booking: &mut Booking, number: u16) {
+    if let Some(row) = booking.attempts.iter_mut().rfind(|row| row.number == number) {
+        (row.status, row.error, row.ended_at) = (AttemptStatus::OffersSent, None, None);
+    }
+}
+
+/// Ends the open rows of a cancelled booking.
+pub(super) fn called_off(booking: &mut Booking) {
+    booking.attempts.iter_mut().for_each(|row| end(row, AttemptStatus::Cancelled, None));
+}
+
+/// Ends the open rows of a booking that found no driver in time.
+pub(super) fn gave_up(booking: &mut Booking) {
+    for row in &mut booking.attempts {
+        let error = unserved(row);
+        end(row, AttemptStatus::Expired, Some(error));
+    }
+}
+
+/// Stores the end time of rows that have just ended.
+pub(super) fn touch(booking: &mut Booking, at: WallMs) {
+    for row in booking.attempts.iter_mut().filter(|row| !is_open(row)) {
+        row.ended_at.get_or_insert(at);
+    }
+}
+
+/// Returns the offers that one leader made in one attempt.
+pub fn offers<'a>(
+    booking: &'a Booking,
+    row: &'a Attempt,
+) -> impl Iterator<Item = &'a (Offer, OfferState)> {
+    // If two leaders had the same attempt, an offer belongs to the leader that had begun by then.
+    let later = booking.attempts.iter().filter(|other| other.number == row.number);
+    let later = later.map(|other| other.started_at).filter(|at| *at > row.started_at).min();
+    let first = booking.attempts.iter().find(|other| other.number == row.number);
+    let from = if first == Some(row) { WallMs(0) } else { row.started_at };
+    booking.offers.iter().filter(move |(offer, _)| {
+        offer.attempt == row.number
+            && offer.created_at >= from
+            && later.is_none_or(|later| offer.created_at < later)
+    })
+}
+
+/// Returns the age of a booking in milliseconds, for a node that takes it over.
+///
+/// If the clock that created the booking was ahead, the age counts from its earliest known row or
+/// offer. Otherwise the booking would count as new under each leader, and live its whole time
+/// again.
+pub fn age_ms(booking: &Booking, now: WallMs) -> u64 {
+    if booking.created_at <= now {
+        return now.since(booking.created_at);
+    }
+    let rows = booking.attempts.iter().map(|row| row.started_at);
+    let offers = booking.offers.iter().map(|(offer, _)| offer.created_at);
+    rows.chain(offers).filter(|at| *at <= now).min().map_or(0, |at| now.since(at))
+}
+
+const fn is_open(row: &Attempt) -> bool {
+    matches!(row.status, AttemptStatus::Searching | AttemptStatus::OffersSent)
+}
+
+fn end(row: &mut Attempt, status: AttemptStatus, error: Option<AttemptError>) {
+    if is_open(row) {
+        (row.status, row.error) = (status, error);
+    }
+}
+
+const fn unserved(row: &Attempt) -> AttemptError {
+    match row.candidates_found {
+        0 => AttemptError::NobodyFound,
+        _ => AttemptError::NobodyAccepted,
+    }
+}

@@ -1,0 +1,85 @@
+//! The change to a better driver before the pickup. The booking is offered to that driver while the
+//! current one is on the way. If they accept, one entry creates their trip and ends the other. So
+//! the booking has a driver at all times.
+//!
+//! ```text
+//!                Reassign                        Assign
+//!   assigned ---------------> assigned, asking ----------> assigned to the other
+//!      ^                          |
+//!      +-- OfferEnd, or the first driver arrives, or the trip ends
+//! ```
+
+use proto::record::events::event::EventKind;
+use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, OfferState};
+use proto::record::{Trip, TripState};
+use proto::{Code, OfferId, TripId, WallMs};
+
+/// Limits on the changes of a booking's driver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limits {
+    /// Maximum number of changes.
+    pub max: u16,
+    /// Minimum time with the current driver before the next change, in milliseconds.
+    pub rest_ms: u32,
+}
+
+/// Records the intent to change the driver. Refused if the current driver has arrived, another
+/// offer is pending, this driver had an offer before, or a limit is reached.
+pub fn reassign(
+    booking: &mut Booking,
+    trip: Option<&Trip>,
+    offer: &Offer,
+    limits: Limits,
+    at: WallMs,
+    what: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    let BookingState::Assigned { trip: has, .. } = booking.state else {
+        return Err(Code::BookingEnded);
+    };
+    if booking.offers.iter().any(|(known, state)| known.id == offer.id && is_pending(*state)) {
+        return Ok(());
+    }
+    let on_his_way = trip.filter(|trip| trip.id == has && trip.state == TripState::Assigned);
+    let since = on_his_way.and_then(|trip| trip.transitions.first()).map(|birth| birth.at);
+    let rested = since.is_some_and(|since| at.since(since) >= limits.rest_ms.into());
+    let asks = booking.offers.iter().any(|(_, state)| is_pending(*state));
+    let asked = booking.offers.iter().any(|(known, _)| known.driver == offer.driver)
+        || booking.passed_over.contains(&offer.driver);
+    let full = changes(booking) >= limits.max.into() || booking.offers.len() >= OFFERS_MAX;
+    if !rested || asks || asked || full || offer.attempt <= booking.attempt {
+        return Err(Code::OfferExpired);
+    }
+    booking.attempt = offer.attempt;
+    booking.offers.push((offer.clone(), OfferState::Pending));
+    let Offer { id, driver, attempt, .. } = *offer;
+    what.push(EventKind::OfferMade { offer: id, driver, attempt, radius_m: 0, candidates: 0 });
+    Ok(())
+}
+
+/// Returns the number of driver changes.
+pub fn changes(booking: &Booking) -> usize {
+    former(booking).count()
+}
+
+/// Returns the former trips, oldest offer first.
+pub fn former(booking: &Booking) -> impl Iterator<Item = (OfferId, TripId)> {
+    booking.offers.iter().filter_map(|(offer, state)| match *state {
+        OfferState::Reassigned { trip } => Some((offer.id, trip)),
+        OfferState::Pending
+        | OfferState::Accepted
+        | OfferState::Declined
+        | OfferState::Expired
+        | OfferState::Cancelled
+        | OfferState::Promised
+        | OfferState::Lapsed { .. } => None,
+    })
+}
+
+/// Returns all trips of the booking. The last one is the current trip.
+pub fn trips(booking: &Booking) -> impl Iterator<Item = TripId> {
+    former(booking).map(|(_, trip)| trip).chain(booking.trip)
+}
+
+fn is_pending(state: OfferState) -> bool {
+    state == OfferState::Pending
+}

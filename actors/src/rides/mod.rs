@@ -1,0 +1,8 @@
+//! The rules of a ride. Together they are a saga between the rider's partition, which has the
+//! [`booking`] and its [`trip`], and the partition of the [`driver`].
+
+pub mod booking;
+pub mod driver;
+pub mod history;
+pub mod rider;
+pub mod trip;

@@ -1,0 +1,335 @@
+//! Searches over several owners: one message to each, in parallel. Only answers within the deadline
+//! count.
+
+pub(crate) mod ending_rides;
+
+use crate::matching::dispatch::Prospect;
+use crate::matching::hedge::Hedge;
+use crate::policy::Policy;
+use crate::positions::index::{ENDING_MAX, Query};
+use crate::runtime::stages::{Part, outcome};
+use crate::runtime::{Runtime, RuntimeDeps};
+use futures_util::future::join_all;
+use membership::KeyNear;
+use parking_lot::Mutex;
+use proto::code::Refusal;
+use proto::record::matching::explain::{DROPPED_MAX, Dropped};
+use proto::record::positions::cell::{Candidate, Crowd, Demand, Ending, Seek};
+use proto::record::rides::booking::Need;
+use proto::rpc::{Found, Search};
+use proto::{NodeId, Point};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Timeout for the answer of an owner, in milliseconds. A healthy one answers in under one. An
+/// overloaded one may wait a tenth of a second for a core, and a lost answer means a worse match
+/// and wasted work. Only an owner that has failed and is still in the ring takes all of it.
+const SEARCH_MS: u32 = 200;
+
+/// What searches over several owners share.
+#[derive(Default)]
+pub(crate) struct Searches {
+    /// Decides when a search is also sent to the nodes with copies.
+    hedge: Mutex<Hedge>,
+}
+
+/// A query for drivers around a place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NearbyQuery {
+    /// The centre of the circle.
+    pub center: Point,
+    /// The radius in metres.
+    pub radius_m: u32,
+    /// What the drivers must be able to do. `None` returns all drivers.
+    pub need: Option<Need>,
+    /// Which drivers to return, by what they are doing.
+    pub seek: Seek,
+    /// Maximum number of drivers.
+    pub max: u16,
+    /// Maximum age of a position, in milliseconds. `None` uses the value in the policy.
+    pub fresh_ms: Option<u32>,
+    /// Also returns drivers whose rides end in the circle within this many milliseconds. 0 returns
+    /// none.
+    pub within_ms: u32,
+}
+
+/// The results of all owners together.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NearbyResult {
+    /// The drivers, nearest first.
+    pub candidates: Vec<Candidate>,
+    /// Drivers whose rides end soon, shortest way to the pickup first. Only for a booking's search.
+    pub ending: Vec<Ending>,
+    /// Drivers whose rides end in the circle soon, as they will be then. Only if `within_ms` is not
+    /// 0.
+    pub expected: Vec<Prospect>,
+    /// Number of other bookings that wait there, from the owner that counted the most.
+    pub waiting: u32,
+    /// True if an owner did not answer in time, so there may be more drivers.
+    pub partial: bool,
+    /// Drivers whom the owners checked and left out. Only for a booking's search.
+    pub dropped: Vec<Dropped>,
+    /// The other bookings in the searched cells. Only for a booking's search.
+    pub crowd: Crowd,
+}
+
+/// An owner, the ring keys that it was asked about, and its answer if it came in time.
+pub(crate) type Answered = (NodeId, Vec<u64>, Option<Result<Found, Refusal>>);
+
+impl Runtime {
+    /// Returns the nearest drivers, over all owners of the cells within the circle. This node's own
+    /// cells come first, nearest first, and only as many as can improve the answer. Then the other
+    /// owners that still can are asked, all in parallel.
+    pub async fn nearby(&self, wanted: NearbyQuery) -> NearbyResult {
+        let world = self.world();
+        let NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms } = wanted;
+        let fresh_ms = fresh_ms.unwrap_or(world.policy.load().fresh_ms);
+        let mut query = Query { center, radius_m, need, seek, fresh_ms, max, ending_m: 0 };
+        let near = world.membership.view().keys_within(center, radius_m);
+        let (mine, others): (Vec<KeyNear>, _) =
+            near.into_iter().partition(|key| key.owner == world.node);
+        let now = world.clock.mono();
+        let mut found: Vec<Candidate> = Vec::new();
+        for KeyNear { ring_key, nearest_m, .. } in mine {
+            if nearest_m > query.radius_m {
+                break;
+            }
+            let Some(cell) = self.0.cells.find(ring_key) else { continue };
+            let more = cell.search(&query, None, now).candidates;
+            join(&mut found, more, &mut query);
+        }
+        let mut owners: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
+        for key in others.iter().filter(|key| key.nearest_m <= query.radius_m) {
+            owners.entry(key.owner).or_default().push(key.ring_key);
+        }
+        let mut partial = false;
+        let ask = Search {
+            node: world.node,
+            center,
+            radius_m: query.radius_m,
+            need,
+            seek,
+            max,
+            fresh_ms,
+            ending_m: 0,
+            post: None,
+            ring_keys: Vec::new(),
+            copies: false,
+        };
+        for (.., answer) in self.ask_owners(ask, owners).await {
+            match answer {
+                Some(Ok(answer)) => join(&mut found, answer.candidates, &mut query),
+                Some(Err(_)) | None => partial = true,
+            }
+        }
+        if partial {
+            self.0.counters.searches_partial.add(1);
+        }
+        let (expected, missed) = match within_ms {
+            0 => (Vec::new(), false),
+            _ => self.expected(wanted, within_ms).await,
+        };
+        let ending = Vec::new();
+        let dropped = Vec::new();
+        let partial = partial || missed;
+        let crowd = Crowd::default();
+        NearbyResult { candidates: found, ending, expected, waiting: 0, partial, dropped, crowd }
+    }
+
+    /// Returns drivers whose rides end soon, with the estimated driving time until then.
+    pub(crate) fn riding(
+        &self,
+        policy: &Policy,
+        ending: Vec<Ending>,
+        pickup: Point,
+    ) -> Vec<Prospect> {
+        let RuntimeDeps { eta, clock, .. } = self.world();
+        let now = clock.wall();
+        let ends: Vec<Point> = ending.iter().map(|it| it.ends).collect();
+        let prospect = |(it, eta_ms): (Ending, u64)| {
+            // At least one millisecond, because the driver is not free yet.
+            let free_in_ms = eta.to_one(policy, &[it.car.point], it.ends)[0].max(1);
+            let car = Candidate { point: it.ends, ..it.car };
+            Prospect { free_in_ms, ..Prospect::free(car, eta_ms, now) }
+        };
+        ending.into_iter().zip(eta.to_one(policy, &ends, pickup)).map(prospect).collect()
+    }
+
+    /// Asks each owner about its ring keys, all in parallel.
+    pub(crate) async fn ask_owners(
+        &self,
+        ask: Search,
+        owners: BTreeMap<NodeId, Vec<u64>>,
+    ) -> Vec<Answered> {
+        let asks = owners.into_iter().map(|(node, ring_keys)| {
+            let ask = Search { node, ring_keys: ring_keys.clone(), ..ask.clone() };
+            async move {
+                let began_us = self.stage_begins();
+                let post = ask.post;
+                let answer = self.ask_owner(ask).await;
+                if let Some(Demand { booking, age_ms, .. }) = post {
+                    let outcome = answer.as_ref().map_or("NO_ANSWER", outcome);
+                    self.stage_ended(booking, Part::Owner { age_ms, node }, began_us, outcome);
+                }
+                (node, ring_keys, answer)
+            }
+        });
+        join_all(asks).await
+    }
+
+    /// Returns one owner's answer, if it comes in time. If the cells have copies and the owner is
+    /// slower than nearly all are, the nodes with copies are asked too. The first answer counts,
+    /// and the other request is cancelled.
+    async fn ask_owner(&self, ask: Search) -> Option<Result<Found, Refusal>> {
+        let world = self.world();
+        if world.cell_replicas <= 1 || ask.node == world.node {
+            return self.ask_one(ask).await;
+        }
+        let begun_us = world.clock.precise_us();
+        let wait_us = self.0.searches.hedge.lock().asked();
+        let owner = self.ask_one(ask.clone());
+        tokio::pin!(owner);
+        let first = tokio::time::timeout(Duration::from_micros(wait_us), &mut owner).await;
+        let alone = match first {
+            Ok(answer) => Some(answer),
+            Err(_) if self.0.searches.hedge.lock().spend() => None,
+            Err(_) => Some(owner.as_mut().await),
+        };
+        let answer = match alone {
+            Some(Some(Ok(found))) => Some(Ok(found)),
+            // The nodes with copies replace an owner that failed, as long as most of them answer.
+            // If they fail too, the cluster is overloaded, and the budget for slow owners applies.
+            Some(refused) if !self.0.searches.hedge.lock().replace_owner() => refused,
+            Some(refused) => self.ask_copies(&ask).await.map(Ok).or(refused),
+            None => {
+                let copies = self.ask_copies(&ask);
+                tokio::pin!(copies);
+                tokio::select! {
+                    Some(Ok(found)) = &mut owner => Some(Ok(found)),
+                    Some(found) = &mut copies => Some(Ok(found)),
+                    else => None,
+                }
+            }
+        };
+        self.0.searches.hedge.lock().answered(world.clock.precise_us().saturating_sub(begun_us));
+        answer
+    }
+
+    /// Returns what the nodes with copies of an owner's cells find, or `None` if one of them does
+    /// not answer.
+    async fn ask_copies(&self, ask: &Search) -> Option<Found> {
+        self.0.counters.searches_hedged.add(1);
+        let world = self.world();
+        let view = world.membership.view();
+        let mut by_node: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
+        for ring_key in &ask.ring_keys {
+            let keepers = view.cell_owners(*ring_key, world.cell_replicas);
+            by_node
+                .entry(keepers.into_iter().find(|node| *node != ask.node)?)
+                .or_default()
+                .push(*ring_key);
+        }
+        // The demand is not posted, because the board of a copy wakes no booking.
+        let asks = by_node.into_iter().map(|(node, ring_keys)| {
+            self.ask_one(Search { node, post: None, ring_keys, copies: true, ..ask.clone() })
+        });
+        let answers = join_all(asks).await;
+        let NearbyResult { candidates, ending, waiting, partial, dropped, crowd, .. } =
+            merge(answers, ask.max);
+        self.0.searches.hedge.lock().replicas_answered(!partial);
+        (!partial).then(|| {
+            self.0.counters.hedges_won.add(1);
+            Found { candidates, ending, waiting, dropped, crowd }
+        })
+    }
+
+    async fn ask_one(&self, ask: Search) -> Option<Result<Found, Refusal>> {
+        let answer = self.world().router.ask(ask, self.background().within_ms(SEARCH_MS));
+        timeout(Duration::from_millis(SEARCH_MS.into()), answer).await.ok()
+    }
+
+    pub(crate) fn merged(
+        &self,
+        answers: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
+        max: u16,
+    ) -> NearbyResult {
+        let nearby = merge(answers, max);
+        if nearby.partial {
+            self.0.counters.searches_partial.add(1);
+        }
+        nearby
+    }
+}
+
+/// Adds an answer to the drivers found. Once there are enough, the search ends at the farthest of
+/// them.
+fn join(found: &mut Vec<Candidate>, more: Vec<Candidate>, query: &mut Query) {
+    if !found.is_empty() {
+        // A driver who moves from one ring key to another may be in both. The newest ping counts.
+        found.retain(|known| !more.iter().any(|other| supersedes(other, known)));
+        let more =
+            more.into_iter().filter(|other| found.iter().all(|known| known.driver != other.driver));
+        let more: Vec<Candidate> = more.collect();
+        found.extend(more);
+        found.sort_unstable_by_key(|candidate| (candidate.distance_m, candidate.driver));
+        found.truncate(query.max.into());
+    } else {
+        *found = more;
+    }
+    if let Some(worst) = found.last()
+        && found.len() >= query.max.into()
+    {
+        query.radius_m = worst.distance_m;
+    }
+}
+
+/// Returns true if `newer` is a later observation of the same driver.
+fn supersedes(newer: &Candidate, older: &Candidate) -> bool {
+    newer.driver == older.driver && (newer.at, newer.version) > (older.at, older.version)
+}
+
+/// Merges the owners' answers. If two owners return the same driver, the newest ping counts.
+pub(crate) fn merge(
+    answers: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
+    max: u16,
+) -> NearbyResult {
+    let mut newest: BTreeMap<proto::DriverId, Candidate> = BTreeMap::new();
+    let mut riding: BTreeMap<proto::DriverId, Ending> = BTreeMap::new();
+    let mut waiting = 0;
+    let mut partial = false;
+    let mut dropped = Vec::new();
+    let mut crowd = Crowd::default();
+    for answer in answers {
+        let Some(Ok(found)) = answer else {
+            partial = true;
+            continue;
+        };
+        waiting = waiting.max(found.waiting);
+        crowd = crowd.plus(found.crowd);
+        dropped.extend(found.dropped);
+        for candidate in found.candidates {
+            let known = newest.entry(candidate.driver).or_insert(candidate);
+            if (known.at, known.version) < (candidate.at, candidate.version) {
+                *known = candidate;
+            }
+        }
+        for it in found.ending {
+            let known = riding.entry(it.car.driver).or_insert(it);
+            if supersedes(&it.car, &known.car) {
+                *known = it;
+            }
+        }
+    }
+    // A driver who is free by now has no ride that will end.
+    riding.retain(|driver, it| newest.get(driver).is_none_or(|free| !supersedes(free, &it.car)));
+    let mut ending: Vec<Ending> = riding.into_values().collect();
+    ending.sort_by_key(|it| (it.way_m(), it.car.driver));
+    ending.truncate(ENDING_MAX);
+    let mut candidates: Vec<Candidate> = newest.into_values().collect();
+    candidates.sort_by_key(|candidate| (candidate.distance_m, candidate.driver));
+    candidates.truncate(max.into());
+    dropped.sort_by_key(|dropped: &Dropped| (dropped.distance_m, dropped.driver));
+    dropped.truncate(DROPPED_MAX);
+    NearbyResult { candidates, ending, expected: Vec::new(), waiting, partial, dropped, crowd }
+}

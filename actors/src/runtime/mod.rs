@@ -1,0 +1,557 @@
+//! The shells: ractor actors around the pure cores, and the runtime that spawns them on demand.
+//!
+//! A shell receives a message, calls its core, stores the result in the ledger, and only then acts.
+//! Shells decide nothing: every guard is in `apply`, and every choice is in a core.
+//!
+//! | shell | key | state | spawned by | stops when |
+//! |---|---|---|---|---|
+//! | driver | driver id | claims, the offer timer, accepts in progress | first message | idle for a while |
+//! | booking | booking id | the dispatch | creation, takeover | the booking is settled |
+//! | watch (`booking/reassign.rs`) | booking id | the search for a better driver, or for a replacement | assignment, takeover, a yield request | the driver has arrived or nearly has |
+//! | promise | booking id | none: it waits for a driver on another ride | the driver's accept, takeover | the driver comes, or the promise ends |
+//! | trip | trip id | the release in progress | first step, takeover | the driver is released, or it is idle |
+//! | trail | group | points of its trips for the next batch | first point | idle |
+//! | cell | ring key | positions, the demand board | first ping or search | empty for a while, or owned by another node |
+//! | payment | payment id | none | the end of a trip, a request, takeover | its result is known |
+//! | queue | zone id | the drivers in a queue zone | leadership, checked twice a second | another node leads, or the zone was removed |
+//!
+//! Surge tables need no shell: the task in `market.rs` computes them once a minute.
+//!
+//! **Ordering.** Messages from one sender to one shell arrive in order. A shell handles one message
+//! at a time. Work that takes a network round trip runs in a task, and its result comes back as a
+//! message.
+//!
+//! **Admission** is limited before a request reaches a mailbox ([`IN_FLIGHT_MAX`]), because
+//! ractor's mailboxes are unbounded.
+//!
+//! **A crash** of a shell loses soft state only. The next message spawns the shell again from the
+//! ledger.
+
+mod backup;
+pub mod counters;
+pub mod deps;
+mod load_shedding;
+pub mod matching;
+mod notifications;
+mod payments;
+pub(crate) mod people;
+pub mod positions;
+mod pricing;
+mod registry;
+mod requests;
+mod retry;
+pub(crate) mod rides;
+pub(crate) mod sos;
+pub mod stages;
+mod store;
+mod turns;
+
+use crate::runtime::matching::{eta, queue};
+use crate::runtime::people::search;
+use crate::runtime::rides::{booking, driver, trip};
+pub use matching::search::{NearbyQuery, NearbyResult};
+pub use positions::pings_by_cell::{CellPings, PingsByCell};
+pub use store::refusal;
+
+use crate::load_shedding::Overload;
+use crate::payments::provider::Provider;
+use crate::policy::rulebook::Rulebook;
+use crate::seeded_bugs::Faults;
+use arc_swap::ArcSwap;
+use counters::Counters;
+use deps::{Alarms, Context, Explanations, Notices, RandomSource, Router, Sockets, Vault};
+use futures_util::stream::{self, StreamExt};
+use ledger::{Leadership, Partitions, TaskMonitor, restarted};
+use membership::Membership;
+use parking_lot::Mutex;
+use proto::code::{Code, Refusal};
+use proto::envelope::Subject;
+use proto::record::admin::map::NodeFigures;
+use proto::record::{CityId, Key, Trip};
+use proto::rpc::{ActorRequest, Ask};
+use proto::units::Clock;
+use proto::{BookingId, GroupId, NodeId, OfferId, RegionId, Slot, TripId, WallMs};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::task::JoinSet;
+use tracing::{info, warn};
+
+/// Maximum number of pings or ids in one request. The sender must split what is more.
+const BATCH_MAX: usize = 8_192;
+/// Maximum number of requests served at once. Each takes at most one mailbox place and a few
+/// kilobytes. Beyond this limit the node returns `OVERLOADED` within microseconds, instead of
+/// serving every request slowly.
+pub const IN_FLIGHT_MAX: usize = 4_096;
+/// Timeout of a request that a shell makes for itself, in milliseconds.
+const BACKGROUND_MS: u32 = 1_000;
+/// The first pause between retries of a step that must complete, in milliseconds.
+const REDRIVE_FIRST_MS: u64 = 50;
+/// The longest pause between such retries, in milliseconds.
+const REDRIVE_MAX_MS: u64 = 1_000;
+/// Interval between scans for open work without a shell.
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
+/// Pause before the open work of a group is read again after a failed read.
+const TAKE_OVER_AGAIN: Duration = Duration::from_millis(200);
+/// Number of groups that are taken over at once. Each waits for a quorum, which takes a quarter of
+/// a second on a busy machine, and the death of a node brings dozens of groups.
+const TAKE_OVERS_MAX: usize = 16;
+
+/// What the runtime gets from outside: settings, and handles to the other parts of the node.
+#[derive(Clone)]
+pub struct RuntimeDeps {
+    pub node: NodeId,
+    /// The region of this cluster.
+    pub region: RegionId,
+    /// The live members, and the owner of each cell.
+    pub membership: Membership,
+    /// Durable state, and the leader of each partition.
+    pub partitions: Partitions,
+    /// Sends requests to their owners, including this node.
+    pub router: Arc<dyn Router>,
+    /// The client sockets of this node.
+    pub sockets: Arc<dyn Sockets>,
+    /// Stores explanations of how bookings were dispatched.
+    pub stories: Arc<dyn Explanations>,
+    /// Notifies riders and drivers of what was committed.
+    pub notices: Arc<dyn Notices>,
+    /// The emergency service of this node. Nothing is read from it.
+    pub alarms: Arc<dyn Alarms>,
+    /// The payment services.
+    pub provider: Arc<dyn Provider>,
+    /// Seals copies of trips for drivers' phones.
+    pub vault: Arc<dyn Vault>,
+    /// Measures the stages of dispatches.
+    pub stages: Arc<dyn stages::Stages>,
+    pub clock: Arc<dyn Clock>,
+    /// Estimates driving times.
+    pub eta: Arc<dyn eta::Eta>,
+    /// The source of randomness.
+    pub mint: Arc<dyn RandomSource>,
+    /// The current policy, which an operator may change at any time. A decision that is made at
+    /// once reads it only once. A search keeps the policy that it began with.
+    pub policy: Arc<ArcSwap<Rulebook>>,
+    /// The features that an operator has turned off, such as `surge`.
+    pub off: Arc<ArcSwap<BTreeSet<String>>>,
+    /// Number of members that keep each cell, including its owner.
+    pub cell_replicas: usize,
+    /// Threads without long queues, even while the shells are overloaded.
+    pub urgent: Handle,
+    /// Gets the tasks that end although the node needs them.
+    pub monitor: TaskMonitor,
+    /// Returns true if the drivers of a city may be in another region.
+    pub may_have_left: Arc<dyn Fn(CityId) -> bool + Send + Sync>,
+    /// Returns the figures of this node that the actors do not have, for the live map.
+    pub figures: Arc<dyn Fn() -> NodeFigures + Send + Sync>,
+    /// Deliberate faults. None are set outside tests.
+    pub faults: Faults,
+}
+
+impl RuntimeDeps {
+    /// Creates the id of a booking that is made now.
+    fn booking_id(&self, slot: Slot) -> BookingId {
+        BookingId::mint(slot, self.clock.wall(), self.mint.random()).made_in(self.region)
+    }
+    /// Creates the id of a trip that begins now.
+    fn trip_id(&self, slot: Slot) -> TripId {
+        TripId::mint(slot, self.clock.wall(), self.mint.random()).made_in(self.region)
+    }
+    /// Creates the id of an offer.
+    fn offer_id(&self, slot: Slot, at: WallMs) -> OfferId {
+        OfferId::mint(slot, at, self.mint.random()).made_in(self.region)
+    }
+}
+
+/// Numbers that rise and fall, for the metrics page.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Gauges {
+    /// Number of driver shells.
+    pub driver_shells: u64,
+    /// Number of dispatches in progress.
+    pub booking_shells: u64,
+    /// Number of trip shells. A trip has one only while it has work to do.
+    pub trip_shells: u64,
+    /// Number of cells on this node.
+    pub cell_shells: u64,
+    /// Number of drivers in the queues that this node manages.
+    pub queued_drivers: u64,
+    /// Mean time that ready work waited for a thread, in microseconds.
+    pub lag_us: u64,
+    /// How long the oldest payment of this node has no result, in milliseconds.
+    pub payment_open_ms: u64,
+}
+
+/// The groups that this node leads, with their terms.
+#[derive(Default)]
+struct Led {
+    /// As of the last look. The node serves requests about a group as soon as it leads it, so these
+    /// groups may have shells.
+    seen: Leadership,
+    /// The groups whose open work was recovered.
+    recovered: Leadership,
+}
+
+impl Led {
+    /// Stores the current leadership. Before that, `stop` gets the groups whose former term has
+    /// ended since the last look. If it panics, the next look has them again.
+    fn look(&mut self, now: &Leadership, stop: impl FnOnce(&BTreeSet<GroupId>)) {
+        let lost = self.seen.iter().filter(|(group, term)| now.get(group) != Some(*term));
+        let lost: BTreeSet<GroupId> = lost.map(|(group, _)| *group).collect();
+        if !lost.is_empty() {
+            stop(&lost);
+        }
+        self.recovered.retain(|group, _| !lost.contains(group));
+        self.seen.clone_from(now);
+    }
+}
+
+/// What the shells and requests of this node share. The fields of a folder's struct are visible in
+/// that folder only. Other modules call the struct's methods.
+struct Inner {
+    world: RuntimeDeps,
+    backups: backup::Backups,
+    bookings: booking::Bookings,
+    cells: positions::Cells,
+    drivers: driver::Drivers,
+    payments: payments::Payments,
+    queues: queue::Queues,
+    scans: search::Scans,
+    searches: matching::search::Searches,
+    trips: trip::Trips,
+    admission: Arc<Semaphore>,
+    turns: turns::Turns,
+    overload: Mutex<Overload>,
+    counters: Counters,
+    /// Survives a panic of [`Runtime::follow_leadership`], as the shells do.
+    led: Mutex<Led>,
+    /// Runs the shells and the requests.
+    threads: Handle,
+    /// Tasks that run beside the shells. [`Runtime::stop`] ends them.
+    tasks: Mutex<JoinSet<()>>,
+}
+
+/// The runtime of one node's shells. Cheap to clone.
+#[derive(Clone)]
+pub struct Runtime(Arc<Inner>);
+
+impl Runtime {
+    /// Starts the runtime. It serves requests at once, and recovers open work whenever this node
+    /// becomes the leader of a group.
+    pub fn start(world: RuntimeDeps) -> Self {
+        let (cells, questions) = positions::Cells::new();
+        let runtime = Self(Arc::new(Inner {
+            world,
+            backups: backup::Backups::default(),
+            bookings: booking::Bookings::default(),
+            cells,
+            drivers: driver::Drivers::new(),
+            payments: payments::Payments::new(),
+            queues: queue::Queues::default(),
+            scans: search::Scans::default(),
+            searches: matching::search::Searches::default(),
+            trips: trip::Trips::new(),
+            admission: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
+            turns: turns::Turns::default(),
+            overload: Mutex::default(),
+            counters: Counters::default(),
+            led: Mutex::default(),
+            threads: Handle::current(),
+            tasks: Mutex::new(JoinSet::new()),
+        }));
+        let verifying = runtime.clone().verify(questions);
+        runtime.0.tasks.lock().spawn(runtime.world().monitor.must_run("availability", verifying));
+        runtime.keep("takeovers", Self::follow_leadership);
+        runtime.keep("leaders", Self::follow_leaders);
+        runtime.keep("open work", Self::sweep);
+        runtime.keep("live positions", Self::follow_cars);
+        runtime.keep("safety checks", Self::check_rides);
+        runtime.keep("owners of cells", Self::follow_ring);
+        runtime.keep("queue zones", Self::tend_queues);
+        runtime.keep("surge", Self::tend_markets);
+        runtime.keep("silent drivers", Self::end_silent_duties);
+        if runtime.world().cell_replicas > 1 {
+            runtime.keep("copies of cells", Self::mirror);
+        }
+        let measuring = runtime.world().monitor.must_run("overload", runtime.clone().feel_lag());
+        runtime.0.tasks.lock().spawn_on(measuring, &runtime.world().urgent);
+        runtime
+    }
+
+    /// Runs a task beside the shells until the runtime stops.
+    fn keep<F>(&self, name: &'static str, task: impl Fn(Self) -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let runtime = self.clone();
+        self.0.tasks.lock().spawn(restarted(name, move || task(runtime.clone())));
+    }
+
+    /// Serves a request that this node owns. Returns `OVERLOADED` at once if too many are in
+    /// flight, or if the request is a new booking that this node does not admit.
+    ///
+    /// A request that has started runs to its end even if the caller disconnects, so no state
+    /// change is left half done. A request that is still queued is dropped with its caller.
+    pub async fn serve(&self, request: ActorRequest, context: Context) -> Result<Vec<u8>, Refusal> {
+        if let ActorRequest::CreateBooking(ask) = &request {
+            // A refusal must not wait for a thread, behind the work that overloads the node.
+            self.may_book(ask)?;
+        }
+        let Ok(place) = Arc::clone(&self.0.admission).try_acquire_owned() else {
+            self.0.counters.overloaded.add(1);
+            return Err(Code::Overloaded.into());
+        };
+        let (answer, answered) = oneshot::channel();
+        let runtime = self.clone();
+        let came_at = runtime.world().clock.mono();
+        let came_us = runtime.stage_begins();
+        self.0.turns.add(Box::pin(async move {
+            let waited_ms = runtime.world().clock.mono().since(came_at);
+            if answer.is_closed() || waited_ms > u64::from(context.deadline_ms) {
+                runtime.0.counters.stale.add(1);
+                let detail =
+                    "the deadline passed while the request was queued; it was not executed";
+                let _caller_gone = answer.send(Err(Refusal::new(Code::Retry, detail)));
+                return;
+            }
+            let _caller_gone = answer.send(requests::serve(&runtime, request, came_us).await);
+            drop(place);
+        }));
+        let runtime = self.clone();
+        // Uses the threads of the shells, not those reserved for the ledger.
+        self.0.threads.spawn(async move {
+            let newest_first = runtime.overload().is_behind();
+            if let Some(job) = runtime.0.turns.next(newest_first) {
+                job.await;
+            }
+        });
+        registry::answer_of("the request's task", answered).await
+    }
+
+    /// Returns the counters.
+    pub fn counters(&self) -> &Counters {
+        &self.0.counters
+    }
+
+    /// Returns the numbers of shells and of queued drivers, and the lag.
+    pub fn gauges(&self) -> Gauges {
+        let Inner { drivers, bookings, trips, cells, queues, .. } = &*self.0;
+        Gauges {
+            driver_shells: drivers.len(),
+            booking_shells: bookings.len(),
+            trip_shells: trips.len(),
+            cell_shells: cells.len(),
+            queued_drivers: queues.drivers(),
+            lag_us: self.overload().mean_us(),
+            payment_open_ms: self.payment_open_ms(),
+        }
+    }
+
+    /// Returns how long a refused client should wait before a request that is not urgent, in
+    /// milliseconds. The value is small while this node keeps up.
+    pub fn back_in_ms(&self) -> u32 {
+        self.overload().back_in_ms()
+    }
+
+    /// Stops every shell. No durable state depends on them.
+    pub fn stop(&self) {
+        self.0.tasks.lock().abort_all();
+        self.0.drivers.stop();
+        self.0.bookings.stop();
+        self.0.trips.stop();
+        self.0.cells.stop();
+        self.0.queues.stop();
+        self.0.payments.stop();
+    }
+
+    fn world(&self) -> &RuntimeDeps {
+        &self.0.world
+    }
+
+    /// Returns the context of a request that a shell makes for itself.
+    fn background(&self) -> Context {
+        let RuntimeDeps { node, mint, .. } = self.world();
+        let trace = u128::from(mint.random()) << 64 | u128::from(mint.random());
+        Context { trace, subject: Subject::Node(*node), deadline_ms: BACKGROUND_MS }
+    }
+
+    /// Sends a request in a task, once. The caller must not depend on its effect.
+    fn send_once<A: Ask>(&self, ask: A) {
+        let runtime = self.clone();
+        tokio::spawn(async move {
+            let _lost = runtime.world().router.ask(ask, runtime.background()).await;
+        });
+    }
+
+    /// Makes all cells check their owner when the ring or the split table changes.
+    async fn follow_ring(self) {
+        let mut views = self.world().membership.watch();
+        let mut known = None;
+        loop {
+            let view = Arc::clone(&views.borrow_and_update());
+            let versions = Some((view.ring_version(), view.split_version()));
+            if known != versions {
+                self.0.cells.check_owners(&view, self.world().clock.mono());
+            }
+            known = versions;
+            if views.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Recovers the open work of every group that this node starts to lead. Until then, nobody
+    /// searches drivers for the bookings of the group.
+    async fn follow_leadership(self) {
+        let runtime = &self;
+        let mut leadership = self.world().partitions.ledger().leadership();
+        loop {
+            let now = leadership.borrow_and_update().clone();
+            self.0.led.lock().look(&now, |lost| self.stop_lost_groups(lost));
+            let recovered = self.0.led.lock().recovered.clone();
+            let gained = now.iter().filter(|(group, term)| recovered.get(group) != Some(term));
+            let gained: Vec<_> = gained.map(|(group, term)| (*group, *term)).collect();
+            let mut takeovers = stream::iter(gained)
+                .map(|(group, term)| async move {
+                    runtime.take_over(group).await.then_some((group, term))
+                })
+                .buffer_unordered(TAKE_OVERS_MAX);
+            while let Some(taken) = takeovers.next().await {
+                self.0.led.lock().recovered.extend(taken);
+            }
+            let all = self.0.led.lock().recovered.len() == now.len();
+            let changed = leadership.changed();
+            let changed = match all {
+                true => Ok(changed.await),
+                false => tokio::time::timeout(TAKE_OVER_AGAIN, changed).await,
+            };
+            if matches!(changed, Ok(Err(_))) {
+                return;
+            }
+        }
+    }
+
+    /// Stops the shells of groups that this node no longer leads, or leads in a new term. Their
+    /// state belongs to a term that has ended.
+    fn stop_lost_groups(&self, lost: &BTreeSet<GroupId>) {
+        let world = self.world();
+        let of = |slot| lost.contains(&world.partitions.group(slot));
+        self.0.drivers.stop_those(|driver| of(driver.slot()));
+        self.0.backups.forget_those(|driver| of(driver.slot()));
+        self.0.bookings.stop_those(|booking| of(booking.slot()));
+        self.0.trips.stop_those(|trip| of(trip.slot()));
+        self.0.trips.stop_trails(|group| lost.contains(group));
+        self.0.queues.stop_those(|zone| of(zone.slot()));
+        self.0.payments.stop_those(|payment| of(payment.slot()));
+    }
+
+    /// Recovers the open work of a group. Returns false if it could not be read.
+    async fn take_over(&self, group: GroupId) -> bool {
+        let open = match self.world().partitions.ledger().open_work(group).await {
+            Ok(open) => open,
+            Err(error) => {
+                warn!(%group, %error, "failed to read open work, retrying");
+                return false;
+            }
+        };
+        let count = open.len();
+        open.iter().for_each(|key| self.recover(group, key));
+        tokio::spawn(self.clone().expect_positions(group));
+        if count > 0 {
+            info!(%group, count, "recovered open work");
+        }
+        true
+    }
+
+    fn recover(&self, group: GroupId, key: &[u8]) {
+        match Key::from_bytes(key) {
+            Ok(Key::Booking(id)) => self.recover_booking(id),
+            Ok(Key::Driver(id)) => self.tell_driver(id, driver::Message::Recover),
+            Ok(Key::Trip(id)) => self.tell_trip(id, trip::Message::Recover),
+            Ok(Key::Queue(id)) => self.tell_queue(id, queue::Message::Look),
+            Ok(Key::Rider(id)) => self.send_outbox(id),
+            Ok(Key::Payment(id) | Key::Refunds(id)) => self.work_on_payment(id),
+            Ok(_) => {}
+            Err(error) => warn!(%group, %error, "open work has an invalid key"),
+        }
+    }
+
+    /// Scans every few seconds for open work without a shell. A command may be committed long after
+    /// its proposer gave up on it, and then no shell received a message.
+    async fn sweep(self) {
+        loop {
+            tokio::time::sleep(SWEEP_EVERY).await;
+            let ledger = self.world().partitions.ledger();
+            let led: Vec<GroupId> = ledger.leadership().borrow().keys().copied().collect();
+            for group in led {
+                let Ok(open) = ledger.open_work(group).await else { continue };
+                let left = open.iter().filter(|key| !self.is_attended(key));
+                left.for_each(|key| self.recover(group, key));
+            }
+        }
+    }
+
+    /// Returns true if an entity needs no message to continue its open work.
+    fn is_attended(&self, key: &[u8]) -> bool {
+        match Key::from_bytes(key) {
+            Ok(Key::Booking(id)) => self.0.bookings.has(id),
+            // A driver's shell checks by itself whether work is missing, so it always gets the
+            // message. It runs while there is work.
+            Ok(Key::Driver(_)) => false,
+            // Each scan sends again what the rider's outbox still has.
+            Ok(Key::Rider(_)) => false,
+            // A trip in progress needs no shell. A trip that has ended needs one until its driver
+            // is released.
+            Ok(Key::Trip(id)) => {
+                let due = || self.applied(Key::Trip(id)).is_none_or(|trip: Trip| trip.release_due);
+                self.0.trips.has(id) || self.0.trips.is_under_way(id) && !due()
+            }
+            Ok(Key::Queue(id)) => self.0.queues.has(id),
+            Ok(Key::Payment(id) | Key::Refunds(id)) => self.0.payments.is_attended(id),
+            Ok(_) | Err(_) => true,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ledger::Term;
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    const GROUP: GroupId = GroupId(1);
+
+    fn leads(term: u64) -> Leadership {
+        Leadership::from([(GROUP, Term(term))])
+    }
+
+    /// Returns the groups whose shells are stopped.
+    fn stopped(led: &mut Led, now: &Leadership) -> BTreeSet<GroupId> {
+        let mut stopped = BTreeSet::new();
+        led.look(now, |lost| stopped.clone_from(lost));
+        stopped
+    }
+
+    #[test]
+    fn the_shells_of_a_short_lead_are_stopped_although_its_open_work_was_never_read() {
+        let mut led = Led::default();
+        assert_eq!(stopped(&mut led, &leads(5)), BTreeSet::new());
+        assert_eq!(stopped(&mut led, &Leadership::new()), BTreeSet::from([GROUP]));
+        assert_eq!(stopped(&mut led, &leads(7)), BTreeSet::new());
+        led.recovered = leads(7);
+        assert_eq!(stopped(&mut led, &leads(7)), BTreeSet::new());
+        let lost = stopped(&mut led, &leads(8));
+        assert_eq!(lost, BTreeSet::from([GROUP]), "its term has ended");
+        assert!(led.recovered.is_empty(), "the open work must be read again");
+    }
+
+    #[test]
+    fn a_lost_group_is_not_forgotten_if_stopping_its_shells_panics() {
+        let mut led = Led::default();
+        led.look(&leads(5), |_| {});
+        let stopping = AssertUnwindSafe(|| led.look(&leads(6), |_| panic!("for this test")));
+        assert!(catch_unwind(stopping).is_err());
+        assert_eq!(stopped(&mut led, &leads(6)), BTreeSet::from([GROUP]));
+    }
+}

@@ -1,0 +1,102 @@
+//! What a rider paid or a driver earned on each day. The partition reads the history, newest first,
+//! until it is past the first day.
+
+use crate::payments::totals::{DAYS_MAX, Totals};
+use crate::runtime::Runtime;
+use proto::code::{Code, Refusal};
+use proto::record::payments::DayTotal;
+use proto::record::people::party::Party;
+use proto::rpc::{DriverTrips, GetTotals, RiderBookings};
+use proto::{DriverId, RiderId, TripId, WallMs};
+
+/// Maximum number of pages in one answer: 2,000 rides. A driver has some 20 on a day.
+const PAGES_MAX: usize = 40;
+/// Entries in a page.
+const PAGE: u16 = 50;
+/// A booking from before the first day can end on that day, in milliseconds.
+const RIDE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
+
+impl Runtime {
+    /// Returns the totals of a rider or driver.
+    pub(crate) async fn totals(&self, ask: GetTotals) -> Result<Vec<DayTotal>, Refusal> {
+        let GetTotals { party, days } = ask;
+        let Some((first, end)) = days.first().copied().zip(days.last().copied()) else {
+            return Ok(Vec::new());
+        };
+        if days.len() > usize::from(DAYS_MAX) + 1 {
+            return Err(Code::TooLarge.into());
+        }
+        let mut totals = Totals::default();
+        match party {
+            Party::Rider(rider) => self.add_bookings(rider, &days, first, &mut totals).await?,
+            Party::Driver(driver) => {
+                self.add_trips(driver, &days, (first, end), &mut totals).await?;
+            }
+        }
+        Ok(totals.rows())
+    }
+
+    async fn add_trips(
+        &self,
+        driver: DriverId,
+        days: &[WallMs],
+        (first, end): (WallMs, WallMs),
+        totals: &mut Totals,
+    ) -> Result<(), Refusal> {
+        let mut before = Some((end, TripId::from_raw(0)));
+        for _ in 0..PAGES_MAX {
+            let page = self.trips_of(DriverTrips { driver, before, max: PAGE }).await?;
+            for driven in &page {
+                if let Some(earned) = driven.earned {
+                    totals.add(days, driven.at, earned.currency, (earned.driver_minor, 0));
+                }
+            }
+            match page.last() {
+                Some(last) if page.len() == usize::from(PAGE) && last.at >= first => {
+                    before = Some((last.at, last.trip));
+                }
+                Some(_) | None => return Ok(()),
+            }
+        }
+        Err(too_many())
+    }
+
+    async fn add_bookings(
+        &self,
+        rider: RiderId,
+        days: &[WallMs],
+        first: WallMs,
+        totals: &mut Totals,
+    ) -> Result<(), Refusal> {
+        let mut before = None;
+        for _ in 0..PAGES_MAX {
+            let page = self.bookings_of(RiderBookings { rider, before, max: PAGE }).await?;
+            for trip in page.iter().filter_map(|booking| booking.trip) {
+                let trip = self.trip(trip).await?;
+                let ended_at = trip.transitions.last().map(|last| last.at);
+                if let Some((earned, at)) = crate::rides::trip::earned(&trip).zip(ended_at) {
+                    let refunds = match crate::payments::payment::is_charged(&trip) {
+                        true => self.refunds(proto::PaymentId::of(trip.id)).await?,
+                        false => None,
+                    };
+                    let refunded_minor = refunds.map_or(0, |refunds| refunds.refunded_minor);
+                    totals.add(days, at, earned.currency, (earned.total_minor, refunded_minor));
+                }
+            }
+            match page.last() {
+                Some(last)
+                    if page.len() == usize::from(PAGE)
+                        && last.created_at.plus_ms(RIDE_MAX_MS) >= first =>
+                {
+                    before = Some(last.id);
+                }
+                Some(_) | None => return Ok(()),
+            }
+        }
+        Err(too_many())
+    }
+}
+
+fn too_many() -> Refusal {
+    Refusal::new(Code::TooLarge, "these days have more than 2,000 rides; ask for fewer days")
+}

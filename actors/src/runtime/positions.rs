@@ -1,0 +1,505 @@
+//! Cells: the supply and the demand board of each ring key that this node owns, and their shells.
+//!
+//! Pings and searches come up to a million times a second, so they bypass the mailbox. They lock
+//! the cell and call the core directly, and a ping is acknowledged after that. A message would cost
+//! more than its content: a bare call to a ractor actor takes some 500 ns, and a whole ping takes
+//! 300 to 700.
+//!
+//! The shell does what is rare, takes time or must be ordered. It removes old entries, requests the
+//! availability of drivers from their partitions, and wakes bookings when a driver becomes free. It
+//! also hands the cell over when the ring assigns it to another node.
+
+mod areas;
+mod availability_lookup;
+mod handover;
+mod leader_changes;
+mod loads;
+pub mod locate;
+mod map;
+pub(crate) mod pings_by_cell;
+mod registry;
+mod replicas;
+mod ring_key_cache;
+
+use super::Runtime;
+use crate::geo;
+use crate::policy::Policy;
+use crate::positions::board::{Board, WAITING_MAX, WAKE_MAX};
+use crate::positions::crowd::CrowdCounter;
+use crate::positions::demand::DemandCounts;
+use crate::positions::index::{self, Hits, PingOutcome, Query, Restood, Supply, Tally};
+use crate::positions::recent::{RecentRiders, Rider};
+use availability_lookup::{AvailabilityLookup, Question};
+use h3o::{CellIndex, Resolution};
+use handover::Whose;
+use membership::View;
+use parking_lot::Mutex;
+use proto::record::VehicleType;
+use proto::record::positions::cell::{Candidate, Crowd, Demand, Ping, PingCounts, PingFate};
+use proto::record::rides::driver::DriverAvailability;
+use proto::rpc::{AreaCount, LastPosition, Wake};
+use proto::slot::frozen_hash;
+use proto::{BookingId, DriverId, MonoMs, NodeId, Point, WallMs};
+use ractor::{Actor, ActorProcessingErr, ActorRef};
+use registry::CellRegistry;
+use replicas::ReplicaQueue;
+use ring_key_cache::RingKeyCache;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// Interval at which a cell removes old entries, verifies drivers and checks whether it is still
+/// needed, in milliseconds.
+const TICK_MS: u64 = 500;
+/// Maximum age of a driver's availability before the cell requests it again, in milliseconds.
+/// Changes are sent at once. This limits how long a cell may use a wrong availability after a lost
+/// update. 300,000 drivers cause 28,000 requests a second, and each reads and decodes a record.
+const VERIFY_MS: u64 = 15_000;
+/// Drivers without a ping for this long are removed, in milliseconds. It is far above any freshness
+/// that searches use, so that drivers do not disappear and reappear.
+const EXPIRE_MS: u64 = 60_000;
+/// Maximum number of drivers removed or verified in one tick. 512 ids with their availability fill
+/// a frame of some 20 KB.
+const SWEEP_MAX: usize = 512;
+/// Number of ticks without any entry after which the cell is removed: a minute.
+const EMPTY_TICKS: u32 = 120;
+
+/// A booking is counted when it is first posted, which is less than this many milliseconds after
+/// its creation. An older booking is posted again because its entry had expired.
+const NEW_MS: u32 = 1_000;
+
+/// A copy younger than this, in milliseconds, may not contain all drivers yet. The time covers
+/// several ping periods.
+const WARM_MS: u64 = 5_000;
+
+/// The cells of this node, and what they share.
+pub(crate) struct Cells {
+    registry: CellRegistry,
+    ring_keys: RingKeyCache,
+    lookup: AvailabilityLookup,
+    replicas: ReplicaQueue,
+    /// The versions of the ring and the split table, and since when they are in force.
+    ring: Mutex<((u64, u64), MonoMs)>,
+}
+
+impl Cells {
+    /// Returns no cells yet, and what [`Runtime::verify`] receives from them.
+    pub(crate) fn new() -> (Self, mpsc::Receiver<Question>) {
+        let (lookup, questions) = AvailabilityLookup::new();
+        let registry = CellRegistry::default();
+        let ring_keys = RingKeyCache::new();
+        let replicas = ReplicaQueue::default();
+        let ring = Mutex::default();
+        (Self { registry, ring_keys, lookup, replicas, ring }, questions)
+    }
+
+    /// Returns the number of cells.
+    pub(crate) fn len(&self) -> u64 {
+        self.registry.len()
+    }
+
+    /// Returns the cell of a ring key, or `None` if there is none.
+    pub(crate) fn find(&self, ring_key: u64) -> Option<Arc<Cell>> {
+        self.registry.find(ring_key)
+    }
+
+    /// Removes a booking from the demand board of a ring key. `found` is true if it got a driver.
+    pub(crate) fn withdraw(&self, ring_key: u64, booking: BookingId, found: bool) {
+        self.registry.send_if_running(ring_key, Message::Withdraw(booking, found));
+    }
+
+    /// Sends a driver's new availability to the cell that last saw them.
+    pub(crate) fn update_availability(&self, ring_key: u64, standing: DriverAvailability) {
+        self.registry.send_if_running(ring_key, Message::Restand(vec![standing]));
+    }
+
+    /// Removes a driver who was seen in another cell at this time.
+    pub(crate) fn forget(&self, ring_key: u64, driver: DriverId, at: WallMs) {
+        self.registry.send_if_running(ring_key, Message::Forget(driver, Some(at)));
+    }
+
+    /// Makes all cells check their owner, because the ring or the split table has changed.
+    pub(crate) fn check_owners(&self, view: &View, now: MonoMs) {
+        self.ring_since(view, now);
+        self.registry.reowned();
+    }
+
+    /// Returns since when ring and split table are as in this view.
+    fn ring_since(&self, view: &View, now: MonoMs) -> MonoMs {
+        let versions = (view.ring_version(), view.split_version());
+        let mut ring = self.ring.lock();
+        if ring.0 != versions {
+            *ring = (versions, now);
+        }
+        ring.1
+    }
+
+    /// Stops all shells.
+    pub(crate) fn stop(&self) {
+        self.registry.stop();
+    }
+}
+
+/// Messages to the shell of a cell.
+enum Message {
+    /// The booking no longer waits. True if it got a driver.
+    Withdraw(BookingId, bool),
+    Restand(Vec<DriverAvailability>),
+    /// Availability from replicas that do not lead, so it may be stale.
+    StaleAvailability(Vec<DriverAvailability>),
+    /// Availability that the cell's owner has received, for a copy.
+    CopyStanding(DriverAvailability),
+    Forget(DriverId, Option<WallMs>),
+    /// The ring or the split table has changed.
+    Reowned,
+    Tick,
+}
+
+/// The supply and the demand board of one ring key, behind a lock. The lock is held for
+/// microseconds. A batch of 4,096 pings that all lie in this cell holds it for two milliseconds.
+pub(crate) struct Cell {
+    ring_key: u64,
+    born: MonoMs,
+    state: Mutex<State>,
+}
+
+struct State {
+    supply: Supply,
+    board: Board,
+    pressure: DemandCounts,
+    riders: RecentRiders,
+    crowd: CrowdCounter,
+    empty_ticks: u32,
+    whose: Whose,
+    /// True once the cell was removed from [`CellRegistry`], because it was empty for long or has
+    /// another owner.
+    left: bool,
+}
+
+impl State {
+    /// Returns true if the cell has no content and may be removed.
+    fn is_empty(&self, now: MonoMs) -> bool {
+        self.supply.is_empty()
+            && self.board.is_empty()
+            && self.pressure.counts(now).next().is_none()
+            && self.riders.values(now).next().is_none()
+            && self.supply.left(now).next().is_none()
+    }
+}
+
+/// The error of a cell that was removed. Its key may have a new cell.
+struct Left;
+
+/// Stores a driver's availability: [`Supply::restand`] or [`Supply::hearsay`].
+type Take = fn(&mut Supply, &DriverAvailability, MonoMs) -> Restood;
+
+impl Cell {
+    /// Creates an empty cell. `owner_since` is since when this node owns it, if it does.
+    fn new(ring_key: u64, born: MonoMs, owner_since: MonoMs) -> Arc<Self> {
+        let supply = Supply::new(VERIFY_MS);
+        let board = Board::new();
+        let pressure = DemandCounts::default();
+        let riders = RecentRiders::default();
+        let crowd = CrowdCounter::default();
+        let empty_ticks = 0;
+        let whose = Whose::since(owner_since);
+        let left = false;
+        let state = State { supply, board, pressure, riders, crowd, empty_ticks, whose, left };
+        Arc::new(Self { ring_key, born, state: Mutex::new(state) })
+    }
+
+    /// Returns true if a copy is old enough to contain everything that its owner has.
+    pub(crate) const fn is_warm(&self, now: MonoMs) -> bool {
+        now.since(self.born) >= WARM_MS
+    }
+
+    /// Requests the availability of those drivers whose last confirmation is too old. A cell that
+    /// this node no longer keeps must not claim the drivers that it has handed over. If the request
+    /// queue is full, the cell requests the driver again soon.
+    fn verify(&self, runtime: &Runtime, state: &mut State, now: MonoMs) {
+        let asked = if state.whose.is_kept() { SWEEP_MAX } else { 0 };
+        for (driver, at) in state.supply.unverified(now, asked) {
+            runtime.0.cells.lookup.ask(driver, self.ring_key, at);
+        }
+    }
+
+    /// Applies the pings with the indices `items`, and stores the result of each in `fates`.
+    /// Requests the availability of drivers for whom the cell has none. Returns the counts, and the
+    /// items that moved no driver but show that the driver is still active.
+    fn apply(
+        &self,
+        runtime: &Runtime,
+        pings: &[Ping],
+        items: &[u32],
+        fates: &mut [PingFate],
+        as_owner: bool,
+    ) -> Result<(PingCounts, Vec<u32>), Left> {
+        let now = runtime.world().clock.mono();
+        let mut state = self.state.lock();
+        if state.left {
+            return Err(Left);
+        }
+        let mut counts = PingCounts::default();
+        let mut signs = Vec::new();
+        state.supply.ping_all(pings, items, now, |item, outcome| {
+            let fate = match outcome {
+                PingOutcome::Applied { ask, .. } => {
+                    if ask {
+                        let Ping { driver, at, .. } = pings[item as usize];
+                        runtime.0.cells.lookup.ask(driver, self.ring_key, at);
+                    }
+                    PingFate::Applied
+                }
+                PingOutcome::Stale { heard } => {
+                    signs.extend(heard.then_some(item));
+                    PingFate::Stale
+                }
+                PingOutcome::Full => PingFate::Refused,
+            };
+            fates[item as usize] = fate;
+            counts.count(fate);
+        });
+        if as_owner && (counts.applied > 0 || !signs.is_empty()) {
+            state.whose.taken_for_owner();
+        }
+        Ok((counts, signs))
+    }
+
+    /// Returns the drivers near a place, and puts a demand on the board if one is given.
+    pub(crate) fn search(&self, query: &Query, post: Option<Demand>, now: MonoMs) -> Hits {
+        let mut state = self.state.lock();
+        let State { supply, board, pressure, riders, .. } = &mut *state;
+        let Some(demand) = post else { return supply.find(query, now, false) };
+        let Demand { pickup, need, age_ms, .. } = demand;
+        if board.post(demand, now)
+            && let Some(area) = self.area_of(pickup)
+        {
+            riders.asked(&demand, area, now);
+            if age_ms < NEW_MS {
+                pressure.count(area, need.kind, now);
+            }
+        }
+        supply.search_and_tell(query, now)
+    }
+
+    /// Returns how many other bookings on this board wait within the circle of a demand.
+    pub(crate) fn waiting_near(&self, demand: &Demand, now: MonoMs) -> u32 {
+        let Demand { booking, pickup, radius_m, .. } = *demand;
+        self.state.lock().board.waiting_near(pickup, radius_m, booking, WAITING_MAX, now)
+    }
+
+    /// Returns how many other bookings than that of a demand were made here within `within_ms`, and
+    /// how many of them wait.
+    pub(crate) fn crowd(&self, demand: &Demand, within_ms: u64, now: MonoMs) -> Crowd {
+        let mut state = self.state.lock();
+        let State { board, riders, crowd, .. } = &mut *state;
+        crowd.others(demand, within_ms, riders, board, now)
+    }
+
+    /// Returns the r7 cell of a place, or `None` if the place does not belong to this ring key.
+    fn area_of(&self, place: Point) -> Option<CellIndex> {
+        let key = CellIndex::try_from(self.ring_key).ok()?;
+        let cell = geo::cell_of(place);
+        let is_here = cell.parent(key.resolution()) == Some(key);
+        is_here.then(|| cell.parent(Resolution::Seven)).flatten()
+    }
+
+    /// Calls `show` with the counts by r7 cell and vehicle type. Counts for the same pair add up.
+    fn count_areas(&self, now: MonoMs, mut show: impl FnMut(CellIndex, VehicleType, AreaCount)) {
+        let state = self.state.lock();
+        let none = AreaCount { is_new: state.whose.is_new(now), ..AreaCount::default() };
+        for area in state.supply.areas() {
+            for (kind, tally) in VehicleType::ALL.into_iter().zip(&area.by_kind) {
+                let Tally { drivers, busy, accepts_pct, .. } = *tally;
+                let silent_ms = tally.silent_ms(now) * u64::from(drivers);
+                show(area.cell, kind, AreaCount { drivers, busy, accepts_pct, silent_ms, ..none });
+            }
+        }
+        for ((area, kind), bookings_5m) in state.pressure.counts(now) {
+            show(area, kind, AreaCount { bookings_5m, ..none });
+        }
+        for Rider { area, kind, found, .. } in state.riders.values(now) {
+            show(*area, *kind, AreaCount { asked: 1, found: u32::from(*found), ..none });
+        }
+        for (area, kind) in state.supply.left(now) {
+            show(area, kind, AreaCount { left: 1, ..none });
+        }
+        // A booking is on the boards of its whole circle. It is counted only where its rider waits.
+        for Demand { pickup, need, .. } in state.board.waiting(now) {
+            if let Some(area) = self.area_of(*pickup) {
+                show(area, need.kind, AreaCount { waiting: 1, ..none });
+            }
+        }
+    }
+
+    /// Stores a driver's availability. If the driver has become free, returns the waiting bookings
+    /// to wake, each with the driver as seen from its pickup.
+    ///
+    /// A driver whose phone is silent wakes none, as searches do not return them either. Such a
+    /// driver lets each offer expire, and would then wake the next booking.
+    fn restand(
+        &self,
+        standing: &DriverAvailability,
+        take: Take,
+        policy: &Policy,
+        now: MonoMs,
+    ) -> Vec<(BookingId, Candidate)> {
+        let mut state = self.state.lock();
+        let Restood::Freed(car) = take(&mut state.supply, standing, now) else { return Vec::new() };
+        let is_silent = |fix: index::Fix| now.since(fix.seen) > u64::from(policy.fresh_ms);
+        if state.supply.fix(car.driver).is_none_or(is_silent) {
+            return Vec::new();
+        }
+        let eta_ms = |distance_m| geo::eta_ms(distance_m, policy.speed_cms, policy.detour_pct);
+        state.board.wake(&car, standing, eta_ms, WAKE_MAX, now)
+    }
+
+    /// Returns the last known positions of those drivers who are in this cell.
+    pub(crate) fn fixes(&self, drivers: &[DriverId]) -> Vec<LastPosition> {
+        let state = self.state.lock();
+        let fix = |driver: &DriverId| {
+            let index::Fix { point, at, accuracy_m, .. } = state.supply.fix(*driver)?;
+            Some(LastPosition { driver: *driver, point, at, accuracy_m })
+        };
+        drivers.iter().filter_map(fix).collect()
+    }
+}
+
+struct Shell {
+    runtime: Runtime,
+    cell: Arc<Cell>,
+}
+
+impl Actor for Shell {
+    type Msg = Message;
+    type State = ();
+    type Arguments = ();
+
+    async fn pre_start(&self, myself: ActorRef<Message>, (): ()) -> Result<(), ActorProcessingErr> {
+        // Hundreds of cells may be created at the same moment. The phase spreads their ticks.
+        let phase_ms = frozen_hash(&self.cell.ring_key.to_be_bytes()) % TICK_MS;
+        myself.send_after(Duration::from_millis(TICK_MS + phase_ms), || Message::Tick);
+        Ok(())
+    }
+
+    async fn handle(
+        &self,
+        myself: ActorRef<Message>,
+        message: Message,
+        (): &mut (),
+    ) -> Result<(), ActorProcessingErr> {
+        match message {
+            Message::Withdraw(booking, found) => {
+                let mut state = self.cell.state.lock();
+                state.board.withdraw(booking);
+                if found {
+                    state.riders.found(booking);
+                }
+            }
+            Message::Restand(standings) => {
+                standings.iter().for_each(|standing| self.restand(standing, Supply::restand));
+                self.runtime.mirror_standings(self.cell.ring_key, &standings);
+            }
+            Message::StaleAvailability(standings) => {
+                standings.iter().for_each(|standing| self.restand(standing, Supply::hearsay));
+            }
+            Message::CopyStanding(standing) => self.restand(&standing, Supply::restand),
+            Message::Forget(driver, at) => {
+                self.cell.state.lock().supply.forget(driver, at);
+            }
+            Message::Reowned => self.look_at_ring(&myself),
+            Message::Tick => self.tick(&myself),
+        }
+        Ok(())
+    }
+}
+
+impl Shell {
+    fn restand(&self, standing: &DriverAvailability, take: Take) {
+        let world = self.runtime.world();
+        let now = world.clock.mono();
+        let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+        for (booking, candidate) in self.cell.restand(standing, take, &world.policy.load(), now) {
+            if let Some(node) = world.partitions.leader(booking.slot()) {
+                by_node.entry(node).or_default().push((booking, candidate));
+            }
+        }
+        for (node, woken) in by_node {
+            // A booking that misses this message searches again within a second.
+            self.runtime.send_once(Wake { node, woken });
+        }
+    }
+
+    fn tick(&self, myself: &ActorRef<Message>) {
+        let now = self.runtime.world().clock.mono();
+        let mut state = self.cell.state.lock();
+        state.supply.expire(now, EXPIRE_MS, SWEEP_MAX);
+        state.board.expire(now);
+        state.riders.expire(now);
+        self.cell.verify(&self.runtime, &mut state, now);
+        let empty = state.is_empty(now);
+        state.empty_ticks = if empty { state.empty_ticks + 1 } else { 0 };
+        let leaves = state.empty_ticks >= EMPTY_TICKS;
+        drop(state);
+        self.look_at_ring(myself);
+        if leaves {
+            let registry = &self.runtime.0.cells.registry;
+            registry.retire_if(&self.cell, myself, |state| state.is_empty(now));
+        }
+        myself.send_after(Duration::from_millis(TICK_MS), || Message::Tick);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::Slot;
+    use proto::record::CityId;
+    use proto::record::people::vehicle::Capabilities;
+    use proto::record::rides::booking::Need;
+    use proto::record::rides::driver::DriverStatus;
+
+    #[test]
+    fn a_driver_whose_phone_is_silent_wakes_no_booking() {
+        let driver = DriverId::from_raw(7);
+        let kind = VehicleType::Sedan;
+        let point = Point::from_degrees(40.758, -73.9855).unwrap();
+        let demand = Demand {
+            booking: BookingId::mint(Slot(1), WallMs(1), 1),
+            pickup: point,
+            need: Need::seat(kind),
+            age_ms: 0,
+            radius_m: 1_000,
+            priority_ms: 0,
+        };
+        let standing = |status, version| DriverAvailability {
+            driver,
+            status,
+            city: CityId(1),
+            kind,
+            capabilities: Capabilities(0),
+            seats_free: 4,
+            version,
+            accepts_pct: 100,
+            idle_since: WallMs(0),
+            next_stop: None,
+        };
+        let policy = Policy::default();
+        // The driver lets an offer expire, so many milliseconds after the last position.
+        let woken = |silent_ms| {
+            let cell = Cell::new(0, MonoMs(0), MonoMs(0));
+            let at = WallMs(1);
+            let ping = Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 5, at };
+            cell.state.lock().supply.ping(&ping, MonoMs(0));
+            let offered = standing(DriverStatus::Offered, 1);
+            assert!(cell.restand(&offered, Supply::restand, &policy, MonoMs(0)).is_empty());
+            let now = MonoMs(silent_ms);
+            cell.state.lock().board.post(demand, now);
+            let free = standing(DriverStatus::Free, 2);
+            cell.restand(&free, Supply::restand, &policy, now).len()
+        };
+        let fresh_ms = u64::from(policy.fresh_ms);
+        assert_eq!([woken(fresh_ms), woken(fresh_ms + 1)], [1, 0]);
+    }
+}

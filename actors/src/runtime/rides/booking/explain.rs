@@ -1,0 +1,66 @@
+//! Explains how this node searched for a booking's driver. The booking's record gets one row for
+//! each attempt. The full explanation comes from the running shell, or from what was stored when
+//! the search ended.
+
+use super::{Running, Shell};
+use crate::matching::dispatch::Step;
+use crate::runtime::Runtime;
+use crate::runtime::rides::booking;
+use proto::record::matching::explain::Explanation;
+use proto::record::{Attempt, AttemptStatus};
+use proto::{BookingId, MonoMs, WallMs};
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+/// Timeout for the answer of a shell, which may be committing a command.
+const TELL_WITHIN: Duration = Duration::from_millis(300);
+
+impl Shell {
+    /// Returns the attempts so far, as the booking's record stores them.
+    pub(super) fn attempts(&self, running: &Running) -> Vec<Attempt> {
+        let world = self.runtime.world();
+        let mono = world.clock.mono();
+        let wall = world.clock.wall();
+        let at = |then: MonoMs| WallMs(wall.0.saturating_sub(mono.since(then)));
+        let row = |step: &Step| Attempt {
+            number: step.number,
+            radius_m: step.radius_m,
+            candidates_found: step.candidates_found,
+            started_at: at(step.began_at),
+            ended_at: step.ended_at.map(at),
+            node: world.node,
+            term: running.term,
+            status: AttemptStatus::Searching,
+            error: None,
+        };
+        running.dispatch.steps().iter().map(row).collect()
+    }
+
+    pub(super) fn story(&self, running: &Running, under_way: bool) -> Explanation {
+        let (searches, forgotten) = running.dispatch.searches();
+        let node = self.runtime.world().node;
+        let term = running.term;
+        Explanation { node, term, searches, forgotten, under_way }
+    }
+
+    pub(super) fn save_explanation(&self, running: &Running) {
+        self.runtime.world().stories.keep(self.id, self.story(running, false));
+    }
+}
+
+impl Runtime {
+    /// Returns all explanations that this node has of a booking, one for each term in which it
+    /// searched.
+    pub(crate) async fn explain(&self, booking: BookingId) -> Vec<Explanation> {
+        let mut told = self.world().stories.kept(booking).await;
+        let (reply, answer) = oneshot::channel();
+        if self.0.bookings.shells.send_if_running(booking, booking::Message::Explain(reply))
+            && let Ok(Ok(living)) = timeout(TELL_WITHIN, answer).await
+        {
+            told.retain(|kept| kept.term != living.term);
+            told.push(living);
+        }
+        told
+    }
+}

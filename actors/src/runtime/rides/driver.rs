@@ -1,0 +1,556 @@
+//! The driver shell: the only writer of a registered driver's record. It collects claims, runs the
+//! offer timer, and completes accepts. Once the record says *taken*, it asks the booking until the
+//! booking gives a definite answer, however long that takes.
+
+mod accepts;
+mod availability;
+mod claims;
+mod next;
+mod offers;
+mod penalty;
+mod presence;
+mod push_queue;
+mod readmit;
+mod silence;
+
+use crate::matching::claim::Claims;
+use crate::runtime::registry::{Registry, Reply, answer_of};
+use crate::runtime::{REDRIVE_MAX_MS, Runtime};
+use accepts::{Asks, Decision};
+use next::has_next;
+use penalty::strikes;
+use presence::DriverPresence;
+use proto::code::{Code, Refusal};
+use proto::record::command::{Command, Idempotency};
+use proto::record::rides::driver::DriverStatus;
+use proto::record::rides::trip::Ended;
+use proto::record::{Commitment, Driver, Duty, Offer, Trip};
+use proto::rpc::{
+    AcceptReply, ClaimAnswer, HoldAnswer, OfferNews, Push, Session, TellBooking, UpdateAvailability,
+};
+use proto::{BookingId, DriverId, MonoMs, OfferId, TripId, WallMs};
+use push_queue::PushQueue;
+use ractor::{Actor, ActorProcessingErr, ActorRef};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, oneshot};
+use tracing::debug;
+
+/// A shell without work stops after this many milliseconds.
+const IDLE_MS: u64 = 30_000;
+
+/// The shells of the drivers whose partitions this node leads, and soft state about these drivers.
+pub(crate) struct Drivers {
+    shells: Registry<DriverId, Message>,
+    presence: DriverPresence,
+    /// Limits the queries to trips whether their riders are on board.
+    aboard_places: Arc<Semaphore>,
+}
+
+impl Drivers {
+    pub(crate) fn new() -> Self {
+        let aboard_places = Arc::new(Semaphore::new(availability::ASKED_MAX));
+        Self { shells: Registry::default(), presence: DriverPresence::default(), aboard_places }
+    }
+
+    /// Returns the number of shells.
+    pub(crate) fn len(&self) -> u64 {
+        self.shells.len()
+    }
+
+    /// Stores the socket of a driver, as its node reports it. The newest one counts.
+    pub(crate) fn set_session(&self, driver: DriverId, session: Session, now: MonoMs) {
+        self.presence.attach(driver, session, now);
+    }
+
+    /// Returns the last known socket of a driver.
+    pub(crate) fn session(&self, driver: DriverId) -> Option<Session> {
+        self.presence.session(driver)
+    }
+
+    /// Returns the ring key of the cell that last saw a driver.
+    pub(crate) fn ring_key(&self, driver: DriverId) -> Option<u64> {
+        self.presence.ring_key(driver)
+    }
+
+    /// Stores where a driver was seen. If two ring keys report the driver, returns the one that is
+    /// out of date, and when the driver was seen in the other.
+    pub(crate) fn seen(
+        &self,
+        driver: DriverId,
+        ring_key: u64,
+        at: WallMs,
+        now: MonoMs,
+    ) -> Option<(u64, WallMs)> {
+        self.presence.seen(driver, ring_key, at, now)
+    }
+
+    /// Stops the shells of some drivers, and removes the soft state about them.
+    pub(crate) fn stop_those(&self, which: impl Fn(&DriverId) -> bool) {
+        self.shells.stop_those(&which);
+        self.presence.forget_those(&which);
+    }
+
+    /// Stops all shells.
+    pub(crate) fn stop(&self) {
+        self.shells.stop();
+    }
+}
+
+pub(crate) enum Message {
+    Claim {
+        booking: BookingId,
+        score_ms: i64,
+        contended: bool,
+        /// The booking only counts on the driver, and makes no offer.
+        soon: bool,
+        reply: Reply<ClaimAnswer>,
+    },
+    Hold {
+        offer: Box<Offer>,
+        reply: Reply<HoldAnswer>,
+    },
+    /// The same, for a ride after the driver's current trip.
+    HoldNext {
+        offer: Box<Offer>,
+        reply: Reply<HoldAnswer>,
+    },
+    Accept {
+        offer: OfferId,
+        idempotency: Option<Idempotency>,
+        reply: Reply<AcceptReply>,
+    },
+    Decline {
+        offer: OfferId,
+        idempotency: Option<Idempotency>,
+        reply: Reply<Driver>,
+    },
+    Release {
+        offer: OfferId,
+        ended: Option<Ended>,
+        /// The driver has cancelled the trip.
+        with_strike: bool,
+        reply: Reply<()>,
+    },
+    /// See [`Runtime::change_driver`].
+    Change {
+        command: Box<Command>,
+        idempotency: Option<Idempotency>,
+        reply: Reply<Driver>,
+    },
+    /// Bind the driver to a trip that their phone has brought back. The copy is used if this region
+    /// does not know the driver.
+    Readmit {
+        copy: Box<Driver>,
+        offer: Box<Offer>,
+        trip: TripId,
+        reply: Reply<Driver>,
+    },
+    /// That trip goes on.
+    Resumed(Box<Trip>),
+    /// Do the pending work in the driver's record. This node has just become the leader of the
+    /// partition, or the outcome of a command is unknown.
+    Recover,
+    /// The booking gave its definite answer to an accepted offer.
+    Decided {
+        offer: OfferId,
+        decision: Box<Result<Decision, Refusal>>,
+    },
+    /// The booking answered the request to release the driver from an accepted next ride.
+    LetGo {
+        offer: OfferId,
+        idempotency: Option<Idempotency>,
+        answer: Result<(), Refusal>,
+        /// `None` if the request did not come from the driver.
+        reply: Option<Reply<Driver>>,
+    },
+    /// The time limit of an offer has passed.
+    OfferDue(OfferId),
+    /// A claim window may have ended.
+    ClaimsDue,
+    /// Stop if there is no work.
+    Idle,
+}
+
+struct Shell {
+    runtime: Runtime,
+    id: DriverId,
+}
+
+struct State {
+    /// The record as last committed. `None` until it was read, or if there is no record.
+    driver: Option<Driver>,
+    claims: Claims,
+    claimants: BTreeMap<u64, Reply<ClaimAnswer>>,
+    next_ticket: u64,
+    /// The accept that the booking is being asked about, and the callers that wait for it.
+    deciding: Option<(OfferId, Vec<Reply<AcceptReply>>)>,
+    /// The accepted next ride, and when its booking last confirmed that it waits for the driver.
+    promised: Option<(OfferId, MonoMs)>,
+    phone: PushQueue,
+    /// When an offer or a ride ended last, as far as this shell has seen it.
+    freed_at: WallMs,
+    /// The offer whose timer is running.
+    timed: Option<OfferId>,
+    busy_since_idle: bool,
+}
+
+fn reply<T>(to: Reply<T>, answer: Result<T, Refusal>) {
+    let _caller_gone = to.send(answer);
+}
+
+impl Actor for Shell {
+    type Msg = Message;
+    type State = State;
+    type Arguments = ();
+
+    async fn pre_start(
+        &self,
+        myself: ActorRef<Message>,
+        (): (),
+    ) -> Result<State, ActorProcessingErr> {
+        myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
+        Ok(State {
+            driver: None,
+            claims: Claims::default(),
+            claimants: BTreeMap::new(),
+            next_ticket: 0,
+            deciding: None,
+            promised: None,
+            phone: PushQueue::default(),
+            freed_at: WallMs(0),
+            timed: None,
+            busy_since_idle: false,
+        })
+    }
+
+    async fn handle(
+        &self,
+        myself: ActorRef<Message>,
+        message: Message,
+        state: &mut State,
+    ) -> Result<(), ActorProcessingErr> {
+        if matches!(message, Message::Idle) {
+            self.leave_if_idle(&myself, state);
+            return Ok(());
+        }
+        state.busy_since_idle = true;
+        if state.driver.is_none() {
+            match self.runtime.driver(self.id).await {
+                Ok(driver) => state.driver = Some(driver),
+                Err(refusal)
+                    if refusal.code == Code::DriverNotFound
+                        && matches!(message, Message::Readmit { .. }) => {}
+                Err(refusal) => {
+                    if matches!(message, Message::Recover) && refusal.code.retryable() {
+                        recover_later(&myself);
+                    }
+                    refuse(message, refusal);
+                    return Ok(());
+                }
+            }
+        }
+        if let Message::Readmit { copy, offer, trip, reply: to } = message {
+            // The strikes of a driver who comes back are old.
+            let answer = self.readmit(state, copy, offer, trip).await;
+            reply(to, answer);
+            return Ok(());
+        }
+        let strikes_before = strikes(state);
+        match message {
+            Message::Claim { booking, score_ms, soon: true, reply, .. } => {
+                self.count_on(state, booking, score_ms, reply);
+            }
+            Message::Claim { booking, score_ms, contended, soon: false, reply } => {
+                self.claim(&myself, state, booking, score_ms, contended, reply);
+            }
+            Message::ClaimsDue => self.close_claims(&myself, state),
+            Message::Hold { offer, reply: to } => {
+                let command = Command::Hold { offer: Offer::clone(&offer) };
+                let answer = self.hold(&myself, state, *offer, command).await;
+                reply(to, answer);
+            }
+            Message::HoldNext { offer, reply: to } => {
+                state.claims.count_on_no_more(offer.booking);
+                let command = Command::HoldNext { offer: Offer::clone(&offer) };
+                let answer = self.hold(&myself, state, *offer, command).await;
+                reply(to, answer);
+            }
+            Message::OfferDue(offer) => self.offer_due(&myself, state, offer).await,
+            Message::Accept { offer, idempotency, reply } => {
+                self.accept(&myself, state, offer, idempotency, reply).await;
+            }
+            Message::Decided { offer, decision } => {
+                self.decided(&myself, state, offer, *decision).await;
+            }
+            Message::Decline { offer, idempotency, reply } if has_next(state, offer) => {
+                self.call_off(&myself, state, offer, idempotency, Some(reply));
+            }
+            Message::LetGo { offer, idempotency, answer, reply } => {
+                self.let_go(state, offer, idempotency, answer, reply).await;
+            }
+            Message::Decline { offer, idempotency, reply: to } => {
+                let answer = self.decline(state, offer, idempotency).await;
+                reply(to, answer);
+            }
+            Message::Release { offer, ended, with_strike, reply: to } => {
+                let nothing_came = ended.is_none();
+                let answer = self.release(&myself, state, offer, ended, with_strike).await;
+                if nothing_came {
+                    // The caller needs to know that the phone gets no more pushes about this offer.
+                    let flushed = state.phone.flushed();
+                    tokio::spawn(async move {
+                        flushed.await;
+                        reply(to, answer);
+                    });
+                } else {
+                    reply(to, answer);
+                }
+            }
+            Message::Change { command, idempotency, reply: to } => {
+                let answer = self.change(state, *command, idempotency).await;
+                reply(to, answer);
+                self.leave_next_if_unfit(&myself, state);
+            }
+            Message::Resumed(trip) => self.resumed(state, &trip),
+            Message::Recover => {
+                self.refresh(state).await;
+                self.recover(&myself, state);
+            }
+            Message::Readmit { .. } | Message::Idle => {}
+        }
+        self.penalise(&myself, state, strikes_before).await;
+        Ok(())
+    }
+}
+
+/// Refuses a message, because the driver's record could not be read.
+fn refuse(message: Message, refusal: Refusal) {
+    match message {
+        Message::Claim { reply: to, .. } => reply(to, Err(refusal)),
+        Message::Hold { reply: to, .. } | Message::HoldNext { reply: to, .. } => {
+            reply(to, Err(refusal));
+        }
+        Message::Accept { reply: to, .. } => reply(to, Err(refusal)),
+        Message::Decline { reply: to, .. }
+        | Message::Readmit { reply: to, .. }
+        | Message::Change { reply: to, .. }
+        | Message::LetGo { reply: Some(to), .. } => {
+            reply(to, Err(refusal));
+        }
+        Message::Release { reply: to, .. } => reply(to, Err(refusal)),
+        Message::Recover
+        | Message::Resumed(_)
+        | Message::Decided { .. }
+        | Message::LetGo { reply: None, .. }
+        | Message::OfferDue(_)
+        | Message::ClaimsDue
+        | Message::Idle => debug!(%refusal, "dropped a message to a driver"),
+    }
+}
+
+impl Shell {
+    fn leave_if_idle(&self, myself: &ActorRef<Message>, state: &mut State) {
+        let committed = state.driver.as_ref().is_some_and(|driver| driver.current.is_some());
+        let now = self.runtime.world().clock.mono();
+        if state.busy_since_idle
+            || committed
+            || !state.claims.is_idle(now)
+            || state.deciding.is_some()
+        {
+            state.busy_since_idle = false;
+            myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
+        } else {
+            self.runtime.0.drivers.shells.retire(self.id, myself);
+        }
+    }
+
+    /// Changes the driver's record. An offer that ends because of it counts as declined.
+    async fn change(
+        &self,
+        state: &mut State,
+        command: Command,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Driver, Refusal> {
+        let had = state.driver.iter().flat_map(Driver::commitments);
+        let had: Vec<_> = had.map(|it| (it.offer().booking, it.offer().id)).collect();
+        self.propose(state, idempotency, command).await?;
+        let driver = state.driver.clone().ok_or(Code::DriverNotFound)?;
+        for (booking, offer) in had {
+            if driver.commitment(offer).is_none() {
+                self.tell_booking(booking, offer, OfferNews::Declined);
+            }
+        }
+        Ok(driver)
+    }
+
+    /// Starts the work that the driver's record requires and that is not in progress. This
+    /// continues where the last leader of the partition stopped, or after a command with an unknown
+    /// outcome.
+    fn recover(&self, myself: &ActorRef<Message>, state: &mut State) {
+        let Some(driver) = state.driver.clone() else { return };
+        for commitment in driver.commitments() {
+            match commitment {
+                Commitment::Offered { offer } if state.timed != Some(offer.id) => {
+                    // The timer starts again, so a hold lasts at most its time limit once per
+                    // leader.
+                    self.watch(myself, state, offer);
+                    if !driver.is_next(offer.id) {
+                        state.phone.push(&self.runtime, self.id, Push::Offer(offer.clone()));
+                    }
+                }
+                Commitment::Accepted { offer, trip: None, .. } => {
+                    self.have_decided(myself, state, &driver, offer);
+                }
+                Commitment::Offered { .. } | Commitment::Accepted { .. } => {}
+            }
+        }
+        self.leave_next_if_unfit(myself, state);
+    }
+
+    /// Starts the timer of an offer.
+    fn watch(&self, myself: &ActorRef<Message>, state: &mut State, offer: &Offer) {
+        let id = offer.id;
+        let ttl_ms = u64::from(offer.ttl_ms);
+        // If the booking has sent the offer again, the first timer still ends it.
+        if state.timed.replace(id) != Some(id) {
+            let ends_at = self.runtime.world().clock.mono().plus_ms(ttl_ms);
+            self.runtime.0.drivers.presence.set_timer(self.id, id, ends_at);
+        }
+        myself.send_after(Duration::from_millis(ttl_ms), move || Message::OfferDue(id));
+    }
+
+    /// Asks the booking of an accepted offer, unless that is in progress or was answered recently.
+    fn have_decided(
+        &self,
+        myself: &ActorRef<Message>,
+        state: &mut State,
+        driver: &Driver,
+        offer: &Offer,
+    ) {
+        let deciding = state.deciding.as_ref().map(|(deciding, _)| *deciding);
+        if deciding == Some(offer.id) {
+            return;
+        }
+        let asks = if driver.is_next(offer.id) {
+            Asks::about_next(offer.id, state.promised, self.runtime.world().clock.mono())
+        } else {
+            Some(Asks::Trip(driver.card()))
+        };
+        let Some(asks) = asks else { return };
+        self.decide(myself, offer.booking, offer.id, asks);
+        // Callers that wait for the outcome of another offer must ask again.
+        let waiters = state.deciding.replace((offer.id, Vec::new()));
+        for to in waiters.into_iter().flat_map(|(_, waiters)| waiters) {
+            reply(to, Err(Code::Retry.into()));
+        }
+    }
+
+    /// Proposes a command about this driver, and stores the record that results.
+    async fn propose(
+        &self,
+        state: &mut State,
+        idempotency: Option<Idempotency>,
+        command: Command,
+    ) -> Result<(), Refusal> {
+        let proposed = self.runtime.propose::<Driver>(idempotency, command).await;
+        match proposed {
+            Ok(driver) => {
+                self.note(state, driver);
+                Ok(())
+            }
+            Err(refusal) => {
+                if refusal.code.retryable() {
+                    self.refresh(state).await;
+                }
+                Err(refusal)
+            }
+        }
+    }
+
+    /// Reads the record again after a result that did not contain it.
+    async fn refresh(&self, state: &mut State) {
+        if let Ok(driver) = self.runtime.driver(self.id).await {
+            self.note(state, driver);
+        }
+    }
+
+    /// Stores the record. If it is newer, sends the driver's availability to the cell that last saw
+    /// them.
+    fn note(&self, state: &mut State, driver: Driver) {
+        let newer = state.driver.as_ref().is_none_or(|known| known.version < driver.version);
+        if newer && let Some(ring_key) = self.runtime.0.drivers.presence.ring_key(self.id) {
+            let standing = self.runtime.stands(&driver);
+            // If the update is lost, the cell requests the availability again.
+            self.runtime.send_once(UpdateAvailability { ring_key, standing });
+        }
+        if driver.duty == Duty::Online {
+            let now = self.runtime.world().clock.mono();
+            let before = state.driver.as_ref().map(|known| known.standing().status);
+            self.runtime.0.drivers.presence.expect_position_after(before, self.id, now);
+        }
+        let not_older = state.driver.as_ref().is_none_or(|known| known.version <= driver.version);
+        if not_older {
+            let was_busy = state.driver.as_ref().is_some_and(|known| known.current.is_some());
+            if was_busy && driver.current.is_none() {
+                state.freed_at = self.runtime.world().clock.wall();
+            }
+            state.driver = Some(driver);
+        }
+    }
+
+    fn tell_booking(&self, booking: BookingId, offer: OfferId, news: OfferNews) {
+        // If the message is lost, the booking's own timer ends the offer.
+        self.runtime.send_once(TellBooking { booking, offer, news });
+    }
+}
+
+/// Checks the driver's record after a pause, because the outcome of a command is unknown.
+fn recover_later(myself: &ActorRef<Message>) {
+    myself.send_after(Duration::from_millis(REDRIVE_MAX_MS), || Message::Recover);
+}
+
+/// Returns true if the driver has this offer or has accepted it.
+fn holds(state: &State, offer: OfferId) -> bool {
+    state.driver.as_ref().is_some_and(|driver| driver.commitment(offer).is_some())
+}
+
+/// Returns the booking of the driver's current offer or ride.
+fn committed_to(state: &State) -> Option<BookingId> {
+    let current = state.driver.as_ref().and_then(|driver| driver.current.as_ref());
+    current.map(|current| current.offer().booking)
+}
+
+fn is_free(state: &State) -> bool {
+    state.driver.as_ref().is_some_and(|driver| driver.standing().status == DriverStatus::Free)
+}
+
+impl Runtime {
+    /// Sends a message to a driver's shell, and spawns the shell if needed.
+    pub(crate) fn tell_driver(&self, id: DriverId, message: Message) {
+        self.0.drivers.shells.tell(id, message, || (Shell { runtime: self.clone(), id }, ()));
+    }
+
+    /// Sends a message with a reply channel, and waits for the reply.
+    pub(crate) async fn ask_driver<T>(
+        &self,
+        id: DriverId,
+        message: impl FnOnce(Reply<T>) -> Message,
+    ) -> Result<T, Refusal> {
+        let (reply, answer) = oneshot::channel();
+        self.tell_driver(id, message(reply));
+        answer_of("the driver's shell", answer).await
+    }
+
+    /// Changes a driver's record, for example whether they are on duty, or banned.
+    pub(crate) async fn change_driver(
+        &self,
+        id: DriverId,
+        idempotency: Option<Idempotency>,
+        command: Command,
+    ) -> Result<Driver, Refusal> {
+        let command = Box::new(command);
+        self.ask_driver(id, |reply| Message::Change { command, idempotency, reply }).await
+    }
+}

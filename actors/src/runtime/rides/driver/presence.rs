@@ -1,0 +1,316 @@
+//! Soft state about drivers, on the node that leads their partition. It contains the socket of each
+//! driver (the only session registry), the cell that last saw them, whether a rider is on board,
+//! and when their time to answer an offer ends. Sockets and cells send their part again every few
+//! seconds.
+
+use parking_lot::Mutex;
+use proto::record::rides::driver::{Aboard, DriverStatus};
+use proto::rpc::Session;
+use proto::{DriverId, MonoMs, OfferId, WallMs};
+use std::collections::BTreeMap;
+
+/// If two cells report the same driver within this many milliseconds, the phone's time decides. A
+/// cell reports its drivers every 15 s at least. After a phone's clock was set back, the cell that
+/// reported last counts.
+const ORDERED_MS: u64 = 20_000;
+
+/// A socket that its node has not reported for this many milliseconds gives way to any other. Nodes
+/// report theirs every 5 s. So the socket of a dead node hides no new one, even if the clock of
+/// that node was ahead.
+const REPORTED_MS: u64 = 15_000;
+
+/// The report of a cell about a driver.
+#[derive(Debug, Clone, Copy)]
+struct Seen {
+    ring_key: u64,
+    /// When the driver was seen, by their phone's clock.
+    at: WallMs,
+    /// When the cell reported it.
+    told: MonoMs,
+}
+
+/// What this node knows of the rider of an offer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Ride {
+    /// The rider is not on board, or the trip was asked and has not answered.
+    NotAboard,
+    Aboard {
+        paused: bool,
+    },
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Entry {
+    /// The driver's socket, and when its node last reported it.
+    session: Option<(Session, MonoMs)>,
+    /// The cell that last saw the driver.
+    seen: Option<Seen>,
+    aboard: Option<(OfferId, Ride)>,
+    /// When a cell last reported the driver, or when this node began to wait for a report. `None`
+    /// if it does not wait.
+    heard: Option<MonoMs>,
+    /// The offer whose timer was started last, and when it ends.
+    timer: Option<(OfferId, MonoMs)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct DriverPresence {
+    drivers: Mutex<BTreeMap<DriverId, Entry>>,
+}
+
+impl DriverPresence {
+    /// Stores a session that its node reports. Of those with recent reports, the newest epoch wins.
+    pub(super) fn attach(&self, driver: DriverId, session: Session, now: MonoMs) {
+        let mut drivers = self.drivers.lock();
+        let entry = drivers.entry(driver).or_default();
+        let gives_way = |(known, reported): (Session, MonoMs)| {
+            known <= session || now.since(reported) >= REPORTED_MS
+        };
+        if entry.session.is_none_or(gives_way) {
+            entry.session = Some((session, now));
+        }
+    }
+
+    /// Removes a session that has ended, unless a newer one has replaced it.
+    pub(super) fn detach(&self, driver: DriverId, session: Session) {
+        if let Some(entry) = self.drivers.lock().get_mut(&driver)
+            && entry.session.is_some_and(|(known, _)| known == session)
+        {
+            entry.session = None;
+        }
+    }
+
+    /// Removes drivers whose partition has another leader. Sockets and cells send their part to the
+    /// new leader.
+    pub(super) fn forget_those(&self, which: impl Fn(&DriverId) -> bool) {
+        self.drivers.lock().retain(|driver, _| !which(driver));
+    }
+
+    pub(super) fn session(&self, driver: DriverId) -> Option<Session> {
+        self.drivers.lock().get(&driver)?.session.map(|(session, _)| session)
+    }
+
+    /// Stores where a driver was seen. If two ring keys report the driver, returns the one that is
+    /// out of date, and when the driver was seen in the other.
+    pub(super) fn seen(
+        &self,
+        driver: DriverId,
+        ring_key: u64,
+        at: WallMs,
+        now: MonoMs,
+    ) -> Option<(u64, WallMs)> {
+        let mut drivers = self.drivers.lock();
+        let entry = drivers.entry(driver).or_default();
+        entry.heard = Some(now);
+        let seen = &mut entry.seen;
+        let before = seen.filter(|before| before.ring_key != ring_key);
+        if let Some(before) = before
+            && at < before.at
+            && now.since(before.told) < ORDERED_MS
+        {
+            return Some((ring_key, before.at));
+        }
+        *seen = Some(Seen { ring_key, at, told: now });
+        before.map(|before| (before.ring_key, at))
+    }
+
+    /// Begins to wait for a report about a driver, unless this node already waits.
+    pub(super) fn expect_position(&self, driver: DriverId, now: MonoMs) {
+        self.drivers.lock().entry(driver).or_default().heard.get_or_insert(now);
+    }
+
+    /// Does the same for a driver on duty whose status was `before`. Off duty and during a ride, a
+    /// driver need not send positions, so this node waits anew after either.
+    pub(super) fn expect_position_after(
+        &self,
+        before: Option<DriverStatus>,
+        driver: DriverId,
+        now: MonoMs,
+    ) {
+        if matches!(before, Some(DriverStatus::Offline | DriverStatus::Accepted)) {
+            self.drivers.lock().entry(driver).or_default().heard = Some(now);
+        } else {
+            self.expect_position(driver, now);
+        }
+    }
+
+    /// Returns at most `max` drivers without a report for this long, and no longer waits for them.
+    pub(super) fn take_silent(&self, now: MonoMs, for_ms: u64, max: usize) -> Vec<DriverId> {
+        let mut drivers = self.drivers.lock();
+        let silent = drivers.iter_mut().filter_map(|(driver, entry)| {
+            entry.heard.take_if(|heard| now.since(*heard) >= for_ms).map(|_| *driver)
+        });
+        silent.take(max).collect()
+    }
+
+    /// Stores that a driver has a rider on board. Returns false if that was known.
+    pub(super) fn set_aboard(&self, driver: DriverId, aboard: Aboard) -> bool {
+        let Aboard { offer, paused } = aboard;
+        let now = Some((offer, Ride::Aboard { paused }));
+        let before =
+            std::mem::replace(&mut self.drivers.lock().entry(driver).or_default().aboard, now);
+        before != now
+    }
+
+    /// Returns what is known of the rider on board.
+    pub(super) fn aboard(&self, driver: DriverId) -> Option<Aboard> {
+        match self.drivers.lock().get(&driver)?.aboard? {
+            (offer, Ride::Aboard { paused }) => Some(Aboard { offer, paused }),
+            (_, Ride::NotAboard) => None,
+        }
+    }
+
+    /// Stores that the rider of an offer is not on board, as far as this node knows. Returns false
+    /// if something was known about this offer, which stays.
+    pub(super) fn expect_aboard(&self, driver: DriverId, offer: OfferId) -> bool {
+        let mut drivers = self.drivers.lock();
+        let known = &mut drivers.entry(driver).or_default().aboard;
+        let unknown = known.is_none_or(|(other, _)| other != offer);
+        if unknown {
+            *known = Some((offer, Ride::NotAboard));
+        }
+        unknown
+    }
+
+    /// Removes what [`expect_aboard`](Self::expect_aboard) stored, because the trip did not answer.
+    pub(super) fn forget_unanswered(&self, driver: DriverId, offer: OfferId) {
+        if let Some(entry) = self.drivers.lock().get_mut(&driver)
+            && entry.aboard == Some((offer, Ride::NotAboard))
+        {
+            entry.aboard = None;
+        }
+    }
+
+    /// Stores when the time to answer an offer ends.
+    pub(super) fn set_timer(&self, driver: DriverId, offer: OfferId, ends_at: MonoMs) {
+        self.drivers.lock().entry(driver).or_default().timer = Some((offer, ends_at));
+    }
+
+    /// Returns the time left to answer an offer, in milliseconds. `None` if this node has
+    /// started no timer for it.
+    pub(super) fn left_ms(&self, driver: DriverId, offer: OfferId, now: MonoMs) -> Option<u64> {
+        let (timed, ends_at) = self.drivers.lock().get(&driver)?.timer?;
+        (timed == offer).then(|| ends_at.since(now))
+    }
+
+    pub(super) fn ring_key(&self, driver: DriverId) -> Option<u64> {
+        Some(self.drivers.lock().get(&driver)?.seen?.ring_key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::NodeId;
+
+    #[test]
+    fn the_socket_of_a_dead_node_hides_no_new_one_even_if_its_clock_was_ahead() {
+        let soft = DriverPresence::default();
+        let dee = DriverId::from_raw(9);
+        let session = |epoch, node| Session { epoch, node: NodeId(node), connection: 1 };
+        let ahead = session(600_000, 1);
+        let new = session(1, 2);
+        let reported = |session, now| {
+            soft.attach(dee, session, MonoMs(now));
+            soft.session(dee)
+        };
+        assert_eq!(reported(new, 0), Some(new));
+        assert_eq!(reported(ahead, 1), Some(ahead));
+        assert_eq!(reported(ahead, 5_000), Some(ahead));
+        assert_eq!(reported(new, 4_999 + REPORTED_MS), Some(ahead), "its node may live");
+        assert_eq!(reported(new, 5_000 + REPORTED_MS), Some(new));
+        soft.detach(dee, ahead);
+        assert_eq!(soft.session(dee), Some(new));
+        soft.detach(dee, new);
+        assert_eq!(soft.session(dee), None);
+    }
+
+    #[test]
+    fn of_two_cells_that_have_a_driver_the_one_behind_is_told() {
+        let soft = DriverPresence::default();
+        let dee = DriverId::from_raw(9);
+        let west = 1;
+        let east = 2;
+        let now = MonoMs(0);
+        let told = |cell, at, now| soft.seen(dee, cell, WallMs(at), now);
+        assert_eq!(told(west, 10, now), None);
+        assert_eq!(told(west, 11, now), None);
+        assert_eq!(told(east, 12, now), Some((west, WallMs(12))), "the driver moved");
+        assert_eq!(told(west, 11, now), Some((west, WallMs(12))), "it was late");
+        assert_eq!(soft.ring_key(dee), Some(east));
+        assert_eq!(told(west, 13, now), Some((east, WallMs(13))), "the driver came back");
+        assert_eq!(soft.ring_key(dee), Some(west));
+        // The phone's clock was put back, and the driver moved.
+        assert_eq!(told(east, 5, MonoMs(ORDERED_MS - 1)), Some((east, WallMs(13))));
+        assert_eq!(told(east, 6, MonoMs(ORDERED_MS)), Some((west, WallMs(6))));
+        assert_eq!(soft.ring_key(dee), Some(east));
+    }
+
+    #[test]
+    fn a_driver_is_silent_once_if_no_cell_has_reported_them_for_long_enough() {
+        let soft = DriverPresence::default();
+        let [ann, dee] = [1, 2].map(DriverId::from_raw);
+        let silent = |now, max| soft.take_silent(MonoMs(now), 100, max);
+        soft.expect_position(ann, MonoMs(10));
+        soft.expect_position(dee, MonoMs(10));
+        soft.expect_position(dee, MonoMs(90));
+        assert_eq!(silent(109, 9), []);
+        soft.seen(ann, 7, WallMs(1), MonoMs(50));
+        assert_eq!(silent(149, 9), [dee]);
+        soft.expect_position(dee, MonoMs(149));
+        assert_eq!(silent(250, 1), [ann], "one at a time");
+        assert_eq!((silent(250, 1), silent(999, 9)), (vec![dee], vec![]));
+    }
+
+    #[test]
+    fn a_driver_who_was_off_duty_or_on_a_ride_has_the_whole_time_for_a_position() {
+        let soft = DriverPresence::default();
+        let dee = DriverId::from_raw(9);
+        let is_silent = |before| {
+            soft.seen(dee, 7, WallMs(1), MonoMs(0));
+            soft.expect_position_after(Some(before), dee, MonoMs(99));
+            soft.take_silent(MonoMs(100), 100, 9) == [dee]
+        };
+        assert!(!is_silent(DriverStatus::Offline), "their phone was silent during the break");
+        assert!(!is_silent(DriverStatus::Accepted), "or had no network during the ride");
+        assert!(is_silent(DriverStatus::Free) && is_silent(DriverStatus::Offered));
+    }
+
+    #[test]
+    fn the_time_left_of_an_offer_follows_the_timer_of_this_node() {
+        let soft = DriverPresence::default();
+        let dee = DriverId::from_raw(9);
+        let offer = |n| OfferId::mint(proto::Slot(1), WallMs(0), n);
+        assert_eq!(soft.left_ms(dee, offer(1), MonoMs(7)), None);
+        soft.set_timer(dee, offer(1), MonoMs(15_007));
+        let left_ms = [7, 5_007, 16_000].map(|now| soft.left_ms(dee, offer(1), MonoMs(now)));
+        assert_eq!(left_ms, [Some(15_000), Some(10_000), Some(0)]);
+        assert_eq!(soft.left_ms(dee, offer(2), MonoMs(7)), None, "another offer");
+    }
+
+    #[test]
+    fn a_trip_is_asked_about_until_it_answers_and_not_if_its_state_is_known() {
+        let soft = DriverPresence::default();
+        let dee = DriverId::from_raw(9);
+        let offer = |n| OfferId::mint(proto::Slot(1), WallMs(0), n);
+        assert_eq!(soft.aboard(dee), None);
+        assert!(soft.expect_aboard(dee, offer(1)));
+        assert!(!soft.expect_aboard(dee, offer(1)), "already asked");
+        soft.forget_unanswered(dee, offer(1));
+        assert!(soft.expect_aboard(dee, offer(1)), "the trip did not answer");
+        assert_eq!(soft.aboard(dee), None);
+        for paused in [false, true] {
+            let aboard = Aboard { offer: offer(1), paused };
+            assert!(soft.set_aboard(dee, aboard), "this is new");
+            assert!(!soft.set_aboard(dee, aboard), "this is known");
+            assert_eq!(
+                (soft.aboard(dee), soft.expect_aboard(dee, offer(1))),
+                (Some(aboard), false)
+            );
+            soft.forget_unanswered(dee, offer(1));
+            assert_eq!(soft.aboard(dee), Some(aboard), "the trip has sent it by itself");
+        }
+        assert!(soft.expect_aboard(dee, offer(2)), "another ride");
+        assert_eq!(soft.aboard(dee), None);
+    }
+}

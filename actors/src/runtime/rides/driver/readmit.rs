@@ -1,0 +1,42 @@
+//! Takes back a driver whose phone has a trip that this region has lost, or never had.
+
+use super::{Shell, State};
+use proto::TripId;
+use proto::code::{Code, Refusal};
+use proto::record::command::Command;
+use proto::record::rides::driver::OfferEnd;
+use proto::record::{Commitment, Driver, Offer, Trip};
+use proto::rpc::{OfferNews, Push};
+
+impl Shell {
+    /// Binds the driver to the trip. An offer that they have not answered ends.
+    pub(super) async fn readmit(
+        &self,
+        state: &mut State,
+        copy: Box<Driver>,
+        offer: Box<Offer>,
+        trip: TripId,
+    ) -> Result<Driver, Refusal> {
+        let current = state.driver.as_ref().and_then(|driver| driver.current.as_ref());
+        let asked = match current {
+            Some(Commitment::Offered { offer: held }) if held.id != offer.id => {
+                Some((held.booking, held.id))
+            }
+            Some(Commitment::Offered { .. } | Commitment::Accepted { .. }) | None => None,
+        };
+        self.propose(state, None, Command::Readmit { driver: copy, offer, trip }).await?;
+        if let Some((booking, offer)) = asked {
+            self.tell_booking(booking, offer, OfferNews::Declined);
+            let ended = Push::OfferEnded { offer, how: OfferEnd::Taken };
+            state.phone.push(&self.runtime, self.id, ended);
+        }
+        state.driver.clone().ok_or_else(|| Code::DriverNotFound.into())
+    }
+
+    /// Tells the phone that the trip goes on in this region, as after an accept.
+    pub(super) fn resumed(&self, state: &mut State, trip: &Trip) {
+        self.runtime.note_new_trip(trip);
+        let goes_on = Push::Trip { trip: trip.id, state: trip.state };
+        state.phone.push(&self.runtime, self.id, goes_on);
+    }
+}

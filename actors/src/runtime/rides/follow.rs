@@ -1,0 +1,233 @@
+//! Answers the followers of bookings and drivers: events of a partition's log after a log position,
+//! and where drivers are.
+//!
+//! A log position is the same on every replica. So a follower can continue with the next leader, on
+//! another node. No follower is registered here, because each question contains its log position. A
+//! question costs a check for new log entries. Records are read only if there are some.
+
+mod page;
+
+use crate::runtime::{BATCH_MAX, Runtime};
+use futures_util::future::join_all;
+use ledger::Cursor;
+use page::{Page, Reading, cursor, mark};
+use proto::DriverId;
+use proto::code::{Code, Refusal};
+use proto::record::events::event::EventKind;
+use proto::record::{Booking, Key, Trip};
+use proto::rpc::{Followed, Followee, Following, Happened, LastPosition, Mark, Now};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Maximum number of questions in one request.
+const FOLLOWS_MAX: usize = 256;
+/// Timeout for reading records. One reply contains the answers to all questions, and the caller
+/// waits half a second for it. A question whose records are late is answered the next time, and
+/// does not delay the others.
+const RECORDS_WITHIN: Duration = Duration::from_millis(100);
+/// Maximum size of the answers in one reply, in bytes, by the estimates below. A frame takes 1 MiB.
+/// A question whose answer does not fit is answered the next time.
+const REPLY_MAX: usize = 700_000;
+/// Size of an event. The largest is an offer to a driver.
+const EVENT_SIZE: usize = 256;
+/// Size of a booking with 64 offers and a trip with a hundred pauses.
+const BOOKING_SIZE: usize = 24_000;
+/// Size of a driver with the current offer and the last ones.
+const DRIVER_SIZE: usize = 4_000;
+
+/// Returns true if an answer contains the records. For a driver, the events are enough after the
+/// first answer.
+const fn wants_records(question: &Following, answer: &Followed) -> bool {
+    match question.of {
+        Followee::Booking { .. } => question.confirm || answer.afresh || !answer.events.is_empty(),
+        Followee::Former { .. } => true,
+        Followee::Driver(_) => answer.afresh,
+    }
+}
+
+/// Returns the maximum size of an answer in a reply, in bytes.
+const fn size(question: &Following, answer: &Followed) -> usize {
+    let records = match question.of {
+        Followee::Booking { .. } | Followee::Former { .. } => BOOKING_SIZE,
+        Followee::Driver(_) => DRIVER_SIZE,
+    };
+    let records = if wants_records(question, answer) { records } else { 0 };
+    records + EVENT_SIZE * answer.events.len()
+}
+
+impl Runtime {
+    /// Answers each question from its log position on.
+    pub(crate) async fn follow(
+        &self,
+        follows: Vec<Following>,
+    ) -> Result<Vec<Option<Followed>>, Refusal> {
+        if follows.len() > FOLLOWS_MAX {
+            return Err(Code::TooLarge.into());
+        }
+        // If the answer must cover everything acknowledged, a record is read before the log. After
+        // that read, this replica has applied all of it.
+        let confirmed = join_all(follows.iter().map(|question| self.is_confirmed(question))).await;
+        let mut reading = Reading::default();
+        let mut room = REPLY_MAX;
+        let mut answers: Vec<Option<Followed>> = vec![None; follows.len()];
+        let partitions = &self.world().partitions;
+        let mut order: Vec<usize> = (0..follows.len()).filter(|place| confirmed[*place]).collect();
+        order.sort_by_key(|place| {
+            let Following { of, after, .. } = follows[*place];
+            (partitions.group(of.slot()), after)
+        });
+        for place in order {
+            let question = &follows[place];
+            let answer = self.news(question, &mut reading).await;
+            let left = answer.as_ref().and_then(|it| room.checked_sub(size(question, it)));
+            room = left.unwrap_or(room);
+            answers[place] = answer.filter(|_| left.is_some());
+        }
+        let answers = follows.iter().zip(answers).map(|(question, answer)| async move {
+            let mut answer = answer?;
+            if wants_records(question, &answer) {
+                // The events were read here, so the records are at least as new.
+                let now = self.applied_records(question.of)?;
+                // The records must match the answer's log position. Otherwise the next answer would
+                // repeat events that they already contain.
+                if answer.afresh && self.goes_on(&now, answer.upto).await? {
+                    return None;
+                }
+                answer.now = Some(now);
+            }
+            for Happened { what, .. } in &mut answer.events {
+                if let EventKind::OfferPut { offer } | EventKind::NextPut { offer } = what {
+                    self.set_time_left(offer);
+                }
+            }
+            Some(answer)
+        });
+        Ok(join_all(answers).await)
+    }
+
+    /// Returns true if the log has events of these records after a log position.
+    async fn goes_on(&self, now: &Now, upto: Mark) -> Option<bool> {
+        let of = match now {
+            Now::Booking(ride) => Followee::Booking { booking: ride.0.id, trip: ride.0.trip },
+            Now::Driver(driver) => Followee::Driver(driver.id),
+        };
+        let (happened, ..) = self.page(of, cursor(upto), &mut Reading::default()).await?;
+        Some(!happened.is_empty())
+    }
+
+    /// Returns the events of a booking or driver after a log position, the position that they
+    /// reach, and whether there may be more.
+    async fn page(
+        &self,
+        of: Followee,
+        after: Cursor,
+        reading: &mut Reading,
+    ) -> Option<(Vec<Happened>, Mark, bool)> {
+        let partitions = &self.world().partitions;
+        let group = partitions.group(of.slot());
+        if let Some(page) = reading.at(group, after) {
+            return Some(page.told(of, after));
+        }
+        let max = reading.room()?;
+        let ledger = partitions.ledger();
+        let page =
+            Page::load(after, max, |from, max| ledger.events(group, from, max)).await.ok()?;
+        Some(reading.turn(group, page).told(of, after))
+    }
+
+    /// Returns the answer to a question, without records. Returns `None` if this replica can't
+    /// answer.
+    async fn news(&self, question: &Following, reading: &mut Reading) -> Option<Followed> {
+        let partitions = &self.world().partitions;
+        let group = partitions.group(question.of.slot());
+        let newest = partitions.ledger().newest(group).ok()?;
+        let after = match question.after.map(cursor) {
+            Some(after) if after <= newest => after,
+            // The position is beyond this log. Without a confirmed read, this replica may only lag.
+            // With one, the position belongs to another log, and the answer starts afresh.
+            Some(_) if !question.confirm => return None,
+            Some(_) | None => {
+                let upto = mark(newest);
+                let events = Vec::new();
+                return Some(Followed { upto, afresh: true, more: false, events, now: None });
+            }
+        };
+        let (events, upto, more) = self.page(question.of, after, reading).await?;
+        Some(Followed { upto, afresh: false, more, events, now: None })
+    }
+
+    /// Returns the records of a followed booking or driver, as this replica has applied them.
+    fn applied_records(&self, of: Followee) -> Option<Now> {
+        match of {
+            Followee::Booking { booking, .. } => {
+                let booking: Booking = self.applied(Key::Booking(booking))?;
+                let trip = match booking.trip {
+                    Some(trip) => Some(self.applied(Key::Trip(trip))?),
+                    None => None,
+                };
+                Some(Now::Booking(Box::new((booking, trip))))
+            }
+            Followee::Former { booking, trip } => {
+                let booking: Booking = self.applied(Key::Booking(booking))?;
+                let trip: Trip = self.applied(Key::Trip(trip))?;
+                let same = trip.booking == booking.id;
+                same.then(|| Now::Booking(Box::new((booking, Some(trip)))))
+            }
+            Followee::Driver(driver) => {
+                let driver = self.applied(Key::Driver(driver))?;
+                Some(Now::Driver(Box::new(self.with_times_left(driver))))
+            }
+        }
+    }
+
+    /// Returns false if the question needs a confirmation by a quorum, and it would come too late.
+    async fn is_confirmed(&self, question: &Following) -> bool {
+        if !question.confirm {
+            return true;
+        }
+        matches!(timeout(RECORDS_WITHIN, self.confirm(question.of)).await, Ok(Ok(())))
+    }
+
+    /// Reads the records of a followed booking or driver, confirmed by a quorum.
+    async fn confirm(&self, of: Followee) -> Result<(), Refusal> {
+        match of {
+            Followee::Booking { booking, .. } => {
+                let trip = self.booking(booking).await?.trip;
+                if let Some(trip) = trip {
+                    self.trip(trip).await?;
+                }
+            }
+            Followee::Former { booking, trip } => {
+                self.booking(booking).await?;
+                self.trip(trip).await?;
+            }
+            Followee::Driver(driver) => drop(self.driver(driver).await?),
+        }
+        Ok(())
+    }
+
+    /// Returns the ring key of the cell that last saw each driver.
+    pub(crate) fn whereabouts(&self, drivers: &[DriverId]) -> Result<Vec<Option<u64>>, Refusal> {
+        if drivers.len() > BATCH_MAX {
+            return Err(Code::TooLarge.into());
+        }
+        Ok(drivers.iter().map(|driver| self.0.drivers.ring_key(*driver)).collect())
+    }
+
+    /// Returns the positions of those drivers who are in this node's cells.
+    pub(crate) fn fixes(&self, sought: Vec<(DriverId, u64)>) -> Result<Vec<LastPosition>, Refusal> {
+        if sought.len() > BATCH_MAX {
+            return Err(Code::TooLarge.into());
+        }
+        let mut by_key: BTreeMap<u64, Vec<DriverId>> = BTreeMap::new();
+        for (driver, ring_key) in sought {
+            by_key.entry(ring_key).or_default().push(driver);
+        }
+        let cells = by_key.into_iter().filter_map(|(ring_key, drivers)| {
+            let cell = self.0.cells.find(ring_key)?;
+            Some(cell.fixes(&drivers))
+        });
+        Ok(cells.flatten().collect())
+    }
+}

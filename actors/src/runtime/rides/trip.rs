@@ -1,0 +1,310 @@
+//! The trip shell: applies a trip's steps in order, and releases the driver once the trip is over,
+//! with retries until that succeeds.
+
+mod live_positions;
+mod trail;
+
+use crate::payments::payment;
+use crate::people::strikes;
+use crate::policy::StartRule;
+use crate::rides::trip::{Mover, Stamp};
+use crate::runtime::registry::{Registry, Reply, answer_of};
+use crate::runtime::sos::Checks;
+use crate::runtime::{IN_FLIGHT_MAX, REDRIVE_FIRST_MS, REDRIVE_MAX_MS, Runtime, RuntimeDeps};
+use live_positions::Live;
+use proto::code::{Code, Refusal};
+use proto::record::command::{CodeRule, Command, Idempotency, TripStep};
+use proto::record::people::party::{PINS, Pin};
+use proto::record::rides::trip::Ended;
+use proto::record::{Booking, Key, Trip, TripState};
+use proto::rpc::{Ask, ReleaseDriver, Request};
+use proto::{BookingId, GroupId, PaymentId, Point, TripId};
+use ractor::{Actor, ActorProcessingErr, ActorRef};
+use std::time::Duration;
+use tokio::sync::{Semaphore, oneshot};
+use tracing::warn;
+
+/// A shell without steps stops after this many milliseconds.
+const IDLE_MS: u64 = 10_000;
+
+/// The shells of the trips whose partitions this node leads, and the trips under way.
+pub(crate) struct Trips {
+    shells: Registry<TripId, Message>,
+    trails: Registry<GroupId, trail::Message>,
+    pub(crate) live: Live,
+    pub(crate) checks: Checks,
+    /// Limits the trail uploads in progress. Each waits up to a second for its batch, and must not
+    /// take the places of other requests.
+    trail_places: Semaphore,
+}
+
+impl Trips {
+    pub(crate) fn new() -> Self {
+        Self {
+            shells: Registry::default(),
+            trails: Registry::default(),
+            live: Live::default(),
+            checks: Checks::default(),
+            trail_places: Semaphore::new(IN_FLIGHT_MAX / 4),
+        }
+    }
+
+    /// Returns the number of trip shells.
+    pub(crate) fn len(&self) -> u64 {
+        self.shells.len()
+    }
+
+    /// Returns true if the trip's shell is running.
+    pub(crate) fn has(&self, trip: TripId) -> bool {
+        self.shells.has(trip)
+    }
+
+    /// Returns true if this node records the way of a trip.
+    pub(crate) fn is_under_way(&self, trip: TripId) -> bool {
+        self.live.has(trip)
+    }
+
+    /// Stops the shells of some trips, and no longer records the ways of these trips.
+    pub(crate) fn stop_those(&self, which: impl Fn(&TripId) -> bool) {
+        self.shells.stop_those(&which);
+        self.live.forget_those(|trip| which(&trip));
+        self.checks.forget_those(which);
+    }
+
+    /// Stops the trail shells of some partitions.
+    pub(crate) fn stop_trails(&self, which: impl Fn(&GroupId) -> bool) {
+        self.trails.stop_those(which);
+    }
+
+    /// Stops all shells.
+    pub(crate) fn stop(&self) {
+        self.shells.stop();
+        self.trails.stop();
+    }
+}
+
+pub(crate) enum Message {
+    Step {
+        command: Box<Command>,
+        idempotency: Option<Idempotency>,
+        reply: Reply<Trip>,
+    },
+    /// Read the record and do the pending work. This node has just become the leader of the
+    /// partition, or the outcome of a step is unknown.
+    Recover,
+    /// The driver has been released.
+    Released,
+    Idle,
+}
+
+struct Shell {
+    runtime: Runtime,
+    id: TripId,
+}
+
+#[derive(Default)]
+struct State {
+    releasing: bool,
+    stepped_since_idle: bool,
+}
+
+impl Actor for Shell {
+    type Msg = Message;
+    type State = State;
+    type Arguments = ();
+
+    async fn pre_start(
+        &self,
+        myself: ActorRef<Message>,
+        (): (),
+    ) -> Result<State, ActorProcessingErr> {
+        myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
+        Ok(State::default())
+    }
+
+    async fn handle(
+        &self,
+        myself: ActorRef<Message>,
+        message: Message,
+        state: &mut State,
+    ) -> Result<(), ActorProcessingErr> {
+        match message {
+            Message::Step { command, idempotency, reply } => {
+                state.stepped_since_idle = true;
+                let stepped = self.runtime.propose::<Trip>(idempotency, *command).await;
+                match &stepped {
+                    Ok(trip) => self.follow_up(&myself, state, trip),
+                    // The step may have been committed all the same.
+                    Err(refusal) if refusal.code.retryable() => {
+                        let pause = Duration::from_millis(REDRIVE_MAX_MS);
+                        myself.send_after(pause, || Message::Recover);
+                    }
+                    Err(_) => {}
+                }
+                let _caller_gone = reply.send(stepped);
+            }
+            Message::Recover => match self.runtime.trip(self.id).await {
+                Ok(trip) => self.follow_up(&myself, state, &trip),
+                Err(refusal) if refusal.code == Code::NotOwner => {
+                    self.runtime.0.trips.shells.retire(self.id, &myself);
+                }
+                Err(refusal) => {
+                    warn!(trip = %self.id, %refusal, "failed to take_up a trip, retrying");
+                    let pause = Duration::from_millis(REDRIVE_MAX_MS);
+                    myself.send_after(pause, || Message::Recover);
+                }
+            },
+            Message::Released => {
+                let command = Command::Released { trip: self.id };
+                match self.runtime.propose::<Trip>(None, command).await {
+                    Ok(trip) => {
+                        if payment::is_charged(&trip) {
+                            self.runtime.send_outbox(trip.rider);
+                        }
+                        self.runtime.0.trips.shells.retire(self.id, &myself);
+                    }
+                    Err(_) => {
+                        let pause = Duration::from_millis(REDRIVE_MAX_MS);
+                        myself.send_after(pause, || Message::Released);
+                    }
+                }
+            }
+            Message::Idle => {
+                if state.releasing || state.stepped_since_idle {
+                    state.stepped_since_idle = false;
+                    myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
+                } else {
+                    self.runtime.0.trips.shells.retire(self.id, &myself);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Shell {
+    /// Starts what follows from the new state of a trip.
+    fn follow_up(&self, myself: &ActorRef<Message>, state: &mut State, trip: &Trip) {
+        // A repeated step gets its first answer, and the trip may have ended since.
+        let live = &self.runtime.0.trips.live;
+        match self.runtime.applied::<Trip>(Key::Trip(self.id)) {
+            Some(newest) => live.note(&newest),
+            None => live.forget_those(|trip| trip == self.id),
+        }
+        self.release_if_due(myself, state, trip);
+        self.runtime.tell_aboard(trip);
+        self.runtime.unwatch(trip);
+        if trip.release_due && payment::is_charged(trip) {
+            self.runtime.work_on_payment(PaymentId::of(trip.id));
+        }
+        if let Some(booking) = trip.replaced_by {
+            // If this node fails before that, the next leader finds the open booking.
+            self.runtime.recover_booking(booking);
+        }
+    }
+
+    /// Sends the release to the driver's shell until the shell has stored that the driver is free.
+    fn release_if_due(&self, myself: &ActorRef<Message>, state: &mut State, trip: &Trip) {
+        let Some(request) = release_request(trip).filter(|_| !state.releasing) else { return };
+        state.releasing = true;
+        let runtime = self.runtime.clone();
+        let myself = myself.clone();
+        tokio::spawn(async move {
+            let mut pause_ms = REDRIVE_FIRST_MS;
+            while let Err(refusal) =
+                runtime.world().router.send(request.clone(), runtime.background()).await
+            {
+                if refusal.code == Code::DriverNotFound {
+                    break; // There is no driver to release.
+                }
+                if myself.get_status() > ractor::ActorStatus::Running {
+                    return; // The next leader of the partition continues the release.
+                }
+                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+                pause_ms = (pause_ms * 2).min(REDRIVE_MAX_MS);
+            }
+            let _shell_gone = myself.cast(Message::Released);
+        });
+    }
+}
+
+/// Returns the request that frees the driver of a trip that is over. `None` if they are free, or if
+/// they must first report the cash.
+pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
+    if !trip.release_due || payment::awaits_cash(trip) {
+        return None;
+    }
+    let driver = trip.driver;
+    let offer = trip.offer;
+    let earned = crate::rides::trip::earned(trip);
+    let ended = Ended { trip: trip.id, state: trip.state, earned };
+    let with_strike = strikes::is_for_driver(&trip.transitions, trip.was_away);
+    Some(ReleaseDriver { driver, offer, ended: Some(ended), with_strike }.wrap())
+}
+
+impl Runtime {
+    pub(crate) fn tell_trip(&self, id: TripId, message: Message) {
+        self.0.trips.shells.tell(id, message, || (Shell { runtime: self.clone(), id }, ()));
+    }
+
+    /// Returns the rule for the code that starts the trip of a booking, and its top speed in km/h.
+    /// This node leads the partition of the booking, so its replica has the record.
+    pub(crate) fn trip_rules(&self, booking: BookingId) -> (CodeRule, u32) {
+        let RuntimeDeps { policy, mint, .. } = self.world();
+        let digits = || Pin(u16::try_from(mint.random() % u64::from(PINS)).unwrap_or_default());
+        let book = policy.load();
+        let booking: Option<Booking> = self.applied(Key::Booking(booking));
+        let (rule, top_speed_kmh) =
+            booking.map_or((book.start_code, book.top_speed_kmh), |booking| {
+                let policy = book.of(&booking);
+                (policy.start_code, policy.top_speed_kmh)
+            });
+        let code = match rule {
+            StartRule::None => CodeRule::None,
+            StartRule::PerTrip => CodeRule::Trip(digits()),
+            StartRule::Pin => CodeRule::RiderOr(digits()),
+        };
+        (code, top_speed_kmh)
+    }
+
+    /// Returns where the car of a trip is whose driver has reported the arrival. `None` for other
+    /// trips, and if the driver was not seen lately.
+    async fn waiting_car(&self, trip: TripId) -> Option<Point> {
+        let trip: Trip = self.applied(Key::Trip(trip))?;
+        if trip.state != TripState::Arrived || trip.top_speed_kmh == 0 {
+            return None;
+        }
+        self.find_cars([trip.driver]).await.get(&trip.driver).map(|seen| seen.point)
+    }
+
+    /// Returns what it would cost the rider to cancel a trip now, in minor units.
+    pub(crate) async fn cancellation_fee(&self, id: TripId) -> Result<u64, Refusal> {
+        let trip = self.trip(id).await?;
+        let booking = self.booking(trip.booking).await?;
+        let car = self.waiting_car(id).await;
+        let stamp = Stamp { at: self.world().clock.wall(), region: self.world().region };
+        Ok(crate::rides::trip::cancellation_fee(trip, &booking, car, stamp)?)
+    }
+
+    /// Applies a step to a trip.
+    pub(crate) async fn step_trip(
+        &self,
+        trip: TripId,
+        step: TripStep,
+        mover: Mover,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Trip, Refusal> {
+        let world = self.world();
+        let region = world.region;
+        let Mover { by, driver, rider, .. } = mover;
+        let cancels = matches!(step, TripStep::Cancel { .. });
+        let car = if cancels { Box::pin(self.waiting_car(trip)).await } else { None };
+        let calls_off = cancels && by == proto::record::Actor::Driver;
+        let rebook = calls_off.then(|| world.booking_id(trip.slot()));
+        let command =
+            Box::new(Command::StepTrip { trip, step, by, driver, rider, rebook, car, region });
+        let (reply, answer) = oneshot::channel();
+        self.tell_trip(trip, Message::Step { command, idempotency, reply });
+        answer_of("the trip's shell", answer).await
+    }
+}

@@ -1,0 +1,238 @@
+//! The core of the emergency service. [`add`] merges an entry into the summary of its incident, and
+//! [`state`] reads it. The result depends only on which entries are known, and not on their order.
+//!
+//! [`escalation`]: what must be done about an incident now, and by which node. [`contacts`]: how
+//! many people a caller can have informed. [`retention`]: what remains of a closed incident.
+
+pub mod contacts;
+pub mod escalation;
+pub mod retention;
+
+use proto::record::notifications::{EMERGENCY_MAX, EmergencyContact};
+use proto::record::sos::incident::{
+    Action, Caller, Decision, Delivery, DeliveryOutcome, Entry, EntryKind, Incident, Numbered,
+    PHONE, Progress, UNVERIFIED,
+};
+use proto::{NodeId, WallMs, codec};
+use std::collections::{BTreeSet, btree_map};
+
+/// The state of an incident. It follows from the number of taps, and from the highest numbers of
+/// taps that agents have acknowledged and closed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// Nobody has taken it over.
+    Open,
+    /// An agent has taken it over.
+    Acknowledged,
+    /// An agent has closed it, and knew every tap.
+    Closed,
+}
+
+/// Adds an entry to the summary of its incident. Returns false if it is known already.
+pub fn add(incident: &mut Incident, entry: &Entry) -> bool {
+    let Entry { key, at, kind } = entry;
+    if !incident.known.entry(key.source).or_default().insert(key.n) {
+        return false;
+    }
+    incident.hash ^= key.hash();
+    let from_phone = key.source == PHONE;
+    let is_unverified = key.source == UNVERIFIED;
+    if !is_unverified && matches!(kind, EntryKind::Raised(_) | EntryKind::Note { agent: None, .. })
+    {
+        incident.bytes = incident.bytes.saturating_add(codec::encode(kind).len() as u64);
+    }
+    match kind {
+        EntryKind::Raised(raised) => {
+            incident.taps = incident.taps.saturating_add(1);
+            incident.raised_at = Some(incident.raised_at.map_or(*at, |first| first.min(*at)));
+            incident.silent |= raised.silent;
+            if from_phone {
+                latest(&mut incident.last_tap, key.n, *at, Some(()));
+                latest(&mut incident.battery_pct, key.n, *at, raised.battery_pct);
+                latest(&mut incident.caller, key.n, *at, raised.caller.clone());
+                latest(&mut incident.fix, key.n, *at, raised.fix);
+            }
+        }
+        EntryKind::Position(fix) if is_unverified => {
+            latest(&mut incident.unverified_fix, key.n, *at, Some(*fix));
+        }
+        EntryKind::Records { taps, caller } => {
+            let new = Numbered { n: *taps, at: *at, value: Caller::clone(caller) };
+            let rank = |it: &Numbered<Caller>| (it.n, it.at, codec::encode(&it.value));
+            incident.records = incident.records.take().into_iter().chain([new]).max_by_key(rank);
+        }
+        EntryKind::Position(fix) => {
+            incident.positions = incident.positions.saturating_add(1);
+            latest(&mut incident.fix, key.n, *at, from_phone.then_some(*fix));
+        }
+        EntryKind::Safe => latest(&mut incident.safe, key.n, *at, from_phone.then_some(())),
+        EntryKind::Identified { party } => {
+            incident.verified = true;
+            incident.party = incident.party.max(*party);
+        }
+        EntryKind::Delivery(delivery) => delivered(incident, delivery),
+        EntryKind::Acknowledged { agent, taps } => {
+            let decision = decision(*taps, *at, agent, "");
+            incident.acknowledged = std::mem::take(&mut incident.acknowledged).max(decision);
+        }
+        EntryKind::Closed { agent, reason, taps } => {
+            let decision = decision(*taps, *at, agent, reason);
+            incident.closed = std::mem::take(&mut incident.closed).max(decision);
+        }
+        EntryKind::Note { .. } => {}
+    }
+    true
+}
+
+fn decision(taps: u32, at: WallMs, agent: &str, reason: &str) -> Decision {
+    Decision { taps, at, agent: agent.to_owned(), reason: reason.to_owned() }
+}
+
+/// Keeps the value with the highest number.
+fn latest<T>(known: &mut Option<Numbered<T>>, n: u32, at: WallMs, value: Option<T>) {
+    if let Some(value) = value
+        && known.as_ref().is_none_or(|known| known.n < n)
+    {
+        *known = Some(Numbered { n, at, value });
+    }
+}
+
+/// Joins what two nodes know about a recipient.
+fn delivered(incident: &mut Incident, delivery: &Delivery) {
+    let Delivery { node, action, recipient, turn, outcome, .. } = delivery;
+    let failed: BTreeSet<NodeId> =
+        (*outcome == DeliveryOutcome::Failed).then_some(*node).into_iter().collect();
+    let new = Progress { turn: *turn, outcome: *outcome, failed };
+    match incident.deliveries.entry((*action, recipient.clone())) {
+        btree_map::Entry::Vacant(place) => {
+            place.insert(new);
+        }
+        btree_map::Entry::Occupied(mut known) => {
+            let known = known.get_mut();
+            if new.turn > known.turn {
+                *known = new;
+            } else if new.turn == known.turn {
+                known.outcome = known.outcome.max(new.outcome);
+                known.failed.extend(new.failed);
+            }
+        }
+    }
+}
+
+/// Returns the number of taps. It is at least 1, also if the entry of the tap is not known yet.
+pub fn taps(incident: &Incident) -> u32 {
+    incident.taps.max(1)
+}
+
+/// Returns the details of the caller. The cluster's records count where they have a value, because
+/// a phone can write anything. The stored contacts come before those of the phone.
+pub fn caller(incident: &Incident) -> Option<Caller> {
+    let claimed = incident.caller.as_ref().map(|it| it.value.clone());
+    let stored = incident.records.as_ref().map(|it| it.value.clone());
+    let Some(mut all) = stored.filter(|stored| *stored != Caller::default()) else {
+        return claimed;
+    };
+    let Some(claimed) = claimed else { return Some(all) };
+    for (stored, claimed) in [
+        (&mut all.name.0, claimed.name.0),
+        (&mut all.phone.0, claimed.phone.0),
+        (&mut all.other_name.0, claimed.other_name.0),
+        (&mut all.trip, claimed.trip),
+        (&mut all.vehicle, claimed.vehicle),
+        (&mut all.plate, claimed.plate),
+        (&mut all.destination.0, claimed.destination.0),
+        (&mut all.language, claimed.language),
+    ] {
+        if stored.is_empty() {
+            *stored = claimed;
+        }
+    }
+    for contact in claimed.contacts {
+        let is_new = |known: &[EmergencyContact]| !known.iter().any(|it| is_same(it, &contact));
+        if all.contacts.len() < EMERGENCY_MAX && is_new(&all.contacts) {
+            all.contacts.push(contact);
+        }
+    }
+    Some(all)
+}
+
+/// Returns true if two contacts have one phone. Their last nine digits decide, because people write
+/// the prefixes before them in several ways.
+fn is_same(one: &EmergencyContact, other: &EmergencyContact) -> bool {
+    let last = |contact: &EmergencyContact| -> String {
+        contact.phone.0.chars().rev().filter(char::is_ascii_digit).take(9).collect()
+    };
+    last(one) == last(other)
+}
+
+/// Returns true if the records of the caller have not been read since the last tap.
+pub fn lacks_records(incident: &Incident) -> bool {
+    let is_old = incident.records.as_ref().is_none_or(|records| records.n < taps(incident));
+    incident.party.is_some() && is_old
+}
+
+/// Returns true if nothing is known about who has raised an incident: no request had a valid token,
+/// and it is no alarm of the cluster itself.
+pub const fn is_anonymous(incident: &Incident) -> bool {
+    !incident.verified && incident.records.is_none()
+}
+
+/// Returns the state of an incident.
+pub fn state(incident: &Incident) -> State {
+    let closed = incident.closed.taps;
+    if closed >= taps(incident) {
+        State::Closed
+    } else if incident.acknowledged.taps > closed {
+        State::Acknowledged
+    } else {
+        State::Open
+    }
+}
+
+/// Returns true if the caller has said after the last tap that they are safe.
+pub fn is_safe(incident: &Incident) -> bool {
+    let tap = incident.last_tap.as_ref().map(|tap| tap.n);
+    incident.safe.as_ref().is_some_and(|safe| Some(safe.n) > tap)
+}
+
+/// Returns the highest number of an entry from the phone.
+fn last_of_phone(incident: &Incident) -> Option<u32> {
+    incident.known.get(&PHONE)?.last()
+}
+
+/// Returns the latest delivery of this round.
+fn progress<'a>(incident: &'a Incident, action: Action, recipient: &str) -> Option<&'a Progress> {
+    let progress = incident.deliveries.get(&(action, recipient.to_owned()))?;
+    (progress.turn.round == incident.closed.taps).then_some(progress)
+}
+
+/// Returns true if a dispatch centre has taken over.
+fn is_centre_informed(incident: &Incident) -> bool {
+    let is_confirmed = |((action, _), progress): (&(Action, String), &Progress)| {
+        *action == Action::InformCentre
+            && progress.turn.round == incident.closed.taps
+            && progress.outcome == DeliveryOutcome::Confirmed
+    };
+    incident.deliveries.iter().any(is_confirmed)
+}
+
+/// Returns the voice tasks that wait for an agent, the most urgent first, each with its delivery.
+pub fn tasks(incident: &Incident) -> Vec<(Action, &Progress)> {
+    if state(incident) == State::Closed {
+        return Vec::new();
+    }
+    let last = last_of_phone(incident);
+    let all = [Action::CallCentre, Action::FindCaller, Action::CheckCaller];
+    let waiting = all.into_iter().filter_map(|action| {
+        let progress = progress(incident, action, "")?;
+        let is_needed = match action {
+            Action::CallCentre => !is_centre_informed(incident),
+            // The phone has sent something since.
+            Action::FindCaller => Some(progress.turn.number) >= last && !is_safe(incident),
+            Action::CheckCaller => !incident.verified,
+            Action::InformCentre | Action::InformContact | Action::InformSupport => false,
+        };
+        (is_needed && progress.outcome == DeliveryOutcome::Sent).then_some((action, progress))
+    });
+    waiting.collect()
+}

@@ -1,0 +1,137 @@
+//! Lists of bookings, trips and drivers, for operators. A row has what a table shows.
+
+use crate::people::party::DriverStatus;
+use crate::place::Place;
+use crate::rides::booking::BookingStatus;
+use crate::rides::trip::TripStatus;
+use crate::text;
+use proto::ids::{BookingId, DriverId, OfferId, RiderId, TripId};
+use proto::record::VehicleType;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A booking in a list.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct ListedBooking {
+    /// The booking.
+    #[serde(with = "text")]
+    pub booking_id: BookingId,
+    /// The status.
+    pub status: BookingStatus,
+    /// When the booking got this status, in milliseconds since 1970. While the search is running,
+    /// it is the creation of the booking.
+    pub since_ms: u64,
+    /// The city of the pickup.
+    pub city_id: u16,
+    /// The requested vehicle type.
+    #[serde(with = "text")]
+    pub vehicle_type: VehicleType,
+    /// The rider.
+    #[serde(with = "text")]
+    pub rider_id: RiderId,
+    /// The rider's name.
+    pub rider_name: Option<String>,
+    /// The driver who accepted.
+    #[serde(default, with = "text::maybe")]
+    pub driver_id: Option<DriverId>,
+    /// The trip, once a driver is assigned.
+    #[serde(default, with = "text::maybe")]
+    pub trip_id: Option<TripId>,
+    /// The pickup.
+    pub pickup: Place,
+    /// The destination.
+    pub destination: Place,
+}
+
+/// A trip in a list.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct ListedTrip {
+    /// The trip.
+    #[serde(with = "text")]
+    pub trip_id: TripId,
+    /// The booking.
+    #[serde(with = "text")]
+    pub booking_id: BookingId,
+    /// The status.
+    pub status: TripStatus,
+    /// When the trip got this status, in milliseconds since 1970.
+    pub since_ms: u64,
+    /// The city of the pickup.
+    pub city_id: u16,
+    /// The rider.
+    #[serde(with = "text")]
+    pub rider_id: RiderId,
+    /// The rider's name.
+    pub rider_name: String,
+    /// The driver.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// The driver's name.
+    pub driver_name: String,
+    /// The pickup.
+    pub pickup: Place,
+    /// The destination.
+    pub destination: Place,
+}
+
+/// A driver in a list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ListedDriver {
+    /// The driver.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// The name.
+    pub name: String,
+    /// The status.
+    pub status: DriverStatus,
+    /// When the driver began to wait for a ride, or accepted one, in milliseconds since 1970.
+    /// `null` for drivers who are offline.
+    pub since_ms: Option<u64>,
+    /// The city in which the driver works.
+    pub city_id: u16,
+    /// The vehicle type.
+    #[serde(with = "text")]
+    pub vehicle_type: VehicleType,
+    /// The offer that waits for the driver's answer.
+    #[serde(default, with = "text::maybe")]
+    pub offer_id: Option<OfferId>,
+    /// The booking that the driver has accepted.
+    #[serde(default, with = "text::maybe")]
+    pub booking_id: Option<BookingId>,
+    /// The trip of that booking.
+    #[serde(default, with = "text::maybe")]
+    pub trip_id: Option<TripId>,
+}
+
+/// A page of a list of bookings.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct BookingList {
+    /// The bookings, at most as many as requested.
+    pub bookings: Vec<ListedBooking>,
+    /// The `cursor` of the next page. `null` on the last one.
+    pub next_cursor: Option<String>,
+    /// True if a part of the cluster did not answer, so that bookings may be missing.
+    pub partial: bool,
+}
+
+/// A page of a list of trips.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct TripList {
+    /// The trips, at most as many as requested.
+    pub trips: Vec<ListedTrip>,
+    /// The `cursor` of the next page. `null` on the last one.
+    pub next_cursor: Option<String>,
+    /// True if a part of the cluster did not answer, so that trips may be missing.
+    pub partial: bool,
+}
+
+/// A page of a list of drivers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DriverList {
+    /// The drivers, at most as many as requested.
+    pub drivers: Vec<ListedDriver>,
+    /// The `cursor` of the next page. `null` on the last one.
+    pub next_cursor: Option<String>,
+    /// True if a part of the cluster did not answer, so that drivers may be missing.
+    pub partial: bool,
+}

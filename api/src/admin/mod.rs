@@ -1,0 +1,5 @@
+//! What operators see: the cluster, lists of records, and the live map.
+
+pub(crate) mod cluster;
+pub(crate) mod list;
+pub(crate) mod live;

@@ -1,0 +1,436 @@
+//! The connection of an edge gateway. It sends positions and searches for nearby drivers, in the
+//! frames of [`proto::edge`].
+//!
+//! [`EdgeClient`] sends one request at a time. After [`EdgeClient::split`], it sends without
+//! waiting for answers, as many frames as the node allows. Gateways forward the positions of many
+//! drivers this way.
+//!
+//! A broken connection does not reconnect. After any error except [`EdgeError::Refused`] for one
+//! frame, connect again, to this node or another, and send the newest positions.
+//!
+//! ```no_run
+//! use crate::client::edge::{EdgeClient, EdgeError};
+//! use proto::record::positions::cell::Ping;
+//!
+//! async fn pass_on(pings: &[Ping]) -> Result<u32, EdgeError> {
+//!     let mut edge = EdgeClient::connect("10.0.0.1:7201", None).await?;
+//!     Ok(edge.pings(pings).await?.applied)
+//! }
+//! ```
+
+use proto::edge::{
+    self, BadBody, BadFrame, CONNECTION, Found, Hello, Intake, Kind, Near, Pinged, Refused,
+    VERSION, Welcome,
+};
+use proto::record::positions::cell::{Ping, PingCounts};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpStream, ToSocketAddrs};
+use tokio::sync::{Semaphore, TryAcquireError};
+use tokio::time::timeout;
+
+/// How long it may take to connect and receive the node's welcome.
+const CONNECT_WITHIN: Duration = Duration::from_secs(5);
+/// How long one answer may take. A node waits up to a second for an owner. It waits for several
+/// owners in a row if many frames are ahead of this one. A node that takes or sends nothing for so
+/// long is down. The operating system would notice it after a quarter of an hour.
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// Queued frames are written when they reach this size, in bytes.
+const QUEUE_BYTES: usize = 64 << 10;
+/// The most unanswered frames, even if a node allows more.
+const UNANSWERED_MAX: u32 = 65_536;
+
+/// Why a request got no answer.
+#[derive(Debug, thiserror::Error)]
+pub enum EdgeError {
+    /// The connection could not be opened, or broke.
+    #[error("the connection failed: {0}")]
+    Io(#[from] io::Error),
+    /// The node refused this frame, or the connection.
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    /// The received bytes are not a frame.
+    #[error(transparent)]
+    BadFrame(#[from] BadFrame),
+    /// The received frame has an invalid body.
+    #[error(transparent)]
+    BadBody(#[from] BadBody),
+    /// The node closed the connection.
+    #[error("the node closed the connection")]
+    Closed,
+    /// The node did not answer in time.
+    #[error("the node did not answer in time")]
+    Timeout,
+    /// The caller passed more pings or frames at once than the node accepts; nothing was sent.
+    #[error("{0} at once exceed the limit of the node; nothing was sent")]
+    TooMany(usize),
+}
+
+/// The answer of a node to a frame.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Answer {
+    /// The result of pings.
+    Pinged(PingCounts),
+    /// The drivers that a search found.
+    Found(Found),
+    /// A refusal; nothing of that frame was executed.
+    Refused(Refused),
+}
+
+/// A connection that sends one request at a time.
+#[derive(Debug)]
+pub struct EdgeClient {
+    sender: EdgeSender,
+    receiver: EdgeReceiver,
+    welcome: Welcome,
+}
+
+impl EdgeClient {
+    /// Connects to the edge port of a node. Pass a token if the cluster requires one.
+    pub async fn connect(to: impl ToSocketAddrs, token: Option<&str>) -> Result<Self, EdgeError> {
+        let connecting = timeout(CONNECT_WITHIN, Self::open(to, token.unwrap_or_default()));
+        connecting.await.map_err(|_| EdgeError::Timeout)?
+    }
+
+    async fn open(to: impl ToSocketAddrs, token: &str) -> Result<Self, EdgeError> {
+        let stream = TcpStream::connect(to).await?;
+        stream.set_nodelay(true)?;
+        let (read, mut write) = stream.into_split();
+        let mut hello = Vec::new();
+        Hello { version: u16::from(VERSION), token }.put(0, &mut hello);
+        write.write_all(&hello).await?;
+        let room = Arc::new(Semaphore::new(0));
+        let mut receiver = EdgeReceiver { read, intake: Intake::default(), room, room_max: 0 };
+        let welcome = receiver.welcome().await?;
+        let unanswered_max = welcome.unanswered_max.clamp(1, UNANSWERED_MAX);
+        receiver.room_max = usize::try_from(unanswered_max).unwrap_or(1);
+        receiver.room.add_permits(receiver.room_max);
+        let room = Arc::clone(&receiver.room);
+        let pings_max = usize::try_from(welcome.pings_max).unwrap_or(0).min(edge::PINGS_MAX);
+        let queue = Vec::new();
+        let sender = EdgeSender { write, room, queue, next: 1, pings_max, unanswered_max };
+        Ok(Self { sender, receiver, welcome })
+    }
+
+    /// Returns the node's welcome, with its limits.
+    pub const fn welcome(&self) -> Welcome {
+        self.welcome
+    }
+    /// Splits the connection into sender and receiver, so that many frames can be unanswered at
+    /// once.
+    pub fn split(self) -> (EdgeSender, EdgeReceiver) {
+        (self.sender, self.receiver)
+    }
+    /// Reports positions, and waits until searches can find them.
+    pub async fn pings(&mut self, pings: &[Ping]) -> Result<PingCounts, EdgeError> {
+        self.make_room().await?;
+        let number = self.sender.send(pings).await?;
+        match self.answer(number).await? {
+            Answer::Pinged(counts) => Ok(counts),
+            Answer::Found(_) => Err(BadBody::Kind(Kind::Found as u8).into()),
+            Answer::Refused(refused) => Err(refused.into()),
+        }
+    }
+    /// Searches for nearby drivers.
+    pub async fn near(&mut self, near: &Near) -> Result<Found, EdgeError> {
+        self.make_room().await?;
+        let number = self.sender.near(near).await?;
+        match self.answer(number).await? {
+            Answer::Found(found) => Ok(found),
+            Answer::Pinged(_) => Err(BadBody::Kind(Kind::Pinged as u8).into()),
+            Answer::Refused(refused) => Err(refused.into()),
+        }
+    }
+
+    /// Receives answers to requests whose callers gave up, if there is no room for another request.
+    /// The sender waits for room, and nobody else receives.
+    async fn make_room(&mut self) -> Result<(), EdgeError> {
+        let receiving = timeout(ANSWER_WITHIN, async {
+            self.sender.flush().await?;
+            while self.sender.room.available_permits() == 0 {
+                self.receiver.next().await?;
+            }
+            Ok(())
+        });
+        receiving.await.map_err(|_| EdgeError::Timeout)?
+    }
+
+    async fn answer(&mut self, number: u32) -> Result<Answer, EdgeError> {
+        let answering = timeout(ANSWER_WITHIN, async {
+            loop {
+                let (of, answer) = self.receiver.next().await?;
+                // An answer with another number belongs to a request whose caller gave up.
+                if of == number {
+                    return Ok(answer);
+                }
+            }
+        });
+        answering.await.map_err(|_| EdgeError::Timeout)?
+    }
+}
+
+/// The sending half of a connection.
+#[derive(Debug)]
+pub struct EdgeSender {
+    write: OwnedWriteHalf,
+    /// One permit for each frame that may still be sent. The receiver returns permits.
+    room: Arc<Semaphore>,
+    /// Frames that were not written yet.
+    queue: Vec<u8>,
+    next: u32,
+    pings_max: usize,
+    unanswered_max: u32,
+}
+
+impl EdgeSender {
+    /// Sends positions and returns the frame's number. Waits while too many frames are unanswered,
+    /// so another task must receive meanwhile.
+    pub async fn send(&mut self, pings: &[Ping]) -> Result<u32, EdgeError> {
+        let number = self.queue(pings).await?;
+        self.flush().await?;
+        Ok(number)
+    }
+    /// Queues positions without writing them at once. Several frames are written together, by
+    /// [`flush`](Self::flush) or when they reach some 64 KiB.
+    pub async fn queue(&mut self, pings: &[Ping]) -> Result<u32, EdgeError> {
+        if pings.len() > self.pings_max {
+            return Err(EdgeError::TooMany(pings.len()));
+        }
+        let number = self.number().await?;
+        edge::put_pings(number, pings, &mut self.queue);
+        if self.queue.len() >= QUEUE_BYTES {
+            self.flush().await?;
+        }
+        Ok(number)
+    }
+    /// Searches for nearby drivers and returns the frame's number.
+    pub async fn near(&mut self, near: &Near) -> Result<u32, EdgeError> {
+        let number = self.number().await?;
+        near.put(number, &mut self.queue);
+        self.flush().await?;
+        Ok(number)
+    }
+    /// Sends `count` encoded frames in one write. The caller chooses their numbers.
+    pub async fn send_encoded(&mut self, frames: &[u8], count: u32) -> Result<(), EdgeError> {
+        if count > self.unanswered_max {
+            return Err(EdgeError::TooMany(usize::try_from(count).unwrap_or(usize::MAX)));
+        }
+        self.make_room(count).await?;
+        self.queue.extend_from_slice(frames);
+        self.flush().await
+    }
+    /// Writes the queued frames. If the future is dropped, the next write sends the rest. Fails if
+    /// the node takes nothing for ten seconds.
+    pub async fn flush(&mut self) -> Result<(), EdgeError> {
+        while !self.queue.is_empty() {
+            let writing = timeout(ANSWER_WITHIN, self.write.write(&self.queue));
+            let written = writing.await.map_err(|_| EdgeError::Timeout)??;
+            if written == 0 {
+                return Err(EdgeError::Closed);
+            }
+            self.queue.drain(..written);
+        }
+        Ok(())
+    }
+
+    async fn number(&mut self) -> Result<u32, EdgeError> {
+        self.make_room(1).await?;
+        let number = self.next;
+        self.next = match number.wrapping_add(1) {
+            CONNECTION => 0,
+            next => next,
+        };
+        Ok(number)
+    }
+
+    async fn make_room(&mut self, count: u32) -> Result<(), EdgeError> {
+        match self.room.try_acquire_many(count) {
+            Ok(permits) => {
+                permits.forget();
+                return Ok(());
+            }
+            Err(TryAcquireError::Closed) => return Err(EdgeError::Closed),
+            Err(TryAcquireError::NoPermits) => {}
+        }
+        // The missing answers may be those to the queued frames.
+        self.flush().await?;
+        self.room.acquire_many(count).await.map_err(|_| EdgeError::Closed)?.forget();
+        Ok(())
+    }
+}
+
+/// The receiving half of a connection.
+#[derive(Debug)]
+pub struct EdgeReceiver {
+    read: OwnedReadHalf,
+    intake: Intake,
+    room: Arc<Semaphore>,
+    /// The number of permits if no frame is unanswered.
+    room_max: usize,
+}
+
+impl EdgeReceiver {
+    /// Returns the next answer and the number of its frame. Answers arrive in the order of the
+    /// frames. Waits until there is one. Fails if nothing arrives for ten seconds although frames
+    /// are unanswered, or queued. Dropping the future loses nothing.
+    pub async fn next(&mut self) -> Result<(u32, Answer), EdgeError> {
+        loop {
+            if let Some(frame) = self.intake.take()? {
+                let number = frame.number;
+                let answer = match frame.kind()? {
+                    Kind::Pinged => Answer::Pinged(Pinged::get(frame.body)?.0),
+                    Kind::Found => Answer::Found(Found::get(frame.body)?),
+                    Kind::Refused => Answer::Refused(Refused::get(frame.body)?),
+                    Kind::Hello | Kind::Welcome | Kind::Pings | Kind::Near => {
+                        return Err(BadBody::Kind(frame.kind_byte).into());
+                    }
+                };
+                if let Answer::Refused(refused) = &answer
+                    && number == CONNECTION
+                {
+                    return Err(refused.clone().into());
+                }
+                self.room.add_permits(1);
+                return Ok((number, answer));
+            }
+            let is_owed = self.room.available_permits() < self.room_max;
+            match timeout(ANSWER_WITHIN, self.read()).await {
+                Ok(read) => read?,
+                Err(_) if is_owed => return Err(EdgeError::Timeout),
+                Err(_) => {} // frames that were sent meanwhile have the same time
+            }
+        }
+    }
+
+    async fn welcome(&mut self) -> Result<Welcome, EdgeError> {
+        loop {
+            if let Some(frame) = self.intake.take()? {
+                return match frame.kind()? {
+                    Kind::Welcome => Ok(Welcome::get(frame.body)?),
+                    Kind::Refused => Err(Refused::get(frame.body)?.into()),
+                    Kind::Hello | Kind::Pings | Kind::Pinged | Kind::Near | Kind::Found => {
+                        Err(BadBody::Kind(frame.kind_byte).into())
+                    }
+                };
+            }
+            self.read().await?;
+        }
+    }
+
+    async fn read(&mut self) -> Result<(), EdgeError> {
+        match self.read.read(self.intake.room()).await? {
+            0 => Err(EdgeError::Closed),
+            bytes => {
+                self.intake.filled(bytes);
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Drop for EdgeReceiver {
+    fn drop(&mut self) {
+        // Without this, a waiting sender would never return.
+        self.room.close();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::ids::{DriverId, NodeId};
+    use proto::units::{Point, WallMs};
+    use tokio::net::TcpListener;
+
+    /// Connects a client to a node that has sent its welcome and reads nothing yet.
+    async fn connected(unanswered_max: u32) -> (EdgeClient, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let to = listener.local_addr().unwrap();
+        let welcoming = async {
+            let (mut node, _) = listener.accept().await.unwrap();
+            let mut welcome = Vec::new();
+            Welcome { node: NodeId(1), pings_max: 4_096, unanswered_max }.put(0, &mut welcome);
+            node.write_all(&welcome).await.unwrap();
+            node
+        };
+        let (edge, node) = tokio::join!(EdgeClient::connect(to, None), welcoming);
+        (edge.unwrap(), node)
+    }
+
+    #[tokio::test]
+    async fn the_next_write_continues_one_that_was_given_up() {
+        let (client, mut node) = connected(UNANSWERED_MAX).await;
+        let (mut sender, receiver) = client.split();
+        let ping = Ping {
+            driver: DriverId::from_raw(7),
+            point: Point::from_e7(407_500_000, -739_800_000).unwrap(),
+            heading_deg: 90,
+            speed_cms: 1_000,
+            accuracy_m: 5,
+            at: WallMs(1_700_000_000_000),
+        };
+        let pings = vec![ping; edge::PINGS_MAX];
+        // As nobody reads, one of these writes stops in the middle of its frame.
+        while let Ok(sent) = timeout(Duration::from_millis(100), sender.send(&pings)).await {
+            sent.unwrap();
+        }
+        let reading = tokio::spawn(async move {
+            let mut intake = Intake::default();
+            let mut numbers = Vec::new();
+            loop {
+                while let Some(frame) = intake.take().unwrap() {
+                    numbers.push(frame.number);
+                }
+                match node.read(intake.room()).await.unwrap() {
+                    0 => return numbers,
+                    bytes => intake.filled(bytes),
+                }
+            }
+        });
+        let last = sender.send(&[]).await.unwrap();
+        drop((sender, receiver));
+        // The first frame is the HELLO.
+        assert_eq!(reading.await.unwrap(), (0..=last).collect::<Vec<_>>());
+    }
+
+    /// A machine that loses its power or its network closes no connection.
+    #[tokio::test]
+    async fn a_gateway_notices_that_its_node_is_down() {
+        let minute = Duration::from_secs(60);
+        let (client, _node) = connected(UNANSWERED_MAX).await;
+        let (mut sender, mut receiver) = client.split();
+        tokio::time::pause();
+        assert!(timeout(minute, receiver.next()).await.is_err(), "no answer is missing");
+        sender.send(&[]).await.unwrap();
+        let missing = timeout(minute, receiver.next()).await.expect("it gives up");
+        assert!(matches!(missing, Err(EdgeError::Timeout)), "{missing:?}");
+        // Nobody reads, so the buffers of the operating system fill up.
+        let frames = vec![0; 1 << 20];
+        let filling = async {
+            loop {
+                if let Err(error) = sender.send_encoded(&frames, 1).await {
+                    return error;
+                }
+            }
+        };
+        let full = timeout(minute, filling).await.expect("it gives up");
+        assert!(matches!(full, EdgeError::Timeout), "{full}");
+    }
+
+    #[tokio::test]
+    async fn requests_that_were_given_up_do_not_block_the_next_one() {
+        let (mut client, mut node) = connected(1).await;
+        let given_up = timeout(Duration::from_millis(10), client.pings(&[])).await;
+        assert!(given_up.is_err(), "{given_up:?}");
+        let counts = PingCounts { applied: 1, ..PingCounts::default() };
+        let mut answers = Vec::new();
+        Pinged(PingCounts::default()).put(1, &mut answers);
+        Pinged(counts).put(2, &mut answers);
+        node.write_all(&answers).await.unwrap();
+        let answered = timeout(Duration::from_secs(5), client.pings(&[])).await;
+        assert_eq!(answered.expect("the connection has room again").unwrap(), counts);
+    }
+}

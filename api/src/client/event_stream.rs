@@ -1,0 +1,155 @@
+//! A stream of server-sent events that another node continues when one fails.
+
+use super::call::Request;
+use super::{Client, Verdict, read};
+use crate::Problem;
+use crate::client::error::{Failure, Unreadable};
+use crate::client::http_transport::{Answered, Stream};
+use crate::client::observer::NoAnswer;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use std::pin::Pin;
+use std::time::Duration;
+use tokio::time::{Sleep, sleep};
+
+/// After this silence, the client changes to another node. A live node sends something every ten
+/// seconds.
+const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// The longest accepted event, in bytes. A booking with 64 offers and its trip take some 40 KB, and
+/// an incident some 2 KB.
+const EVENT_MAX: usize = 1 << 20;
+
+/// A connection, and the time until it counts as silent. Callers may stop waiting and begin again,
+/// so the time does not begin with each wait.
+#[derive(Debug)]
+struct Connection {
+    stream: Stream,
+    silent: Pin<Box<Sleep>>,
+}
+
+/// The received part of a stream, and the connection that it comes from.
+#[derive(Debug, Default)]
+pub(super) struct EventStream {
+    open: Option<Connection>,
+    /// Received text that is not yet a complete event.
+    text: Vec<u8>,
+    /// Whether there is a pause before the next connection.
+    pauses: bool,
+    /// Whether the last connection was lost.
+    was_lost: bool,
+}
+
+/// Returns a part of a pause. A dead node had the streams of thousands of phones, and they must not
+/// connect to the others at the same moment.
+fn part_of(pause: Duration, chance: u64) -> Duration {
+    pause * u32::try_from(chance % 1_000).unwrap_or(0) / 1_000
+}
+
+impl EventStream {
+    /// Removes and returns the first complete event of the received text.
+    pub(super) fn take(&mut self) -> Option<String> {
+        let end = self.text.windows(2).position(|two| two == b"\n\n")?;
+        let event: Vec<u8> = self.text.drain(..end + 2).collect();
+        Some(String::from_utf8_lossy(&event).into_owned())
+    }
+
+    /// Receives more text, or closes a connection that brings none. If none is open, opens one with
+    /// `request`, after a pause unless it is the first. After a lost connection, there is always at
+    /// least a part of the pause. Returns an error if no node answers within the client's timeout.
+    pub(super) async fn receive(
+        &mut self,
+        client: &Client,
+        pause: Duration,
+        request: impl FnOnce() -> Request,
+    ) -> Result<(), Failure> {
+        let open = match &mut self.open {
+            Some(open) => open,
+            None => {
+                self.text.clear();
+                let request = request();
+                let was_lost = std::mem::take(&mut self.was_lost);
+                if std::mem::replace(&mut self.pauses, true) {
+                    sleep(pause).await;
+                } else if was_lost {
+                    sleep(part_of(pause, request.key.chance(u32::MAX))).await;
+                }
+                let stream = client.open(&request).await?;
+                self.open.insert(Connection { stream, silent: Box::pin(sleep(SILENCE_MAX)) })
+            }
+        };
+        let received = tokio::select! {
+            biased; // a caller may have been busy while the text arrived
+            received = open.stream.next() => received,
+            () = &mut open.silent => Err(NoAnswer::Timeout),
+        };
+        match received {
+            Ok(Some(piece)) if self.text.len() + piece.len() <= EVENT_MAX => {
+                open.silent.set(sleep(SILENCE_MAX));
+                self.text.extend_from_slice(&piece);
+            }
+            // The stream ended, or sent too long an event. Another node continues.
+            Ok(Some(_) | None) => self.open = None,
+            // It broke, or is silent.
+            Err(_) => {
+                self.open = None;
+                self.was_lost = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves out the pause before the next connection.
+    pub(super) const fn reopen_at_once(&mut self) {
+        self.pauses = false;
+    }
+}
+
+impl Client {
+    /// Opens a stream at some node.
+    async fn open(&self, request: &Request) -> Result<Stream, Failure> {
+        let opened = |answered: &mut Answered| match answered.stream.take() {
+            Some(stream) => (Problem::default(), Verdict::Settled(Ok(stream))),
+            None => {
+                let (problem, verdict) = read::<IgnoredAny>(answered);
+                let verdict = match verdict {
+                    Verdict::Settled(Err(failure)) => Verdict::Settled(Err(failure)),
+                    Verdict::Settled(Ok(_)) => Verdict::Settled(Err(Unreadable {
+                        status: answered.status,
+                        detail: "the answer is not an event stream".to_owned(),
+                    }
+                    .into())),
+                    Verdict::Again { first_ms, asked_ms, why, effect } => {
+                        Verdict::Again { first_ms, asked_ms, why, effect }
+                    }
+                };
+                (problem, verdict)
+            }
+        };
+        self.persist(request, &mut (), opened).await
+    }
+}
+
+/// Returns a field of an event.
+pub(super) fn field<'a>(event: &'a str, name: &str) -> Option<&'a str> {
+    let value = event.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+    Some(value.strip_prefix(' ').unwrap_or(value))
+}
+
+/// Parses the data of an event.
+pub(super) fn parsed<T: DeserializeOwned>(data: &str) -> Result<T, Failure> {
+    serde_json::from_str(data)
+        .map_err(|error| Unreadable { status: 200, detail: error.to_string() }.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn phones_that_lost_one_node_connect_at_different_times() {
+        let pause = Duration::from_millis(500);
+        let parts = (0..1_000).map(|chance| part_of(pause, chance));
+        let mean = parts.clone().sum::<Duration>() / 1_000;
+        assert!((240..260).contains(&mean.as_millis()), "{mean:?}");
+        assert!(parts.min() == Some(Duration::ZERO) && part_of(pause, u64::MAX) < pause);
+    }
+}

@@ -1,0 +1,266 @@
+//! Follows a booking until it ends, across failures of nodes.
+
+use super::Client;
+use super::call::{Party, Request};
+use super::event_stream::{EventStream, field, parsed};
+use crate::client::error::Failure;
+use crate::{BookingEvent, DriverPosition};
+use proto::ids::{BookingId, RiderId};
+use std::time::Duration;
+
+/// The pause before reopening a stream that ended without an event. The node has too many streams,
+/// or its reader was too slow.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// An event of a followed booking.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RideNews {
+    /// The position after this event. Another process can continue from it.
+    pub cursor: String,
+    /// The content.
+    pub said: Said,
+}
+
+/// The content of an event.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Said {
+    /// The current state of the booking, or a change of it.
+    Booking(Box<BookingEvent>),
+    /// A change of the booking's trip.
+    Trip(Box<BookingEvent>),
+    /// The driver has moved.
+    Position(DriverPosition),
+    /// The booking has ended; this is the last event.
+    End(Box<BookingEvent>),
+    /// The booking has ended, and the booking in [`BookingEvent::booking_id`] replaces it. This is
+    /// the last event.
+    Replaced(Box<BookingEvent>),
+    /// An event that this client does not support.
+    Unknown,
+}
+
+/// A followed booking; see [`Client::follow`].
+#[derive(Debug)]
+pub struct Follow {
+    client: Client,
+    booking: BookingId,
+    rider: Option<RiderId>,
+    cursor: Option<String>,
+    events: EventStream,
+    ended: bool,
+}
+
+impl Client {
+    /// Follows a booking: all its events, those of its trip, and the driver's position. Each event
+    /// arrives once and in order. Without a cursor, the stream starts with the current state, else
+    /// after that cursor. Nothing is sent before [`Follow::next`].
+    pub fn follow(&self, booking: BookingId, cursor: Option<String>) -> Follow {
+        let client = self.clone();
+        let events = EventStream::default();
+        Follow { client, booking, rider: None, cursor, events, ended: false }
+    }
+}
+
+impl Follow {
+    /// Names the rider for whom a gateway follows the booking. The events then have the code that
+    /// starts the trip, and the booking of another rider is refused.
+    pub fn by(self, rider: RiderId) -> Self {
+        Self { rider: Some(rider), ..self }
+    }
+
+    /// Returns the next event. `None` after the last one. If a node fails, another continues
+    /// without gaps or repetitions. If none does within the client's timeout, this returns an
+    /// error, and the next call continues. Dropping the future loses no event.
+    pub async fn next(&mut self) -> Result<Option<RideNews>, Failure> {
+        while !self.ended {
+            if let Some(news) = self.take_event()? {
+                self.cursor = Some(news.cursor.clone());
+                self.events.reopen_at_once();
+                self.ended = matches!(news.said, Said::End(_) | Said::Replaced(_));
+                return Ok(Some(news));
+            }
+            let client = &self.client;
+            let booking = self.booking;
+            let party = self.rider.map(Party::Rider);
+            let cursor = self.cursor.as_deref();
+            let request = || Request { party, ..stream_of(client, booking, cursor) };
+            self.events.receive(client, PAUSE, request).await?;
+        }
+        Ok(None)
+    }
+
+    /// Returns the position after the last event.
+    pub fn cursor(&self) -> Option<&str> {
+        self.cursor.as_deref()
+    }
+
+    /// Removes and returns the first complete event of the received text.
+    fn take_event(&mut self) -> Result<Option<RideNews>, Failure> {
+        while let Some(event) = self.events.take() {
+            if let Some(news) = event_of(&event)? {
+                return Ok(Some(news));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns the request for the stream of a booking, from its beginning or after a cursor.
+fn stream_of(client: &Client, booking: BookingId, cursor: Option<&str>) -> Request {
+    let cursor = cursor.map(|cursor| format!("?cursor={cursor}"));
+    let path = format!("/v1/bookings/{booking}/stream{}", cursor.unwrap_or_default());
+    let request = Request::follow(path).of(booking.slot());
+    Request { key: client.new_key(), ..request }
+}
+
+/// Parses an event. `None` if it is a comment.
+fn event_of(text: &str) -> Result<Option<RideNews>, Failure> {
+    let (Some(name), Some(cursor)) = (field(text, "event"), field(text, "id")) else {
+        return Ok(None);
+    };
+    let data = field(text, "data").unwrap_or_default();
+    let said = match name {
+        "booking" => Said::Booking(parsed(data)?),
+        "trip" => Said::Trip(parsed(data)?),
+        "position" => Said::Position(parsed(data)?),
+        "end" => Said::End(parsed(data)?),
+        "replaced" => Said::Replaced(parsed(data)?),
+        _ => Said::Unknown,
+    };
+    Ok(Some(RideNews { cursor: cursor.to_owned(), said }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::{Config, Routing};
+    use axum::Router;
+    use axum::http::{StatusCode, Uri};
+    use axum::response::IntoResponse;
+    use parking_lot::Mutex;
+    use proto::ids::DriverId;
+    use proto::slot::Slot;
+    use proto::units::{Clock, MonoMs, WallMs};
+    use std::sync::Arc;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+    use tokio::time::timeout;
+
+    #[derive(Debug)]
+    struct Still;
+
+    impl Clock for Still {
+        fn mono(&self) -> MonoMs {
+            MonoMs(0)
+        }
+        fn wall(&self) -> WallMs {
+            WallMs(0)
+        }
+    }
+
+    /// Starts a node whose answer depends on the number of requests so far. Returns the queries it
+    /// received.
+    async fn node<R: IntoResponse>(
+        answer: impl Fn(usize) -> R + Clone + Send + Sync + 'static,
+    ) -> (String, Arc<Mutex<Vec<String>>>) {
+        let asked = Arc::new(Mutex::new(Vec::new()));
+        let queries = Arc::clone(&asked);
+        let router = Router::new().fallback(move |uri: Uri| {
+            let answer = answer.clone();
+            let asked = Arc::clone(&asked);
+            async move {
+                let members = uri.path() == "/v1/cluster";
+                if members {
+                    return StatusCode::NOT_FOUND.into_response();
+                }
+                let count = {
+                    let mut asked = asked.lock();
+                    asked.push(uri.query().unwrap_or("").to_owned());
+                    asked.len()
+                };
+                answer(count).into_response()
+            }
+        });
+        let door = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = door.local_addr().unwrap().to_string();
+        tokio::spawn(async move { axum::serve(door, router).await });
+        (address, queries)
+    }
+
+    fn event(name: &str, id: u64, data: &str) -> String {
+        format!("event: {name}\nid: {id}.0\ndata: {data}\n\n")
+    }
+
+    #[tokio::test]
+    async fn a_stream_that_breaks_goes_on_where_it_was_and_ends_once() {
+        let booking = BookingId::mint(Slot(1), WallMs(1), 2);
+        let driver = DriverId::from_raw(3);
+        let at =
+            format!(r#"{{"driver_id":"{driver}","lat":1.5,"lng":2.0,"seen_at_ms":7,"eta_sec":9}}"#);
+        let (address, queries) = node(move |asked| match asked {
+            // The connection breaks in the middle of an event.
+            1 => {
+                let whole = event("booking", 4, r#"{"what":"SNAPSHOT"}"#);
+                (StatusCode::OK, format!(":following\n\n{whole}event: trip\nid: 5.0\nda"))
+            }
+            2 => (StatusCode::SERVICE_UNAVAILABLE, "{}".to_owned()),
+            3 => {
+                let moved = event("trip", 5, r#"{"what":"MOVED","to":"DRIVER_ASSIGNED"}"#);
+                let end = event("end", 6, r#"{"what":"END"}"#);
+                (StatusCode::OK, moved + &event("position", 5, &at) + &event("rain", 5, "") + &end)
+            }
+            _ => (StatusCode::NOT_FOUND, "{}".to_owned()),
+        })
+        .await;
+        let client = Client::new(Config::new(vec![address], 7), Arc::new(Still)).unwrap();
+        let mut follow = client.follow(booking, None);
+        let mut told = Vec::new();
+        while let Some(news) = follow.next().await.unwrap() {
+            told.push(match news.said {
+                Said::Booking(event) | Said::Trip(event) | Said::End(event) => {
+                    format!("{:?}", event.what.unwrap())
+                }
+                Said::Position(position) => format!("{} s", position.eta_sec),
+                Said::Replaced(_) => panic!("the booking is not replaced"),
+                Said::Unknown => "?".to_owned(),
+            });
+        }
+        assert_eq!(told, ["Snapshot", "Moved", "9 s", "?", "End"]);
+        assert_eq!(*queries.lock(), ["", "cursor=4.0", "cursor=4.0"]);
+        assert_eq!(follow.next().await.unwrap(), None);
+        assert_eq!(follow.cursor(), Some("6.0"));
+        // A refusal is returned unchanged.
+        let refused = client.follow(booking, Some("9.0".into())).next().await.unwrap_err();
+        assert!(matches!(refused, Failure::Refused(_)), "{refused}");
+    }
+
+    /// A process that hangs keeps its connections. A gateway also sends heartbeats to the phone.
+    #[tokio::test]
+    async fn a_silent_node_is_noticed_although_the_caller_stops_waiting_again_and_again() {
+        let door = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let seeds = vec![door.local_addr().unwrap().to_string()];
+        let config = Config { way: Routing::AnySeed, ..Config::new(seeds, 7) };
+        let client = Client::new(config, Arc::new(Still)).unwrap();
+        let mut follow = client.follow(BookingId::mint(Slot(1), WallMs(1), 2), None);
+        let answering = async {
+            let (mut node, _) = door.accept().await.unwrap();
+            node.read_u8().await.unwrap();
+            let answer = format!("HTTP/1.1 200 OK\r\n\r\n{}", event("rain", 4, ""));
+            node.write_all(answer.as_bytes()).await.unwrap();
+            node
+        };
+        let (news, _node) = tokio::join!(follow.next(), answering);
+        news.unwrap();
+        tokio::time::pause();
+        let heartbeat = Duration::from_secs(5);
+        let noticing = async {
+            loop {
+                let receiving = follow.events.receive(&client, PAUSE, || Request::follow("/"));
+                if timeout(heartbeat, receiving).await.is_ok() {
+                    return;
+                }
+            }
+        };
+        timeout(12 * heartbeat, noticing).await.expect("the client gives the connection up");
+    }
+}

@@ -1,0 +1,507 @@
+//! The Rust client of a cluster, for the programs of riders, drivers, operators and gateways
+//! (feature `client`).
+//!
+//! The client starts with the addresses of some nodes and gets the others from them. It stores
+//! which node served each rider and driver last. So most requests go directly to the node that
+//! decides them.
+//!
+//! If an answer asks for a retry, or there is no answer, the client tries another node **under the
+//! same idempotency key**. It tries at most eight times in five seconds. The pauses double, and are
+//! never shorter than the answer asked for. So a call ends in one of four ways:
+//!
+//! * It returns its value.
+//! * [`Refused`]: the refusal is final.
+//! * [`Unreadable`]: this client can't read the answer.
+//! * [`OutcomeUnknown`]: the outcome is unknown, or nodes refused the call until its time was over,
+//!   or none received it. The error says which, and contains the key for repeating the call.
+//!
+//! Retries must not keep an overloaded cluster overloaded. So each client has a retry budget: half
+//! the number of its calls in the last ten seconds, plus ten per second. Only retries without a
+//! final answer count. A call should end when its purpose ends. Set that time with
+//! [`Call::within_ms`], for example to the remaining time of an offer when accepting it.
+//!
+//! After [`Client::with_regions`], each call also changes the region if the one in use is silent or
+//! names another one. [`Client::back_up`] is the phone's part of backups of trips.
+//!
+//! A gateway names the rider or driver for whom it sends a call with [`Call::by`] and
+//! [`Follow::by`]. Otherwise it reads the records of all, also if the id comes from a phone.
+//!
+//! # Example
+//!
+//! ```no_run
+//! use proto::Point;
+//! use crate::{BookingStatus, Fix, NewBooking, NewDriver, NewVehicle};
+//! use crate::client::{Client, Config, Failure};
+//! use proto::record::VehicleType;
+//! use proto::units::Clock;
+//! use std::sync::Arc;
+//!
+//! /// One ride. `chance` comes from the system's random generator and is unique per client.
+//! async fn ride(clock: Arc<dyn Clock>, chance: u128) -> Result<(), Box<dyn std::error::Error>> {
+//!     let seeds = vec!["10.0.0.1:8001".to_owned(), "10.0.0.2:8001".to_owned()];
+//!     let client = Client::new(Config::new(seeds, chance), Arc::clone(&clock))?;
+//!
+//!     let plate = Some("H 1".to_owned());
+//!     let vehicle = NewVehicle { plate, ..NewVehicle::new(VehicleType::Sedan) };
+//!     let grace = NewDriver::new("grace", vehicle);
+//!     let grace = client.register_driver(&grace).await?.driver_id;
+//!     let ada = client.register_rider("ada").await?.rider_id;
+//!
+//!     let here = Point::from_degrees(40.75, -73.98)?;
+//!     let there = Point::from_degrees(40.76, -73.97)?;
+//!     client.go_online(grace).await?;
+//!     client.ping(grace, Fix::at(here, clock.wall())).await?;
+//!
+//!     // The key is created with the call, so sending the same call again is always safe.
+//!     let wish = NewBooking::sedan(here, there);
+//!     let call = client.book(ada, &wish);
+//!     let booking = match call.ask().await {
+//!         Err(Failure::OutcomeUnknown(unknown)) => {
+//!             eprintln!("{unknown}");
+//!             call.ask().await?
+//!         }
+//!         definite => definite?,
+//!     };
+//!
+//!     // A phone receives offers on its socket. A program can also poll for them.
+//!     while client.booking(booking.booking_id).await?.status == BookingStatus::Pending {
+//!         for offer in client.offers(grace).await?.offers {
+//!             let accept = client.accept(grace, offer.offer_id).within_ms(offer.expires_in_ms);
+//!             let trip = accept.await?.trip_id;
+//!             client.arrive(grace, trip).await?;
+//!             client.start(grace, trip, None).await?;
+//!             client.end(grace, trip, None).await?;
+//!         }
+//!         tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+//!     }
+//!     Ok(())
+//! }
+//! ```
+//!
+//! # Not done
+//! * Nodes have no TLS, so tokens are sent to them unencrypted. For a proxy with TLS, use the seed
+//!   `https://host`. The client then uses its seeds only, and not the nodes behind the proxy.
+//! * No sockets: the program opens a driver's WebSocket itself, and [`DriverMessage`] parses its
+//!   frames. A rider's stream is [`Client::follow`].
+//! * The cluster lists which partitions each member leads, but this client does not use it. So the
+//!   first request of each slot may be forwarded once.
+//!
+//! [`DriverMessage`]: crate::DriverMessage
+
+mod around;
+mod backoff;
+mod backup;
+mod call;
+pub mod edge;
+mod endpoints;
+mod error;
+mod event_stream;
+mod events;
+mod follow;
+mod http_transport;
+mod key;
+mod node_selector;
+mod observer;
+mod payments;
+mod regions;
+mod retry_budget;
+mod sos;
+
+pub use around::Around;
+pub use backoff::RetryPolicy;
+pub use backup::{BackedUp, BackupError, Exchange, Files, InMemory, Store, StoreError};
+pub use call::{Call, Party};
+pub use error::{Failure, OutcomeUnknown, Reason, Refused, Unreadable};
+pub use follow::{Follow, RideNews, Said};
+pub use http::Method;
+pub use http_transport::{BuildError, NoToken, Stream, Token, Transport};
+pub use key::Key;
+pub use node_selector::{Routing, Seeds};
+pub use observer::{AttemptResult, CallAttempt, CallObserver, NoAnswer};
+pub use regions::RegionPolicy;
+pub use sos::support::IncidentWatch;
+pub use sos::{SosLog, SosRequest, SosSender};
+
+use crate::Problem;
+use call::Request;
+use error::Effect;
+use http_transport::{Answered, HttpTransport};
+use node_selector::{Node, NodeSelector};
+use parking_lot::Mutex;
+use proto::slot::frozen_hash;
+use proto::units::{Clock, MonoMs};
+use regions::{Heard, Next, RegionSelector, Turn};
+use retry_budget::RetryBudget;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+/// The first pause before a retry if the answer asks for none.
+const PAUSE_MS: u64 = 100;
+/// The first pause after a failed or broken connection. It is short, because another node is
+/// probably alive.
+const PAUSE_NO_ANSWER_MS: u64 = 20;
+/// The shortest pause while the retry budget is used up. Thousands of calls may be waiting for it.
+const NO_BUDGET_PAUSE_MS: u64 = 200;
+/// The shortest time for a try. With less, the client would leave before the answer, and the node
+/// might execute what nobody waits for.
+const TRY_MIN_MS: u64 = 100;
+/// How long a node may take to return the list of members.
+const LEARN_WITHIN_MS: u64 = 1_000;
+
+/// The settings of a client.
+#[derive(Debug)]
+pub struct Config {
+    /// The addresses of some nodes.
+    pub seeds: Box<dyn Seeds>,
+    /// How a node is chosen for a request.
+    pub way: Routing,
+    /// How often and how long a call is tried.
+    pub patience: RetryPolicy,
+    /// The random number from which idempotency keys are derived. Take it from the system's
+    /// generator. If two clients use the same number, the cluster confuses their calls.
+    pub chance: u128,
+    /// The token that the client sends, if the cluster requires one. [`Client::set_token`] replaces
+    /// it.
+    pub token: Option<Token>,
+    /// Carries the requests. `None` opens real connections.
+    pub transport: Option<Arc<dyn Transport>>,
+}
+
+impl Config {
+    /// Returns the settings that suit most programs.
+    pub fn new(seeds: impl Seeds + 'static, chance: u128) -> Self {
+        let patience = RetryPolicy::default();
+        Self {
+            seeds: Box::new(seeds),
+            way: Routing::LastOwner,
+            patience,
+            chance,
+            token: None,
+            transport: None,
+        }
+    }
+}
+
+/// A client. Clones are cheap and share connections and all stored data. It needs a tokio runtime.
+#[derive(Clone)]
+pub struct Client(Arc<Parts>);
+
+struct Parts {
+    carrier: HttpTransport,
+    regions: RegionSelector,
+    patience: RetryPolicy,
+    clock: Arc<dyn Clock>,
+    chance: u128,
+    calls: AtomicU64,
+    budget: Mutex<RetryBudget>,
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").field("regions", &self.0.regions).finish_non_exhaustive()
+    }
+}
+
+/// What an answer means for the call.
+enum Verdict<T> {
+    Settled(Result<T, Failure>),
+    Again { first_ms: u64, asked_ms: Option<u64>, why: String, effect: Effect },
+}
+
+impl Client {
+    /// Creates a client of the cluster with these seeds. It does not connect yet.
+    pub fn new(config: Config, clock: Arc<dyn Clock>) -> Result<Self, BuildError> {
+        let Config { seeds, way, patience, chance, token, transport } = config;
+        let carrier = HttpTransport::new(transport, token)?;
+        let regions = RegionSelector::new(seeds, way);
+        let calls = AtomicU64::new(0);
+        let budget = Mutex::default();
+        Ok(Self(Arc::new(Parts { carrier, regions, patience, clock, chance, calls, budget })))
+    }
+
+    /// Replaces the token, also for clones of this client, open streams and calls in progress. Call
+    /// this before the old token expires.
+    pub fn set_token(&self, token: Token) {
+        self.0.carrier.set_token(token);
+    }
+
+    /// Reads a path of this node, such as `/metrics` or `/readyz`. Returns status and text. Tries
+    /// only once.
+    pub async fn text_of(&self, node: &str, path: &str) -> Result<(u16, String), NoAnswer> {
+        let request = Request::read(path);
+        let within = Duration::from_millis(self.0.patience.try_ms);
+        let sent = tokio::time::timeout(within, self.0.carrier.send(node, &request)).await;
+        let Answered { status, body, .. } = sent.unwrap_or(Err(NoAnswer::Timeout))?;
+        let body = body.ok_or(NoAnswer::TooLong)?;
+        Ok((status, String::from_utf8_lossy(&body).into_owned()))
+    }
+
+    /// Calls any endpoint, for those that have no method here. `path` includes the query. Each
+    /// method but `GET` gets an idempotency key.
+    pub fn request(&self, method: Method, path: &str, body: Option<&Value>) -> Call<'_, Value> {
+        let request = match method {
+            Method::GET => Request::read(path),
+            method => Request { method, ..Request::change(path, body.unwrap_or(&json!({}))) },
+        };
+        self.call(request)
+    }
+
+    fn call<T: DeserializeOwned + Send>(&self, request: Request) -> Call<'_, T> {
+        Call::new(self, Request { key: self.new_key(), ..request })
+    }
+
+    fn new_key(&self) -> Key {
+        let n = self.0.calls.fetch_add(1, Ordering::Relaxed);
+        let half = |which: u8| {
+            let parts = [&self.0.chance.to_be_bytes()[..], &n.to_be_bytes(), &[which]];
+            u128::from(frozen_hash(&parts.concat()))
+        };
+        Key(half(0) << 64 | half(1))
+    }
+
+    /// Tries until the answer is definite or the timeout of the client has passed.
+    async fn settle<T: DeserializeOwned>(
+        &self,
+        request: &Request,
+        watch: &mut dyn CallObserver,
+    ) -> Result<T, Failure> {
+        self.persist(request, watch, |answered| read(answered)).await
+    }
+
+    /// Works like [`Self::settle`], but `read` converts the answer.
+    async fn persist<T>(
+        &self,
+        request: &Request,
+        watch: &mut dyn CallObserver,
+        read: impl Fn(&mut Answered) -> (Problem, Verdict<T>),
+    ) -> Result<T, Failure> {
+        let Parts { regions, clock, patience, .. } = &*self.0;
+        let began = clock.mono();
+        let within_ms = request.within_ms.unwrap_or(patience.within_ms);
+        // The bounds of a call with its own timeout are that timeout and the pauses, which grow to
+        // a second.
+        let tries_max = if request.within_ms.is_some() { u32::MAX } else { patience.tries };
+        self.0.budget.lock().call(began);
+        let mut last: Option<Arc<Node>> = None;
+        let mut turn = Turn::of(request);
+        let mut tries: u32 = 0;
+        let mut refused = None;
+        let mut may_have_run = false;
+        loop {
+            let now = clock.mono();
+            let fleet = regions.place(&mut turn);
+            if fleet.learn(tries > 0, now) {
+                let client = self.clone();
+                let fleet = Arc::clone(&fleet);
+                tokio::spawn(async move { client.learn(&fleet).await });
+            }
+            if regions.learn(now) {
+                let client = self.clone();
+                tokio::spawn(async move { client.learn_regions().await });
+            }
+            let left_ms = within_ms.saturating_sub(now.since(began));
+            let not = last.as_ref().map(|node| node.address.as_str());
+            let node = fleet.choose(request.slot, not, request.key.chance(2 * tries), now);
+            let mut came = match &node {
+                Some(node) => self.once(node, request, left_ms, watch).await,
+                None => Err(NoAnswer::Nowhere),
+            };
+            tries += 1;
+            let now = clock.mono();
+            let after_ms = now.since(began);
+            let address = node.as_ref().map_or("", |node| node.address.as_str());
+            let tell = |came: AttemptResult<'_>| {
+                watch.tried(&CallAttempt { node: address, after_ms, came });
+            };
+            let at = node.as_deref();
+            let (verdict, heard) = self.judge(&fleet, request, at, &mut came, &read, tell);
+            let next = regions.tried(&mut turn, heard, now);
+            let (first_ms, asked_ms, why, effect) = match verdict {
+                Verdict::Settled(result) => {
+                    if tries > 1 {
+                        self.0.budget.lock().settled(now);
+                    }
+                    return result;
+                }
+                Verdict::Again { first_ms, asked_ms, why, effect } => {
+                    (first_ms, asked_ms, why, effect)
+                }
+            };
+            let (first_ms, asked_ms) = match next {
+                Next::Here => (first_ms, asked_ms),
+                Next::There => (0, None),
+                Next::Later(ms) => (first_ms, Some(ms)),
+            };
+            match effect {
+                Effect::NotReceived => {}
+                Effect::Refused(code) => refused = Some(code),
+                Effect::Unknown => may_have_run = true,
+            }
+            let chance = request.key.chance(2 * tries - 1);
+            let pause_ms = backoff::pause_ms(tries, first_ms, asked_ms, chance);
+            if tries >= tries_max || !self.may_retry(pause_ms, began, within_ms).await {
+                let key = request.key;
+                let unknown = OutcomeUnknown {
+                    key,
+                    tries,
+                    last: why,
+                    retry_after_ms: asked_ms,
+                    refused: refused.filter(|_| !may_have_run),
+                    not_received: refused.is_none() && !may_have_run,
+                };
+                return Err(unknown.into());
+            }
+            last = node;
+        }
+    }
+
+    /// Sleeps for the pause before a retry, and again while the budget has no retry left. Returns
+    /// false at once if the call's timeout would then leave no time for a try.
+    async fn may_retry(&self, mut pause_ms: u64, began: MonoMs, within_ms: u64) -> bool {
+        loop {
+            let after_ms = self.0.clock.mono().since(began);
+            if after_ms.saturating_add(pause_ms).saturating_add(TRY_MIN_MS) >= within_ms {
+                return false;
+            }
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+            if self.0.budget.lock().retry(self.0.clock.mono()) {
+                return true;
+            }
+            pause_ms = pause_ms.max(NO_BUDGET_PAUSE_MS);
+        }
+    }
+
+    /// Tries once. The timeout of the try starts when the request is sent, because a request that
+    /// waits here does not load the node.
+    async fn once(
+        &self,
+        node: &Node,
+        request: &Request,
+        left_ms: u64,
+        watch: &mut dyn CallObserver,
+    ) -> Result<Answered, NoAnswer> {
+        let Parts { clock, patience, carrier, .. } = &*self.0;
+        let began = clock.mono();
+        let longest = Duration::from_millis(left_ms.min(patience.try_ms));
+        // The semaphore is never closed, so this returns a permit or the time runs out.
+        let Ok(_room) = tokio::time::timeout(longest, node.room.acquire()).await else {
+            return Err(NoAnswer::NotSent);
+        };
+        let left_ms = left_ms.saturating_sub(clock.mono().since(began));
+        let within = Duration::from_millis(left_ms.min(patience.try_ms));
+        watch.leaves(&node.address);
+        let sent = tokio::time::timeout(within, carrier.send(&node.address, request)).await;
+        sent.unwrap_or(Err(NoAnswer::Timeout)).inspect(|_| node.answered())
+    }
+
+    /// Decides what the result of a try means for the call and for its region, and updates which
+    /// node of the region to try next.
+    fn judge<T>(
+        &self,
+        fleet: &NodeSelector,
+        request: &Request,
+        node: Option<&Node>,
+        came: &mut Result<Answered, NoAnswer>,
+        read: impl Fn(&mut Answered) -> (Problem, Verdict<T>),
+        tell: impl FnOnce(AttemptResult<'_>),
+    ) -> (Verdict<T>, Heard) {
+        let failed = |why| {
+            if let Some(node) = node {
+                fleet.failed(request.slot, node, why, self.0.clock.mono());
+            }
+        };
+        let answered = match came {
+            Ok(answered) => answered,
+            Err(why) => {
+                tell(AttemptResult::Nothing(*why));
+                failed(Some(*why));
+                let first_ms = match why {
+                    NoAnswer::NoConnection | NoAnswer::Lost => PAUSE_NO_ANSWER_MS,
+                    NoAnswer::Timeout
+                    | NoAnswer::NotSent
+                    | NoAnswer::Nowhere
+                    | NoAnswer::TooLong => PAUSE_MS,
+                };
+                let heard = Heard::nothing(*why);
+                let effect = Effect::without_answer(*why);
+                let why = why.to_string();
+                return (Verdict::Again { first_ms, asked_ms: None, why, effect }, heard);
+            }
+        };
+        let (problem, mut verdict) = read(answered);
+        let settles = matches!(verdict, Verdict::Settled(_));
+        let heard = Heard::answer(answered.status, &problem, settles);
+        if matches!(heard, Heard::Elsewhere(_)) && self.0.regions.follows() {
+            let why = format!("{} {}: {}", answered.status, problem.code, problem.detail);
+            let effect = Effect::of(&problem.code);
+            verdict = Verdict::Again { first_ms: PAUSE_MS, asked_ms: None, why, effect };
+        }
+        tell(AttemptResult::Answer {
+            status: answered.status,
+            code: &problem.code,
+            detail: &problem.detail,
+            served_by: answered.served_by,
+            hops: answered.hops,
+            settles: matches!(verdict, Verdict::Settled(_)),
+        });
+        match &verdict {
+            Verdict::Settled(_) => fleet.settled(request.slot, answered.served_by),
+            Verdict::Again { .. } => failed(None),
+        }
+        (verdict, heard)
+    }
+
+    /// Gets the list of members from some node of a region.
+    async fn learn(&self, fleet: &NodeSelector) {
+        let key = self.new_key();
+        let now = self.0.clock.mono();
+        let mut cluster = None;
+        if let Some(node) = fleet.choose(None, None, key.chance(0), now) {
+            let request = Request { key, ..Request::read("/v1/cluster") };
+            let mut came = self.once(&node, &request, LEARN_WITHIN_MS, &mut ()).await;
+            let read = |answered: &mut Answered| read(answered);
+            let (verdict, _) = self.judge(fleet, &request, Some(&node), &mut came, read, |_| {});
+            if let Verdict::Settled(Ok(said)) = verdict {
+                cluster = Some(said);
+            }
+        }
+        fleet.learnt(cluster);
+    }
+}
+
+/// Parses an answer. Returns the problem, if any, and what it means for the call. A retry may solve
+/// problems of the cluster: status 429, and everything from 500 on. It does not solve problems of
+/// the request.
+fn read<T: DeserializeOwned>(answered: &Answered) -> (Problem, Verdict<T>) {
+    let status = answered.status;
+    let body = answered.body.as_deref();
+    if (200..300).contains(&status) {
+        let read = body.ok_or_else(|| "the body is too long".to_owned());
+        let read =
+            read.and_then(|body| serde_json::from_slice(body).map_err(|error| error.to_string()));
+        let result = read.map_err(|detail| Unreadable { status, detail }.into());
+        return (Problem::default(), Verdict::Settled(result));
+    }
+    // An answer without a problem body, perhaps from a proxy, is judged by its status alone.
+    let problem: Problem =
+        body.and_then(|body| serde_json::from_slice(body).ok()).unwrap_or_default();
+    let Problem { code, detail, retry_after_ms, .. } = &problem;
+    let verdict = if status == 429 || status >= 500 {
+        let asked_ms = retry_after_ms.map(u64::from).or(answered.retry_after_ms);
+        let why = format!("{status} {code}: {detail}");
+        let effect = Effect::of(code);
+        Verdict::Again { first_ms: PAUSE_MS, asked_ms, why, effect }
+    } else {
+        let code = Reason::of(code.clone());
+        let detail = detail.clone();
+        Verdict::Settled(Err(Refused { status, code, detail }.into()))
+    };
+    (problem, verdict)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,68 @@
+//! The JSON objects of the HTTP API, for nodes and their clients.
+//!
+//! Each object has one type. Nodes, the Rust client and the commands of `hansom` use it, and
+//! `/v1/openapi.json` is generated from it. The comments of its fields are the descriptions there.
+//!
+//! * Types that only requests have refuse unknown fields. Positions are an exception, because
+//!   phones add fields of their own.
+//! * Types that answers have ignore unknown fields. So a client can read the answers of a newer
+//!   node.
+//! * Give a field that is added later `#[serde(default)]`, so that a client can read the answers of
+//!   an older node.
+//! * A missing `Option` and `null` mean the same.
+
+// The comments are the descriptions in the OpenAPI document.
+#![warn(missing_docs)]
+
+mod admin;
+mod backup;
+#[cfg(feature = "client")]
+pub mod client;
+mod empty;
+mod events;
+mod matching;
+mod millis;
+mod notifications;
+mod payments;
+mod people;
+mod place;
+mod policy;
+mod positions;
+mod pricing;
+mod problem;
+mod regions;
+mod rides;
+mod schema;
+mod sos;
+pub mod text;
+
+pub use admin::cluster::*;
+pub use admin::list::*;
+pub use admin::live::*;
+pub use backup::*;
+pub use empty::*;
+pub use events::*;
+pub use matching::explain::*;
+pub use matching::zone::*;
+pub use notifications::*;
+pub use payments::totals::*;
+pub use payments::*;
+pub use people::party::*;
+pub use people::rating::*;
+pub use place::*;
+pub use policy::flag::*;
+pub use policy::*;
+pub use positions::*;
+pub use pricing::fee::*;
+pub use pricing::quote::*;
+pub use pricing::surge::*;
+pub use problem::*;
+pub use regions::*;
+pub use rides::booking::*;
+pub use rides::launch::*;
+pub use rides::offer::*;
+pub use rides::stream::*;
+pub use rides::trail::*;
+pub use rides::trip::*;
+pub use sos::incident::*;
+pub use sos::safety::*;

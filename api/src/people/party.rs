@@ -1,0 +1,396 @@
+//! Riders and drivers.
+
+use crate::payments::{Balance, Card};
+use crate::place::LatLng;
+use crate::schema::api_enum;
+use crate::text;
+use proto::code::Code;
+use proto::ids::{BookingId, DriverId, OfferId, PaymentId, RiderId, TripId};
+use proto::record::VehicleType;
+use proto::schema::Capability;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+api_enum! {
+    /// The party that caused a change.
+    #[serde(rename_all = "UPPERCASE")]
+    pub enum Actor {
+        /// The rider.
+        Rider,
+        /// The driver.
+        Driver,
+        /// The cluster or an operator.
+        System,
+    }
+}
+
+/// The registration of a rider.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewRider {
+    /// The name that drivers see, without control characters. Several riders may have the same.
+    #[schema(min_length = 1, max_length = 128, pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
+    pub name: String,
+    /// Your own key for this person, such as the subject of their login. It is unique in the
+    /// cluster, and the rider's id follows from it. Use an opaque key, never a phone number.
+    /// Without it, the id is random, and only gateways and operators can register the rider.
+    #[schema(min_length = 1, max_length = 128, pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
+    pub external_id: Option<String>,
+    /// Shown to the driver of the rider's trip.
+    #[schema(pattern = "^[0-9+() .-]{1,32}$")]
+    pub phone: Option<String>,
+    /// Four digits that the rider chooses. The driver needs them to start a trip, if the policy
+    /// requires it.
+    #[schema(pattern = "^[0-9]{4}$")]
+    pub pin: Option<String>,
+    /// The language of messages to the rider, such as `pt-BR`.
+    #[schema(pattern = "^[A-Za-z0-9-]{2,35}$")]
+    pub locale: Option<String>,
+    /// True if the rider wants a ride without conversation. The driver of a trip sees it.
+    #[serde(default)]
+    pub quiet_ride: bool,
+}
+
+/// New details of a rider. A missing field keeps its value, and `null` removes it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RiderChanges {
+    /// The name that drivers see.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 128)]
+    pub name: Option<String>,
+    /// The phone number.
+    #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, pattern = "^[0-9+() .-]{1,32}$")]
+    pub phone: Option<Option<String>>,
+    /// The four digits that start a trip.
+    #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, pattern = "^[0-9]{4}$")]
+    pub pin: Option<Option<String>>,
+    /// The language of messages to the rider.
+    #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, pattern = "^[A-Za-z0-9-]{2,35}$")]
+    pub locale: Option<Option<String>>,
+    /// True if the rider wants a ride without conversation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quiet_ride: Option<bool>,
+    /// A level for the rules of the policy. Only operators may set it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 0, maximum = 9)]
+    pub tier: Option<u8>,
+}
+
+/// New details of a driver. A missing field keeps its value, and `null` removes it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DriverChanges {
+    /// The name that riders see.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 128)]
+    pub name: Option<String>,
+    /// The phone number.
+    #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, pattern = "^[0-9+() .-]{1,32}$")]
+    pub phone: Option<Option<String>>,
+    /// The language of messages to the driver.
+    #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, pattern = "^[A-Za-z0-9-]{2,35}$")]
+    pub locale: Option<Option<String>>,
+    /// The vehicle. A driver who changes type, seats, capabilities or plate has to be verified
+    /// again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vehicle: Option<NewVehicle>,
+    /// The city in which the driver works. Only gateways and operators may change it, without
+    /// `X-Driver-ID`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub city_id: Option<u16>,
+}
+
+/// The verification of a driver.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewVerification {
+    /// How long it is valid, in seconds. Ten years by default, which is also the longest time.
+    #[schema(minimum = 1, maximum = 315_360_000)]
+    pub for_s: Option<u32>,
+}
+
+/// A rider.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Rider {
+    /// The rider's id.
+    #[serde(with = "text")]
+    pub rider_id: RiderId,
+    /// The operator's own key for this person.
+    #[schema(pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
+    pub external_id: Option<String>,
+    /// The name that drivers see.
+    pub name: String,
+    /// The phone number.
+    pub phone: Option<String>,
+    /// The language of messages to the rider.
+    pub locale: Option<String>,
+    /// True if the rider wants a ride without conversation.
+    #[serde(default)]
+    pub quiet_ride: bool,
+    /// A level for the rules of the policy, 0 to 9.
+    #[serde(default)]
+    pub tier: u8,
+    /// The mean of the ratings by drivers, 1 to 5. `null` while there are fewer than five.
+    #[schema(minimum = 1, maximum = 5)]
+    pub rating: Option<f64>,
+    /// When the last ban ends. A time in the past means that the ban is over.
+    pub banned_until_ms: Option<u64>,
+    /// The rider's booking that has not ended yet.
+    #[serde(default, with = "text::maybe")]
+    pub active_booking_id: Option<BookingId>,
+    /// The saved card. `null` if there is none.
+    #[serde(default)]
+    pub card: Option<Card>,
+    /// Payments that are not paid yet, oldest first.
+    #[serde(default, with = "text::list")]
+    pub unpaid_payment_ids: Vec<PaymentId>,
+}
+
+/// The vehicle of a new driver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewVehicle {
+    /// The vehicle type.
+    #[serde(rename = "type", with = "text")]
+    pub kind: VehicleType,
+    /// Seats for riders; 4 by default.
+    #[serde(default = "four")]
+    #[schema(minimum = 1, maximum = 64)]
+    pub seats: u8,
+    /// What the vehicle and its driver offer.
+    #[serde(default)]
+    #[schema(value_type = Vec<Capability>)]
+    pub capabilities: Vec<String>,
+    /// The number plate.
+    #[schema(max_length = 256)]
+    pub plate: Option<String>,
+    /// The manufacturer.
+    #[schema(max_length = 256)]
+    pub make: Option<String>,
+    /// The model.
+    #[schema(max_length = 256)]
+    pub model: Option<String>,
+    /// The colour.
+    #[schema(max_length = 256)]
+    pub color: Option<String>,
+}
+
+fn four() -> u8 {
+    4
+}
+
+impl NewVehicle {
+    /// Returns a vehicle with four seats and without further details.
+    pub const fn new(kind: VehicleType) -> Self {
+        Self {
+            kind,
+            seats: 4,
+            capabilities: Vec::new(),
+            plate: None,
+            make: None,
+            model: None,
+            color: None,
+        }
+    }
+}
+
+/// The vehicle of a driver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Vehicle {
+    /// The vehicle type.
+    #[serde(rename = "type", with = "text")]
+    pub kind: VehicleType,
+    /// Seats for riders.
+    pub seats: u8,
+    /// What the vehicle and its driver offer.
+    #[schema(value_type = Vec<Capability>)]
+    pub capabilities: Vec<String>,
+    /// The number plate; may be empty.
+    pub plate: String,
+    /// The manufacturer; may be empty.
+    pub make: String,
+    /// The model; may be empty.
+    pub model: String,
+    /// The colour; may be empty.
+    pub color: String,
+}
+
+/// The registration of a driver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewDriver {
+    /// The name that riders see, without control characters. Several drivers may have the same.
+    #[schema(min_length = 1, max_length = 128, pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
+    pub name: String,
+    /// Your own key for this person, such as the subject of their login. It is unique in the
+    /// cluster, and the driver's id follows from it. Use an opaque key, never a phone number.
+    /// Without it, the id is random, and only gateways and operators can register the driver.
+    #[schema(min_length = 1, max_length = 128, pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
+    pub external_id: Option<String>,
+    /// The city in which the driver works; 1 by default.
+    #[serde(default = "city_one")]
+    pub city_id: u16,
+    /// The driver's vehicle.
+    pub vehicle: NewVehicle,
+    /// True if the driver's identity was verified. Only gateways and operators may set it, without
+    /// `X-Driver-ID`. Only verified drivers can go online.
+    #[serde(default)]
+    pub kyc_verified: bool,
+    /// Shown to the riders of the driver's trips.
+    #[schema(pattern = "^[0-9+() .-]{1,32}$")]
+    pub phone: Option<String>,
+    /// The language of messages to the driver, such as `pt-BR`.
+    #[schema(pattern = "^[A-Za-z0-9-]{2,35}$")]
+    pub locale: Option<String>,
+}
+
+fn city_one() -> u16 {
+    1
+}
+
+impl NewDriver {
+    /// Returns a verified driver in city 1, whose name is their external id too.
+    pub fn new(name: &str, vehicle: NewVehicle) -> Self {
+        Self {
+            name: name.to_owned(),
+            external_id: Some(name.to_owned()),
+            city_id: 1,
+            vehicle,
+            kyc_verified: true,
+            phone: None,
+            locale: None,
+        }
+    }
+}
+
+api_enum! {
+    /// The status of a driver.
+    #[serde(rename_all = "snake_case")]
+    pub enum DriverStatus {
+        /// Off duty.
+        Offline,
+        /// On duty.
+        Online,
+        /// The driver accepted an offer or is on a trip.
+        OnTrip,
+    }
+}
+
+/// A driver.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Driver {
+    /// The driver's id.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// The operator's own key for this person.
+    #[schema(pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
+    pub external_id: Option<String>,
+    /// The name that riders see.
+    pub name: String,
+    /// The city in which the driver works.
+    pub city_id: u16,
+    /// `on_trip` from the moment at which the driver accepts an offer.
+    pub status: DriverStatus,
+    /// The driver's vehicle.
+    pub vehicle: Vehicle,
+    /// True if the driver's identity was verified. It stays true after `kyc_until_ms`.
+    pub kyc_verified: bool,
+    /// When the verification ends. The driver then has to be verified again.
+    pub kyc_until_ms: Option<u64>,
+    /// True if the driver is online and verified, and has neither an offer nor a booking. Searches
+    /// find such a driver only if their last position is new, see `GET /v1/drivers/{id}/meta`.
+    pub can_accept_bookings: bool,
+    /// The offer that waits for the driver's answer.
+    #[serde(default, with = "text::maybe")]
+    pub current_offer_id: Option<OfferId>,
+    /// The booking that the driver has accepted.
+    #[serde(default, with = "text::maybe")]
+    pub current_booking_id: Option<BookingId>,
+    /// The trip of that booking. `null` until the booking has confirmed the driver.
+    #[serde(default, with = "text::maybe")]
+    pub current_trip_id: Option<TripId>,
+    /// An offer for the driver's next ride, made during the current trip.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub next_offer_id: Option<OfferId>,
+    /// The next booking that the driver has accepted. It starts when the current trip ends.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub next_booking_id: Option<BookingId>,
+    /// The phone number.
+    pub phone: Option<String>,
+    /// The language of messages to the driver.
+    pub locale: Option<String>,
+    /// The mean of the ratings by riders, 1 to 5. `null` while there are fewer than five.
+    #[schema(minimum = 1, maximum = 5)]
+    pub rating: Option<f64>,
+    /// When the last ban ends. A time in the past means that the ban is over.
+    pub banned_until_ms: Option<u64>,
+    /// Share of the driver's last 32 offers that were accepted, 0 to 1. Offers that were withdrawn
+    /// before the answer do not count. `null` if there are none.
+    #[schema(minimum = 0, maximum = 1)]
+    pub acceptance_rate: Option<f64>,
+    /// What the driver has earned and not received yet. One balance for each currency.
+    #[serde(default)]
+    pub balances: Vec<Balance>,
+}
+
+/// State and last position of a driver.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct DriverMeta {
+    /// The driver.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// The city in which the driver works.
+    pub city_id: u16,
+    /// The driver's status.
+    pub status: DriverStatus,
+    /// The type of the driver's vehicle.
+    #[serde(with = "text")]
+    pub vehicle_type: VehicleType,
+    /// The last position.
+    #[serde(flatten)]
+    pub at: LatLng,
+    /// Share of the driver's last 32 offers that were accepted, 0 to 1. Offers that were withdrawn
+    /// before the answer do not count. `null` if there are none.
+    #[schema(minimum = 0, maximum = 1)]
+    pub acceptance_rate: Option<f64>,
+    /// Trips that the driver completed today (UTC).
+    pub trip_count_today: u32,
+    /// When the position was measured, in milliseconds since 1970.
+    pub last_updated_ms: u64,
+    /// The booking that the driver has accepted.
+    #[serde(default, with = "text::maybe")]
+    pub current_booking_id: Option<BookingId>,
+}
+
+/// Whether a party may take part in a new ride, and if not, why.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Eligibility {
+    /// True if the party may take part.
+    pub allowed: bool,
+    /// The code with which a request would be refused. `null` if it is allowed.
+    #[schema(value_type = Option<Code>)]
+    pub code: Option<String>,
+    /// The meaning of `code`.
+    pub detail: Option<String>,
+    /// Why the party is banned. Only operators see it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ban_reason: Option<String>,
+}
+
+/// A ban for a rider or a driver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewBan {
+    /// Duration of the ban, in seconds. At most ten years.
+    #[schema(minimum = 1, maximum = 315_360_000)]
+    pub for_s: u32,
+    /// The reason.
+    #[schema(max_length = 256)]
+    pub reason: Option<String>,
+}

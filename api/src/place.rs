@@ -1,0 +1,69 @@
+//! Places on the map.
+
+use proto::units::{OutOfRange, Point};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A position in degrees.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct LatLng {
+    /// Degrees north.
+    #[schema(minimum = -90, maximum = 90)]
+    pub lat: f64,
+    /// Degrees east.
+    #[schema(minimum = -180, maximum = 180)]
+    pub lng: f64,
+}
+
+impl LatLng {
+    /// Returns the position in the units of the cluster. Fails if it is not on the globe.
+    pub fn point(self) -> Result<Point, OutOfRange> {
+        Point::from_degrees(self.lat, self.lng)
+    }
+}
+
+impl From<Point> for LatLng {
+    fn from(point: Point) -> Self {
+        Self { lat: point.lat(), lng: point.lng() }
+    }
+}
+
+/// A position and its address.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Place {
+    /// The position.
+    #[serde(flatten)]
+    pub at: LatLng,
+    /// The address; may be empty.
+    pub address: String,
+}
+
+/// The place of a new booking.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct NewPlace {
+    /// Degrees north.
+    #[schema(minimum = -90, maximum = 90)]
+    pub lat: f64,
+    /// Degrees east.
+    #[schema(minimum = -180, maximum = 180)]
+    pub lng: f64,
+    /// The address, for people.
+    #[schema(max_length = 256)]
+    pub address: Option<String>,
+}
+
+impl From<Point> for NewPlace {
+    fn from(point: Point) -> Self {
+        Self { lat: point.lat(), lng: point.lng(), address: None }
+    }
+}
+
+/// A position and its time.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct LastPosition {
+    /// The position.
+    #[serde(flatten)]
+    pub at: LatLng,
+    /// When the position was measured, in milliseconds since 1970.
+    pub at_ms: u64,
+}

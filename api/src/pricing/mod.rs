@@ -1,0 +1,5 @@
+//! Quotes, fees and surge.
+
+pub(crate) mod fee;
+pub(crate) mod quote;
+pub(crate) mod surge;

@@ -1,0 +1,318 @@
+//! Bookings, with the search for their drivers.
+
+use crate::people::party::Actor;
+use crate::place::{NewPlace, Place};
+use crate::schema::api_enum;
+use crate::text;
+use proto::ids::{BookingId, DriverId, NodeId, OfferId, RiderId, TripId};
+use proto::record::VehicleType;
+use proto::schema::Capability;
+use proto::units::Point;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The request for a new booking.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewBooking {
+    /// The pickup.
+    pub pickup: NewPlace,
+    /// The destination.
+    pub destination: NewPlace,
+    /// `SEDAN` by default.
+    #[serde(default, with = "text::maybe")]
+    pub vehicle_type: Option<VehicleType>,
+    /// Seats that the rider needs; 1 by default.
+    #[serde(default = "one")]
+    #[schema(minimum = 1, maximum = 64)]
+    pub seats: u8,
+    /// What the vehicle must offer.
+    #[serde(default)]
+    #[schema(value_type = Vec<Capability>)]
+    pub capabilities: Vec<String>,
+    /// The payment method: `CASH`, `CARD` or `EXTERNAL`, in upper or lower case. The
+    /// policy may allow only some of them, and then the first one is the default. For `CARD`, the
+    /// cluster charges the rider's saved card. For `CASH`, the driver collects the fare. If the
+    /// policy names no method, the cluster collects nothing, and `EXTERNAL` is the default.
+    #[schema(
+        pattern = "^([Cc][Aa][Ss][Hh]|[Cc][Aa][Rr][Dd]|[Ww][Aa][Ll][Ll][Ee][Tt]|[Ee][Xx][Tt][Ee][Rr][Nn][Aa][Ll])?$"
+    )]
+    pub payment_method: Option<String>,
+    /// A quote for this ride, from `POST /v1/quotes`. The bill keeps its prices. It is valid for
+    /// the same vehicle type, seats and capabilities, and for places within 200 m. Without a valid
+    /// one, the current prices apply, or the answer is `PRICE_CHANGED`.
+    #[schema(max_length = 1024)]
+    pub quote: Option<String>,
+}
+
+fn one() -> u8 {
+    1
+}
+
+impl NewBooking {
+    /// Returns a request for one seat in a car.
+    pub fn sedan(pickup: Point, destination: Point) -> Self {
+        Self {
+            pickup: pickup.into(),
+            destination: destination.into(),
+            vehicle_type: None,
+            seats: 1,
+            capabilities: Vec::new(),
+            payment_method: None,
+            quote: None,
+        }
+    }
+}
+
+/// The cancellation of a booking.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BookingCancellation {
+    /// The reason.
+    #[schema(max_length = 256)]
+    pub reason: Option<String>,
+}
+
+api_enum! {
+    /// The status of a booking.
+    #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+    pub enum BookingStatus {
+        /// The search for a driver is running.
+        Pending,
+        /// A driver comes after their current ride.
+        Promised,
+        /// A driver is on the way to the pickup, or the rider is aboard.
+        Assigned,
+        /// The ride is completed.
+        Completed,
+        /// The ride is completed and paid.
+        Paid,
+        /// The booking was cancelled.
+        Cancelled,
+        /// No driver was found in time.
+        RequestExpired,
+    }
+}
+
+impl BookingStatus {
+    /// Returns true if the booking has ended.
+    pub const fn is_terminal(self) -> bool {
+        match self {
+            Self::Pending | Self::Assigned | Self::Promised => false,
+            Self::Cancelled | Self::RequestExpired | Self::Completed | Self::Paid => true,
+        }
+    }
+
+    /// Returns true if the ride is completed.
+    pub const fn is_served(self) -> bool {
+        match self {
+            Self::Completed | Self::Paid => true,
+            Self::Pending
+            | Self::Assigned
+            | Self::Cancelled
+            | Self::RequestExpired
+            | Self::Promised => false,
+        }
+    }
+}
+
+/// A booking.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Booking {
+    /// The booking's id.
+    #[serde(with = "text")]
+    pub booking_id: BookingId,
+    /// The rider.
+    #[serde(with = "text")]
+    pub rider_id: RiderId,
+    /// The status.
+    pub status: BookingStatus,
+    /// The current search attempt, from 1. 0 before the first.
+    pub attempt: u16,
+    /// The pickup.
+    pub pickup: Place,
+    /// The destination.
+    pub destination: Place,
+    /// The requested vehicle type.
+    #[serde(with = "text")]
+    pub vehicle_type: VehicleType,
+    /// Seats that the booking needs.
+    pub seats: u8,
+    /// What the vehicle must offer.
+    #[schema(value_type = Vec<Capability>)]
+    pub capabilities: Vec<String>,
+    /// The assigned driver, or the driver for whom this is the next ride.
+    #[serde(default, with = "text::maybe")]
+    pub driver_id: Option<DriverId>,
+    /// The trip, once a driver is assigned.
+    #[serde(default, with = "text::maybe")]
+    pub trip_id: Option<TripId>,
+    /// The payment method, such as `CASH`. Drivers do not see it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub payment_method: String,
+    /// Estimated fare, tax included, in minor units of the currency.
+    pub estimated_fare_minor: u64,
+    /// What the rider pays for the ride or its cancellation, tax included, in minor units of the
+    /// currency. Only `GET /v1/riders/{id}/bookings` has it. Absent if there is no bill, or if the
+    /// node could not read it in time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total_minor: Option<u64>,
+    /// Estimated distance from pickup to destination, in metres.
+    pub estimated_distance_m: u32,
+    /// Estimated driving time from pickup to destination, in seconds.
+    pub estimated_duration_sec: u32,
+    /// The currency.
+    pub currency: String,
+    /// Factor on the fare. It is fixed when the booking is created.
+    pub surge_multiplier: f64,
+    /// The city of the pickup.
+    #[serde(default)]
+    pub city_id: u16,
+    /// The booking that this one replaces, because its driver cancelled.
+    #[serde(default, with = "text::maybe")]
+    pub replaces: Option<BookingId>,
+    /// The booking that replaces this one.
+    #[serde(default, with = "text::maybe")]
+    pub replaced_by: Option<BookingId>,
+    /// The search attempts and their results, oldest first.
+    pub dispatch_attempts: Vec<Attempt>,
+    /// All offers that were made to drivers.
+    pub offers: Vec<BookingOffer>,
+    /// The party that cancelled the booking.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cancelled_by: Option<Actor>,
+    /// The reason that was given for the cancellation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cancellation_reason: Option<String>,
+    /// When the booking was created, in milliseconds since 1970.
+    pub created_at_ms: u64,
+    /// When the booking last changed, in milliseconds since 1970.
+    pub updated_at_ms: u64,
+}
+
+api_enum! {
+    /// The status of an offer.
+    #[serde(rename_all = "UPPERCASE")]
+    pub enum OfferStatus {
+        /// The driver has not answered yet.
+        Pending,
+        /// The driver accepted and got the booking.
+        Accepted,
+        /// The driver declined.
+        Declined,
+        /// The offer's time ran out.
+        Expired,
+        /// The booking was filled or cancelled first.
+        Cancelled,
+        /// The driver was on the way, but the booking changed to a better driver.
+        Reassigned,
+        /// The driver comes after their current ride.
+        Promised,
+        /// The driver had accepted the booking as their next ride, but did not come.
+        Lapsed,
+    }
+}
+
+/// An offer, as the booking's readers see it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct BookingOffer {
+    /// The offer's id.
+    #[serde(with = "text")]
+    pub offer_id: OfferId,
+    /// The offered driver. Absent for drivers who did not accept, if the caller is a rider or
+    /// another driver.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub driver_id: Option<DriverId>,
+    /// The search attempt, from 1. Each attempt has a larger radius.
+    pub attempt: u16,
+    /// Position among the candidates of that attempt, from 1. The best candidate has 1. 0 if an
+    /// operator chose the driver.
+    pub rank: u16,
+    /// The status.
+    pub status: OfferStatus,
+    /// Straight-line distance from the driver to the pickup, in metres.
+    pub distance_m: u32,
+    /// Estimated driving time to the pickup, in seconds.
+    pub eta_sec: u32,
+    /// The cost by which candidates are ordered, in milliseconds. The lowest is the best.
+    pub score: i64,
+    /// When the offer was made, in milliseconds since 1970.
+    pub created_at_ms: u64,
+    /// When its time runs out, in milliseconds since 1970.
+    pub expires_at_ms: u64,
+}
+
+/// A search at one radius, by one leader of the booking's partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Attempt {
+    /// The radius step, from 1. It appears twice if the leader changed during the step.
+    pub attempt_number: u16,
+    /// The search radius, in metres.
+    pub search_radius_m: u32,
+    /// The highest number of candidates that one search returned.
+    pub candidates_found: u16,
+    /// All offers of the attempt.
+    pub offers_created: usize,
+    /// Offers without an answer yet.
+    pub offers_pending: usize,
+    /// Offers that drivers declined.
+    pub offers_declined: usize,
+    /// The status.
+    pub status: AttemptStatus,
+    /// When the attempt began, in milliseconds since 1970.
+    pub started_at_ms: u64,
+    /// When the attempt ended. `null` while it continues.
+    pub completed_at_ms: Option<u64>,
+    /// Why no driver was found.
+    pub error_code: Option<AttemptError>,
+    /// The node that searched. It keeps the details for a day: see `/v1/bookings/{id}/explain`.
+    #[serde(with = "text")]
+    pub node: NodeId,
+    /// The Raft term in which that node led the partition.
+    pub term: u64,
+}
+
+api_enum! {
+    /// The status of a search attempt.
+    #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+    pub enum AttemptStatus {
+        /// The search is running.
+        Searching,
+        /// Drivers have offers.
+        OffersSent,
+        /// The attempt's time ran out.
+        Expired,
+        /// The booking was cancelled.
+        Cancelled,
+        /// A driver accepted.
+        Assigned,
+        /// A status that this version does not know.
+        #[serde(other, skip_serializing)]
+        Unknown,
+    }
+}
+
+api_enum! {
+    /// Why a search attempt found no driver.
+    #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+    pub enum AttemptError {
+        /// There was no candidate.
+        NobodyFound,
+        /// No candidate took the booking.
+        NobodyAccepted,
+        /// Another node continued the search.
+        LeaderChanged,
+        /// A reason that this version does not know.
+        #[serde(other, skip_serializing)]
+        Unknown,
+    }
+}
+
+/// A page of a rider's bookings, newest first.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct BookingsPage {
+    /// The bookings, at most as many as requested.
+    pub bookings: Vec<Booking>,
+    /// The `cursor` of the next page. `null` on the last one.
+    pub next_cursor: Option<String>,
+}

@@ -1,0 +1,396 @@
+//! Trips, their steps and their prices.
+
+use crate::payments::PaymentStatus;
+use crate::people::party::{Actor, Vehicle};
+use crate::place::{LastPosition, LatLng, Place};
+use crate::schema::api_enum;
+use crate::text;
+use proto::ids::{BookingId, DriverId, PaymentId, RegionId, RiderId, TripId};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+api_enum! {
+    /// The status of a trip.
+    #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+    pub enum TripStatus {
+        /// The driver is on the way to the pickup.
+        DriverAssigned,
+        /// The driver is at the pickup.
+        DriverArrived,
+        /// The rider is aboard.
+        InProgress,
+        /// The trip is paused for a stop.
+        Paused,
+        /// The trip is completed.
+        Completed,
+        /// The trip was cancelled.
+        Cancelled,
+    }
+}
+
+impl TripStatus {
+    /// Returns true if the trip has ended.
+    pub const fn is_over(self) -> bool {
+        match self {
+            Self::Completed | Self::Cancelled => true,
+            Self::DriverAssigned | Self::DriverArrived | Self::InProgress | Self::Paused => false,
+        }
+    }
+}
+
+/// The start of a trip.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TripStart {
+    /// The four digits that the rider told the driver. Required if the trip has `otp_required`.
+    #[schema(pattern = "^[0-9]{4}$")]
+    pub otp: Option<String>,
+    /// Where the rider got in. It is checked, but not stored. 0,0 means unknown.
+    pub location: Option<LatLng>,
+}
+
+/// The end of a trip.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TripEnd {
+    /// The length of the trip by the driver's odometer.
+    #[schema(minimum = 0, maximum = 4_000_000)]
+    pub odometer_km: Option<f64>,
+    /// Where the rider got out. 0,0 means unknown.
+    pub dropoff: Option<LatLng>,
+    /// The duration of the trip by the driver's clock, in seconds.
+    pub actual_duration_sec: Option<u32>,
+}
+
+/// The driver's report after a ride that is paid in cash.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TripCash {
+    /// True if the driver got the whole fare, false if the rider did not pay.
+    pub paid: bool,
+}
+
+/// The cancellation of a trip.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TripCancellation {
+    /// The reason.
+    #[schema(max_length = 256)]
+    pub reason: Option<String>,
+    /// The party that cancels. It must agree with the headers.
+    pub cancelled_by: Option<Actor>,
+    /// Where the party is. It is checked, but not stored. 0,0 means unknown.
+    pub location: Option<LatLng>,
+}
+
+/// One step of a trip.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Transition {
+    /// The number of the step, from 1 without gaps.
+    #[schema(minimum = 1)]
+    pub sequence: u32,
+    /// The status before. `null` for the creation of the trip.
+    pub from: Option<TripStatus>,
+    /// The status after.
+    pub to: TripStatus,
+    /// The party that made the step.
+    pub by: Actor,
+    /// The reason that was given; may be empty.
+    pub reason: String,
+    /// When the step was made, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// The region that made the step.
+    #[serde(default = "first_region")]
+    pub region: u16,
+}
+
+/// Nodes of a cluster with one region did not name it.
+const fn first_region() -> u16 {
+    RegionId::FIRST.get()
+}
+
+/// The rider, as shown to the driver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RiderCard {
+    /// The rider's id.
+    #[serde(with = "text")]
+    pub rider_id: RiderId,
+    /// The registered name.
+    pub name: String,
+    /// The phone number, until a day after the ride.
+    pub phone: Option<String>,
+    /// True if the rider wants a ride without conversation.
+    #[serde(default)]
+    pub quiet_ride: bool,
+}
+
+/// The driver and the vehicle, as shown to the rider.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DriverCard {
+    /// The driver's id.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// The registered name.
+    pub name: String,
+    /// The phone number, until a day after the ride.
+    pub phone: Option<String>,
+    /// The vehicle.
+    pub vehicle: Vehicle,
+}
+
+/// A trip.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Trip {
+    /// The trip's id.
+    #[serde(with = "text")]
+    pub trip_id: TripId,
+    /// The booking.
+    #[serde(with = "text")]
+    pub booking_id: BookingId,
+    /// The rider.
+    #[serde(with = "text")]
+    pub rider_id: RiderId,
+    /// The driver.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// The status.
+    pub status: TripStatus,
+    /// The pickup.
+    pub pickup: Place,
+    /// The destination.
+    pub destination: Place,
+    /// The rider's name and phone number.
+    pub rider: RiderCard,
+    /// The driver's name, phone number and vehicle.
+    pub driver: DriverCard,
+    /// True if the driver needs a code from the rider to start the trip.
+    pub otp_required: bool,
+    /// That code. Only the rider sees it, and only until the trip is started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub otp: Option<String>,
+    /// Estimated fare, tax included, in minor units of the currency.
+    pub estimated_fare_minor: u64,
+    /// Estimated distance from pickup to destination, in metres.
+    pub estimated_distance_m: u32,
+    /// Estimated driving time from pickup to destination, in seconds.
+    pub estimated_duration_sec: u32,
+    /// The currency.
+    pub currency: String,
+    /// The driver's last position. Only answers to `GET` have it, until the trip has ended, and if
+    /// there is a position from the last minute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub current_location: Option<LastPosition>,
+    /// Estimated driving time from there, in seconds: to the pickup, or after the start to the
+    /// destination.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub eta_sec: Option<u32>,
+    /// Distance with the rider aboard so far, in metres, from the uploaded trail or live positions.
+    /// The distance that is billed is in `trip_summary`.
+    pub distance_m: u32,
+    /// The length of the trip by the odometer, as the driver reported it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub odometer_km: Option<f64>,
+    /// Where the rider got out, as the driver reported it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dropoff: Option<LatLng>,
+    /// Distance and duration, once the trip is completed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trip_summary: Option<TripSummary>,
+    /// The fare, once the trip is completed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fare: Option<Fare>,
+    /// What the rider pays for the cancellation, tax included, in minor units. Only in cancelled
+    /// trips.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cancellation_fee_minor: Option<u64>,
+    /// How the rider pays: `CARD`, or `CASH` to the driver. Absent if they pay outside this
+    /// cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payment_method: Option<String>,
+    /// The status of the payment, once there is an amount to pay. Drivers see `PROCESSING` until
+    /// the rider's card was charged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payment_status: Option<PaymentStatus>,
+    /// The payment. Absent if the rider pays outside this cluster, or until the driver has reported
+    /// the cash.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub payment_id: Option<PaymentId>,
+    /// The booking that searches for another driver, because this one cancelled.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub replaced_by: Option<BookingId>,
+    /// All steps of the trip, oldest first.
+    pub transitions: Vec<Transition>,
+}
+
+/// The lines of a fare, in minor units of its currency.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Fare {
+    /// The fixed amount for every ride.
+    pub base_minor: u64,
+    /// The amount for the distance.
+    pub distance_minor: u64,
+    /// The amount for the time on the way.
+    pub time_minor: u64,
+    /// The amount for pauses.
+    pub paused_minor: u64,
+    /// The amount that surge adds.
+    pub surge_minor: u64,
+    /// The amount that raises the fare to the minimum.
+    pub minimum_minor: u64,
+    /// The sum of the lines above.
+    pub subtotal_minor: u64,
+    /// Tax on the subtotal.
+    pub tax_minor: u64,
+    /// The amount that the rider pays, tax included.
+    pub total_minor: u64,
+    /// The factor on the fare that was fixed when the booking was created.
+    pub surge_multiplier: f64,
+    /// The currency.
+    pub currency: String,
+}
+
+/// Distance and duration of a completed trip.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct TripSummary {
+    /// The distance on which the fare is based.
+    pub distance_km: f64,
+    /// Where that distance comes from.
+    pub distance_by: DistanceSource,
+    /// Driving time with the rider aboard, without pauses.
+    pub duration_sec: u64,
+    /// Duration of the pauses.
+    pub paused_sec: u64,
+    /// Average speed without pauses.
+    pub avg_speed_kmh: Option<f64>,
+    /// True if the odometer differs from the trail by more than a fifth of the trail and 500 m.
+    pub odometer_doubted: bool,
+    /// True if the driver's earnings wait until staff have looked at the ride.
+    pub for_review: bool,
+    /// Why they do. Present if `for_review` is true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<crate::payments::Doubt>,
+}
+
+api_enum! {
+    /// The source of a trip's distance.
+    #[serde(rename_all = "snake_case")]
+    pub enum DistanceSource {
+        /// It was measured, from the uploaded trail or from the driver's live positions.
+        Trail,
+        /// It is the estimate.
+        Quote,
+        /// A source that this version does not know.
+        #[serde(other, skip_serializing)]
+        Unknown,
+    }
+}
+
+/// The receipt of a trip that has ended.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Receipt {
+    /// The trip.
+    #[serde(with = "text")]
+    pub trip_id: TripId,
+    /// The booking.
+    #[serde(with = "text")]
+    pub booking_id: BookingId,
+    /// The rider's name.
+    pub rider: String,
+    /// The driver's name.
+    pub driver: String,
+    /// The number plate of the vehicle.
+    pub plate: String,
+    /// The final status.
+    pub status: TripStatus,
+    /// The pickup.
+    pub pickup: Place,
+    /// The destination.
+    pub destination: Place,
+    /// When the rider got in. Absent if the trip was cancelled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_at_ms: Option<u64>,
+    /// When the trip ended, in milliseconds since 1970.
+    pub ended_at_ms: u64,
+    /// Distance and duration. Absent if the trip was cancelled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trip_summary: Option<TripSummary>,
+    /// The lines of the fare. Absent if the trip was cancelled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fare: Option<Fare>,
+    /// What the rider pays for the cancellation, tax included, in minor units. Only in cancelled
+    /// trips.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cancellation_fee_minor: Option<u64>,
+    /// The amount that the rider pays, in minor units.
+    pub total_minor: u64,
+    /// What the rider has got back of that amount, in minor units. Drivers get 0.
+    #[serde(default)]
+    pub refunded_minor: u64,
+    /// The platform's share, in minor units. Riders do not see it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub platform_fee_minor: Option<u64>,
+    /// The driver's share, in minor units. Riders do not see it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub driver_minor: Option<u64>,
+    /// The currency.
+    pub currency: String,
+    /// How the rider pays: `CARD` or `CASH`. Absent if they pay outside this cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payment_method: Option<String>,
+    /// The status of the payment. Drivers see `PROCESSING` until the rider's card was charged.
+    pub payment_status: PaymentStatus,
+    /// The payment. Absent if the rider pays outside this cluster, or until the driver has reported
+    /// the cash.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub payment_id: Option<PaymentId>,
+}
+
+/// An ended trip in the driver's history.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PastTrip {
+    /// The booking.
+    #[serde(with = "text")]
+    pub booking_id: BookingId,
+    /// The trip.
+    #[serde(with = "text")]
+    pub trip_id: TripId,
+    /// The final status.
+    pub status: TripStatus,
+    /// The pickup.
+    pub pickup: LatLng,
+    /// The destination.
+    pub destination: LatLng,
+    /// The address of the pickup. Present for a day after the trip, if the booking had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pickup_address: Option<String>,
+    /// The address of the destination, in the same way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination_address: Option<String>,
+    /// When the trip ended, in milliseconds since 1970.
+    pub ended_at_ms: u64,
+    /// The amount that the rider pays, tax included, in minor units. Absent if the trip was
+    /// cancelled free of charge.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_minor: Option<u64>,
+    /// The driver's share, in minor units.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub driver_minor: Option<u64>,
+    /// How the ride was to be paid: in `CASH` or by `CARD`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payment_method: Option<String>,
+    /// For `CASH`: true if the driver got the total, false if the rider did not pay them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cash_paid: Option<bool>,
+    /// The currency.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub currency: Option<String>,
+}
+
+/// A page of a driver's trips, newest first.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct TripsPage {
+    /// The trips, at most as many as requested.
+    pub bookings: Vec<PastTrip>,
+    /// The `cursor` of the next page. `null` on the last one.
+    pub next_cursor: Option<String>,
+}

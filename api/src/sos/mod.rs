@@ -1,0 +1,4 @@
+//! Emergencies and safety checks.
+
+pub(crate) mod incident;
+pub(crate) mod safety;

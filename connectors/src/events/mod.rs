@@ -1,0 +1,85 @@
+//! What a sink does, and how the cluster uses it.
+
+pub mod kafka;
+pub mod nats;
+pub mod postgres;
+pub mod tls;
+pub mod webhook;
+
+use api::Event;
+use futures_util::future::BoxFuture;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The name of the sink that sends receipts by mail. No sink in the file of `--sinks` can have it.
+pub const MAIL: &str = "mail";
+
+/// Stores messages outside the cluster.
+pub trait Sink: Send + Sync + 'static {
+    /// Returns the most messages of one delivery.
+    fn batch_max(&self) -> usize;
+    /// Returns the longest pause after errors, in milliseconds.
+    fn pause_max_ms(&self) -> u64 {
+        5_000
+    }
+    /// Returns the longest time of a delivery. After it, the messages are sent again.
+    fn deliver_within(&self) -> Duration {
+        Duration::from_secs(10)
+    }
+    /// Stores messages of one partition in their order. Returns once all are stored. After an
+    /// error, some of them may be stored; they are sent again.
+    fn deliver<'a>(&'a self, messages: &'a [Event]) -> BoxFuture<'a, Result<(), SinkError>>;
+}
+
+/// Why a sink has not stored messages.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SinkError {
+    /// It cannot take messages now, or has not answered.
+    #[error("{0}")]
+    Failed(String),
+    /// It refuses this message, with a status as in HTTP or SMTP.
+    #[error("refused with status {0}")]
+    Rejected(u16),
+}
+
+/// Returns the error of a sink that cannot take messages now.
+pub fn failed(error: impl fmt::Display) -> SinkError {
+    SinkError::Failed(error.to_string())
+}
+
+/// From where on a new sink gets events.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Start {
+    /// From its first start on.
+    #[default]
+    Now,
+    /// From the oldest event that the cluster still has.
+    Oldest,
+}
+
+/// A sink that gets events.
+#[derive(Clone)]
+pub struct Target {
+    /// The name. The cursors are stored under it.
+    pub name: String,
+    /// The topics. Empty for all.
+    pub topics: BTreeSet<String>,
+    /// From where on it gets events.
+    pub start: Start,
+    pub sink: Arc<dyn Sink>,
+}
+
+impl fmt::Debug for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Target").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+impl Target {
+    /// Returns true if the sink gets messages of a topic.
+    pub fn wants(&self, topic: &str) -> bool {
+        self.topics.is_empty() || self.topics.contains(topic)
+    }
+}

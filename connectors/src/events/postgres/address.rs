@@ -1,0 +1,82 @@
+//! The address of a database: a URL, as PostgreSQL's own programs have it.
+
+use crate::http_client::cause;
+use crate::secret::Secret;
+use std::time::Duration;
+use tokio_postgres::Config;
+use tokio_postgres::config::{LoadBalanceHosts, SslMode, TargetSessionAttrs};
+
+/// How long a server may take to accept a connection. Then the next server of the address follows.
+const CONNECT_WITHIN: Duration = Duration::from_secs(3);
+
+/// Parses an address. `user` has the name and the password. No error contains a password.
+pub fn config(address: &str, user: Option<(String, Secret)>) -> Result<Config, String> {
+    if !address.starts_with("postgresql://") && !address.starts_with("postgres://") {
+        return Err("address must begin with postgresql://".to_owned());
+    }
+    // The client library only knows `require`. Certificates are always checked.
+    let address = address.replace("sslmode=verify-full", "sslmode=require");
+    let parsed = address.parse::<Config>();
+    let mut config = parsed.map_err(|error| format!("address: {}", cause(&error)))?;
+    if config.get_password().is_some() {
+        return Err("address must not have a password; credentials must name its file".to_owned());
+    }
+    if config.get_hosts().is_empty() {
+        return Err("address must have a host".to_owned());
+    }
+    if config.get_ssl_mode() != SslMode::Disable {
+        config.ssl_mode(SslMode::Require);
+    }
+    if let Some((name, password)) = user {
+        config.user(name).password(password.0);
+    }
+    config.application_name("hansom").connect_timeout(CONNECT_WITHIN);
+    // A standby would refuse the messages.
+    config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+    // A server that accepts a connection and then hangs takes the whole time of a delivery. If it
+    // were always the first one, the others would never be tried.
+    config.load_balance_hosts(LoadBalanceHosts::Random);
+    Ok(config)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio_postgres::config::Host;
+
+    #[test]
+    fn connections_are_encrypted_unless_the_address_says_otherwise() {
+        for (query, mode) in [
+            ("", SslMode::Require),
+            ("?sslmode=prefer", SslMode::Require),
+            ("?sslmode=verify-full&connect_timeout=9", SslMode::Require),
+            ("?sslmode=disable", SslMode::Disable),
+        ] {
+            let config = config(&format!("postgresql://db.example.com/rides{query}"), None);
+            assert_eq!(config.unwrap().get_ssl_mode(), mode, "{query}");
+        }
+    }
+
+    #[test]
+    fn an_address_has_several_servers_and_no_password() {
+        let user = ("ada".to_owned(), Secret::new("s3cret"));
+        let servers = config("postgres://a.example.com,b.example.com:5433/rides", Some(user));
+        let servers = servers.unwrap();
+        let hosts = ["a.example.com", "b.example.com"].map(|host| Host::Tcp(host.to_owned()));
+        assert_eq!((servers.get_hosts(), servers.get_ports()), (&hosts[..], &[5432, 5433][..]));
+        assert_eq!((servers.get_user(), servers.get_dbname()), (Some("ada"), Some("rides")));
+        assert_eq!(servers.get_password(), Some(&b"s3cret"[..]));
+        assert_eq!(servers.get_load_balance_hosts(), LoadBalanceHosts::Random);
+        for (wrong, says) in [
+            ("db.example.com", "begin with postgresql://"),
+            ("postgresql:///rides", "a host"),
+            ("postgresql://ada:s3cret@db.example.com", "a password"),
+            ("postgresql://db.example.com/?password=s3cret", "a password"),
+            ("postgresql://db.example.com/?sslmode=verify-ca", "sslmode"),
+            ("postgresql://db.example.com/?pasword=s3cret", "pasword"),
+        ] {
+            let refused = config(wrong, None).unwrap_err();
+            assert!(refused.contains(says) && !refused.contains("s3cret"), "{refused}");
+        }
+    }
+}

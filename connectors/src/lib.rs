@@ -1,0 +1,17 @@
+//! Clients of services outside the cluster. They know nothing of the router, the ledger or the flags
+//! of a node.
+//!
+//! * [`payments`]: Stripe, and services with the same API.
+//! * [`notifications`]: APNs, FCM, web push, SMS and mail.
+//! * [`events`]: NATS, Kafka, PostgreSQL and webhooks.
+//! * [`sos`]: dispatch centres.
+//! * [`http_client`]: the one way to call such a service over HTTP.
+
+pub mod events;
+pub mod http_client;
+pub mod limiter;
+pub mod notifications;
+pub mod payments;
+pub mod secret;
+pub mod sos;
+pub mod stream;

@@ -1,0 +1,194 @@
+//! The services in the file of `--channels`.
+
+use super::apns::Apns;
+use super::fcm::Fcm;
+use super::mail::{Mail, Untaken};
+use super::settings::{self, BadChannels, Settings};
+use super::sms::Sms;
+use super::web_push::WebPush;
+use super::{Channel, Delivered, Failed, Notice, Recipient};
+use arc_swap::ArcSwap;
+use futures_util::future::BoxFuture;
+use proto::record::notifications::DeviceKind;
+use proto::units::Clock;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// A kind of service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Service {
+    /// Apple's push service.
+    Apns,
+    /// Firebase Cloud Messaging.
+    Fcm,
+    /// Pushes to browsers.
+    WebPush,
+    Sms,
+    Mail,
+}
+
+impl Service {
+    /// All services.
+    pub const ALL: [Self; 5] = [Self::Apns, Self::Fcm, Self::WebPush, Self::Sms, Self::Mail];
+
+    /// Returns the name, as the file and the metrics have it.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Apns => "apns",
+            Self::Fcm => "fcm",
+            Self::WebPush => "web_push",
+            Self::Sms => "sms",
+            Self::Mail => "mail",
+        }
+    }
+
+    /// Returns the service that reaches a recipient. `None` for dispatch centres, which are not in
+    /// the file.
+    pub const fn of(recipient: &Recipient) -> Option<Self> {
+        match recipient {
+            Recipient::Device(device) => Some(match device.kind {
+                DeviceKind::Apns => Self::Apns,
+                DeviceKind::Fcm => Self::Fcm,
+                DeviceKind::Web => Self::WebPush,
+            }),
+            Recipient::Phone(_) => Some(Self::Sms),
+            Recipient::Mail(_) => Some(Self::Mail),
+            Recipient::Centre(_) => None,
+        }
+    }
+}
+
+/// The adapters of the services in the file.
+#[derive(Default)]
+struct Adapters {
+    apns: Option<Apns>,
+    fcm: Option<Fcm>,
+    web_push: Option<WebPush>,
+    sms: Option<Sms>,
+    mail: Option<Mail>,
+}
+
+impl Adapters {
+    fn new(settings: Settings, path: &Path, clock: &Arc<dyn Clock>) -> Result<Self, BadChannels> {
+        let Settings { apns, fcm, web_push, sms, mail } = settings;
+        let bad = |service: Service| {
+            let path = path.display().to_string();
+            move |problem| BadChannels::Value { path, service: service.name(), problem }
+        };
+        Ok(Self {
+            apns: apns.map(Apns::new).transpose().map_err(bad(Service::Apns))?,
+            fcm: fcm.map(Fcm::new).transpose().map_err(bad(Service::Fcm))?,
+            web_push: web_push.map(WebPush::new).transpose().map_err(bad(Service::WebPush))?,
+            sms: sms.map(|sms| Sms::new(sms, clock)).transpose().map_err(bad(Service::Sms))?,
+            mail: mail.map(Mail::new).transpose().map_err(bad(Service::Mail))?,
+        })
+    }
+
+    const fn has(&self, service: Service) -> bool {
+        match service {
+            Service::Apns => self.apns.is_some(),
+            Service::Fcm => self.fcm.is_some(),
+            Service::WebPush => self.web_push.is_some(),
+            Service::Sms => self.sms.is_some(),
+            Service::Mail => self.mail.is_some(),
+        }
+    }
+
+    async fn deliver(
+        &self,
+        key: &str,
+        notice: &Notice,
+        clock: &dyn Clock,
+    ) -> Result<Delivered, Failed> {
+        let now = clock.wall();
+        let missing = || Failed::Refused("--channels has no such service".to_owned());
+        match &notice.recipient {
+            Recipient::Device(device) => match device.kind {
+                DeviceKind::Apns => {
+                    self.apns.as_ref().ok_or_else(missing)?.send(key, device, notice, now).await
+                }
+                DeviceKind::Fcm => {
+                    self.fcm.as_ref().ok_or_else(missing)?.send(key, device, notice, clock).await
+                }
+                DeviceKind::Web => {
+                    self.web_push.as_ref().ok_or_else(missing)?.send(device, notice, now).await
+                }
+            },
+            Recipient::Phone(phone) => {
+                self.sms.as_ref().ok_or_else(missing)?.send(key, phone, notice, now).await
+            }
+            Recipient::Mail(to) => {
+                self.mail.as_ref().ok_or_else(missing)?.send(key, to, notice, now).await
+            }
+            Recipient::Centre(_) => Err(missing()),
+        }
+    }
+}
+
+/// The services in the file of `--channels`. Secrets exist only in this file and in memory.
+pub struct Channels {
+    file: Option<PathBuf>,
+    adapters: ArcSwap<Adapters>,
+    clock: Arc<dyn Clock>,
+}
+
+impl fmt::Debug for Channels {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Channels").field("file", &self.file).finish_non_exhaustive()
+    }
+}
+
+impl Channels {
+    /// Reads the file. Without one, there are no services.
+    pub fn open(file: Option<&Path>, clock: Arc<dyn Clock>) -> Result<Self, BadChannels> {
+        let file = file.map(Path::to_owned);
+        let channels = Self { file, adapters: ArcSwap::default(), clock };
+        channels.reload()?;
+        Ok(channels)
+    }
+
+    /// Reads the file again. After an error, the old settings stay.
+    pub fn reload(&self) -> Result<(), BadChannels> {
+        if let Some(file) = &self.file {
+            self.adapters.store(Arc::new(Adapters::new(settings::read(file)?, file, &self.clock)?));
+        }
+        Ok(())
+    }
+
+    /// Returns true if the file has this service.
+    pub fn has(&self, service: Service) -> bool {
+        self.adapters.load().has(service)
+    }
+
+    /// Returns true if there is no service.
+    pub fn is_empty(&self) -> bool {
+        let adapters = self.adapters.load();
+        !Service::ALL.into_iter().any(|service| adapters.has(service))
+    }
+
+    /// Sends a receipt once. Repeats with the same key have the same `Message-ID`.
+    pub async fn receipt(&self, key: &str, notice: &Notice) -> Result<(), Untaken> {
+        let adapters = self.adapters.load_full();
+        let Some(mail) = &adapters.mail else { return Err(Untaken(None)) };
+        let Recipient::Mail(to) = &notice.recipient else { return Err(Untaken(None)) };
+        mail.receipt(key, to, notice, self.clock.wall()).await
+    }
+
+    /// Returns the names of the services.
+    pub fn names(&self) -> Vec<&'static str> {
+        let adapters = self.adapters.load();
+        Service::ALL.into_iter().filter(|it| adapters.has(*it)).map(Service::name).collect()
+    }
+}
+
+impl Channel for Channels {
+    fn deliver<'a>(
+        &'a self,
+        key: &'a str,
+        notice: &'a Notice,
+    ) -> BoxFuture<'a, Result<Delivered, Failed>> {
+        let adapters = self.adapters.load_full();
+        Box::pin(async move { adapters.deliver(key, notice, &*self.clock).await })
+    }
+}

@@ -1,0 +1,162 @@
+//! Ways to reach people and dispatch centres through services outside the cluster. Notifications
+//! and the emergency service share the trait and its adapters.
+//!
+//! * `channels`: the services in the file of `--channels`. `settings`: the file.
+//! * `apns`, `fcm`, `web_push`, `sms`, `mail`: an adapter for each service.
+//! * `device`: the check of the address of a push.
+//! * `http`: what those with an HTTP API have in common. `token`: the proof of who the sender is.
+
+mod apns;
+mod channels;
+mod device;
+mod fcm;
+pub mod http;
+mod mail;
+pub mod phone_numbers;
+mod settings;
+mod sms;
+mod token;
+mod web_push;
+
+pub use channels::{Channels, Service};
+pub use device::{BadDevice, checked_device};
+pub use mail::Untaken;
+pub use settings::BadChannels;
+
+use futures_util::future::BoxFuture;
+use proto::WallMs;
+use proto::record::Phone;
+use proto::record::notifications::{Device, Private};
+use proto::record::people::party::Party;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The longest text of a notice, in bytes. With title and data, a push still fits the 4,096 bytes
+/// that the push services accept.
+pub const TEXT_MAX: usize = 1_024;
+
+/// A service that delivers notices.
+pub trait Channel: Send + Sync {
+    /// Sends a notice once. Repeats have the same key, so that a service with idempotency keys
+    /// delivers once.
+    fn deliver<'a>(
+        &'a self,
+        key: &'a str,
+        notice: &'a Notice,
+    ) -> BoxFuture<'a, Result<Delivered, Failed>>;
+}
+
+/// How far a notice got.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Delivered {
+    /// The service has taken it. Nobody knows whether the recipient sees it.
+    Sent,
+    /// The recipient has taken over.
+    Confirmed,
+}
+
+/// Why a notice was not delivered. No text contains an address, a token or a phone number.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Failed {
+    /// Nothing was sent, or the service took nothing because there were too many requests. A repeat
+    /// can succeed, and never delivers twice.
+    #[error("nothing was sent: {0}")]
+    NotSent(String),
+    /// The service did not answer, or cannot serve the request now. A repeat can succeed, but the
+    /// recipient may get the notice twice.
+    #[error("the service did not take the notice: {0}")]
+    Unanswered(String),
+    /// The service refused the request. It would refuse a repeat too.
+    #[error("the service refused the notice: {0}")]
+    Refused(String),
+    /// The service no longer knows the device. Its registration can be removed.
+    #[error("the service no longer knows the device")]
+    UnknownDevice,
+}
+
+impl Failed {
+    /// Returns true if a repeat can succeed.
+    pub const fn may_repeat(&self) -> bool {
+        match self {
+            Self::NotSent(_) | Self::Unanswered(_) => true,
+            Self::Refused(_) | Self::UnknownDevice => false,
+        }
+    }
+}
+
+/// Who gets a notice.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Recipient {
+    /// An app, by push.
+    Device(Device),
+    /// A phone, by SMS.
+    Phone(Phone),
+    /// A mail address.
+    Mail(Private),
+    /// A dispatch centre, by its name in the settings.
+    Centre(String),
+}
+
+/// The budgets of SMS. Clients choose the numbers, and the operator pays.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Budget {
+    /// Messages about the rides of a rider or driver.
+    Rides(Party),
+    /// Messages to the emergency contacts of all callers.
+    Contacts,
+    /// Messages to the operator's own staff.
+    Unlimited,
+}
+
+/// A message to one recipient.
+#[derive(Clone, PartialEq)]
+pub struct Notice {
+    /// Who gets it.
+    pub recipient: Recipient,
+    /// The tag of the text's language, such as `hi`.
+    pub language: String,
+    /// The heading of a push, or the subject of a mail. An SMS has none.
+    pub title: String,
+    /// The text. That of a push or SMS has at most [`TEXT_MAX`] bytes.
+    pub text: String,
+    /// The end of its validity. A service does not deliver it later, if it can avoid that.
+    pub valid_until: WallMs,
+    /// A push replaces an earlier one with the same topic: at most 32 letters, digits, `-` and `_`.
+    pub topic: Option<String>,
+    /// What the app needs to act on a push, such as the id of an offer.
+    pub data: BTreeMap<&'static str, String>,
+    /// The incident with the data of its caller, for a dispatch centre.
+    pub incident: Option<Value>,
+    /// The budget that an SMS counts against.
+    pub budget: Budget,
+}
+
+impl Notice {
+    /// Returns a notice with a text only.
+    pub fn new(recipient: Recipient, language: &str, text: String, valid_until: WallMs) -> Self {
+        Self {
+            recipient,
+            language: language.to_owned(),
+            title: String::new(),
+            text,
+            valid_until,
+            topic: None,
+            data: BTreeMap::new(),
+            incident: None,
+            budget: Budget::Unlimited,
+        }
+    }
+}
+
+/// Shows no text, because it may contain names.
+impl fmt::Debug for Notice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { recipient, topic, .. } = self;
+        let mut shown = f.debug_struct("Notice");
+        shown.field("recipient", recipient).field("topic", topic).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,385 @@
+//! The adapters with services that answer as the real ones do.
+
+use super::*;
+use crate::notifications::mail::Untaken;
+use axum::http::{HeaderMap, StatusCode, Version};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use parking_lot::Mutex;
+use proto::MonoMs;
+use proto::record::notifications::DeviceKind;
+use proto::units::Clock;
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
+use serde_json::json;
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::TcpListener;
+
+/// The time of these tests.
+const NOW: WallMs = WallMs(1_766_000_000_000);
+/// A clock that shows [`NOW`], so that notices have the same time left on every machine.
+#[derive(Debug)]
+struct StoppedClock;
+
+impl Clock for StoppedClock {
+    fn mono(&self) -> MonoMs {
+        MonoMs(0)
+    }
+    fn wall(&self) -> WallMs {
+        NOW
+    }
+}
+
+/// A key pair for VAPID, the second example of RFC 8291.
+const VAPID: [&str; 2] = [
+    "BCVxsr7N_eNgVRqvHtD0zTZsEc6-VV-JvLexhqUzORcxaOzi6-AYWXvTBHm4bjyPjs7Vd8pZGH6SRpkNtoIAiw4",
+    "q1dXpw3UpT5VOmu_cf_v6ih07Aems3njxI-JWgLcM94",
+];
+
+/// A request, as a service has received it.
+struct Asked {
+    version: Version,
+    line: String,
+    headers: HeaderMap,
+    body: String,
+}
+
+impl Asked {
+    fn header(&self, name: &str) -> &str {
+        self.headers.get(name).map_or("", |value| value.to_str().unwrap())
+    }
+
+    fn json(&self) -> Value {
+        serde_json::from_str(&self.body).unwrap()
+    }
+}
+
+/// All services in one. It gives the answers of a test, and notes the requests.
+struct Services {
+    channels: Channels,
+    at: SocketAddr,
+    answers: Arc<Mutex<VecDeque<(u16, Value)>>>,
+    asked: Arc<Mutex<Vec<Asked>>>,
+}
+
+impl Services {
+    async fn start() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let at = listener.local_addr().unwrap();
+        let answers: Arc<Mutex<VecDeque<(u16, Value)>>> = Arc::default();
+        let asked: Arc<Mutex<Vec<Asked>>> = Arc::default();
+        let next = Arc::clone(&answers);
+        let noted = Arc::clone(&asked);
+        let respond = async move |request: axum::extract::Request| {
+            let (parts, body) = request.into_parts();
+            let body = axum::body::to_bytes(body, 1 << 16).await.unwrap();
+            // Encrypted bodies are no text.
+            let body = String::from_utf8_lossy(&body).into_owned();
+            let line = format!("{} {}", parts.method, parts.uri.path());
+            let asked = Asked { version: parts.version, line, headers: parts.headers, body };
+            noted.lock().push(asked);
+            let (status, answer) = next.lock().pop_front().unwrap();
+            (StatusCode::from_u16(status).unwrap(), answer.to_string())
+        };
+        let router = axum::Router::new().fallback(respond);
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        Self { channels: open(&settings(&format!("http://{at}"))).unwrap(), at, answers, asked }
+    }
+
+    /// Sends a notice to a service that gives these answers. Returns the result and the requests.
+    async fn send(
+        &self,
+        to: &Recipient,
+        answers: &[(u16, Value)],
+    ) -> (Result<Delivered, Failed>, Vec<Asked>) {
+        self.answers.lock().extend(answers.iter().cloned());
+        let result = self.channels.deliver("evt_1_2_0/key", &notice(to)).await;
+        assert_eq!(self.answers.lock().len(), 0, "some answers were not requested");
+        (result, std::mem::take(&mut *self.asked.lock()))
+    }
+}
+
+fn settings(url: &str) -> Value {
+    let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
+    let key = EcdsaKeyPair::generate_pkcs8(algorithm, &SystemRandom::new()).unwrap();
+    let key = STANDARD.encode(key.as_ref());
+    let pem = format!("-----BEGIN PRIVATE KEY-----\n{key}\n-----END PRIVATE KEY-----\n");
+    let mut account: Value =
+        serde_json::from_str(include_str!("tests/service-account.json")).unwrap();
+    account["token_uri"] = format!("{url}/token").into();
+    let [public, private] = VAPID;
+    json!({
+        "apns": { "team_id": "TEAM", "key_id": "KEY", "private_key": pem, "url": url },
+        "fcm": { "service_account": account, "url": url },
+        "web_push": {
+            "contact": "mailto:ops@example.com", "public_key": public, "private_key": private,
+            "hosts": ["127.0.0.1"],
+        },
+        "sms": {
+            "account": "AC1", "auth_token": "secret", "from": "+15550100", "country_code": "91",
+            "url": url,
+        },
+    })
+}
+
+fn open(settings: &Value) -> Result<Channels, BadChannels> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, settings.to_string()).unwrap();
+    Channels::open(Some(file.path()), Arc::new(StoppedClock))
+}
+
+fn device(kind: DeviceKind, token: &str) -> Recipient {
+    let [id, token] = ["phone", token].map(|text| Private(text.into()));
+    Recipient::Device(Device { id, kind, token, app: "com.example.rides".into() })
+}
+
+fn notice(to: &Recipient) -> Notice {
+    Notice {
+        title: "Your driver is here".into(),
+        topic: Some("bkg_1".into()),
+        data: BTreeMap::from([("booking_id", "bkg_1".into())]),
+        ..Notice::new(to.clone(), "en", "Look for KA 1".into(), NOW.plus_ms(60_000))
+    }
+}
+
+#[tokio::test]
+async fn apple_gets_http_2_with_one_token_for_many_notices() {
+    let services = Services::start().await;
+    let to = device(DeviceKind::Apns, "ab01");
+    let (sent, first) = services.send(&to, &[(200, Value::Null)]).await;
+    assert_eq!(sent, Ok(Delivered::Sent));
+    let asked = &first[0];
+    assert_eq!((asked.version, &*asked.line), (Version::HTTP_2, "POST /3/device/ab01"));
+    for (name, value) in [
+        ("apns-topic", "com.example.rides"),
+        ("apns-push-type", "alert"),
+        ("apns-priority", "10"),
+        ("apns-expiration", "1766000060"),
+        ("apns-collapse-id", "bkg_1"),
+    ] {
+        assert_eq!(asked.header(name), value, "{name}");
+    }
+    assert_eq!(asked.header("apns-id").len(), 36);
+    let alert = json!({ "title": "Your driver is here", "body": "Look for KA 1" });
+    let body = json!({ "aps": { "alert": alert, "sound": "default" }, "booking_id": "bkg_1" });
+    assert_eq!(asked.json(), body);
+
+    let says = |reason: &str| json!({ "reason": reason });
+    let (expired, again) = services.send(&to, &[(403, says("ExpiredProviderToken"))]).await;
+    assert!(matches!(expired, Err(Failed::NotSent(_))), "{expired:?}");
+    assert_eq!(again[0].header("authorization"), asked.header("authorization"));
+    assert_eq!(again[0].header("apns-id"), asked.header("apns-id"), "a repeat has the same id");
+
+    let (wrong, _) = services.send(&to, &[(400, says("BadDeviceToken"))]).await;
+    assert_eq!(wrong, Err(Failed::Refused("status 400 BadDeviceToken".into())));
+    let (dead, _) = services.send(&to, &[(410, says("Unregistered"))]).await;
+    assert_eq!(dead, Err(Failed::UnknownDevice));
+}
+
+#[tokio::test]
+async fn google_gets_an_access_token_that_lasts_until_it_is_refused() {
+    let services = Services::start().await;
+    let to = device(DeviceKind::Fcm, "token-1");
+    let access = (200, json!({ "access_token": "ya29", "expires_in": 3_599 }));
+    let (sent, asked) = services.send(&to, &[access.clone(), (200, json!({}))]).await;
+    assert_eq!(sent, Ok(Delivered::Sent));
+    assert_eq!(asked[0].line, "POST /token");
+    let grant = "grant_type=urn%3Aietf%3Aparams%3Aoauth%3Agrant-type%3Ajwt-bearer&assertion=ey";
+    assert!(asked[0].body.starts_with(grant), "{}", asked[0].body);
+    assert_eq!(asked[1].line, "POST /v1/projects/test-rides/messages:send");
+    assert_eq!(asked[1].header("authorization"), "Bearer ya29");
+    assert_eq!(asked[1].header("idempotency-key"), "evt_1_2_0/key");
+    let message = &asked[1].json()["message"];
+    assert_eq!(message["token"], "token-1");
+    assert_eq!(message["notification"]["title"], "Your driver is here");
+    assert_eq!(message["data"], json!({ "booking_id": "bkg_1" }));
+    assert_eq!(message["android"]["ttl"], "60s");
+    assert_eq!(message["android"]["notification"]["tag"], "bkg_1");
+
+    let details = json!([{ "errorCode": "THIRD_PARTY_AUTH_ERROR" }]);
+    let no_key = json!({ "error": { "status": "UNAUTHENTICATED", "details": details } });
+    let (refused, _) = services.send(&to, &[(401, no_key)]).await;
+    assert_eq!(refused, Err(Failed::Refused("status 401 THIRD_PARTY_AUTH_ERROR".into())));
+    // The same access token is used again.
+    let (revoked, _) = services.send(&to, &[(401, json!({}))]).await;
+    assert!(matches!(revoked, Err(Failed::NotSent(_))), "{revoked:?}");
+    let details = json!([{ "errorCode": "UNREGISTERED" }]);
+    let unknown = json!({ "error": { "status": "NOT_FOUND", "details": details } });
+    let (dead, asked) = services.send(&to, &[access, (404, unknown)]).await;
+    assert_eq!((dead, asked.len()), (Err(Failed::UnknownDevice), 2));
+    let invalid = |why| (400, json!({ "error": { "status": "INVALID_ARGUMENT", "message": why } }));
+    let token = invalid("The registration token is not a valid FCM registration token");
+    assert_eq!(services.send(&to, &[token]).await.0, Err(Failed::UnknownDevice));
+    let (refused, _) = services.send(&to, &[invalid("Message is too big")]).await;
+    assert_eq!(refused, Err(Failed::Refused("status 400 INVALID_ARGUMENT".into())));
+}
+
+#[tokio::test]
+async fn a_browser_gets_an_encrypted_push_from_a_known_service_only() {
+    let services = Services::start().await;
+    let subscription = |endpoint: String| {
+        let keys = json!({ "p256dh": VAPID[0], "auth": "BTBZMqHH6r4Tts7J_aSIgg" });
+        device(DeviceKind::Web, &json!({ "endpoint": endpoint, "keys": keys }).to_string())
+    };
+    let to = subscription(format!("http://{}/push/1", services.at));
+    let (sent, asked) = services.send(&to, &[(201, Value::Null)]).await;
+    assert_eq!((sent, &*asked[0].line), (Ok(Delivered::Sent), "POST /push/1"));
+    assert!(!asked[0].body.contains("KA 1"));
+    assert!(asked[0].header("authorization").starts_with("vapid t=ey"));
+    for (name, value) in [("ttl", "60"), ("topic", "bkg_1"), ("content-encoding", "aes128gcm")] {
+        assert_eq!(asked[0].header(name), value, "{name}");
+    }
+    let (dead, _) = services.send(&to, &[(410, Value::Null)]).await;
+    assert_eq!(dead, Err(Failed::UnknownDevice));
+    let foreign = subscription(format!("http://localhost:{}/push/1", services.at.port()));
+    let (refused, asked) = services.send(&foreign, &[]).await;
+    assert!(matches!(refused, Err(Failed::Refused(_))) && asked.is_empty(), "{refused:?}");
+}
+
+#[tokio::test]
+async fn an_sms_has_an_end_and_no_error_repeats_the_number() {
+    let services = Services::start().await;
+    let to = Recipient::Phone(Phone("98765 43210".into()));
+    let (sent, asked) = services.send(&to, &[(201, json!({ "sid": "SM1" }))]).await;
+    assert_eq!(sent, Ok(Delivered::Sent));
+    assert_eq!(asked[0].line, "POST /2010-04-01/Accounts/AC1/Messages.json");
+    assert_eq!(
+        asked[0].body,
+        "To=%2B919876543210&From=%2B15550100&Body=Look+for+KA+1&ValidityPeriod=60"
+    );
+    let basic = format!("Basic {}", STANDARD.encode("AC1:secret"));
+    assert_eq!(asked[0].header("authorization"), basic);
+    assert_eq!(asked[0].header("idempotency-key"), "evt_1_2_0/key");
+    let error = json!({ "code": 21_211, "message": "+919876543210 is not valid" });
+    let (refused, _) = services.send(&to, &[(400, error)]).await;
+    assert_eq!(refused, Err(Failed::Refused("status 400 code 21211".into())));
+}
+
+#[tokio::test]
+async fn a_failure_says_whether_a_repeat_can_deliver_twice() {
+    let services = Services::start().await;
+    let to = Recipient::Phone(Phone("+91 98765 43210".into()));
+    for (status, expected) in [
+        (429, Failed::NotSent("status 429".into())),
+        (503, Failed::Unanswered("status 503".into())),
+        // Only a proxy responds so, and the service may have sent the SMS.
+        (302, Failed::Unanswered("status 302".into())),
+        (404, Failed::Unanswered("status 404".into())),
+    ] {
+        assert_eq!(services.send(&to, &[(status, Value::Null)]).await.0, Err(expected));
+    }
+    // The port of a listener that is closed again.
+    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let channels = open(&settings(&format!("http://{closed}"))).unwrap();
+    for to in [to, device(DeviceKind::Apns, "ab01"), device(DeviceKind::Fcm, "token-1")] {
+        let unsent = channels.deliver("key", &notice(&to)).await.unwrap_err();
+        assert!(matches!(unsent, Failed::NotSent(_)), "{unsent:?}");
+        assert!(!unsent.to_string().contains("ab01"), "{unsent}");
+    }
+}
+
+#[test]
+fn a_broken_file_leaves_the_services_in_use() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let mut all = settings("http://127.0.0.1:1");
+    std::fs::write(&file, all.to_string()).unwrap();
+    let channels = Channels::open(Some(file.path()), Arc::new(StoppedClock)).unwrap();
+    std::fs::write(&file, "{").unwrap();
+    assert!(channels.reload().is_err());
+    assert!(channels.has(Service::Apns));
+    all["apns"] = Value::Null;
+    std::fs::write(&file, all.to_string()).unwrap();
+    channels.reload().unwrap();
+    assert_eq!(channels.names(), ["fcm", "web_push", "sms"]);
+}
+
+/// A mail server for one mail. Returns what it was told.
+async fn mail_server(listener: TcpListener, accepts: bool) -> String {
+    let (stream, _) = listener.accept().await.unwrap();
+    let mut stream = BufReader::new(stream);
+    stream.write_all(b"220 test\r\n").await.unwrap();
+    let mut told = String::new();
+    let mut is_body = false;
+    loop {
+        let mut line = String::new();
+        if stream.read_line(&mut line).await.unwrap_or_default() == 0 {
+            return told;
+        }
+        told += &line;
+        let answer = match line.trim_end() {
+            "." => "250 taken",
+            _ if is_body => continue,
+            "DATA" => "354 go on",
+            "QUIT" => "221 bye",
+            line if line.starts_with("RCPT") && !accepts => "550 no mailbox ada@example.com",
+            _ => "250 test",
+        };
+        is_body = answer.starts_with("354");
+        stream.write_all(format!("{answer}\r\n").as_bytes()).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_mail_is_taken_or_refused_for_good() {
+    for accepts in [true, false] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("smtp://{}", listener.local_addr().unwrap());
+        let server = tokio::spawn(mail_server(listener, accepts));
+        let mail = json!({ "url": url, "from": "Rides <rides@example.com>" });
+        let channels = open(&json!({ "mail": mail })).unwrap();
+        let to = Recipient::Mail(Private("ada@example.com".into()));
+        let result = channels.deliver("key", &notice(&to)).await;
+        let told = server.await.unwrap();
+        if accepts {
+            assert_eq!(result, Ok(Delivered::Sent));
+            for part in ["Subject: Your driver is here", "Message-ID: <", "Look for KA 1"] {
+                assert!(told.contains(part), "{told}");
+            }
+        } else {
+            assert_eq!(result, Err(Failed::Refused("status 550".into())));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_mail_that_is_not_taken_has_the_status_of_the_server() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("smtp://{}", listener.local_addr().unwrap());
+    let mail = json!({ "url": url, "from": "rides@example.com" });
+    let channels = open(&json!({ "mail": mail })).unwrap();
+    let to = |address: &str| notice(&Recipient::Mail(Private(address.into())));
+    let server = tokio::spawn(mail_server(listener, false));
+    let refused = channels.receipt("key", &to("ada@example.com")).await;
+    assert_eq!(refused, Err(Untaken(Some(550))));
+    server.await.unwrap();
+    let down = channels.receipt("key", &to("ada@example.com")).await;
+    assert_eq!(down, Err(Untaken(None)));
+    assert_eq!(channels.receipt("key", &to("ada")).await, Err(Untaken(Some(553))));
+}
+
+#[test]
+fn a_wrong_value_is_named_without_a_secret() {
+    let all = settings("http://127.0.0.1:1");
+    let names = ["apns", "fcm", "web_push", "sms"];
+    assert_eq!(open(&all).unwrap().names(), names);
+    assert!(open(&json!({})).unwrap().names().is_empty());
+    for (service, field, value, says) in [
+        ("apns", "private_key", "secret", "apns: private_key must be the .p8 file"),
+        ("apns", "url", "http://example.com", "apns: url must begin with https://"),
+        ("web_push", "private_key", VAPID[0], "web_push: public_key and private_key"),
+        ("web_push", "contact", "ops@example.com", "web_push: contact"),
+        ("sms", "account", "../AC1", "sms: account"),
+        ("sms", "token", "secret", "line 1"),
+    ] {
+        let mut wrong = all.clone();
+        wrong[service][field] = value.into();
+        let refused = open(&wrong).unwrap_err().to_string();
+        assert!(refused.contains(says) && !refused.contains("secret"), "{refused}");
+    }
+    let mail = json!({ "url": "smtp://ada:secret@example.com", "from": "rides@example.com" });
+    let refused = open(&json!({ "mail": mail })).unwrap_err().to_string();
+    assert!(refused.contains("mail: url must begin with smtps://"), "{refused}");
+}

@@ -1,0 +1,339 @@
+//! The payment services of the cluster: the file of `--payments`, and the calls to the services in
+//! it. Secrets exist only in this file and in memory.
+//!
+//! * [`provider`]: the trait of the actors, with its values.
+//! * `settings`: the file. `breaker`: when a service that fails is called. `stripe`: the requests.
+//!   `signature`: the proof that an event comes from the service.
+
+mod breaker;
+mod settings;
+mod signature;
+mod stripe;
+
+pub use settings::BadSettings;
+
+use actors::payments::provider::{
+    Intent, IntentRef, NewIntent, NewRefund, Payer, Provider, ProviderError, Setup, StatementPage,
+    StatementQuery,
+};
+use arc_swap::ArcSwap;
+use breaker::Breaker;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use proto::record::payments::{Card, RefundState, Returned};
+use proto::units::Clock;
+use proto::{PaymentId, RiderId, WallMs};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use stripe::Stripe;
+pub use stripe::judge;
+
+/// The payment services in the file of `--payments`.
+pub struct Providers {
+    file: Option<PathBuf>,
+    /// In the order of the file. New cards use the first one.
+    services: ArcSwap<Vec<Stripe>>,
+    /// By name of the service.
+    breakers: Mutex<BTreeMap<String, Breaker>>,
+    clock: Arc<dyn Clock>,
+}
+
+impl fmt::Debug for Providers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Providers").field("file", &self.file).finish_non_exhaustive()
+    }
+}
+
+impl Providers {
+    /// Reads the file. Without one, there are no services.
+    pub fn open(file: Option<&Path>, clock: Arc<dyn Clock>) -> Result<Self, BadSettings> {
+        let providers = Self {
+            file: file.map(Path::to_owned),
+            services: ArcSwap::default(),
+            breakers: Mutex::default(),
+            clock,
+        };
+        providers.reload()?;
+        Ok(providers)
+    }
+
+    /// Reads the file again. Returns the number of services. After an error, the old settings stay.
+    pub fn reload(&self) -> Result<usize, BadSettings> {
+        let Some(file) = &self.file else { return Ok(0) };
+        let services: reqwest::Result<Vec<Stripe>> =
+            settings::read(file)?.into_iter().map(Stripe::new).collect();
+        let services = services.map_err(BadSettings::Client)?;
+        let count = services.len();
+        self.services.store(Arc::new(services));
+        Ok(count)
+    }
+
+    /// Returns the names of the services whose accounts are not closed.
+    pub fn names(&self) -> Vec<String> {
+        let all = self.services.load();
+        let open = all.iter().filter(|service| !service.settings.closed);
+        open.map(|service| service.settings.name.clone()).collect()
+    }
+
+    /// Returns true if an event of a service has a valid signature. `None` if there is no such
+    /// service.
+    pub fn verifies(&self, name: &str, header: &str, body: &[u8]) -> Option<bool> {
+        let all = self.services.load();
+        let service = all.iter().find(|service| service.settings.name == name)?;
+        let now = self.clock.wall();
+        let by = |secret| signature::is_valid(header, body, secret, now);
+        Some(service.settings.webhook_secrets.iter().any(by))
+    }
+
+    /// Returns true if calls to a service are stopped, because it fails.
+    pub fn is_stopped(&self) -> bool {
+        self.breakers.lock().values().any(Breaker::is_open)
+    }
+
+    /// Calls the service with this name, or the first one that is not closed, unless the circuit
+    /// breaker is open.
+    async fn call<T, F>(
+        &self,
+        name: Option<&str>,
+        request: impl FnOnce(Stripe) -> F,
+    ) -> Result<T, ProviderError>
+    where
+        F: Future<Output = Result<T, ProviderError>>,
+    {
+        let is_meant = |service: &&Stripe| match name {
+            Some(name) => service.settings.name == name,
+            None => !service.settings.closed,
+        };
+        let service = self.services.load().iter().find(is_meant).cloned();
+        let known = service.as_ref().map(|service| service.settings.name.clone());
+        let name = known.or_else(|| name.map(str::to_owned)).ok_or(ProviderError::Missing)?;
+        let now = self.clock.mono();
+        let is_admitted = self.breakers.lock().entry(name.clone()).or_default().admits(now);
+        let result = match service {
+            Some(service) if is_admitted => request(service).await,
+            Some(_) => {
+                let why = "it has failed, and the next call is in some seconds";
+                return Err(ProviderError::Unavailable(why.into()));
+            }
+            // Cards were saved with it, so this is a failure. Each caller gets the reason, because
+            // only an operator can help.
+            None => Err(ProviderError::Missing),
+        };
+        let failed = match &result {
+            // A service that has too many requests serves the others. If calls stopped, payments
+            // that wait since its last failure would never be done.
+            Ok(_)
+            | Err(
+                ProviderError::Refused(_) | ProviderError::TooSmall | ProviderError::Limited(_),
+            ) => None,
+            Err(
+                error @ (ProviderError::Failed(_)
+                | ProviderError::Lost(_)
+                | ProviderError::Unavailable(_)
+                | ProviderError::Missing),
+            ) => Some(error),
+        };
+        let now = self.clock.mono();
+        let opened =
+            self.breakers.lock().entry(name.clone()).or_default().ended(now, failed.is_none());
+        if let Some(error) = failed.filter(|_| opened) {
+            tracing::error!(provider = name, %error, "calls to a payment provider are stopped");
+        }
+        result
+    }
+}
+
+type Reply<'a, T> = BoxFuture<'a, Result<T, ProviderError>>;
+
+impl Provider for Providers {
+    fn create(&self, new: NewIntent) -> Reply<'_, Intent> {
+        Box::pin(async move {
+            let name = new.card.provider.clone();
+            self.call(Some(&name), |stripe| async move { stripe.create(&new).await }).await
+        })
+    }
+
+    fn set_card(&self, intent: IntentRef, card: Card) -> Reply<'_, Intent> {
+        Box::pin(async move {
+            let IntentRef { provider, intent } = intent;
+            let set = |stripe: Stripe| async move { stripe.set_card(&intent, &card).await };
+            self.call(Some(&provider), set).await
+        })
+    }
+
+    fn confirm(&self, intent: IntentRef, payer: Payer) -> Reply<'_, Intent> {
+        Box::pin(async move {
+            let IntentRef { provider, intent } = intent;
+            let confirm = |stripe: Stripe| async move { stripe.confirm(&intent, payer).await };
+            self.call(Some(&provider), confirm).await
+        })
+    }
+
+    fn look_up(&self, intent: IntentRef) -> Reply<'_, Intent> {
+        Box::pin(async move {
+            let IntentRef { provider, intent } = intent;
+            let look = |stripe: Stripe| async move { stripe.look_up(&intent).await };
+            self.call(Some(&provider), look).await
+        })
+    }
+
+    fn cancel(&self, intent: IntentRef) -> Reply<'_, Intent> {
+        Box::pin(async move {
+            let IntentRef { provider, intent } = intent;
+            let cancel = |stripe: Stripe| async move { stripe.cancel(&intent).await };
+            self.call(Some(&provider), cancel).await
+        })
+    }
+
+    fn refund(&self, new: NewRefund) -> Reply<'_, RefundState> {
+        Box::pin(async move {
+            let name = new.intent.provider.clone();
+            self.call(Some(&name), |stripe| async move { stripe.refund(&new).await }).await
+        })
+    }
+
+    fn look_up_refund(
+        &self,
+        intent: IntentRef,
+        payment: PaymentId,
+        number: u16,
+    ) -> Reply<'_, Option<RefundState>> {
+        Box::pin(async move {
+            let IntentRef { provider, intent } = intent;
+            let look = |stripe: Stripe| async move {
+                stripe.look_up_refund(&intent, payment, number).await
+            };
+            self.call(Some(&provider), look).await
+        })
+    }
+
+    fn returned(&self, intent: IntentRef) -> Reply<'_, Returned> {
+        Box::pin(async move {
+            let IntentRef { provider, intent } = intent;
+            let read = |stripe: Stripe| async move { stripe.returned(&intent).await };
+            self.call(Some(&provider), read).await
+        })
+    }
+
+    fn payment_of(&self, intent: IntentRef) -> Reply<'_, Option<PaymentId>> {
+        Box::pin(async move {
+            let IntentRef { provider, intent } = intent;
+            let read = |stripe: Stripe| async move { stripe.payment_of(&intent).await };
+            self.call(Some(&provider), read).await
+        })
+    }
+
+    fn start_setup(&self, rider: RiderId, card: Option<Card>) -> Reply<'_, Setup> {
+        Box::pin(async move {
+            let start = |stripe: Stripe| async move {
+                let own = card.filter(|card| card.provider == stripe.settings.name);
+                stripe.start_setup(rider, own.map(|card| card.customer)).await
+            };
+            self.call(None, start).await
+        })
+    }
+
+    fn finish_setup(&self, rider: RiderId, setup: String) -> Reply<'_, Option<Card>> {
+        Box::pin(async move {
+            let finish = |stripe: Stripe| async move { stripe.finish_setup(rider, &setup).await };
+            self.call(None, finish).await
+        })
+    }
+
+    fn statement(&self, wanted: StatementQuery) -> Reply<'_, StatementPage> {
+        Box::pin(async move {
+            let name = wanted.provider.clone();
+            self.call(Some(&name), |stripe| async move { stripe.statement(&wanted).await }).await
+        })
+    }
+}
+
+/// Converts a time to the seconds of the services, rounded down.
+fn seconds(at: WallMs) -> u64 {
+    at.0 / 1_000
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use samples::ManualClock;
+
+    /// Returns the settings of a service that does not run.
+    async fn service(name: &str, closed: bool) -> String {
+        // The port of a listener that is closed again.
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        format!(
+            r#"{{"name":"{name}","url":"http://{address}","api_key":"sk_test_1",
+                "publishable_key":"p","closed":{closed}}}"#
+        )
+    }
+
+    fn open(file: &tempfile::NamedTempFile, text: String) -> Providers {
+        std::fs::write(file, text).unwrap();
+        Providers::open(Some(file.path()), Arc::new(ManualClock::default())).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_provider_that_fails_five_times_gets_no_more_calls() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let providers = open(&file, format!("[{}]", service("stripe", false).await));
+        assert_eq!(providers.names(), ["stripe"]);
+        let look_up = async || {
+            let intent = IntentRef { provider: "stripe".to_owned(), intent: "pi_1".to_owned() };
+            providers.look_up(intent).await.unwrap_err().to_string()
+        };
+        for _ in 0..5 {
+            assert!(!providers.is_stopped());
+            assert!(!look_up().await.contains("next call"));
+        }
+        assert!(providers.is_stopped());
+        assert!(look_up().await.contains("next call"));
+
+        std::fs::write(&file, "[]").unwrap();
+        assert!(providers.reload().is_err());
+        assert_eq!(providers.names(), ["stripe"], "the old settings stay");
+
+        // Without its settings, nothing is called, so each caller gets the reason.
+        std::fs::write(&file, format!("[{}]", service("other", false).await)).unwrap();
+        assert_eq!(providers.reload().unwrap(), 1);
+        assert!(look_up().await.contains("lacks this provider"));
+        assert!(providers.is_stopped(), "an alert tells of it");
+    }
+
+    /// After a failure, thousands of payments call the provider. It serves some and refuses the
+    /// others with 429. If that stopped all calls, hardly any payment would be done.
+    #[tokio::test]
+    async fn a_provider_with_too_many_requests_gets_more_calls() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let busy = || std::future::ready(axum::http::StatusCode::TOO_MANY_REQUESTS);
+        let router = axum::Router::new().fallback(busy);
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = format!(
+            r#"[{{"name":"stripe","url":"{url}","api_key":"sk_test_1","publishable_key":"p"}}]"#
+        );
+        let providers = open(&file, text);
+        for _ in 0..6 {
+            let intent = IntentRef { provider: "stripe".to_owned(), intent: "pi_1".to_owned() };
+            let refused = providers.look_up(intent).await;
+            assert!(matches!(refused, Err(ProviderError::Limited(_))), "{refused:?}");
+        }
+        assert!(!providers.is_stopped());
+    }
+
+    #[tokio::test]
+    async fn new_cards_use_the_first_service_that_is_not_closed() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let old = service("old", true).await;
+        let new = service("new", false).await;
+        let providers = open(&file, format!("[{old},{new}]"));
+        assert_eq!(providers.names(), ["new"]);
+        // The old one would refuse it.
+        let failed = providers.start_setup(RiderId::of_name("ada"), None).await;
+        assert!(matches!(failed, Err(ProviderError::Unavailable(_))), "{failed:?}");
+    }
+}

@@ -1,0 +1,198 @@
+//! The file of `--payments`: a JSON list of payment services.
+
+use crate::secret::Secret;
+use reqwest::Url;
+use serde::Deserialize;
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+
+/// The most services.
+const PROVIDERS_MAX: usize = 8;
+/// The longest name, in bytes.
+const NAME_MAX: usize = 32;
+/// API keys that begin like this charge no cards. They may be sent without encryption.
+const TEST_KEYS: [&str; 2] = ["sk_test_", "rk_test_"];
+
+/// A payment service.
+#[derive(Debug, Clone)]
+pub(super) struct Settings {
+    pub(super) name: String,
+    pub(super) url: Url,
+    pub(super) api_key: Secret,
+    pub(super) publishable_key: String,
+    /// The secrets that sign events. Two are valid while one replaces the other.
+    pub(super) webhook_secrets: Vec<Secret>,
+    /// Whether the first attempt says that the payer is absent.
+    pub(super) off_session: bool,
+    /// Whether the account no longer exists. Then no request is sent.
+    pub(super) closed: bool,
+}
+
+/// Why the file is not usable. No message contains a secret.
+#[derive(Debug, thiserror::Error)]
+pub enum BadSettings {
+    /// The file can't be read.
+    #[error("cannot read {path}: {why}")]
+    Unread {
+        path: String,
+        /// The error of the operating system.
+        why: io::Error,
+    },
+    /// The file is not a list of services.
+    #[error("{path} is not a JSON list of providers: line {line}, column {column}")]
+    Syntax {
+        path: String,
+        /// The line of the error.
+        line: usize,
+        /// The column of the error.
+        column: usize,
+    },
+    /// A value is not valid.
+    #[error("{path}, provider {number}: {problem}")]
+    Value {
+        path: String,
+        /// The number of the service, from 1.
+        number: usize,
+        /// What is wrong.
+        problem: &'static str,
+    },
+    /// There are no or too many services.
+    #[error("{path} must have 1 to 8 providers")]
+    Count { path: String },
+    /// The client for HTTPS can't be made.
+    #[error("cannot load the certificates of this machine: {0}")]
+    Client(reqwest::Error),
+}
+
+/// A service, as the file has it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Entry {
+    name: String,
+    url: String,
+    api_key: String,
+    publishable_key: String,
+    #[serde(default)]
+    webhook_secrets: Vec<String>,
+    #[serde(default = "yes")]
+    off_session: bool,
+    #[serde(default)]
+    closed: bool,
+}
+
+const fn yes() -> bool {
+    true
+}
+
+/// Reads and checks the file.
+pub(super) fn read(file: &Path) -> Result<Vec<Settings>, BadSettings> {
+    let path = file.display().to_string();
+    match std::fs::read(file) {
+        Ok(text) => parse(&text, path),
+        Err(why) => Err(BadSettings::Unread { path, why }),
+    }
+}
+
+fn parse(text: &[u8], path: String) -> Result<Vec<Settings>, BadSettings> {
+    let entries: Vec<Entry> = match serde_json::from_slice(text) {
+        Ok(entries) => entries,
+        // The message of the parser could repeat a secret.
+        Err(error) => {
+            return Err(BadSettings::Syntax { path, line: error.line(), column: error.column() });
+        }
+    };
+    if !(1..=PROVIDERS_MAX).contains(&entries.len()) {
+        return Err(BadSettings::Count { path });
+    }
+    let mut names = BTreeSet::new();
+    let mut all = Vec::new();
+    for (number, entry) in (1..).zip(entries) {
+        let settings = match checked(entry) {
+            Ok(settings) if names.insert(settings.name.clone()) => settings,
+            Ok(_) => {
+                return Err(BadSettings::Value { path, number, problem: "name is used twice" });
+            }
+            Err(problem) => return Err(BadSettings::Value { path, number, problem }),
+        };
+        all.push(settings);
+    }
+    Ok(all)
+}
+
+fn checked(entry: Entry) -> Result<Settings, &'static str> {
+    let Entry { name, url, api_key, publishable_key, webhook_secrets, off_session, closed } = entry;
+    let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    if !(1..=NAME_MAX).contains(&name.len()) || !name.bytes().all(plain) {
+        return Err("name must have 1 to 32 lower-case letters, digits or dashes");
+    }
+    if api_key.is_empty() || publishable_key.is_empty() {
+        return Err("api_key and publishable_key must not be empty");
+    }
+    if webhook_secrets.iter().any(String::is_empty) {
+        return Err("webhook_secrets must not be empty");
+    }
+    let url = Url::parse(&url).map_err(|_| "url is not a URL")?;
+    let is_test = TEST_KEYS.iter().any(|start| api_key.starts_with(start));
+    match url.scheme() {
+        "https" => {}
+        "http" if is_test => {}
+        _ => return Err("url must begin with https://; http:// is possible with a test key only"),
+    }
+    Ok(Settings {
+        name,
+        url,
+        api_key: Secret::new(api_key),
+        publishable_key,
+        webhook_secrets: webhook_secrets.into_iter().map(Secret::new).collect(),
+        off_session,
+        closed,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn entry(change: Value) -> Value {
+        let mut entry = json!({
+            "name": "stripe", "url": "https://api.stripe.com/", "api_key": "rk_live_1",
+            "publishable_key": "pk_live_1", "webhook_secrets": ["whsec_1"],
+        });
+        entry.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+        entry
+    }
+
+    fn parsed(entries: &Value) -> Result<Vec<Settings>, String> {
+        parse(entries.to_string().as_bytes(), "f".into()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_file_lists_services_and_no_log_shows_their_secrets() {
+        let all = parsed(&json!([entry(json!({}))])).unwrap();
+        assert_eq!((all[0].url.as_str(), all[0].off_session), ("https://api.stripe.com/", true));
+        let logged = format!("{all:?}");
+        assert!(!logged.contains("rk_live") && !logged.contains("whsec"), "{logged}");
+    }
+
+    #[test]
+    fn a_wrong_value_is_named_without_a_secret() {
+        for (change, says) in [
+            (json!({ "name": "Stripe" }), "name"),
+            (json!({ "url": "http://example.com" }), "https"),
+            (json!({ "url": "example" }), "url"),
+            (json!({ "api_key": "" }), "api_key"),
+            (json!({ "webhook_secrets": [""] }), "webhook_secrets"),
+            (json!({ "secret": "rk_live_2" }), "line 1"),
+        ] {
+            let refused = parsed(&json!([entry(change)])).unwrap_err();
+            assert!(refused.contains(says) && !refused.contains("rk_live"), "{refused}");
+        }
+        let twice = parsed(&json!([entry(json!({})), entry(json!({}))])).unwrap_err();
+        assert!(twice.contains("provider 2: name is used twice"), "{twice}");
+        assert!(parsed(&json!([])).unwrap_err().contains("1 to 8"));
+        let test = json!({ "url": "http://10.0.0.1:9", "api_key": "sk_test_1" });
+        assert!(parsed(&json!([entry(test)])).is_ok());
+    }
+}

@@ -1,0 +1,563 @@
+//! The requests to Stripe, and to services with the same API. Bodies are forms, and answers are
+//! JSON.
+//!
+//! | status | means |
+//! |---|---|
+//! | 402 | the card was declined; the answer has the payment intent |
+//! | 401, 403 | the service can't be used now |
+//! | 429 | the service has too many requests, and has not executed this one |
+//! | 409 | a request with the same idempotency key is under way |
+//! | 400 with the type `idempotency_error` | the same key had other parameters |
+//! | other 4xx with an error of the service | the request is refused for good |
+//! | 408, and other 4xx | a proxy has answered; the service may have executed the request |
+//! | 5xx with an error of the service | it has failed, and repeats this answer for the same idempotency key |
+//! | other 5xx | a proxy has given up; the service may still be executing the request |
+
+use super::seconds;
+use super::settings::Settings;
+use crate::http_client;
+use crate::http_client::{Caller, NoResponse, Response, Verdict};
+use actors::payments::provider::{
+    Intent, IntentState, NewIntent, NewRefund, Payer, ProviderError, Setup, StatementKind,
+    StatementLine, StatementPage, StatementQuery,
+};
+use proto::record::payments::{Card, Failure, RefundState, Returned, is_reference};
+use proto::{PaymentId, RiderId};
+use reqwest::{Client, RequestBuilder, StatusCode};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use std::time::Duration;
+
+/// How long a request waits for its answer.
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// The longest answer, in bytes. A page of a statement has less than 1 MB.
+const ANSWER_MAX: usize = 4 << 20;
+/// The longest pause after `Retry-After`.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The longest reason from the service that is logged, in characters.
+const REASON_MAX: usize = 200;
+/// The version of the API that the bodies below describe. Without it, the account's default decides.
+const API_VERSION: &str = "2024-06-20";
+/// Each error of the service has one of these types (<https://docs.stripe.com/api/errors>).
+const ERROR_TYPES: [&str; 4] =
+    ["api_error", "card_error", "idempotency_error", "invalid_request_error"];
+/// Number of objects in a page, the most that Stripe allows.
+const PAGE: &str = "100";
+/// The statuses of a dispute whose amount has left the merchant's account. The others are inquiries,
+/// or the merchant has won (<https://docs.stripe.com/api/disputes/object>).
+const WITHDRAWN: [&str; 3] = ["needs_response", "under_review", "lost"];
+/// Stripe counts these currencies in hundredths, although they have none any more.
+const HUNDREDTHS: [&str; 2] = ["ISK", "UGX"];
+
+/// A payment service.
+#[derive(Debug, Clone)]
+pub(super) struct Stripe {
+    pub(super) settings: Settings,
+    client: Client,
+    caller: Caller,
+}
+
+/// Why a request failed.
+struct Denied {
+    error: ProviderError,
+    /// The status of the answer. `None` if the service itself has not answered.
+    status: Option<StatusCode>,
+    /// The payment intent in the answer.
+    intent: Option<Box<IntentBody>>,
+    /// True if an earlier request had the same idempotency key and other parameters.
+    key_reused: bool,
+}
+
+impl From<ProviderError> for Denied {
+    fn from(error: ProviderError) -> Self {
+        Self { error, status: None, intent: None, key_reused: false }
+    }
+}
+
+impl From<Denied> for ProviderError {
+    fn from(denied: Denied) -> Self {
+        denied.error
+    }
+}
+
+#[derive(Deserialize)]
+struct IntentBody {
+    id: String,
+    status: String,
+    amount: u64,
+    client_secret: Option<String>,
+    last_payment_error: Option<ErrorBody>,
+    #[serde(default)]
+    metadata: Metadata,
+}
+
+#[derive(Default, Deserialize)]
+struct ErrorBody {
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    code: Option<String>,
+    payment_intent: Option<Box<IntentBody>>,
+}
+
+#[derive(Default, Deserialize)]
+struct DeniedBody {
+    error: ErrorBody,
+}
+
+/// What the cluster has written on an object.
+#[derive(Default, Deserialize)]
+struct Metadata {
+    payment: Option<String>,
+    refund: Option<String>,
+    rider: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct CustomerBody {
+    id: String,
+}
+
+#[derive(Deserialize)]
+struct SetupBody {
+    id: String,
+    status: String,
+    customer: Option<String>,
+    client_secret: String,
+    #[serde(default)]
+    metadata: Metadata,
+}
+
+/// A setup with its card. The card replaces its id, because the request expands it.
+#[derive(Deserialize)]
+struct SavedBody {
+    payment_method: MethodBody,
+}
+
+#[derive(Deserialize)]
+struct MethodBody {
+    id: String,
+    card: CardBody,
+}
+
+#[derive(Deserialize)]
+struct CardBody {
+    brand: String,
+    last4: String,
+}
+
+/// A movement of money: a charge, a refund or a dispute.
+#[derive(Deserialize)]
+struct MovementBody {
+    id: String,
+    status: Option<String>,
+    amount: u64,
+    currency: String,
+    payment_intent: Option<ChargedBody>,
+    #[serde(default)]
+    metadata: Metadata,
+}
+
+impl MovementBody {
+    fn is_any_of(&self, statuses: &[&str]) -> bool {
+        self.status.as_deref().is_some_and(|status| statuses.contains(&status))
+    }
+}
+
+/// The payment intent of a movement: its id, or the object if the request expands it.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum ChargedBody {
+    Id(String),
+    Object {
+        id: String,
+        #[serde(default)]
+        metadata: Metadata,
+    },
+}
+
+#[derive(Deserialize)]
+struct ListBody<T> {
+    data: Vec<T>,
+    has_more: bool,
+}
+
+fn unreadable() -> ProviderError {
+    ProviderError::Lost("its answer is not readable".to_owned())
+}
+
+/// Returns true if a response has an error of the service.
+fn is_own(response: &Response) -> bool {
+    response.json["error"]["type"].as_str().is_some_and(|kind| ERROR_TYPES.contains(&kind))
+}
+
+/// Returns what a response of the service, or of a proxy in its place, says about its request.
+///
+/// # Errors
+/// The row of the table above, unless the request was executed.
+pub fn judge(response: &Response) -> Result<(), ProviderError> {
+    let error = &response.json["error"];
+    let reason = error["message"].as_str().or(error["code"].as_str()).unwrap_or_default();
+    let reason: String = reason.chars().take(REASON_MAX).collect();
+    let why = format!("status {}: {reason}", response.status);
+    Err(match (response.verdict(is_own), response.status) {
+        (Verdict::Success, _) => return Ok(()),
+        (Verdict::NotExecuted, _) => ProviderError::Limited(why),
+        (Verdict::Refused | Verdict::Unknown, 401 | 403) => ProviderError::Unavailable(why),
+        (Verdict::Refused, _) if error["code"] == "amount_too_small" => ProviderError::TooSmall,
+        (Verdict::Refused, _) => ProviderError::Refused(why),
+        (Verdict::Unknown, 500..) if is_own(response) => ProviderError::Failed(why),
+        (Verdict::Unknown, _) => ProviderError::Lost(why),
+    })
+}
+
+/// Checks a reference before it becomes a part of records and URLs.
+fn reference(text: String) -> Result<String, ProviderError> {
+    if is_reference(&text) { Ok(text) } else { Err(unreadable()) }
+}
+
+/// Converts an amount to the unit in which Stripe counts it.
+fn to_stripe(minor: u64, currency: &str) -> u64 {
+    if HUNDREDTHS.contains(&currency) { minor.saturating_mul(100) } else { minor }
+}
+
+fn from_stripe(amount: u64, currency: &str) -> u64 {
+    if HUNDREDTHS.contains(&currency) { amount / 100 } else { amount }
+}
+
+/// Reads a payment intent.
+fn intent(body: IntentBody) -> Result<Intent, ProviderError> {
+    let IntentBody { id, status, client_secret, last_payment_error, .. } = body;
+    let state = match status.as_str() {
+        "requires_confirmation" => IntentState::Ready,
+        "requires_payment_method" => IntentState::Declined(failure(last_payment_error)),
+        "requires_action" => {
+            IntentState::Authenticating { client_secret: client_secret.ok_or_else(unreadable)? }
+        }
+        "processing" => IntentState::Processing,
+        "succeeded" => IntentState::Succeeded,
+        "canceled" => IntentState::Cancelled,
+        _ => return Err(unreadable()),
+    };
+    Ok(Intent { reference: reference(id)?, state })
+}
+
+fn failure(error: Option<ErrorBody>) -> Failure {
+    match error.and_then(|error| error.code).as_deref() {
+        Some("authentication_required" | "payment_intent_authentication_failure") => {
+            Failure::AuthenticationRequired
+        }
+        Some(_) | None => Failure::CardDeclined,
+    }
+}
+
+fn refund_state(status: Option<&str>) -> RefundState {
+    match status {
+        Some("succeeded") => RefundState::Refunded,
+        Some("failed" | "canceled") => RefundState::Refused,
+        Some(_) | None => RefundState::Processing,
+    }
+}
+
+/// Returns true if this state explains why an intent cannot be changed.
+const fn is_fixed(state: &IntentState) -> bool {
+    matches!(state, IntentState::Succeeded | IntentState::Processing | IntentState::Cancelled)
+}
+
+impl Stripe {
+    /// Creates the client of a service.
+    pub(super) fn new(settings: Settings) -> reqwest::Result<Self> {
+        let client = http_client::builder(&settings.url, ANSWER_WITHIN).build()?;
+        Ok(Self { settings, client, caller: Caller::new(ANSWER_MAX, PAUSE_MAX) })
+    }
+
+    fn at(&self, path: &str) -> String {
+        format!("{}/v1/{path}", self.settings.url.as_str().trim_end_matches('/'))
+    }
+
+    fn get(&self, path: &str, query: &[(&str, String)]) -> RequestBuilder {
+        self.client.get(self.at(path)).query(query)
+    }
+
+    fn post(&self, path: &str, form: &[(&str, String)]) -> RequestBuilder {
+        self.client.post(self.at(path)).form(form)
+    }
+
+    /// Sends a request and reads its answer.
+    async fn send<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Denied> {
+        if self.settings.closed {
+            let error = ProviderError::Refused("the account is closed".to_owned());
+            return Err(Denied { status: Some(StatusCode::NOT_FOUND), ..error.into() });
+        }
+        let request = request.header("Stripe-Version", API_VERSION);
+        let response = self.caller.call(request.bearer_auth(&self.settings.api_key.0)).await;
+        let response = response.map_err(|error| match error {
+            NoResponse::Paused => ProviderError::Limited(error.to_string()),
+            NoResponse::NotSent(why) => ProviderError::Unavailable(why),
+            NoResponse::Lost(why) => ProviderError::Lost(why),
+        })?;
+        let Err(error) = judge(&response) else {
+            return Ok(T::deserialize(&response.json).map_err(|_| unreadable())?);
+        };
+        let DeniedBody { error: body } =
+            DeniedBody::deserialize(&response.json).unwrap_or_default();
+        let is_refused = response.verdict(is_own) == Verdict::Refused;
+        let status = StatusCode::from_u16(response.status).ok().filter(|_| is_refused);
+        let key_reused = body.kind.as_deref() == Some("idempotency_error");
+        Err(Denied { error, status, intent: body.payment_intent, key_reused })
+    }
+
+    /// Sends a change of an intent, and returns its state. After a refusal, the answer may have the
+    /// state too. It counts if it explains the refusal.
+    async fn change(
+        &self,
+        request: RequestBuilder,
+        explains: impl Fn(&IntentState) -> bool,
+    ) -> Result<Intent, Denied> {
+        match self.send(request).await {
+            Ok(body) => Ok(intent(body)?),
+            Err(Denied { intent: Some(body), error, status, key_reused }) => {
+                let intent = intent(*body)?;
+                let refused = Denied { error, status, intent: None, key_reused };
+                if explains(&intent.state) { Ok(intent) } else { Err(refused) }
+            }
+            Err(denied) => Err(denied),
+        }
+    }
+
+    pub(super) async fn create(&self, new: &NewIntent) -> Result<Intent, ProviderError> {
+        let currency = new.currency.to_string();
+        let form = [
+            ("amount", to_stripe(new.minor, &currency).to_string()),
+            ("currency", currency.to_ascii_lowercase()),
+            ("customer", new.card.customer.clone()),
+            ("payment_method", new.card.method.clone()),
+            ("payment_method_types[]", "card".to_owned()),
+            ("metadata[payment]", new.payment.to_string()),
+        ];
+        let request = self.post("payment_intents", &form).header("Idempotency-Key", &new.key);
+        match self.send(request).await {
+            Ok(body) => intent(body),
+            // Another region has ended the trip before, with another amount. Its intent counts,
+            // because a second one would charge the rider again.
+            Err(Denied { key_reused: true, error, .. }) => self.find(new).await?.ok_or(error),
+            Err(denied) => Err(denied.into()),
+        }
+    }
+
+    /// Returns the newest payment intent of a payment, if it is among the customer's last hundred.
+    async fn find(&self, new: &NewIntent) -> Result<Option<Intent>, ProviderError> {
+        let query = [("customer", new.card.customer.clone()), ("limit", PAGE.to_owned())];
+        let all: ListBody<IntentBody> = self.send(self.get("payment_intents", &query)).await?;
+        let name = Some(new.payment.to_string());
+        let found = all.data.into_iter().find(|intent| intent.metadata.payment == name);
+        if let Some(IntentBody { amount, .. }) = &found {
+            let payment = new.payment;
+            tracing::warn!(%payment, amount, "another region has begun to charge this payment");
+        }
+        found.map(intent).transpose()
+    }
+
+    pub(super) async fn set_card(&self, id: &str, card: &Card) -> Result<Intent, ProviderError> {
+        let form = [("payment_method", card.method.clone())];
+        let request = self.post(&format!("payment_intents/{id}"), &form);
+        Ok(self.change(request, is_fixed).await?)
+    }
+
+    pub(super) async fn confirm(&self, id: &str, payer: Payer) -> Result<Intent, ProviderError> {
+        let off_session = payer == Payer::Absent && self.settings.off_session;
+        let form = off_session.then(|| ("off_session", "true".to_owned()));
+        let request = self.post(&format!("payment_intents/{id}/confirm"), form.as_slice());
+        match self.change(request, |state| *state != IntentState::Ready).await {
+            Ok(intent) => Ok(intent),
+            // Not every service adds the intent to the answer.
+            Err(Denied { status: Some(StatusCode::PAYMENT_REQUIRED), .. }) => {
+                self.look_up(id).await
+            }
+            Err(denied) => Err(denied.into()),
+        }
+    }
+
+    pub(super) async fn look_up(&self, id: &str) -> Result<Intent, ProviderError> {
+        if self.settings.closed {
+            return Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled });
+        }
+        intent(self.send(self.get(&format!("payment_intents/{id}"), &[])).await?)
+    }
+
+    pub(super) async fn cancel(&self, id: &str) -> Result<Intent, ProviderError> {
+        let request = self.post(&format!("payment_intents/{id}/cancel"), &[]);
+        match self.change(request, is_fixed).await {
+            Ok(intent) => Ok(intent),
+            // An intent that does not exist can't be charged.
+            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => {
+                Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled })
+            }
+            Err(denied) => Err(denied.into()),
+        }
+    }
+
+    pub(super) async fn refund(&self, new: &NewRefund) -> Result<RefundState, ProviderError> {
+        let form = [
+            ("payment_intent", new.intent.intent.clone()),
+            ("amount", to_stripe(new.minor, &new.currency.to_string()).to_string()),
+            ("metadata[payment]", new.payment.to_string()),
+            ("metadata[refund]", new.number.to_string()),
+        ];
+        let request = self.post("refunds", &form).header("Idempotency-Key", &new.key);
+        let refund: MovementBody = self.send(request).await?;
+        Ok(refund_state(refund.status.as_deref()))
+    }
+
+    pub(super) async fn look_up_refund(
+        &self,
+        id: &str,
+        payment: PaymentId,
+        number: u16,
+    ) -> Result<Option<RefundState>, ProviderError> {
+        let query = [("payment_intent", id.to_owned()), ("limit", PAGE.to_owned())];
+        // The newest ones come first, and the wanted one is among them.
+        let refunds: ListBody<MovementBody> = self.send(self.get("refunds", &query)).await?;
+        let names = (Some(payment.to_string()), Some(number.to_string()));
+        let own = refunds.data.into_iter().find(|refund| {
+            let Metadata { payment, refund, .. } = &refund.metadata;
+            (payment, refund) == (&names.0, &names.1)
+        });
+        Ok(own.map(|refund| refund_state(refund.status.as_deref())))
+    }
+
+    pub(super) async fn returned(&self, id: &str) -> Result<Returned, ProviderError> {
+        let refunded_minor = self.sum("refunds", id, &["succeeded"]).await?;
+        let disputed_minor = match self.sum("disputes", id, &WITHDRAWN).await {
+            // Not every service with this API has disputes.
+            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => 0,
+            sum => sum?,
+        };
+        Ok(Returned { refunded_minor, disputed_minor })
+    }
+
+    /// Returns the sum of the refunds or disputes of an intent that have one of these statuses.
+    async fn sum(&self, list: &str, id: &str, statuses: &[&str]) -> Result<u64, Denied> {
+        let query = [("payment_intent", id.to_owned()), ("limit", PAGE.to_owned())];
+        let all: ListBody<MovementBody> = self.send(self.get(list, &query)).await?;
+        if all.has_more {
+            return Err(ProviderError::Refused(format!("it has more than {PAGE} {list}")).into());
+        }
+        let counted = all.data.into_iter().filter(|movement| movement.is_any_of(statuses));
+        Ok(counted.map(|movement| line(movement).minor).fold(0, u64::saturating_add))
+    }
+
+    pub(super) async fn payment_of(&self, id: &str) -> Result<Option<PaymentId>, ProviderError> {
+        match self.send::<IntentBody>(self.get(&format!("payment_intents/{id}"), &[])).await {
+            Ok(intent) => Ok(intent.metadata.payment.and_then(|payment| payment.parse().ok())),
+            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
+            Err(denied) => Err(denied.into()),
+        }
+    }
+
+    /// Starts to save a card. A rider without a customer gets one.
+    pub(super) async fn start_setup(
+        &self,
+        rider: RiderId,
+        customer: Option<String>,
+    ) -> Result<Setup, ProviderError> {
+        let metadata = ("metadata[rider]", rider.to_string());
+        let customer = match customer {
+            Some(customer) => customer,
+            None => {
+                // Without an idempotency key: the service would repeat a 500 answer for a day. An
+                // additional customer without a card has no effect.
+                let request = self.post("customers", std::slice::from_ref(&metadata));
+                let new: CustomerBody = self.send(request).await?;
+                reference(new.id)?
+            }
+        };
+        let form = [
+            ("customer", customer),
+            ("usage", "off_session".to_owned()),
+            ("payment_method_types[]", "card".to_owned()),
+            metadata,
+        ];
+        let setup: SetupBody = self.send(self.post("setup_intents", &form)).await?;
+        Ok(Setup {
+            reference: reference(setup.id)?,
+            client_secret: setup.client_secret,
+            publishable_key: self.settings.publishable_key.clone(),
+        })
+    }
+
+    /// Returns the card of a setup. `None` if there is none yet, or if another rider started it.
+    pub(super) async fn finish_setup(
+        &self,
+        rider: RiderId,
+        setup: &str,
+    ) -> Result<Option<Card>, ProviderError> {
+        if !is_reference(setup) {
+            return Ok(None);
+        }
+        let query = [("expand[]", "payment_method".to_owned())];
+        let request = self.get(&format!("setup_intents/{setup}"), &query);
+        let body: serde_json::Value = match self.send(request).await {
+            Ok(body) => body,
+            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => return Ok(None),
+            Err(denied) => return Err(denied.into()),
+        };
+        let known = SetupBody::deserialize(&body).map_err(|_| unreadable())?;
+        let is_own = known.metadata.rider == Some(rider.to_string());
+        if !is_own || known.status != "succeeded" {
+            return Ok(None);
+        }
+        let SavedBody { payment_method } =
+            SavedBody::deserialize(&body).map_err(|_| unreadable())?;
+        Ok(Some(Card {
+            provider: self.settings.name.clone(),
+            customer: reference(known.customer.ok_or_else(unreadable)?)?,
+            method: reference(payment_method.id)?,
+            brand: payment_method.card.brand,
+            last4: payment_method.card.last4,
+        }))
+    }
+
+    pub(super) async fn statement(
+        &self,
+        wanted: &StatementQuery,
+    ) -> Result<StatementPage, ProviderError> {
+        let mut query = vec![
+            ("created[gte]", seconds(wanted.from).to_string()),
+            ("created[lt]", seconds(wanted.to).to_string()),
+            ("limit", PAGE.to_owned()),
+        ];
+        query.extend(wanted.after.iter().map(|after| ("starting_after", after.clone())));
+        query.push(("expand[]", "data.payment_intent".to_owned()));
+        // A payment intent can be days older than its charge, so the list of intents would lack the
+        // charge on its day.
+        let (list, statuses): (_, &[&str]) = match wanted.of {
+            StatementKind::Charges => ("charges", &["succeeded"]),
+            StatementKind::Refunds => ("refunds", &["succeeded"]),
+            StatementKind::FailedRefunds => ("refunds", &["failed", "canceled"]),
+            StatementKind::Disputes => {
+                ("disputes", &["needs_response", "under_review", "lost", "won"])
+            }
+        };
+        let page: ListBody<MovementBody> = self.send(self.get(list, &query)).await?;
+        let next = page.data.last().filter(|_| page.has_more).map(|last| last.id.clone());
+        let lines = page.data.into_iter().filter(|it| it.is_any_of(statuses)).map(line).collect();
+        Ok(StatementPage { lines, next })
+    }
+}
+
+fn line(movement: MovementBody) -> StatementLine {
+    let MovementBody { amount, currency, payment_intent, metadata, .. } = movement;
+    let (intent, charged) = match payment_intent {
+        Some(ChargedBody::Object { id, metadata }) => (id, metadata),
+        Some(ChargedBody::Id(id)) => (id, Metadata::default()),
+        None => Default::default(),
+    };
+    // People can refund in the service's own console. Then only the intent names the payment.
+    let named = if metadata.payment.is_some() { metadata } else { charged };
+    let payment = named.payment.and_then(|payment| payment.parse().ok());
+    let currency = currency.to_ascii_uppercase();
+    StatementLine { payment, intent, minor: from_stripe(amount, &currency), currency }
+}
+
+#[cfg(test)]
+mod tests;

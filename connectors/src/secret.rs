@@ -1,0 +1,36 @@
+//! Secrets, which never appear in logs.
+
+use std::path::PathBuf;
+
+/// The shared secret of the cluster, as given. It is never printed.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secret(pub String);
+
+impl Secret {
+    /// Wraps a secret.
+    pub fn new(text: impl Into<String>) -> Self {
+        Self(text.into())
+    }
+}
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("hidden")
+    }
+}
+
+/// A file with a secret, and the secret.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SecretFile {
+    pub path: PathBuf,
+    pub secret: Secret,
+}
+
+/// Reads a secret from a file, without the line break at its end.
+pub fn secret_file(path: &str) -> Result<SecretFile, String> {
+    let text = std::fs::read_to_string(path).map_err(|error| format!("cannot read it: {error}"))?;
+    match text.trim() {
+        "" => Err("it is empty".to_owned()),
+        text => Ok(SecretFile { path: path.into(), secret: Secret::new(text) }),
+    }
+}

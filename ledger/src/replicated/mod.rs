@@ -1,0 +1,295 @@
+//! A ledger that replicates each group on several nodes with Raft. It acknowledges a command once a
+//! majority of the group's disks hold it. When a leader dies, a follower that has every
+//! acknowledged command takes over.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `offline` | inspects, verifies and recovers the data directory of a stopped node |
+//! | `open` | opens the stores and starts the background tasks |
+//! | `peer_requests` | answers other ledgers |
+//! | `tasks` | background tasks: the first start, feature levels, heartbeats and elections, members, old replicas |
+//! | `ledger_impl` | the `Ledger` trait, for the actors |
+//! | `cluster_changes` | requests to group 0: documents, split cells |
+//! | `leader_hints` | the probable leader of a group |
+//! | `shared` | what the modules above share |
+//! | `raft` | all code that names openraft |
+//! | `messages` | messages between ledgers |
+//! | `state` | the state of one replica, its snapshots, and its history |
+//! | `bootstrap` | the rules by which an empty node joins or bootstraps a cluster |
+//! | `origin` | the disk, cluster and id of this node, as stored |
+//! | `journal` | the write-ahead log of the node |
+//! | `settings` | settings, dependencies and errors |
+//! | `cluster` | the state of group 0: nodes, and the plan for replicas |
+//! | `clocks` | which wall clocks are right |
+//! | `handover` | how long a group has no leader during a hand-over |
+//! | `figures` | the progress of replicas, and groups taken over after a failure |
+
+pub mod bootstrap;
+mod clocks;
+pub(crate) mod cluster;
+mod cluster_changes;
+mod faults;
+mod figures;
+#[cfg(test)]
+mod fuzz;
+mod handover;
+mod journal;
+mod leader_hints;
+mod ledger_impl;
+pub(crate) mod messages;
+pub mod offline;
+mod open;
+mod origin;
+mod peer_requests;
+mod raft;
+mod settings;
+mod shared;
+mod state;
+mod tasks;
+
+pub use crate::replicated::cluster::splits::{SplitCell, Splits};
+pub use cluster::documents::{Document, DocumentVersions, NewDocument, StoredVersion};
+pub use cluster::rejected::{ChangeRejected, DOCUMENT_BYTES_MAX};
+pub use cluster::{CLUSTER_GROUP, Cluster, Join, NodeEntry, NodeStatus, Plan};
+pub use faults::{Fault, Faults};
+pub use figures::{ReplicaProgress, Takeover};
+pub use journal::{Journal, JournalFailed};
+pub use origin::{LastAddresses, Origin, last_addresses};
+pub use settings::{
+    LedgerFailure, OpenReplicatedError, Parts, ReplicaStatus, ReplicatedCounts, Retention,
+    Settings, Timers, TooOld,
+};
+pub use shared::ClusterInfo;
+
+use crate::contract::{Committed, Leadership, Ledger, Refused};
+use crate::partitions::Partitions;
+use crate::peers::Lane;
+use crate::replicated::raft::network::COMMAND_MAX;
+use crate::replicated::shared::{LocalReplica, Shared};
+use crate::store::DiskId;
+use bootstrap::MemberRecord;
+use cluster::Change;
+use messages::{Body, Reply};
+use proto::{GroupId, NodeId, codec};
+use settings::PROPOSE_WITHIN;
+use state::Stamped;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// A ledger that replicates each group on several nodes. Cheap to clone.
+#[derive(Clone)]
+pub struct Replicated(Arc<Shared>);
+
+impl Replicated {
+    fn here(&self, group: GroupId) -> Option<Arc<LocalReplica>> {
+        self.0.here.read().get(&group).cloned()
+    }
+
+    fn local_replicas(&self) -> Vec<Arc<LocalReplica>> {
+        self.0.here.read().values().cloned().collect()
+    }
+
+    /// Returns a watch on the cluster's nodes, plan, split cells and versions of documents, as this
+    /// node last received them.
+    pub fn known(&self) -> watch::Receiver<Arc<ClusterInfo>> {
+        self.0.cluster.subscribe()
+    }
+
+    /// Returns this node's id, and that of its cluster.
+    pub fn member(&self) -> &MemberRecord {
+        &self.0.member
+    }
+
+    /// Returns the partitions of the cluster.
+    pub fn partitions(&self) -> Partitions {
+        Partitions::new(self.0.member.cluster.slots(), Arc::new(self.clone()))
+    }
+
+    /// Returns the nodes of which a majority must be live: the active ones. After a restart, until
+    /// group 0 has a leader, these are the voters of group 0 in this node's log.
+    pub fn active_nodes(&self) -> BTreeSet<NodeId> {
+        let known = self.0.known();
+        let logged = self.here(CLUSTER_GROUP).map(|here| here.replica.members().voters);
+        logged
+            .filter(|voters| !known.agreed && !voters.is_empty())
+            .unwrap_or_else(|| known.cluster.active().collect())
+    }
+
+    /// Returns the live node that has this disk.
+    pub fn live_node_with(&self, disk: DiskId) -> Option<NodeId> {
+        self.0.known().cluster.node_of(disk).filter(|node| (self.0.living)().contains(node))
+    }
+
+    /// Gives an empty node an id, and returns the record that it must store before it starts. A disk
+    /// that asks again gets the same id. Works on every node.
+    pub async fn admit(&self, join: Join) -> Result<Result<MemberRecord, ChangeRejected>, Refused> {
+        let disk = join.disk;
+        Ok(self.have_changed(Change::Join(join)).await?.and_then(|cluster| {
+            let node = cluster.node_of(disk).ok_or(ChangeRejected::Unknown)?;
+            Ok(MemberRecord { node, cluster, ..self.0.member.clone() })
+        }))
+    }
+
+    /// Deletes a node from group 0. It can never return with its disk, so the caller must have
+    /// checked that no group counts on its vote. Works on every node.
+    pub async fn remove(&self, node: NodeId) -> Result<Result<Cluster, ChangeRejected>, Refused> {
+        self.have_changed(Change::Remove(node)).await
+    }
+
+    /// Sets [`Cluster::lossy`] to 0. Works on every node.
+    pub async fn acknowledge_loss(&self) -> Result<Result<Cluster, ChangeRejected>, Refused> {
+        self.have_changed(Change::AcknowledgeLoss).await
+    }
+
+    /// Changes the status of a node in group 0. Works on every node: the change is forwarded to the
+    /// leader.
+    pub async fn stand(
+        &self,
+        node: NodeId,
+        standing: NodeStatus,
+    ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
+        self.have_changed(Change::Stand(node, standing)).await
+    }
+
+    /// Has the leader of group 0 apply a change, and learns the result.
+    async fn have_changed(
+        &self,
+        change: Change,
+    ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
+        let changed = self.change_at_leader(change).await?;
+        Ok(changed.inspect(|cluster| self.0.learn(cluster.clone(), true)))
+    }
+
+    async fn change_at_leader(
+        &self,
+        change: Change,
+    ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
+        let hint = match self.change(change.clone()).await {
+            Err(Refused::NotLeader { hint: Some(hint) }) => hint,
+            other => return other,
+        };
+        match self.0.lines.call(hint, Lane::Consensus, PROPOSE_WITHIN, Body::Change(change)).await {
+            Ok(Reply::Changed(changed)) => Ok(changed),
+            Ok(_) => Err(Refused::NotLeader { hint: None }),
+            Err(_) => Err(Refused::Unknown),
+        }
+    }
+
+    async fn change(&self, change: Change) -> Result<Result<Cluster, ChangeRejected>, Refused> {
+        let committed = self.propose_to(CLUSTER_GROUP, codec::encode(&change)).await?;
+        codec::decode(&committed.outcome).map_err(|_| Refused::Unknown)
+    }
+
+    async fn propose_to(&self, group: GroupId, command: Vec<u8>) -> Result<Committed, Refused> {
+        if command.len() > COMMAND_MAX {
+            return Err(Refused::TooLarge);
+        }
+        let here = self.led(group)?;
+        let Ok(_room) = self.0.proposals.try_acquire() else { return Err(Refused::Overloaded) };
+        let at = self.0.time();
+        let level = self.0.level();
+        let stamped = Stamped { at, level, command: command.into() };
+        let proposed = tokio::time::timeout(PROPOSE_WITHIN, here.replica.propose(stamped)).await;
+        let proposed = proposed.unwrap_or(Err(Refused::Unknown));
+        if proposed.is_ok() {
+            self.0.commands.fetch_add(1, Ordering::Relaxed);
+        }
+        proposed
+    }
+
+    /// Returns this node's replica of a group, once a quorum has confirmed that it leads.
+    async fn confirmed(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
+        let here = self.led(group)?;
+        self.0.reads.fetch_add(1, Ordering::Relaxed);
+        if !self.0.settings.faults.make(Fault::ReadWithoutBarrier) {
+            here.reader.confirm().await?;
+        }
+        Ok(here)
+    }
+
+    /// Returns this node's replica of a group, or an error if this node does not lead the group.
+    fn led(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
+        if !self.0.leadership.borrow().contains_key(&group) {
+            return Err(self.not_leader(group));
+        }
+        self.local_replica(group)
+    }
+
+    /// Returns this node's replica of a group, or an error if there is none.
+    fn local_replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
+        self.here(group).ok_or_else(|| self.not_leader(group))
+    }
+
+    fn not_leader(&self, group: GroupId) -> Refused {
+        Refused::NotLeader { hint: self.leader(group) }
+    }
+
+    /// Takes a snapshot of a group now. Returns the log index that it covers, once it is durable.
+    pub async fn take_snapshot(&self, group: GroupId) -> Result<u64, Refused> {
+        let here = self.local_replica(group)?;
+        let (applied, _) = here.replica.keeper().size();
+        here.replica.take_snapshot().await;
+        loop {
+            match self.0.means.snapshots.newest(group) {
+                Some(covered) if covered >= applied => return Ok(covered),
+                Some(_) | None => tokio::time::sleep(Duration::from_millis(1)).await,
+            }
+        }
+    }
+
+    /// Returns the status of each replica on this node.
+    pub fn replicas(&self) -> Vec<ReplicaStatus> {
+        let status = |here: Arc<LocalReplica>| {
+            // Read under one lock, so that equal indexes can be compared by fingerprint.
+            let (applied, fingerprint) = here.replica.keeper().fingerprint();
+            let members = here.replica.members();
+            let group = here.replica.group;
+            ReplicaStatus {
+                group,
+                leads: self.0.leadership.borrow().contains_key(&group),
+                term: here.replica.role().term,
+                may_stand: here.may_stand(self.0.me()),
+                last: here.log.last_of_term(),
+                quorums: members.quorums,
+                voters: members.voters,
+                learners: members.learners,
+                applied,
+                values: here.replica.keeper().size().1,
+                entries: here.log.len(),
+                segments: here.replica.keeper().archived(),
+                snapshot: self.0.means.snapshots.newest(group),
+                fingerprint,
+                level: here.replica.keeper().level(),
+            }
+        };
+        self.local_replicas().into_iter().map(status).collect()
+    }
+
+    /// Returns counters since the start: writes and syncs of the write-ahead log, frames, commands
+    /// and reads.
+    pub fn counts(&self) -> ReplicatedCounts {
+        let counts = self.0.journal.counts();
+        ReplicatedCounts {
+            writes: counts.writes.load(Ordering::Relaxed),
+            syncs: counts.syncs.load(Ordering::Relaxed),
+            frames: self.0.lines.frames(),
+            commands: self.0.commands.load(Ordering::Relaxed),
+            reads: self.0.reads.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Stops the replicas and closes the stores.
+    pub async fn stop(&self) {
+        self.0.tasks().abort_all();
+        self.0.leadership.send_replace(Leadership::new());
+        for here in self.local_replicas() {
+            here.replica.stop().await;
+        }
+        self.0.journal.stop().await;
+        self.0.snapshot_journal.stop().await;
+        self.0.means.segments.close();
+    }
+}

@@ -1,0 +1,143 @@
+//! The stores of the ledger. One is an ordered map with atomic writes and a reliable `sync`. The
+//! other has no `sync`, for data that can be rebuilt. Only the ledger interprets the keys.
+
+mod capped;
+mod directory;
+mod fjall;
+mod identity;
+mod last_synced;
+mod memory;
+mod pages;
+
+pub use self::fjall::LogStore;
+pub use capped::Capped;
+pub use directory::DirectoryError;
+pub use identity::DiskId;
+pub use memory::{MemoryDisk, MemoryStore};
+pub(crate) use pages::scan_back_to;
+pub use pages::{MemoryPages, Pages, SledPages};
+
+use proto::codec::{self, CodecError};
+use std::ops::Bound;
+use std::time::Duration;
+
+/// A key and its value.
+pub type Pair = (Vec<u8>, Vec<u8>);
+
+/// Why a store failed. The state of the last write is then unknown.
+#[derive(Debug, thiserror::Error)]
+pub enum StoreError {
+    /// The operating system returned an error.
+    #[error("cannot {doing}")]
+    Io {
+        /// The attempted operation.
+        doing: &'static str,
+        /// The operating system's error.
+        #[source]
+        source: std::io::Error,
+    },
+    /// The index of pages failed or is damaged.
+    #[error("the index of pages failed")]
+    Pages(#[from] ::sled::Error),
+    /// The log store failed or is damaged.
+    #[error("the log store failed")]
+    Log(#[from] ::fjall::Error),
+    /// Another build wrote the value.
+    #[error(
+        "{what} has format version {version}, this build reads {}: start a newer build",
+        codec::VERSION
+    )]
+    Version {
+        /// The kind of value.
+        what: &'static str,
+        /// Its format version.
+        version: u8,
+    },
+    /// A build with another format of records wrote the directory.
+    #[error("another build wrote it, and this one cannot read it; see \"Data\" in CHANGELOG.md")]
+    Obsolete,
+    /// The value of a key is missing or has an unexpected format.
+    #[error("{what} at key {key:02x?} is missing or damaged")]
+    Corrupt {
+        /// The kind of value.
+        what: &'static str,
+        key: Vec<u8>,
+    },
+    /// The pages were closed, because the node is stopping.
+    #[error("the index of pages is closed")]
+    Closed,
+    /// The simulated machine of this store has crashed. Only a [`MemoryStore`] returns this.
+    #[error("the machine has crashed")]
+    Crashed,
+}
+
+impl StoreError {
+    /// Returns the error for a value that cannot be decoded.
+    pub(crate) fn undecoded(what: &'static str, key: &[u8], error: CodecError) -> Self {
+        match error {
+            CodecError::Version(version) => Self::Version { what, version },
+            CodecError::Empty
+            | CodecError::UnknownFields(_)
+            | CodecError::Malformed(_)
+            | CodecError::Trailing(_) => Self::Corrupt { what, key: key.to_vec() },
+        }
+    }
+}
+
+/// Puts and deletes that are applied together or not at all. Of two changes of one key the later
+/// one counts.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Batch {
+    changes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+}
+
+impl Batch {
+    /// Sets a value.
+    pub fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
+        self.changes.push((key, Some(value)));
+    }
+    /// Removes a value, if there is one.
+    pub fn delete(&mut self, key: Vec<u8>) {
+        self.changes.push((key, None));
+    }
+    /// Appends the changes of a later batch.
+    pub fn append(&mut self, mut later: Self) {
+        self.changes.append(&mut later.changes);
+    }
+    /// Returns true if the batch has no changes.
+    pub fn is_empty(&self) -> bool {
+        self.changes.is_empty()
+    }
+    /// Returns the changes in order. `None` as value means delete.
+    pub fn into_changes(self) -> impl Iterator<Item = (Vec<u8>, Option<Vec<u8>>)> {
+        self.changes.into_iter()
+    }
+}
+
+/// An ordered map of bytes with one owner. Reads include all writes, synced or not.
+pub trait Store: Send + 'static {
+    /// Returns the value of a key.
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
+
+    /// Returns at most `max` pairs in key order. The keys begin with `prefix` and are greater than
+    /// `after`.
+    fn scan(&self, prefix: &[u8], after: &[u8], max: usize) -> Result<Vec<Pair>, StoreError>;
+
+    /// Applies a batch. A crash before the next [`sync`](Store::sync) may undo it, but only as a
+    /// whole, and only together with all later batches.
+    fn write(&mut self, batch: Batch) -> Result<(), StoreError>;
+
+    /// Returns once everything written survives a crash.
+    fn sync(&mut self) -> Result<(), StoreError>;
+
+    /// Returns how much longer a sync must wait that has already waited for `_waited`. A real disk
+    /// takes its time in [`sync`](Store::sync); only a [`MemoryStore`] returns more than zero.
+    fn makes_wait(&self, _waited: Duration) -> Duration {
+        Duration::ZERO
+    }
+}
+
+/// Returns the start of a [`scan`](Store::scan).
+fn scan_from<'a>(prefix: &'a [u8], after: &'a [u8]) -> Bound<&'a [u8]> {
+    if after < prefix { Bound::Included(prefix) } else { Bound::Excluded(after) }
+}

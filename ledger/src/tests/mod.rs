@@ -1,0 +1,15 @@
+//! Tests of the ledger's guarantees with a simple state machine, on disks that lose unsynced writes
+//! and a network that can be cut. Also tests the log's store on a real disk.
+
+mod candidacy;
+mod clocks;
+mod cluster;
+mod documents;
+mod history;
+mod joins;
+mod levels;
+mod log_store;
+mod random_faults;
+mod removed;
+mod splits;
+pub(crate) mod toy;

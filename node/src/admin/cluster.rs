@@ -1,0 +1,243 @@
+//! The members of the cluster and what each of them owns, for operators.
+
+pub mod figures;
+pub mod partitions;
+pub mod state;
+pub mod warnings;
+
+use crate::peer::discovery::Discovery;
+use crate::router::{NodeRouter, Owner};
+use actors::geo::cell_of;
+use api::{KeyKind, Lookup, Member, SplitCell};
+use h3o::CellIndex;
+use ledger::replicated::{CLUSTER_GROUP, Splits};
+use ledger::{Ledger, Replicated};
+use membership::{Membership, View};
+use proto::envelope::Route;
+use proto::ids::IdError;
+use proto::{BookingId, DriverId, NodeId, OfferId, Point, RiderId, Slot, TripId, ZoneId};
+use std::str::FromStr;
+use std::sync::Arc;
+
+/// A node whose replicas all have no leader for longer is not ready, in milliseconds. An election
+/// takes about a second.
+const UNLED_MAX_MS: u64 = 3_000;
+
+/// What this node knows of its cluster.
+pub struct Facts {
+    /// The name of the cluster.
+    pub cluster: String,
+    /// The live members.
+    pub membership: Membership,
+    /// The owners of keys.
+    pub router: Arc<NodeRouter>,
+    /// The partitions and their replicas.
+    pub ledger: Replicated,
+    pub(crate) discovery: Arc<Discovery>,
+}
+
+impl Facts {
+    /// Returns `Ok` if new clients should use this node, or else the reason.
+    pub fn ready(&self) -> Result<(), String> {
+        if self.ledger.has_resigned() {
+            return Err("is stopping".to_owned());
+        }
+        // Dead members may be listed for a while. But if a quorum has just confirmed this node as
+        // its leader, the node is on the majority side of a network partition.
+        if !self.leads() {
+            self.sees_majority()?;
+            self.hears_a_leader()?;
+        }
+        self.serves()?;
+        if let Some(ahead_ms) = self.ledger.clock_error_ms() {
+            return Err(wrong_clock(ahead_ms));
+        }
+        match self.router.is_reached() {
+            true => Ok(()),
+            false => Err("is unreachable for other nodes".to_owned()),
+        }
+    }
+
+    /// Returns `Ok` if this node serves clients, or else the reason. On the minority side of a
+    /// network partition it serves, though it is not ready: new clients should use other nodes, but
+    /// its current ones can't. Phones report positions to both sides, and the quorum of each
+    /// partition decides what is durable.
+    ///
+    /// A node that restarts during a network partition serves as well.
+    pub fn serves(&self) -> Result<(), String> {
+        self.membership.view().ready().map_err(|why| why.to_string())?;
+        if self.router.serves() { Ok(()) } else { Err("is starting or stopping".to_owned()) }
+    }
+
+    /// Returns true if a quorum of some partition confirms this node as its leader.
+    fn leads(&self) -> bool {
+        !self.ledger.leadership().borrow().is_empty()
+    }
+
+    /// Checks that some replica of this node has a leader. Gossip has a port of its own, so it can
+    /// see all members while no connection to them works.
+    fn hears_a_leader(&self) -> Result<(), String> {
+        let replicas = self.ledger.progress();
+        match replicas.iter().map(|replica| replica.unled_ms).min() {
+            Some(unled_ms) if unled_ms > UNLED_MAX_MS => Err(format!(
+                "has heard of no leader for {} s; check the TCP connections between peer ports",
+                unled_ms / 1_000
+            )),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Checks that a majority of the active nodes is live. The error names the missing ones, and what
+    /// is wrong with the seeds.
+    fn sees_majority(&self) -> Result<(), String> {
+        let view = self.membership.view();
+        let (seen, missing): (Vec<NodeId>, Vec<NodeId>) =
+            self.ledger.active_nodes().into_iter().partition(|id| view.member(*id).is_some());
+        let expected = (seen.len() + missing.len()) / 2 + 1;
+        if seen.len() >= expected {
+            return Ok(());
+        }
+        let missing: Vec<String> = missing.iter().map(NodeId::to_string).collect();
+        let sees = format!(
+            "sees {} of the {expected} members it must see, and misses {}",
+            seen.len(),
+            missing.join(", ")
+        );
+        Err([vec![sees], self.discovery.problems()].concat().join("; "))
+    }
+
+    /// Returns the cluster as this node knows it.
+    pub fn cluster(&self) -> api::Cluster {
+        let view = self.membership.view();
+        let shares = view.ring().shares();
+        let known = self.ledger.known().borrow().clone();
+        let led = |node: NodeId| -> Vec<u16> {
+            let groups = known.plan.keys().filter(|group| **group != CLUSTER_GROUP);
+            groups.filter(|group| self.ledger.leader(**group) == Some(node)).map(|g| g.0).collect()
+        };
+        let members = view.members().iter().map(|member| Member {
+            node: member.id,
+            generation: member.generation,
+            peer: member.advertised.to_string(),
+            http: member.http.to_string(),
+            zone: member.zone.clone(),
+            share_of_ring: shares.get(&member.id).copied().unwrap_or(0.0),
+            groups: led(member.id),
+            level: known.cluster.nodes.get(&member.id).map(|listed| listed.level.0),
+        });
+        api::Cluster {
+            cluster: self.cluster.clone(),
+            cluster_id: self.ledger.member().cluster_id.to_string(),
+            node: view.me(),
+            ring_version: format!("{:016x}", view.ring_version()),
+            split_version: format!("{:016x}", view.split_version()),
+            splits: split_cells(&view, &known.splits),
+            ready: self.ready().is_ok(),
+            members: members.collect(),
+            partitions: Some(known.cluster.partitions),
+            level: Some(known.cluster.level.0),
+        }
+    }
+
+    /// Returns the owner of an id or a coordinate, or why the text is neither.
+    pub fn lookup(&self, key: &str) -> Result<Lookup, String> {
+        match parse(key)? {
+            Wanted::Slot(kind, slot) => {
+                let group = self.router.partitions().map(|all| all.group(slot).0);
+                let found = self.located(key, kind, Route::Slot(slot));
+                Ok(Lookup { slot: Some(slot.0), group, ..found })
+            }
+            Wanted::At(point) => {
+                let view = self.membership.view();
+                let cell = view.ring_key(cell_of(point));
+                let text = CellIndex::try_from(cell).map_or(String::new(), |cell| cell.to_string());
+                let found = self.located(key, KeyKind::Cell, Route::Cell(cell));
+                Ok(Lookup { ring_key: Some(text), ..found })
+            }
+        }
+    }
+
+    fn located(&self, key: &str, kind: KeyKind, route: Route) -> Lookup {
+        let view = self.membership.view();
+        let (owner, at) = match self.router.owner(route) {
+            Owner::Me => (Some(view.me()), view.member(view.me()).map(|me| me.peer)),
+            Owner::Other { id, at } => (Some(id), at),
+            Owner::Nobody | Owner::Unknown => (None, None),
+        };
+        Lookup {
+            key: key.to_owned(),
+            kind,
+            slot: None,
+            group: None,
+            ring_key: None,
+            owner,
+            address: at.map(|at| at.to_string()),
+            alive: at.is_some(),
+        }
+    }
+}
+
+/// Returns why a node with a wrong clock is not ready. `ahead_ms` is negative for a clock that is
+/// behind.
+fn wrong_clock(ahead_ms: i64) -> String {
+    let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+    format!("the clock is {side} the others by {} s", ahead_ms.unsigned_abs() / 1_000)
+}
+
+fn split_cells(view: &View, agreed: &Splits) -> Vec<SplitCell> {
+    let why = |cell: CellIndex| {
+        agreed.cells.iter().find(|split| split.cell == u64::from(cell) && split.limit > 0)
+    };
+    view.splits()
+        .cells()
+        .map(|cell| SplitCell {
+            cell: cell.to_string(),
+            resolution: cell.resolution().into(),
+            load: why(cell).map(|split| split.load),
+            limit: why(cell).map(|split| split.limit),
+        })
+        .collect()
+}
+
+enum Wanted {
+    Slot(KeyKind, Slot),
+    At(Point),
+}
+
+fn parse(key: &str) -> Result<Wanted, String> {
+    fn id<T: FromStr<Err = IdError>>(text: &str) -> Result<T, String> {
+        text.parse().map_err(|error: IdError| error.to_string())
+    }
+    if let Some((lat, lng)) = key.split_once(',') {
+        let degrees = |text: &str| text.trim().parse::<f64>();
+        let (Ok(lat), Ok(lng)) = (degrees(lat), degrees(lng)) else {
+            return Err("a coordinate must be two numbers, as in 40.75,-73.98".to_owned());
+        };
+        return Point::from_degrees(lat, lng).map(Wanted::At).map_err(|error| error.to_string());
+    }
+    Ok(match key.get(..4) {
+        Some("bkg_") => Wanted::Slot(KeyKind::Booking, id::<BookingId>(key)?.slot()),
+        Some("trp_") => Wanted::Slot(KeyKind::Trip, id::<TripId>(key)?.slot()),
+        Some("off_") => Wanted::Slot(KeyKind::Offer, id::<OfferId>(key)?.slot()),
+        Some("drv_") => Wanted::Slot(KeyKind::Driver, id::<DriverId>(key)?.slot()),
+        Some("rdr_") => Wanted::Slot(KeyKind::Rider, id::<RiderId>(key)?.slot()),
+        Some("zon_") => Wanted::Slot(KeyKind::Zone, id::<ZoneId>(key)?.slot()),
+        _ => {
+            return Err(
+                "must be an id (bkg_, trp_, off_, drv_, rdr_, zon_) or a coordinate, lat,lng"
+                    .to_owned(),
+            );
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_says_on_which_side_its_clock_is_wrong() {
+        assert_eq!(wrong_clock(31_200), "the clock is ahead of the others by 31 s");
+        assert_eq!(wrong_clock(-3_600_000), "the clock is behind the others by 3600 s");
+    }
+}

@@ -1,0 +1,50 @@
+//! The figures of this node that its actors do not have.
+
+use crate::config::Config;
+use crate::peer::discovery::Discovery;
+use crate::telemetry::metrics::Metrics;
+use ledger::Replicated;
+use ledger::replicated::{ReplicaProgress, Takeover};
+use proto::record::admin::map::{NewLeader, NodeFigures, ReplicaFigures};
+use std::path::Path;
+use std::sync::atomic::Ordering;
+
+/// How many takeovers a node tells.
+pub const TAKEOVERS_MAX: usize = 32;
+
+/// Returns the figures of this node. The actors add theirs.
+pub(crate) fn figures(
+    ledger: &Replicated,
+    discovery: &Discovery,
+    metrics: &Metrics,
+    config: &Config,
+) -> NodeFigures {
+    let short = |long: u64| u32::try_from(long).unwrap_or(u32::MAX);
+    let replica = |it: ReplicaProgress| ReplicaFigures {
+        group: it.group,
+        applied: it.applied,
+        led_in: it.led_in.map(|term| term.0),
+        unled_ms: short(it.unled_ms),
+        voters: it.voters,
+    };
+    let takeover = |it: Takeover| {
+        let Takeover { group, at, gap_ms } = it;
+        NewLeader { group, at, gap_ms: short(gap_ms) }
+    };
+    NodeFigures {
+        requests: metrics.requests.load(Ordering::Relaxed),
+        disk_free_pct: disk_free_pct(&config.data_dir),
+        lacks: config.lacks().map(str::to_owned).collect(),
+        replicas: ledger.progress().into_iter().map(replica).collect(),
+        takeovers: ledger.takeovers(TAKEOVERS_MAX).into_iter().map(takeover).collect(),
+        foreign: discovery.foreign().iter().map(ToString::to_string).collect(),
+        ..NodeFigures::default()
+    }
+}
+
+/// Returns the free share of the disk with a directory, in percent.
+fn disk_free_pct(dir: &Path) -> Option<u8> {
+    let disk = rustix::fs::statvfs(dir).ok()?;
+    let free_pct = disk.f_bavail.saturating_mul(100).checked_div(disk.f_blocks)?;
+    u8::try_from(free_pct).ok()
+}

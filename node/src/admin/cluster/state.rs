@@ -1,0 +1,81 @@
+//! The state of the cluster, as the figures of its members show it.
+
+use super::Facts;
+use ledger::replicated::{NodeStatus, Plan};
+use proto::record::admin::map::NodeFigures;
+use proto::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The state of the cluster at one moment.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ClusterState {
+    /// All nodes that the cluster lists, and all live ones.
+    pub nodes: BTreeMap<NodeId, NodeState>,
+    /// Where replicas should be.
+    pub plan: Plan,
+    /// How often the cluster continued although confirmed data may have been lost.
+    pub lossy: u32,
+    /// A partition with fewer voters is under-replicated.
+    pub voters_expected: usize,
+}
+
+impl ClusterState {
+    /// Returns the voters of each partition whose leader has responded.
+    pub fn voters(&self) -> BTreeMap<GroupId, &[NodeId]> {
+        let figures = self.nodes.values().filter_map(|node| node.figures.as_ref());
+        let mut led: Vec<_> = figures.flat_map(|figures| &figures.replicas).collect();
+        led.retain(|replica| replica.led_in.is_some());
+        // For a moment the old leader may report too. The higher term comes last, and counts.
+        led.sort_by_key(|replica| replica.led_in);
+        led.into_iter().map(|replica| (replica.group, replica.voters.as_slice())).collect()
+    }
+}
+
+/// The state of a node.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct NodeState {
+    /// Its status in the cluster. `None` if the cluster does not list it.
+    pub standing: Option<NodeStatus>,
+    /// Whether gossip considers it live.
+    pub alive: bool,
+    /// Its failure domain.
+    pub zone: String,
+    /// Its share of the hash ring, 0 to 1.
+    pub share_of_ring: f64,
+    /// The highest feature level that its build supports.
+    pub level: Option<u16>,
+    /// Its figures. `None` if it did not answer.
+    pub figures: Option<NodeFigures>,
+}
+
+impl Facts {
+    /// Returns the state of the cluster. `figures` has the answers of its members.
+    pub fn state(&self, mut figures: BTreeMap<NodeId, NodeFigures>) -> ClusterState {
+        let view = self.membership.view();
+        let shares = view.ring().shares();
+        let known = self.ledger.known().borrow().clone();
+        let listed = known.cluster.nodes.keys().copied();
+        let all: BTreeSet<NodeId> =
+            listed.chain(view.members().iter().map(|member| member.id)).collect();
+        let mut node = |id: NodeId| {
+            let entry = known.cluster.nodes.get(&id);
+            let member = view.member(id);
+            let zone = member.map(|it| it.zone.clone()).or(entry.map(|it| it.zone.clone()));
+            let state = NodeState {
+                standing: entry.map(|entry| entry.standing),
+                alive: member.is_some(),
+                zone: zone.unwrap_or_default(),
+                share_of_ring: shares.get(&id).copied().unwrap_or(0.0),
+                level: entry.map(|entry| entry.level.0),
+                figures: figures.remove(&id),
+            };
+            (id, state)
+        };
+        ClusterState {
+            nodes: all.into_iter().map(&mut node).collect(),
+            plan: known.plan.clone(),
+            lossy: known.cluster.lossy,
+            voters_expected: known.cluster.voters_expected(),
+        }
+    }
+}

@@ -1,0 +1,322 @@
+//! Tells from the state of the cluster what an operator should look at.
+
+use super::state::{ClusterState, NodeState};
+use api::{Warning, WarningKind};
+use ledger::replicated::NodeStatus;
+use proto::record::admin::map::{NodeFigures, ReplicaFigures};
+use proto::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A partition without leader for this long is a warning, in milliseconds. A failed leader is
+/// replaced within about a second.
+const UNLED_MS: u32 = 2_000;
+/// A disk with a smaller free share is a warning, in percent.
+const DISK_FREE_PCT: u8 = 20;
+/// A replica that is more entries behind the most advanced one is a warning.
+const LATE_MAX: u64 = 128;
+/// Work that waits for longer is a warning, in milliseconds.
+pub const LAG_MAX_MS: u32 = 40;
+/// How many partitions a warning names.
+const NAMED_MAX: usize = 8;
+
+/// Returns the warnings, the most urgent first.
+pub fn warnings(state: &ClusterState) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    warnings.extend(unled(state));
+    warnings.extend(under_replicated(state));
+    for (node, it) in &state.nodes {
+        warnings.extend(missing(*node, it));
+        if let Some(figures) = &it.figures {
+            warnings.extend(foreign(*node, figures));
+            warnings.extend(disk(*node, figures));
+            warnings.extend(late(*node, figures, state));
+            warnings.extend(overloaded(*node, figures));
+        }
+    }
+    warnings.extend(lossy(state));
+    warnings.extend(builds(state));
+    warnings.extend(not_configured(state));
+    warnings.sort_by_key(|warning| warning.kind);
+    warnings
+}
+
+fn about(kind: WarningKind, node: NodeId, text: String) -> Warning {
+    Warning { kind, node: Some(node), partition: None, text }
+}
+
+/// Returns the reports of the members about their replicas of a group.
+fn reports(state: &ClusterState, group: GroupId) -> impl Iterator<Item = &ReplicaFigures> {
+    let figures = state.nodes.values().filter_map(|node| node.figures.as_ref());
+    let replicas = figures.flat_map(|figures| &figures.replicas);
+    replicas.filter(move |replica| replica.group == group)
+}
+
+/// Returns true if a group has no leader. Members that do not answer in time may lead it, but then
+/// the other replicas still hear of them.
+fn is_unled(state: &ClusterState, group: GroupId, nodes: &[NodeId]) -> bool {
+    if reports(state, group).next().is_none() {
+        let alive = |node| state.nodes.get(node).is_some_and(|node| node.alive);
+        return !nodes.iter().any(alive);
+    }
+    reports(state, group).all(|it| it.led_in.is_none() && it.unled_ms >= UNLED_MS)
+}
+
+fn unled(state: &ClusterState) -> Option<Warning> {
+    let unled = state.plan.iter().filter(|(group, nodes)| is_unled(state, **group, nodes));
+    let unled: Vec<GroupId> = unled.map(|(group, _)| *group).collect();
+    let partition = match unled.as_slice() {
+        [] => return None,
+        [alone] => Some(alone.0),
+        _ => None,
+    };
+    let names = names(&unled);
+    let text = format!(
+        "No node has led {names} for 2 s, and requests about their riders and drivers wait. Start \
+         the nodes that are down."
+    );
+    Some(Warning { kind: WarningKind::NoLeader, node: None, partition, text })
+}
+
+fn under_replicated(state: &ClusterState) -> Option<Warning> {
+    let goal = state.voters_expected;
+    let mut short = state.voters();
+    short.retain(|_, voters| voters.len() < goal);
+    let least = short.values().map(|voters| voters.len()).min()?;
+    let short: Vec<GroupId> = short.into_keys().collect();
+    let active = state.nodes.values().filter(|node| node.standing == Some(NodeStatus::Active));
+    let advice = match goal.saturating_sub(active.count()) {
+        0 => "The cluster is adding voters; if this takes over a minute, look at the logs.".into(),
+        1 => "Add one more node.".into(),
+        missing => format!("Add {missing} more nodes."),
+    };
+    let text = format!(
+        "Only {least} of {goal} voters store {}, so the cluster survives fewer failures than \
+         --replicas promises. {advice}",
+        names(&short)
+    );
+    let partition = if let [alone] = short.as_slice() { Some(alone.0) } else { None };
+    Some(Warning { kind: WarningKind::UnderReplicated, node: None, partition, text })
+}
+
+fn foreign(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
+    let text = format!(
+        "{id} meets another cluster at {}. The two exchange nothing, but clients may reach both. \
+         Correct --seeds, or stop the nodes that should not run and empty their data directories.",
+        figures.foreign.join(", ")
+    );
+    (!figures.foreign.is_empty()).then(|| about(WarningKind::ForeignCluster, id, text))
+}
+
+/// Returns a warning for each flag that some nodes lack.
+fn not_configured(state: &ClusterState) -> impl Iterator<Item = Warning> {
+    let mut lacking: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (id, node) in &state.nodes {
+        for lack in node.figures.iter().flat_map(|figures| &figures.lacks) {
+            lacking.entry(lack).or_default().push(id.to_string());
+        }
+    }
+    lacking.into_iter().map(|(lack, nodes)| {
+        let text = format!("Started without {lack}: {}.", nodes.join(", "));
+        Warning { kind: WarningKind::NotConfigured, node: None, partition: None, text }
+    })
+}
+
+fn missing(id: NodeId, node: &NodeState) -> Option<Warning> {
+    let missing = node.standing == Some(NodeStatus::Active) && !node.alive;
+    missing.then(|| {
+        let text = format!(
+            "The other nodes do not see {id}. Start it. If its disk is lost, start it with an empty \
+             one, and it joins as a new node. If you have done that, wait until this warning ends, \
+             and run `hansom node remove {id}`."
+        );
+        about(WarningKind::NodeMissing, id, text)
+    })
+}
+
+fn lossy(state: &ClusterState) -> Option<Warning> {
+    let text = "The cluster continued after unsafe-recover, and the last confirmed changes may be \
+                lost. Check the rides of that time, and then run `hansom node acknowledge-loss`.";
+    let kind = WarningKind::Lossy;
+    let text = text.to_owned();
+    (state.lossy > 0).then_some(Warning { kind, node: None, partition: None, text })
+}
+
+fn disk(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
+    let free_pct = figures.disk_free_pct.filter(|free_pct| *free_pct < DISK_FREE_PCT)?;
+    let text = format!(
+        "The disk of {id} is {free_pct} % free. Delete other files, or give the node a larger disk."
+    );
+    Some(about(WarningKind::Disk, id, text))
+}
+
+fn late(id: NodeId, figures: &NodeFigures, state: &ClusterState) -> Option<Warning> {
+    let is_late = |group: GroupId| {
+        let most = reports(state, group).map(|it| it.applied).max().unwrap_or(0);
+        let here = figures.replicas.iter().find(|it| it.group == group);
+        here.is_none_or(|here| most - here.applied > LATE_MAX)
+    };
+    let planned = state.plan.iter().filter(|(_, nodes)| nodes.contains(&id));
+    let late: Vec<GroupId> =
+        planned.map(|(group, _)| *group).filter(|group| is_late(*group)).collect();
+    let partition = if let [alone] = late.as_slice() { Some(alone.0) } else { None };
+    let text = format!(
+        "{id} lacks the last changes of {}. It gets them from the other nodes; if this takes over a \
+         minute, look at its log.",
+        names(&late)
+    );
+    let kind = WarningKind::ReplicaLate;
+    (!late.is_empty()).then_some(Warning { kind, node: Some(id), partition, text })
+}
+
+fn overloaded(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
+    let lag_ms = figures.lag_ms;
+    let text = format!(
+        "Work waits for {lag_ms} ms in {id}. Add a node, or give this one more processors."
+    );
+    (lag_ms > LAG_MAX_MS).then(|| about(WarningKind::Overloaded, id, text))
+}
+
+fn builds(state: &ClusterState) -> Option<Warning> {
+    let counts = |node: &&NodeState| !matches!(node.standing, None | Some(NodeStatus::Dead));
+    let levels: BTreeSet<u16> =
+        state.nodes.values().filter(counts).filter_map(|node| node.level).collect();
+    let least = levels.first()?;
+    let most = levels.last()?;
+    let text = format!(
+        "The nodes support feature levels {least} to {most}. Features of higher levels start once \
+         all nodes run the newest build."
+    );
+    let kind = WarningKind::BuildsDiffer;
+    (least < most).then_some(Warning { kind, node: None, partition: None, text })
+}
+
+/// Returns a text such as `partitions 3, 4 and 2 more`.
+fn names(groups: &[GroupId]) -> String {
+    let named: Vec<String> = groups.iter().take(NAMED_MAX).map(|it| it.0.to_string()).collect();
+    let noun = if groups.len() == 1 { "partition" } else { "partitions" };
+    let more = match groups.len().saturating_sub(NAMED_MAX) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    format!("{noun} {}{more}", named.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    const GROUP: GroupId = GroupId(1);
+    const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+    fn figures(applied: u64, led_in: Option<u64>) -> NodeFigures {
+        let voters = NODES.to_vec();
+        let replica = ReplicaFigures { group: GROUP, applied, led_in, unled_ms: 50, voters };
+        NodeFigures { disk_free_pct: Some(50), replicas: vec![replica], ..NodeFigures::default() }
+    }
+
+    /// Returns a cluster without problems. The first node leads its only partition.
+    fn healthy() -> ClusterState {
+        let node = |id: NodeId| {
+            let state = NodeState {
+                standing: Some(NodeStatus::Active),
+                alive: true,
+                level: Some(3),
+                figures: Some(figures(1_000, (id == NODES[0]).then_some(7))),
+                ..NodeState::default()
+            };
+            (id, state)
+        };
+        let plan = BTreeMap::from([(GROUP, NODES.to_vec())]);
+        ClusterState { nodes: NODES.map(node).into(), plan, lossy: 0, voters_expected: 3 }
+    }
+
+    type Change = fn(&mut ClusterState);
+
+    fn node(state: &mut ClusterState, at: usize) -> &mut NodeState {
+        state.nodes.get_mut(&NODES[at]).unwrap()
+    }
+
+    fn told(state: &mut ClusterState, at: usize) -> &mut NodeFigures {
+        node(state, at).figures.as_mut().unwrap()
+    }
+
+    #[test]
+    fn each_condition_has_its_warning_and_a_healthy_cluster_has_none() {
+        use WarningKind::{
+            BuildsDiffer, Disk, ForeignCluster, Lossy, NoLeader, NodeMissing, Overloaded,
+            ReplicaLate, UnderReplicated,
+        };
+        let cases: [(&str, Change, &[WarningKind]); 15] = [
+            ("healthy", |_| {}, &[]),
+            ("a node is gone", |it| *node(it, 2) = gone(), &[NodeMissing]),
+            ("a leader did not answer", |it| node(it, 0).figures = None, &[]),
+            ("a leader has just failed", |it| told(it, 0).replicas[0].led_in = None, &[]),
+            ("no node leads", unled_for_long, &[NoLeader]),
+            (
+                "all are gone",
+                |it| NODES.iter().for_each(|id| leave(it, *id)),
+                &[NoLeader, NodeMissing, NodeMissing, NodeMissing],
+            ),
+            (
+                "a voter is missing",
+                |it| told(it, 0).replicas[0].voters.truncate(2),
+                &[UnderReplicated],
+            ),
+            (
+                "a seed is foreign",
+                |it| told(it, 1).foreign.push("a:7101".into()),
+                &[ForeignCluster],
+            ),
+            ("data may be lost", |it| it.lossy = 1, &[Lossy]),
+            ("a disk is full", |it| told(it, 1).disk_free_pct = Some(19), &[Disk]),
+            ("a replica is late", |it| told(it, 1).replicas[0].applied = 871, &[ReplicaLate]),
+            ("a replica is in time", |it| told(it, 1).replicas[0].applied = 872, &[]),
+            ("a replica is missing", |it| told(it, 2).replicas.clear(), &[ReplicaLate]),
+            ("work waits", |it| told(it, 1).lag_ms = 41, &[Overloaded]),
+            ("an upgrade goes on", |it| node(it, 1).level = Some(4), &[BuildsDiffer]),
+        ];
+        for (name, change, expected) in cases {
+            let mut state = healthy();
+            change(&mut state);
+            let found = warnings(&state);
+            let kinds: Vec<WarningKind> = found.iter().map(|warning| warning.kind).collect();
+            assert_eq!(kinds, expected, "{name}: {found:#?}");
+        }
+    }
+
+    fn gone() -> NodeState {
+        let standing = Some(NodeStatus::Active);
+        NodeState { standing, level: Some(3), ..NodeState::default() }
+    }
+
+    fn leave(state: &mut ClusterState, id: NodeId) {
+        state.nodes.insert(id, gone());
+    }
+
+    fn unled_for_long(state: &mut ClusterState) {
+        for at in 0..NODES.len() {
+            let replica = &mut told(state, at).replicas[0];
+            (replica.led_in, replica.unled_ms) = (None, UNLED_MS);
+        }
+    }
+
+    #[test]
+    fn the_most_urgent_warning_comes_first_and_names_what_it_is_about() {
+        let mut state = healthy();
+        told(&mut state, 0).lag_ms = 90;
+        told(&mut state, 1).disk_free_pct = Some(3);
+        unled_for_long(&mut state);
+        let found = warnings(&state);
+        let about: Vec<_> = found.iter().map(|it| (it.node, it.partition)).collect();
+        assert_eq!(about, [(None, Some(1)), (Some(NODES[1]), None), (Some(NODES[0]), None)]);
+        assert_eq!(found[2].text.split('.').next(), Some("Work waits for 90 ms in n1"));
+    }
+
+    #[test]
+    fn a_warning_names_a_few_partitions() {
+        let groups: Vec<GroupId> = (1..=10).map(GroupId).collect();
+        assert_eq!(names(&groups[..1]), "partition 1");
+        assert_eq!(names(&groups), "partitions 1, 2, 3, 4, 5, 6, 7, 8 and 2 more");
+    }
+}

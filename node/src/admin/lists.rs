@@ -1,0 +1,249 @@
+//! Lists of live records, for operators. The node asks one partition after another, until the page
+//! is full or its time is over.
+
+use crate::App;
+use crate::admin::views::{
+    listed_bookings, listed_drivers, listed_holds, listed_payments, listed_trips,
+};
+use crate::http::extractors::{QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use crate::input::ride::{booking_phase, driver_statuses, trip_state};
+use api::{
+    BookingList, BookingStatus, DriverList, DriverStatus, HoldList, PaymentList, TripList,
+    TripStatus,
+};
+use axum::Json;
+use axum::extract::State;
+use axum::response::IntoResponse;
+use proto::code::{Code, Refusal};
+use proto::record::CityId;
+use proto::record::admin::list::{ListQuery, ListRow, Listed};
+use proto::rpc::ListRecords;
+use proto::{GroupId, Slot};
+use serde::Deserialize;
+use std::str::FromStr;
+use utoipa::IntoParams;
+
+/// The default number of entries in a page.
+const PAGE: u16 = 50;
+/// The highest number of entries in a page.
+const PAGE_MAX: u16 = 200;
+/// After this time, a page ends where it is, in milliseconds.
+const PAGE_WITHIN_MS: u64 = 1_000;
+/// Timeout for one partition, in milliseconds. Then the page is partial.
+const PARTITION_WITHIN_MS: u32 = 400;
+
+/// The requested page.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ListIn {
+    /// Only entries of this city.
+    city: Option<u16>,
+    /// Only entries that have had their status for at least this time, in seconds.
+    older_than_s: Option<u32>,
+    /// The `next_cursor` of the previous page. The first page needs none.
+    cursor: Option<String>,
+    /// Entries in the page; 50 by default.
+    #[param(minimum = 1, maximum = 200)]
+    limit: Option<u16>,
+}
+
+/// Where a page begins: at an id in a partition.
+#[derive(Debug, Clone, Copy)]
+struct Position {
+    group: GroupId,
+    id: u128,
+}
+
+impl FromStr for Position {
+    type Err = &'static str;
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let wrong = "must be the next_cursor of a page";
+        let (group, id) = text.split_once('.').ok_or(wrong)?;
+        let group = GroupId(group.parse().map_err(|_| wrong)?);
+        Ok(Self { group, id: id.parse().map_err(|_| wrong)? })
+    }
+}
+
+/// A page before its rows are converted.
+struct Page {
+    rows: Vec<ListRow>,
+    next_cursor: Option<String>,
+    partial: bool,
+}
+
+async fn page(
+    app: &App,
+    call: &RequestContext,
+    wanted: &ListIn,
+    of: Listed,
+) -> Result<Page, Problem> {
+    call.identity().operates()?;
+    let limit = wanted.limit.unwrap_or(PAGE);
+    if !(1..=PAGE_MAX).contains(&limit) {
+        return Err(Problem::bad("limit", format!("must be 1 to {PAGE_MAX}")));
+    }
+    let begins = match &wanted.cursor {
+        Some(text) => text.parse::<Position>().map_err(|error| Problem::bad("cursor", error))?,
+        None => Position { group: GroupId(0), id: 0 },
+    };
+    let partitions = app.router.partitions().ok_or_else(|| Refusal::from(Code::NotReady))?;
+    let mut query = ListQuery {
+        slot: Slot(0),
+        of,
+        city: wanted.city.map(CityId),
+        older_than_ms: u64::from(wanted.older_than_s.unwrap_or(0)) * 1_000,
+        from: 0,
+        max: limit,
+    };
+    let mut page = Page { rows: Vec::new(), next_cursor: None, partial: false };
+    let cursor = |group: GroupId, id: u128| Some(format!("{}.{id}", group.0));
+    let began = app.clock.mono();
+    for group in partitions.groups().skip_while(|group| *group < begins.group) {
+        query.slot = partitions.first_slot(group);
+        query.from = if group == begins.group { begins.id } else { 0 };
+        let late = app.clock.mono().since(began) >= PAGE_WITHIN_MS;
+        if query.max == 0 || late {
+            page.next_cursor = cursor(group, query.from);
+            break;
+        }
+        let context = call.context().within_ms(PARTITION_WITHIN_MS);
+        let ask = ListRecords { query: query.clone() };
+        match app.router.served(ask, context).await.result {
+            Ok(found) => {
+                let count = u16::try_from(found.rows.len()).unwrap_or(u16::MAX);
+                query.max = query.max.saturating_sub(count);
+                page.rows.extend(found.rows);
+                if let Some(next) = found.next {
+                    page.next_cursor = cursor(group, next);
+                    break;
+                }
+            }
+            Err(_) => page.partial = true,
+        }
+    }
+    Ok(page)
+}
+
+fn of_bookings(state: Option<BookingStatus>) -> Listed {
+    Listed::Bookings(state.map(booking_phase).into_iter().collect())
+}
+
+fn of_trips(state: Option<TripStatus>) -> Listed {
+    Listed::Trips(state.map(trip_state).into_iter().collect())
+}
+
+fn of_drivers(state: Option<DriverStatus>) -> Listed {
+    Listed::Drivers(state.map(driver_statuses).unwrap_or_default())
+}
+
+/// Defines the filter and the handler of each list.
+macro_rules! lists {
+    ($(
+        $(#[doc = $doc:literal])*
+        $name:ident $path:literal $operation:literal $tag:literal
+            $filter:ident $only:literal $status:ident
+            $listed:ident => $list:ident $rows:ident $view:ident;
+    )*) => {$(
+        /// The filter of a list.
+        #[derive(Debug, Deserialize, IntoParams)]
+        #[into_params(parameter_in = Query)]
+        pub(crate) struct $filter {
+            #[doc = $only]
+            state: Option<$status>,
+        }
+
+        $(#[doc = $doc])*
+        #[utoipa::path(
+            get,
+            path = $path,
+            operation_id = $operation,
+            tag = $tag,
+            params($filter, ListIn),
+            responses((status = 200, description = "A page", body = $list), openapi::Operations),
+        )]
+        pub(crate) async fn $name(
+            State(app): State<App>,
+            call: RequestContext,
+            QueryParams(wanted): QueryParams<ListIn>,
+            QueryParams(filter): QueryParams<$filter>,
+        ) -> Reply {
+            let of = $listed(filter.state);
+            let Page { rows, next_cursor, partial } = page(&app, &call, &wanted, of).await?;
+            Ok(Json($list { $rows: $view(rows), next_cursor, partial }).into_response())
+        }
+    )*};
+}
+
+lists! {
+    /// Lists bookings of all riders.
+    ///
+    /// For operators. The list has all current bookings, and most that ended within the last ten
+    /// minutes. Only `next_cursor` tells whether it goes on: a page may have fewer entries than
+    /// requested, or none.
+    bookings "/v1/bookings" "list_bookings" "bookings"
+        BookingsIn "Only bookings with this status." BookingStatus
+        of_bookings => BookingList bookings listed_bookings;
+    /// Lists trips of all drivers.
+    ///
+    /// For operators. The list has all current trips, and most that ended within the last ten
+    /// minutes. A page may have fewer entries than requested, or none.
+    trips "/v1/trips" "list_trips" "trips"
+        TripsIn "Only trips with this status." TripStatus
+        of_trips => TripList trips listed_trips;
+    /// Lists drivers.
+    ///
+    /// For operators. `older_than_s` leaves out drivers who are offline. A page may have fewer
+    /// entries than requested, or none.
+    drivers "/v1/drivers" "list_drivers" "drivers"
+        DriversIn "Only drivers with this status." DriverStatus
+        of_drivers => DriverList drivers listed_drivers;
+}
+
+/// Lists the earnings that drivers can't be paid yet.
+///
+/// For support and operators. A hold without a `doubt` ends by itself when the rider pays, which
+/// takes a second for most cards: `older_than_s=60` leaves these out. End the others with a
+/// `RELEASE` or `WITHHOLD` at `POST /v1/drivers/{id}/adjustments`. `limit` counts drivers.
+#[utoipa::path(
+    get,
+    path = "/v1/holds",
+    operation_id = "list_holds",
+    tag = "payments",
+    params(ListIn),
+    responses((status = 200, description = "A page", body = HoldList), openapi::Operations),
+)]
+pub(crate) async fn holds(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(wanted): QueryParams<ListIn>,
+) -> Reply {
+    let Page { rows, next_cursor, partial } = page(&app, &call, &wanted, Listed::Holds).await?;
+    Ok(Json(HoldList { holds: listed_holds(rows), next_cursor, partial }).into_response())
+}
+
+/// Lists the payments that are neither paid nor written off, of any age.
+///
+/// For support and operators. These are the unpaid rides. Payments have no city, so `city` is
+/// refused.
+#[utoipa::path(
+    get,
+    path = "/v1/payments",
+    operation_id = "list_unpaid_payments",
+    tag = "payments",
+    params(ListIn),
+    responses((status = 200, description = "A page", body = PaymentList), openapi::Operations),
+)]
+pub(crate) async fn payments(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(wanted): QueryParams<ListIn>,
+) -> Reply {
+    if wanted.city.is_some() {
+        return Err(Problem::bad("city", "payments have no city; leave it out"));
+    }
+    let Page { rows, next_cursor, partial } = page(&app, &call, &wanted, Listed::Payments).await?;
+    Ok(Json(PaymentList { payments: listed_payments(rows), next_cursor, partial }).into_response())
+}

@@ -1,0 +1,470 @@
+//! The live map of operators. Each member tells what it owns, and the node of the open tab merges
+//! the answers.
+//!
+//! One task serves all tabs that show the same box, and another all that show the state of the
+//! cluster. A task ends when its last tab has closed, so a node without tabs asks no member. Each
+//! event is complete. Only the newest one waits for a slow tab.
+//!
+//! `merge`: one picture from several answers. `frame`, `nodes`, `extent`: their JSON. `pace`: how
+//! often each event is sent. `streets`: the streets under the cars. All of these are pure.
+
+mod extent;
+mod frame;
+mod merge;
+mod nodes;
+mod pace;
+pub(crate) mod streets;
+
+use crate::admin::cluster::Facts;
+use crate::admin::cluster::state::ClusterState;
+use actors::admin::map;
+use actors::seeded_bugs::Faults;
+use api::LiveExtent;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use h3o::CellIndex;
+use ledger::restarted;
+use membership::View;
+use pace::Rhythm;
+use parking_lot::Mutex;
+use proto::record::admin::map::{MapArea, MapBox, MapPlace, MapQuery, MapView};
+use proto::rpc::GetMapView;
+use proto::units::Clock;
+use proto::{MonoMs, NodeId};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+/// Maximum number of open tabs.
+pub(crate) const TABS_MAX: usize = 8;
+/// How long the members have for their answers, in milliseconds.
+const ANSWER_WITHIN_MS: u32 = 200;
+/// How long the extent of the map is valid, in milliseconds.
+const EXTENT_MS: u64 = 2_000;
+/// The coarsest H3 cells of the map.
+const COARSEST: u8 = 5;
+/// A picture with at most this many cars and bookings, and without H3 cells, is drawn at once. It
+/// takes less than 100 us. A simulation can replay only such pictures, because the operating system
+/// decides when another thread ends.
+const FEW: usize = 100;
+
+/// The text of an event. `None` before the first event.
+type Data = Option<Bytes>;
+
+/// What a tab shows.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Layers {
+    pub(crate) cars: bool,
+    pub(crate) bookings: bool,
+    pub(crate) cells: bool,
+    pub(crate) nodes: bool,
+}
+
+/// The live map of this node.
+pub struct Live {
+    facts: Facts,
+    clock: Arc<dyn Clock>,
+    /// Returns how long work waits in this node, in milliseconds.
+    lag_ms: Box<dyn Fn() -> u32 + Send + Sync>,
+    faults: Faults,
+    places: Arc<Semaphore>,
+    /// The running tasks by box. `None` is the state of the cluster.
+    feeds: Mutex<BTreeMap<Option<MapBox>, Arc<Feed>>>,
+    extent: tokio::sync::Mutex<Option<(MonoMs, LiveExtent)>>,
+}
+
+/// The newest event of each kind.
+#[derive(Debug, Default)]
+struct Feed {
+    cars: watch::Sender<Data>,
+    bookings: watch::Sender<Data>,
+    cells: watch::Sender<Data>,
+    nodes: watch::Sender<Data>,
+}
+
+impl Feed {
+    fn is_unused(&self) -> bool {
+        let Self { cars, bookings, cells, nodes } = self;
+        [cars, bookings, cells, nodes].into_iter().all(|sender| sender.receiver_count() == 0)
+    }
+}
+
+/// Returns a receiver that begins with the newest event.
+fn subscribed(sender: &watch::Sender<Data>) -> watch::Receiver<Data> {
+    let mut receiver = sender.subscribe();
+    receiver.mark_changed();
+    receiver
+}
+
+/// Writes an event once for all tabs.
+fn set(sender: &watch::Sender<Data>, name: &str, data: &impl Serialize) {
+    let last = sender.borrow().as_ref().map_or(0, Bytes::len);
+    // The next event is about as long as the last one.
+    sender.send_replace(Some(event(name, data, last + last / 8)));
+}
+
+/// Returns a server-sent event. `capacity` is its expected length, in bytes.
+pub(crate) fn event(name: &str, data: &impl Serialize, capacity: usize) -> Bytes {
+    let mut text = Vec::with_capacity(capacity);
+    text.extend_from_slice(format!("event: {name}\ndata: ").as_bytes());
+    // JSON has no line breaks, which the data may not contain. Writing to memory does not fail.
+    let _written = serde_json::to_writer(&mut text, data);
+    text.extend_from_slice(b"\n\n");
+    text.into()
+}
+
+/// An open tab. Closes when it is dropped.
+#[derive(Debug)]
+pub(crate) struct Tab {
+    cars: Option<watch::Receiver<Data>>,
+    bookings: Option<watch::Receiver<Data>>,
+    cells: Option<watch::Receiver<Data>>,
+    nodes: Option<watch::Receiver<Data>>,
+    _place: OwnedSemaphorePermit,
+}
+
+impl Tab {
+    /// Waits for the next event.
+    pub(crate) async fn next(&mut self) -> Bytes {
+        let Self { cars, bookings, cells, nodes, .. } = self;
+        tokio::select! {
+            data = newest(cars) => data,
+            data = newest(bookings) => data,
+            data = newest(cells) => data,
+            data = newest(nodes) => data,
+        }
+    }
+}
+
+/// Waits for a new event. Never returns if the tab does not show this layer.
+async fn newest(receiver: &mut Option<watch::Receiver<Data>>) -> Bytes {
+    let Some(receiver) = receiver else { return pending().await };
+    while receiver.changed().await.is_ok() {
+        let data = receiver.borrow_and_update().clone();
+        if let Some(data) = data {
+            return data;
+        }
+    }
+    pending().await
+}
+
+/// The answers of the members.
+struct Answers {
+    views: BTreeMap<NodeId, MapView>,
+    /// The owners of cells that did not answer.
+    silent: BTreeSet<NodeId>,
+}
+
+impl Live {
+    /// Creates the live map of a node, without tabs.
+    pub(crate) fn new(
+        facts: Facts,
+        clock: Arc<dyn Clock>,
+        lag_ms: Box<dyn Fn() -> u32 + Send + Sync>,
+        faults: Faults,
+    ) -> Arc<Self> {
+        let places = Arc::new(Semaphore::new(TABS_MAX));
+        let feeds = Mutex::default();
+        let extent = tokio::sync::Mutex::default();
+        Arc::new(Self { facts, clock, lag_ms, faults, places, feeds, extent })
+    }
+
+    /// Opens a tab. Without a box it only shows the state of the cluster. Returns `None` if
+    /// [`TABS_MAX`] tabs are open.
+    pub(crate) fn open(self: &Arc<Self>, within: Option<MapBox>, layers: Layers) -> Option<Tab> {
+        let place = Arc::clone(&self.places).try_acquire_owned().ok()?;
+        let mut feeds = self.feeds.lock();
+        let mut feed = |shows: Option<MapBox>| {
+            let feed = feeds.entry(shows).or_insert_with(|| {
+                let feed = Arc::new(Feed::default());
+                let live = Arc::clone(self);
+                let sends = Arc::clone(&feed);
+                let run = move || Arc::clone(&live).run(shows, Arc::clone(&sends));
+                // It first looks for tabs once this function has released the lock.
+                tokio::spawn(restarted("live map", run));
+                feed
+            });
+            Arc::clone(feed)
+        };
+        let in_box = layers.cars || layers.bookings || layers.cells;
+        let map = within.filter(|_| in_box).map(|within| feed(Some(within)));
+        let cluster = layers.nodes.then(|| feed(None));
+        let on_map = |wanted: bool| map.as_ref().filter(|_| wanted);
+        Some(Tab {
+            cars: on_map(layers.cars).map(|feed| subscribed(&feed.cars)),
+            bookings: on_map(layers.bookings).map(|feed| subscribed(&feed.bookings)),
+            cells: on_map(layers.cells).map(|feed| subscribed(&feed.cells)),
+            nodes: cluster.map(|feed| subscribed(&feed.nodes)),
+            _place: place,
+        })
+    }
+
+    /// Returns the smallest box with nearly all cars and waiting bookings.
+    pub(crate) async fn extent(&self) -> LiveExtent {
+        let mut known = self.extent.lock().await;
+        let now = self.clock.mono();
+        if let Some((at, extent)) = *known
+            && now.since(at) < EXTENT_MS
+        {
+            return extent;
+        }
+        let query = MapQuery { extent: true, ..MapQuery::default() };
+        let views = self.ask_members(&query).await.views;
+        let places: Vec<MapPlace> = views.into_values().flat_map(|view| view.places).collect();
+        let extent = extent::extent(&places);
+        // The first cars of a new cluster must appear at once.
+        *known = (!places.is_empty()).then_some((now, extent));
+        extent
+    }
+
+    /// Returns the state of the cluster, with the figures of the members that respond in time.
+    pub(crate) async fn cluster_state(&self) -> ClusterState {
+        let query = MapQuery { figures: true, ..MapQuery::default() };
+        let views = self.ask_members(&query).await.views.into_iter();
+        self.facts.state(views.filter_map(|(node, view)| Some((node, view.figures?))).collect())
+    }
+
+    /// Asks all members, and waits for [`ANSWER_WITHIN_MS`] at most.
+    async fn ask_members(&self, query: &MapQuery) -> Answers {
+        let view = self.facts.membership.view();
+        let context = self.facts.router.own_context(ANSWER_WITHIN_MS);
+        let asks = view.members().iter().map(|member| {
+            let ask = GetMapView { node: member.id, query: query.clone() };
+            let served = self.facts.router.served(ask, context);
+            timeout(Duration::from_millis(ANSWER_WITHIN_MS.into()), served)
+        });
+        let answers = join_all(asks).await;
+        let mut views = BTreeMap::new();
+        let mut silent = BTreeSet::new();
+        for (member, answer) in view.members().iter().zip(answers) {
+            match answer.map(|served| served.result) {
+                Ok(Ok(view)) => {
+                    views.insert(member.id, view);
+                }
+                // A member without a share of the ring owns no cells.
+                Ok(Err(_)) | Err(_) if member.weight == 0 => {}
+                Ok(Err(_)) | Err(_) => {
+                    silent.insert(member.id);
+                }
+            }
+        }
+        Answers { views, silent }
+    }
+
+    /// Sends the events of a feed until its last tab has closed.
+    async fn run(self: Arc<Self>, shows: Option<MapBox>, feed: Arc<Feed>) {
+        let mut ticks = interval(pace::TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut picture = shows.map(Picture::new);
+        let mut rhythm = Rhythm::default();
+        loop {
+            ticks.tick().await;
+            if self.closes(shows, &feed) {
+                return;
+            }
+            let lag_ms = (self.lag_ms)();
+            match &mut picture {
+                Some(picture) => self.show_map(picture, &feed, lag_ms).await,
+                None if rhythm.is_due(true, pace::nodes_ticks(lag_ms)) => {
+                    let state = self.cluster_state().await;
+                    set(&feed.nodes, "nodes", &nodes::nodes(&state, self.clock.wall()));
+                }
+                None => {}
+            }
+        }
+    }
+
+    /// Removes a feed that no tab uses. A new tab then starts another task.
+    fn closes(&self, shows: Option<MapBox>, feed: &Feed) -> bool {
+        let mut feeds = self.feeds.lock();
+        let unused = feed.is_unused();
+        if unused {
+            feeds.remove(&shows);
+        }
+        unused
+    }
+
+    /// Sends those events of a box that are due.
+    async fn show_map(&self, picture: &mut Picture, feed: &Arc<Feed>, lag_ms: u32) {
+        let view = self.facts.membership.view();
+        let Some(area) = picture.due(feed, &view, lag_ms).await else { return };
+        let due = area.clone();
+        let query = MapQuery { area: Some(area), ..MapQuery::default() };
+        let Answers { views, silent } = self.ask_members(&query).await;
+        picture.heard(&silent, due.cells.is_some());
+        let views: Vec<MapView> = views.into_values().collect();
+        let now = self.clock.wall();
+        let feed = Arc::clone(feed);
+        let touching = picture.touching.get().cloned().flatten();
+        let parts: usize = views.iter().map(|view| view.cars.len() + view.bookings.len()).sum();
+        let is_small = parts <= FEW && due.cells.is_none();
+        let faults = self.faults;
+        let draw = move || {
+            let within = &due.within;
+            let partial = !silent.is_empty();
+            let cars = due.cars.map(|_| {
+                let cars = merge::cars(&views, faults);
+                set(&feed.cars, "cars", &frame::cars(within, &cars, partial));
+                cars.total
+            });
+            if due.bookings {
+                let (bookings, more) = merge::bookings(&views);
+                let bookings = frame::bookings(within, &bookings, partial || more, now);
+                set(&feed.bookings, "bookings", &bookings);
+            }
+            if due.cells.is_some() {
+                let touching = touching.as_deref().map(Vec::as_slice);
+                let sums = merge::cells(&views);
+                set(&feed.cells, "cells", &frame::cells(within, touching, &sums, &view, &silent));
+            }
+            cars
+        };
+        // 10,000 cars take some milliseconds.
+        let drawn = if is_small { draw() } else { spawn_blocking(draw).await.ok().flatten() };
+        if let Some(total) = drawn {
+            picture.cars = total;
+        }
+    }
+}
+
+/// What the task of a box remembers between two events.
+struct Picture {
+    within: MapBox,
+    /// The H3 cells that touch the box, or `None` if they are too many. Not set until a tab shows
+    /// them.
+    touching: OnceCell<Option<Arc<Vec<CellIndex>>>>,
+    cars_rhythm: Rhythm,
+    bookings_rhythm: Rhythm,
+    cells_rhythm: Rhythm,
+    /// The number of cars in the box.
+    cars: u32,
+    /// The versions of the ring and of the split cells.
+    ring: (u64, u64),
+    /// The owners of cells that did not answer the last request.
+    silent: BTreeSet<NodeId>,
+}
+
+impl Picture {
+    fn new(within: MapBox) -> Self {
+        let rhythm = Rhythm::default();
+        Self {
+            within,
+            touching: OnceCell::new(),
+            cars_rhythm: rhythm,
+            bookings_rhythm: rhythm,
+            cells_rhythm: rhythm,
+            cars: 0,
+            ring: (0, 0),
+            silent: BTreeSet::new(),
+        }
+    }
+
+    /// Notes which owners did not answer. After a change, the next event with cells is due at once,
+    /// unless the current one has `cells` already. Otherwise the cells of a killed node would get
+    /// their next owner before anyone has seen that they had none.
+    fn heard(&mut self, silent: &BTreeSet<NodeId>, cells: bool) {
+        if self.silent != *silent {
+            self.silent.clone_from(silent);
+            if !cells {
+                self.cells_rhythm.hurry();
+            }
+        }
+    }
+
+    /// Counts a tick. Returns what to ask the members for, or `None` if no event is due.
+    async fn due(&mut self, feed: &Feed, view: &View, lag_ms: u32) -> Option<MapArea> {
+        let ring = (view.ring_version(), view.split_version());
+        if std::mem::replace(&mut self.ring, ring) != ring {
+            self.cells_rhythm.hurry();
+        }
+        let wanted = |sender: &watch::Sender<Data>| sender.receiver_count() > 0;
+        let often = pace::cars_ticks(self.cars, lag_ms);
+        let cars = self.cars_rhythm.is_due(wanted(&feed.cars), often);
+        let bookings = self.bookings_rhythm.is_due(wanted(&feed.bookings), often);
+        let cells = self.cells_rhythm.is_due(wanted(&feed.cells), pace::cells_ticks(lag_ms));
+        if !(cars || bookings || cells) {
+            return None;
+        }
+        let resolution = if cells { Some(self.resolution().await) } else { None };
+        Some(MapArea {
+            within: self.within,
+            cars: cars.then(|| merge::highest_rank(self.cars)),
+            bookings,
+            cells: resolution,
+        })
+    }
+
+    /// Returns the resolution of the H3 cells. Finds those that touch the box when first called.
+    async fn resolution(&self) -> u8 {
+        let within = self.within;
+        // This takes some milliseconds too.
+        let find = || async move {
+            let cells = spawn_blocking(move || map::cells(&within)).await;
+            cells.ok().flatten().map(Arc::new)
+        };
+        let touching = self.touching.get_or_init(find).await;
+        let first = touching.as_ref().and_then(|cells| cells.first());
+        first.map_or(COARSEST, |cell| cell.resolution().into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use membership::Member;
+    use proto::Point;
+
+    const ME: NodeId = NodeId(1);
+
+    /// Returns a cluster of one node, which owns all cells.
+    fn alone() -> View {
+        View::of(ME, vec![Member::at(ME, "127.0.0.1:1".parse().unwrap())])
+    }
+
+    fn town() -> MapBox {
+        let point = |lat, lng| Point::from_degrees(lat, lng).unwrap();
+        MapBox { south_west: point(40.0, -74.0), north_east: point(40.01, -73.99) }
+    }
+
+    #[test]
+    fn all_tabs_get_the_same_copy_of_an_event() {
+        let feed = Feed::default();
+        set(&feed.nodes, "nodes", &[1, 2]);
+        let tabs = [feed.nodes.subscribe(), feed.nodes.subscribe()];
+        let [one, other] = tabs.each_ref().map(|tab| tab.borrow().clone().unwrap());
+        assert_eq!(one, "event: nodes\ndata: [1,2]\n\n");
+        assert_eq!(one.as_ptr(), other.as_ptr());
+    }
+
+    #[test]
+    fn a_cell_has_no_owner_while_that_node_is_silent() {
+        let view = alone();
+        let touching = map::cells(&town()).unwrap();
+        for (silent, owner) in [(BTreeSet::new(), Some(ME)), (BTreeSet::from([ME]), None)] {
+            let live = frame::cells(&town(), Some(&touching), &BTreeMap::new(), &view, &silent);
+            assert_eq!(live.partial, owner.is_none());
+            assert!(!live.cells.is_empty() && live.cells.iter().all(|cell| cell.owner == owner));
+        }
+    }
+
+    #[tokio::test]
+    async fn cells_are_sent_at_once_when_an_owner_falls_silent_and_when_it_answers_again() {
+        let feed = Feed::default();
+        let _tab = [feed.cars.subscribe(), feed.cells.subscribe()];
+        let view = alone();
+        let mut picture = Picture::new(town());
+        let mut sent = String::new();
+        for answer in "yes yes no no no yes yes".split(' ') {
+            let area = picture.due(&feed, &view, 0).await.expect("cars are always due");
+            sent.push(if area.cells.is_some() { 'x' } else { '.' });
+            let silent = if answer == "no" { BTreeSet::from([ME]) } else { BTreeSet::new() };
+            picture.heard(&silent, area.cells.is_some());
+        }
+        assert_eq!(sent, "x..x..x");
+    }
+}

@@ -1,0 +1,137 @@
+//! The live map of operators, as server-sent events.
+
+use crate::App;
+use crate::admin::live::{Layers, TABS_MAX, event};
+use crate::http::extractors::{QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use crate::http::sse::{BEAT_EVERY, COME_BACK, over};
+use crate::input::area::map_box;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::response::IntoResponse;
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use proto::code::{Code, Refusal};
+use serde::Deserialize;
+use std::convert::Infallible;
+use tokio::time::timeout;
+use utoipa::IntoParams;
+
+/// What a tab shows.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Shown {
+    /// The south, west, north and east of the map in degrees, separated by commas. Without it, the
+    /// stream has only `extent` and `nodes`.
+    #[serde(rename = "box")]
+    #[param(example = "40.70,-74.02,40.80,-73.93")]
+    within: Option<String>,
+    /// The events to send, separated by commas: `cars`, `bookings`, `cells` and `nodes`. All by
+    /// default.
+    #[param(example = "cars,nodes")]
+    layers: Option<String>,
+}
+
+/// Streams the live map, as server-sent events.
+///
+/// | event | data | interval |
+/// |---|---|---|
+/// | `extent` | `LiveExtent`: where the cars are | once, at the beginning |
+/// | `cars` | `LiveCars`: the cars in the box | 250 ms, or 1 s for over 2,500 cars |
+/// | `bookings` | `LiveBookings`: the waiting bookings in the box | as `cars` |
+/// | `cells` | `LiveCells`: supply and demand by H3 cell | 5 s, and when owners change |
+/// | `nodes` | `LiveNodes`: nodes, partitions and warnings | 500 ms |
+///
+/// Each event is complete, so a client may skip events and continue at any node. While the node is
+/// overloaded, `nodes` comes every second and the others every 5 s. The node closes a stream after
+/// a minute, or when its token is no longer valid. It serves 8 streams.
+#[utoipa::path(
+    get,
+    path = "/v1/live",
+    tag = "cluster",
+    params(Shown),
+    responses(
+        (status = 200, description = "Events", body = String, content_type = "text/event-stream"),
+        openapi::Operations,
+    ),
+)]
+pub(crate) async fn live(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(shown): QueryParams<Shown>,
+) -> Reply {
+    call.identity().operates()?;
+    let within = shown.within.as_deref().map(map_box).transpose()?;
+    let layers = layers(shown.layers.as_deref())?;
+    let tab = app.live.open(within, layers).ok_or_else(|| {
+        let detail =
+            format!("{TABS_MAX} live maps are open at this node, close one or use another node");
+        Refusal::new(Code::Overloaded, detail)
+    })?;
+    let extent = app.live.extent().await;
+    let retry = Bytes::from(format!("retry: {}\n", COME_BACK.as_millis()));
+    let events = stream::unfold(tab, |mut tab| async move {
+        let event = or_beat(tab.next()).await;
+        Some((event, tab))
+    });
+    let events = stream::iter([retry, event("extent", &extent, 0)]).chain(events);
+    let events = events.map(Ok::<_, Infallible>);
+    let events = events.take_until(Box::pin(over(app, call.asker())));
+    // axum's `Sse` would copy each event for each tab.
+    let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache")];
+    Ok((headers, Body::from_stream(events)).into_response())
+}
+
+/// Waits for an event. Returns a comment if none comes for [`BEAT_EVERY`].
+async fn or_beat(next: impl Future<Output = Bytes>) -> Bytes {
+    timeout(BEAT_EVERY, next).await.unwrap_or(Bytes::from_static(b":\n\n"))
+}
+
+/// Reads the names of the wanted events.
+fn layers(names: Option<&str>) -> Result<Layers, Problem> {
+    let Some(names) = names else {
+        return Ok(Layers { cars: true, bookings: true, cells: true, nodes: true });
+    };
+    let mut layers = Layers::default();
+    for name in names.split(',').map(str::trim) {
+        match name {
+            "cars" => layers.cars = true,
+            "bookings" => layers.bookings = true,
+            "cells" => layers.cells = true,
+            "nodes" => layers.nodes = true,
+            _ => {
+                let known = "must be names of events: cars, bookings, cells or nodes";
+                return Err(Problem::bad("layers", known));
+            }
+        }
+    }
+    Ok(layers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::future::pending;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_tab_without_events_gets_comments() {
+        assert_eq!(or_beat(pending()).await, ":\n\n");
+        assert_eq!(or_beat(async { event("nodes", &1, 0) }).await, "event: nodes\ndata: 1\n\n");
+    }
+
+    #[test]
+    fn a_tab_names_its_layers_or_gets_all() {
+        let shown = |names| {
+            let Layers { cars, bookings, cells, nodes } = layers(names).ok()?;
+            Some([cars, bookings, cells, nodes])
+        };
+        assert_eq!(shown(None), Some([true; 4]));
+        assert_eq!(shown(Some("nodes, cars")), Some([true, false, false, true]));
+        assert_eq!(shown(Some("")), None);
+        assert_eq!(shown(Some("cars,drivers")), None);
+    }
+}

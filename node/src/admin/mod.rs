@@ -1,0 +1,41 @@
+//! What operators see and do: health, the cluster, lists, the search, the live map and the console.
+
+pub mod cluster;
+pub(crate) mod console;
+pub(crate) mod lists;
+pub(crate) mod live;
+pub(crate) mod live_stream;
+pub(crate) mod operations;
+pub(crate) mod search;
+pub(crate) mod streets;
+pub(crate) mod views;
+
+use crate::http::Routes;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+/// Returns the endpoints of this feature.
+pub(crate) fn routes() -> Routes {
+    let served = OpenApiRouter::new()
+        .routes(routes!(streets::streets))
+        .routes(routes!(lists::bookings))
+        .routes(routes!(lists::trips))
+        .routes(routes!(lists::drivers))
+        .routes(routes!(lists::holds))
+        .routes(routes!(lists::payments))
+        .routes(routes!(search::search));
+    let operated = OpenApiRouter::new()
+        .routes(routes!(operations::cluster))
+        .routes(routes!(operations::lookup))
+        .routes(routes!(operations::partitions))
+        .routes(routes!(live_stream::live))
+        .routes(routes!(operations::drain))
+        .routes(routes!(operations::activate))
+        .routes(routes!(operations::remove_node))
+        .routes(routes!(operations::acknowledge_loss));
+    let open = OpenApiRouter::new()
+        .routes(routes!(operations::healthz))
+        .routes(routes!(operations::readyz))
+        .routes(routes!(operations::metrics));
+    Routes { served, operated, open, ..Routes::default() }
+}

@@ -1,0 +1,256 @@
+//! Endpoints for operators: health, readiness, metrics, nodes, partitions and policy.
+
+use crate::App;
+use crate::http::extractors::{Id, QueryParams, RequestContext};
+use crate::http::identity::identify;
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use api::{Addresses, Cluster, Lookup, Partitions, Readiness};
+use axum::Json;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use proto::code::Refusal;
+use proto::{Code, NodeId};
+use serde::{Deserialize, Serialize};
+use std::str::FromStr;
+use utoipa::{IntoParams, ToSchema};
+
+/// Returns 200 while the process answers.
+///
+/// The reply has a second line, `lossy`, if the cluster has continued without a majority of its
+/// disks, until an operator acknowledges that. Changes that only the lost disks had are missing.
+#[utoipa::path(
+    get,
+    path = "/healthz",
+    tag = "cluster",
+    responses((status = 200, description = "Alive", body = String)),
+    security(()),
+)]
+pub(crate) async fn healthz(State(app): State<App>) -> String {
+    match app.facts.ledger.known().borrow().cluster.lossy {
+        0 => "alive\n".to_owned(),
+        times => format!("alive\nlossy: continued {times} times without a majority of disks\n"),
+    }
+}
+
+/// Returns whether new clients should use this node, and if not, why.
+#[utoipa::path(
+    get,
+    path = "/readyz",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "Ready", body = Readiness),
+        (status = 503, description = "Not ready", body = Readiness),
+    ),
+    security(()),
+)]
+pub(crate) async fn readyz(State(app): State<App>) -> Response {
+    let (status, reasons) = match app.facts.ready() {
+        Ok(()) => (StatusCode::OK, vec![]),
+        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, vec![why]),
+    };
+    (status, Json(Readiness { ready: status.is_success(), reasons })).into_response()
+}
+
+/// Returns the metrics as OpenMetrics text.
+///
+/// If the node has keys for tokens, this needs the token of a gateway or operator. The path does
+/// not exist if the node has a separate address for metrics (`--metrics`).
+#[utoipa::path(
+    get,
+    path = "/metrics",
+    tag = "cluster",
+    responses(
+        (
+            status = 200,
+            description = "Metrics",
+            body = String,
+            content_type = "application/openmetrics-text",
+        ),
+        openapi::Operations,
+    ),
+    security(()),
+)]
+pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Reply {
+    if app.metrics_at.is_some() {
+        // Anyone may read this, so it does not name the address.
+        let detail = "the metrics are at another address, see --metrics";
+        return Err(Refusal::new(Code::NoSuchPath, detail).into());
+    }
+    identify(&app, &headers).await?.identity.scrapes()?;
+    Ok(exposed(&app))
+}
+
+/// Returns the metrics as a response.
+pub(crate) fn exposed(app: &App) -> Response {
+    (app.refresh)();
+    let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    ([(header::CONTENT_TYPE, kind)], app.metrics.text()).into_response()
+}
+
+/// The nodes, with the details that the caller may see.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(untagged)]
+pub(crate) enum ClusterOrAddresses {
+    /// For operators and gateways.
+    Cluster(Cluster),
+    /// For all others: the addresses for clients.
+    Addresses(Addresses),
+}
+
+/// Lists the nodes, and which share of the cells each owns.
+///
+/// Only operators and gateways see more than the addresses at which clients reach each node.
+#[utoipa::path(
+    get,
+    path = "/v1/cluster",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "The nodes, as this one sees them", body = ClusterOrAddresses),
+        openapi::Operations,
+    ),
+)]
+pub(crate) async fn cluster(
+    State(app): State<App>,
+    call: RequestContext,
+) -> Json<ClusterOrAddresses> {
+    let all = app.facts.cluster();
+    Json(match call.identity().oversees() {
+        Ok(()) => ClusterOrAddresses::Cluster(all),
+        Err(_) => ClusterOrAddresses::Addresses(all.into()),
+    })
+}
+
+/// Lists the replicas of each partition and their progress.
+///
+/// For operators and gateways.
+#[utoipa::path(
+    get,
+    path = "/v1/cluster/partitions",
+    tag = "cluster",
+    responses(
+        (status = 200, description = "As this node sees them", body = Partitions),
+        openapi::Operations,
+    ),
+)]
+pub(crate) async fn partitions(State(app): State<App>, call: RequestContext) -> Reply {
+    call.identity().oversees()?;
+    Ok(Json(app.facts.partitions()).into_response())
+}
+
+/// A node id, with or without the leading `n`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct NodeNumber(NodeId);
+
+impl FromStr for NodeNumber {
+    type Err = &'static str;
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let number = text.strip_prefix('n').unwrap_or(text).parse();
+        number.map(|number| Self(NodeId(number))).map_err(|_| "must be a node id, such as n3")
+    }
+}
+
+/// Moves all replicas off a node, so that it can be removed.
+///
+/// For operators.
+#[utoipa::path(
+    post,
+    path = "/v1/cluster/nodes/{id}/drain",
+    tag = "cluster",
+    params(("id" = String, Path)),
+    responses((status = 200, description = "The partitions", body = Partitions), openapi::Drain),
+)]
+pub(crate) async fn drain(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(node): Id<NodeNumber>,
+) -> Reply {
+    call.identity().operates()?;
+    app.facts.stand(node.0, true).await?;
+    Ok(Json(app.facts.partitions()).into_response())
+}
+
+/// Puts a drained node back into service.
+///
+/// For operators.
+#[utoipa::path(
+    post,
+    path = "/v1/cluster/nodes/{id}/activate",
+    tag = "cluster",
+    params(("id" = String, Path)),
+    responses((status = 200, description = "The partitions", body = Partitions), openapi::Activate),
+)]
+pub(crate) async fn activate(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(node): Id<NodeNumber>,
+) -> Reply {
+    call.identity().operates()?;
+    app.facts.stand(node.0, false).await?;
+    Ok(Json(app.facts.partitions()).into_response())
+}
+
+/// Deletes a node that was drained or replaced from the list of nodes.
+///
+/// For operators. The node must be stopped, and no partition may count on its vote. Its data
+/// directory can never be used again.
+#[utoipa::path(
+    delete,
+    path = "/v1/cluster/nodes/{id}",
+    tag = "cluster",
+    params(("id" = String, Path)),
+    responses((status = 200, description = "The partitions", body = Partitions), openapi::RemoveNode),
+)]
+pub(crate) async fn remove_node(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(node): Id<NodeNumber>,
+) -> Reply {
+    call.identity().operates()?;
+    app.facts.remove(node.0, &app.live.cluster_state().await).await?;
+    Ok(Json(app.facts.partitions()).into_response())
+}
+
+/// Ends the warning that data may be lost, which `hansom ledger unsafe-recover` has raised.
+///
+/// For operators.
+#[utoipa::path(
+    post,
+    path = "/v1/cluster/acknowledge-loss",
+    tag = "cluster",
+    responses((status = 200, description = "The partitions", body = Partitions), openapi::Operations),
+)]
+pub(crate) async fn acknowledge_loss(State(app): State<App>, call: RequestContext) -> Reply {
+    call.identity().operates()?;
+    app.facts.acknowledge_loss().await?;
+    Ok(Json(app.facts.partitions()).into_response())
+}
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Wanted {
+    /// An id, or a latitude and a longitude with a comma between them.
+    key: String,
+}
+
+/// Returns the node that owns an id or a place.
+///
+/// For operators and gateways.
+#[utoipa::path(
+    get,
+    path = "/v1/cluster/lookup",
+    tag = "cluster",
+    params(Wanted),
+    responses((status = 200, description = "The owner", body = Lookup), openapi::Operations),
+)]
+pub(crate) async fn lookup(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(wanted): QueryParams<Wanted>,
+) -> Reply {
+    call.identity().oversees()?;
+    let found = app.facts.lookup(&wanted.key).map_err(|problem| Problem::bad("key", problem))?;
+    Ok(Json(found).into_response())
+}

@@ -1,0 +1,227 @@
+//! The search for riders, drivers, bookings and trips, for operators.
+//!
+//! An id or an external id leads to its record. For other text, each node searches the riders and
+//! drivers of the partitions that it leads. The text is in the body and not in the path, because it
+//! may be a phone number, and proxies log paths.
+
+use crate::App;
+use crate::http::extractors::{JsonBody, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::{Problem, status};
+use crate::http::response::Reply;
+use crate::rides::views::{booking_status, trip_status};
+use api::{MatchedBy, NewSearch, ResultKind, SearchResult, SearchResults};
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use futures_util::FutureExt;
+use futures_util::future::join_all;
+use proto::code::{Code, Refusal};
+use proto::ids::IdError;
+use proto::record::admin::list::BookingPhase;
+use proto::record::people::party::Party;
+use proto::record::people::search::{
+    FoundPeople, FoundPerson, MatchedField, PEOPLE_MAX, SearchText,
+};
+use proto::record::{Booking, Driver, Rider, Trip};
+use proto::rpc::{Ask, FindPeople, GetBooking, GetDriver, GetRider, GetTrip};
+use proto::{DriverId, GroupId, RiderId};
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+/// The fewest characters of the text, and the most. Whole names such as Li have two.
+const TEXT_MIN: usize = 2;
+const TEXT_MAX: usize = 256;
+/// Timeout for one node, in milliseconds. A node copies its records, and then scans them for up to
+/// a second.
+const NODE_WITHIN_MS: u32 = 1_600;
+
+/// Searches for riders, drivers, bookings and trips.
+///
+/// For staff. The text is an id, an external id, a phone number or its last digits, a number
+/// plate, or the beginning of any word of a name. Fewer than four letters must be a whole word.
+/// Accents and upper case do not matter, except in external ids. `partial` is true if a part of the cluster did not answer, or if more results
+/// exist. `OVERLOADED` means that other searches are in progress.
+#[utoipa::path(
+    post,
+    path = "/v1/search",
+    tag = "riders",
+    request_body = NewSearch,
+    responses((status = 200, description = "The results", body = SearchResults), openapi::Operations),
+)]
+pub(crate) async fn search(
+    State(app): State<App>,
+    call: RequestContext,
+    sent: JsonBody<NewSearch>,
+) -> Reply {
+    call.identity().operates()?;
+    let text = checked(&sent.value)?;
+    let results = match by_id(&app, &call, text).await? {
+        Some(results) => results,
+        None => by_text(&app, &call, text).await?,
+    };
+    Ok(Json(results).into_response())
+}
+
+/// Returns the text without the spaces around it. The error does not repeat the text.
+fn checked(NewSearch { text }: &NewSearch) -> Result<&str, Problem> {
+    let trimmed = text.trim();
+    if trimmed.chars().count() < TEXT_MIN || text.chars().count() > TEXT_MAX {
+        let detail = format!("must have {TEXT_MIN} to {TEXT_MAX} characters");
+        return Err(Problem::bad("text", detail));
+    }
+    Ok(trimmed)
+}
+
+/// Returns the record with this id. `None` if the text does not begin like an id.
+async fn by_id(
+    app: &App,
+    call: &RequestContext,
+    text: &str,
+) -> Result<Option<SearchResults>, Problem> {
+    let bad = |error: IdError| Problem::bad("text", error);
+    let found = |kind, id: String, label: String| {
+        let matched = MatchedBy::Id;
+        Some(SearchResult { kind, id, label, matched })
+    };
+    let results = match text.get(..4) {
+        Some("rdr_") => {
+            let ask = GetRider { rider: text.parse().map_err(bad)? };
+            let show = |it: Rider| found(ResultKind::Rider, it.id.to_string(), it.name);
+            read(app, call, ask, show).await
+        }
+        Some("drv_") => {
+            let ask = GetDriver { driver: text.parse().map_err(bad)? };
+            let show = |it: Driver| found(ResultKind::Driver, it.id.to_string(), it.name);
+            read(app, call, ask, show).await
+        }
+        Some("bkg_") => {
+            let ask = GetBooking { booking: text.parse().map_err(bad)? };
+            let show = |it: Booking| {
+                let status = booking_status(BookingPhase::from(&it.state));
+                found(ResultKind::Booking, it.id.to_string(), word(&status))
+            };
+            read(app, call, ask, show).await
+        }
+        Some("trp_") => {
+            let ask = GetTrip { trip: text.parse().map_err(bad)? };
+            let show =
+                |it: Trip| found(ResultKind::Trip, it.id.to_string(), word(&trip_status(it.state)));
+            read(app, call, ask, show).await
+        }
+        Some(_) | None => return Ok(None),
+    };
+    Ok(Some(results))
+}
+
+/// Returns the people with this external id, phone number, number plate or name.
+async fn by_text(app: &App, call: &RequestContext, text: &str) -> Result<SearchResults, Problem> {
+    let named = |kind, id: String, name: String, external_id: Option<String>| {
+        let matched = MatchedBy::ExternalId;
+        let result = SearchResult { kind, id, label: name, matched };
+        external_id.is_some_and(|known| known == text).then_some(result)
+    };
+    let rider = GetRider { rider: RiderId::of_name(text) };
+    let rider = read(app, call, rider, |rider| {
+        named(ResultKind::Rider, rider.id.to_string(), rider.name, rider.external_id)
+    });
+    let driver = GetDriver { driver: DriverId::of_name(text) };
+    let driver = read(app, call, driver, |driver| {
+        named(ResultKind::Driver, driver.id.to_string(), driver.name, driver.external_id)
+    });
+    // The digits of an external id may also be the end of a phone number, so all are searched.
+    let parts = [rider.map(Ok).boxed(), driver.map(Ok).boxed(), people(app, call, text).boxed()];
+    let mut all = SearchResults::default();
+    let mut refused = None;
+    for part in join_all(parts).await {
+        match part {
+            Ok(SearchResults { partial, results }) => {
+                all.partial |= partial;
+                for result in results {
+                    if !all.results.iter().any(|known| known.id == result.id) {
+                        all.results.push(result);
+                    }
+                }
+            }
+            Err(refusal) => refused = Some(refusal),
+        }
+    }
+    if all.results.len() > PEOPLE_MAX {
+        all.results.truncate(PEOPLE_MAX);
+        all.partial = true;
+    }
+    match refused {
+        Some(refusal) if all.results.is_empty() => Err(refusal.into()),
+        Some(_) => Ok(SearchResults { partial: true, ..all }),
+        None => Ok(all),
+    }
+}
+
+/// Reads a record. There is no result if the record does not exist, or if `view` returns none.
+async fn read<A: Ask>(
+    app: &App,
+    call: &RequestContext,
+    ask: A,
+    view: impl FnOnce(A::Answer) -> Option<SearchResult>,
+) -> SearchResults {
+    match app.router.served(ask, call.context()).await.result {
+        Ok(record) => SearchResults { partial: false, results: Vec::from_iter(view(record)) },
+        Err(refusal) => {
+            let partial = status(refusal.code) != StatusCode::NOT_FOUND;
+            SearchResults { partial, results: Vec::new() }
+        }
+    }
+}
+
+/// Returns the riders and drivers with this phone number, number plate or name. Fails if a node has
+/// too many searches, and the others find nobody.
+async fn people(app: &App, call: &RequestContext, text: &str) -> Result<SearchResults, Refusal> {
+    let partitions = app.router.partitions().ok_or(Code::NotReady)?;
+    let mut missing: BTreeSet<GroupId> = partitions.groups().collect();
+    let context = call.context().within_ms(NODE_WITHIN_MS);
+    let view = app.membership.view();
+    let asks = view.members().iter().map(|member| {
+        let ask = FindPeople { node: member.id, text: SearchText(text.to_owned()) };
+        app.router.served(ask, context)
+    });
+    let mut all = FoundPeople::default();
+    let mut overloaded = None;
+    for answer in join_all(asks).await {
+        match answer.result {
+            Ok(found) => {
+                all.more |= found.more;
+                found.people.into_iter().for_each(|person| all.add(person));
+                missing.retain(|group| !found.searched.contains(group));
+            }
+            Err(refusal) if refusal.code == Code::Overloaded => overloaded = Some(refusal),
+            Err(_) => {} // its partitions are missing
+        }
+    }
+    match overloaded {
+        Some(refusal) if all.people.is_empty() => Err(refusal),
+        Some(_) | None => Ok(SearchResults {
+            partial: all.more || !missing.is_empty(),
+            results: all.people.into_iter().map(shown).collect(),
+        }),
+    }
+}
+
+fn shown(FoundPerson { matched, name, person }: FoundPerson) -> SearchResult {
+    let (kind, id) = match person {
+        Party::Rider(id) => (ResultKind::Rider, id.to_string()),
+        Party::Driver(id) => (ResultKind::Driver, id.to_string()),
+    };
+    let matched = match matched {
+        MatchedField::Phone => MatchedBy::Phone,
+        MatchedField::Plate => MatchedBy::Plate,
+        MatchedField::Name => MatchedBy::Name,
+    };
+    SearchResult { kind, id, label: name, matched }
+}
+
+/// Returns a status as JSON shows it.
+fn word(status: &impl Serialize) -> String {
+    let word = serde_json::to_value(status).unwrap_or_default();
+    word.as_str().unwrap_or_default().to_owned()
+}

@@ -1,0 +1,83 @@
+//! Converts the rows of operators' lists. Each function leaves out rows of other kinds.
+
+use crate::payments::views::{doubt, payment};
+use crate::people::views::driver_status;
+use crate::rides::views::{booking_status, place, trip_status};
+use proto::record::admin::list::{BookingRow, DriverRow, HoldsRow, ListRow, TripRow};
+use proto::rpc::PaymentReply;
+
+pub(crate) fn listed_bookings(rows: Vec<ListRow>) -> Vec<api::ListedBooking> {
+    let booking = |row: BookingRow| api::ListedBooking {
+        booking_id: row.id,
+        status: booking_status(row.phase),
+        since_ms: row.since.0,
+        city_id: row.city.0,
+        vehicle_type: row.kind,
+        rider_id: row.rider,
+        rider_name: row.rider_name,
+        driver_id: row.driver,
+        trip_id: row.trip,
+        pickup: place(row.pickup),
+        destination: place(row.destination),
+    };
+    let of_kind = |row| if let ListRow::Booking(row) = row { Some(booking(row)) } else { None };
+    rows.into_iter().filter_map(of_kind).collect()
+}
+
+pub(crate) fn listed_trips(rows: Vec<ListRow>) -> Vec<api::ListedTrip> {
+    let trip = |row: TripRow| api::ListedTrip {
+        trip_id: row.id,
+        booking_id: row.booking,
+        status: trip_status(row.state),
+        since_ms: row.since.0,
+        city_id: row.city.0,
+        rider_id: row.rider,
+        rider_name: row.rider_name,
+        driver_id: row.driver,
+        driver_name: row.driver_name,
+        pickup: place(row.pickup),
+        destination: place(row.destination),
+    };
+    let of_kind = |row| if let ListRow::Trip(row) = row { Some(trip(row)) } else { None };
+    rows.into_iter().filter_map(of_kind).collect()
+}
+
+pub(crate) fn listed_drivers(rows: Vec<ListRow>) -> Vec<api::ListedDriver> {
+    let driver = |row: DriverRow| api::ListedDriver {
+        driver_id: row.id,
+        name: row.name,
+        status: driver_status(row.status),
+        since_ms: row.since.map(|since| since.0),
+        city_id: row.city.0,
+        vehicle_type: row.kind,
+        offer_id: row.offer,
+        booking_id: row.booking,
+        trip_id: row.trip,
+    };
+    let of_kind = |row| if let ListRow::Driver(row) = row { Some(driver(row)) } else { None };
+    rows.into_iter().filter_map(of_kind).collect()
+}
+
+pub(crate) fn listed_holds(rows: Vec<ListRow>) -> Vec<api::Hold> {
+    let holds = |HoldsRow { driver, name, holds }| {
+        holds.into_iter().map(move |hold| api::Hold {
+            driver_id: driver,
+            driver_name: name.clone(),
+            trip_id: hold.trip,
+            amount_minor: hold.minor,
+            currency: hold.currency.to_string(),
+            collected: hold.is_collected,
+            doubt: hold.doubt.map(doubt),
+            since_ms: hold.since.0,
+        })
+    };
+    let of_kind = |row| if let ListRow::Holds(row) = row { Some(holds(row)) } else { None };
+    rows.into_iter().filter_map(of_kind).flatten().collect()
+}
+
+pub(crate) fn listed_payments(rows: Vec<ListRow>) -> Vec<api::Payment> {
+    let unpaid =
+        |unpaid| payment(PaymentReply { payment: unpaid, refunds: None, client_secret: None });
+    let of_kind = |row| if let ListRow::Payment(row) = row { Some(unpaid(row)) } else { None };
+    rows.into_iter().filter_map(of_kind).collect()
+}

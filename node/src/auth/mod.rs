@@ -1,0 +1,460 @@
+//! Authentication of clients by bearer tokens. A token is a JWT (RFC 7519), signed with one of the
+//! keys of a JWK set (RFC 7517) and found by its key id. To rotate keys, add a new one, and remove
+//! the old one when its tokens have expired.
+//!
+//! | claim | must be |
+//! |---|---|
+//! | `aud` | the cluster's name, or a list that has it |
+//! | `role` | `rider`, `driver`, `gateway`, `dispatcher`, `support`, `accountant`, `operator` or `service` |
+//! | `iss` | the value of `--auth-issuer`, unless a shared secret has signed the token |
+//! | `sub` | for a rider or driver: their id, or their `external_id`; for staff: any name |
+//! | `exp` | seconds since 1970, not past, and not too far ahead; required |
+//! | `nbf` | seconds since 1970, not ahead; optional |
+//!
+//! The keys come from a file, which SIGHUP reads again, and from the URL of an issuer, which
+//! `KeyReader` reads. Flags name the claims of an issuer ([`TokenRules`]). They do not apply to
+//! tokens that are signed with a shared secret, as `hansom token` signs them.
+//!
+//! Supported keys are HS256, EdDSA (Ed25519), RS256 and ES256 (P-256). Issuers publish other keys
+//! beside them, so an unsupported key is skipped with a warning. If only one key is left, tokens
+//! need no key id.
+//!
+//! Riders and drivers act for themselves. A gateway acts for any rider or driver. Dispatchers, support
+//! and accountants may call the endpoints of their [`Job`]. An operator may do everything. Without keys, the headers `X-User-ID`
+//! and `X-Driver-ID` are trusted. That is for development only, and the node logs a warning.
+
+mod claims;
+mod key_reader;
+mod key_schedule;
+mod key_set;
+mod key_sources;
+
+pub use claims::{BadClaim, ClaimPath, TokenRules, identity};
+pub(crate) use key_reader::KeyReader;
+pub use key_set::{BadKeys, KeyMark, read_keys};
+pub use key_sources::{BadSources, KeySources};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::{Algorithm, Validation};
+use key_reader::KeyUrl;
+use key_set::{Key, Origin};
+use parking_lot::{Mutex, RwLock};
+use proto::record::people::party::Party;
+use proto::units::Clock;
+use proto::{DriverId, RiderId, WallMs};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// The most tokens in the cache of verified ones. When it is full, it is cleared, and tokens are
+/// verified again.
+const CACHED_MAX: usize = 16_384;
+/// The longest token, in bytes.
+const TOKEN_MAX: usize = 4_096;
+/// The longest subject of an operator, in characters (OpenID Connect Core 1.0, section 2). The rest
+/// is cut off.
+const SUBJECT_MAX: usize = 255;
+/// The greatest difference between clocks, in milliseconds.
+const LEEWAY_MS: u64 = 30_000;
+
+/// How long the expired token of a rider or driver counts in an emergency, in milliseconds.
+const EMERGENCY_GRACE_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+
+/// The longest lifetime of the token of a gateway or service, in hours: 30 days. Both are set up by
+/// hand.
+const GATEWAY_HOURS_MAX: u32 = 720;
+
+/// The permissions of a token's holder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// Books and takes rides, for themselves
+    Rider,
+    /// Drives, for themselves
+    Driver,
+    /// Forwards requests of phones: acts for any rider and driver
+    Gateway,
+    /// Runs the cluster: may do everything
+    Operator,
+    /// Works at the desk: books for callers, sends cars, and ends rides whose phones are dead
+    Dispatcher,
+    /// Helps people: emergencies, refunds, held earnings and bans
+    Support,
+    /// Settles with drivers: reads accounts and payments, and records payouts
+    Accountant,
+    /// A program that reads /v1/events, /metrics, and the addresses of the nodes
+    Service,
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Rider => "rider",
+            Self::Driver => "driver",
+            Self::Gateway => "gateway",
+            Self::Operator => "operator",
+            Self::Dispatcher => "dispatcher",
+            Self::Support => "support",
+            Self::Accountant => "accountant",
+            Self::Service => "service",
+        })
+    }
+}
+
+/// The identity of a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Identity {
+    /// The one in the headers, which are trusted because there are no keys.
+    Believed,
+    /// This rider.
+    Rider(RiderId),
+    /// This driver.
+    Driver(DriverId),
+    /// A gateway, which acts for any rider or driver.
+    Gateway,
+    /// An operator, who may do everything.
+    Operator,
+    /// A person who may do what their job needs.
+    Staff(Job),
+    /// A system that consumes events or metrics, and may do nothing else.
+    Service,
+}
+
+impl Identity {
+    /// Returns the rider or driver whose own token it is.
+    pub const fn party(self) -> Option<Party> {
+        match self {
+            Self::Rider(rider) => Some(Party::Rider(rider)),
+            Self::Driver(driver) => Some(Party::Driver(driver)),
+            Self::Believed | Self::Gateway | Self::Operator | Self::Staff(_) | Self::Service => {
+                None
+            }
+        }
+    }
+}
+
+/// The job of a person in the office. `http::jobs` lists the endpoints of each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Job {
+    /// Books for callers, and gets rides going.
+    Dispatcher,
+    /// Handles emergencies and complaints.
+    Support,
+    /// Settles with drivers.
+    Accountant,
+}
+
+/// The claims of a token that `hansom token` creates.
+#[derive(Debug, Serialize)]
+pub struct Claims {
+    /// The name of the cluster.
+    pub aud: String,
+    /// The permissions of the holder.
+    pub role: Role,
+    /// The id of the rider or driver.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sub: Option<String>,
+    /// When the token expires, in seconds since 1970.
+    pub exp: u64,
+    /// When the token becomes valid, in seconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nbf: Option<u64>,
+}
+
+/// The claims that all issuers name alike (RFC 7519, section 4.1).
+#[derive(Debug, Deserialize)]
+struct Said {
+    aud: Audience,
+    #[serde(default)]
+    iss: Option<Value>,
+    /// A NumericDate, which may have a fraction.
+    exp: f64,
+    #[serde(default)]
+    nbf: Option<f64>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(untagged)]
+enum Audience {
+    One(String),
+    Many(Vec<String>),
+}
+
+impl Audience {
+    fn has_any(&self, names: &[String]) -> bool {
+        match self {
+            Self::One(one) => names.contains(one),
+            Self::Many(many) => many.iter().any(|one| names.contains(one)),
+        }
+    }
+}
+
+/// Converts a NumericDate to milliseconds.
+fn ms(seconds: f64) -> u64 {
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a cast of a float stays within the range of the integer"
+    )]
+    let ms = (seconds * 1_000.0) as u64;
+    ms
+}
+
+/// The result of verifying a token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Held {
+    /// The holder of the token.
+    pub identity: Identity,
+    /// The subject of the token of staff or of a gateway, if it has one. It is the author of
+    /// what they change.
+    pub operator: Option<Arc<str>>,
+    /// When the token stops being accepted.
+    pub until: WallMs,
+    /// The key that signed the token.
+    pub key: KeyMark,
+}
+
+/// Why a token is refused. The messages never repeat the token.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BadToken {
+    /// The request has no token.
+    #[error("send a token: Authorization: Bearer <JWT>")]
+    Missing,
+    /// The token is not a JWT of a supported kind, or its signature does not match its key.
+    #[error("the token is not a JWT that is signed with a known key: {0}")]
+    Forged(String),
+    /// The token names no key, or one that is not in the set.
+    #[error("the token's `kid` is not a key of this cluster")]
+    UnknownKey,
+    /// A claim is missing or has another type.
+    #[error("the token's claims are wrong: {0}")]
+    Claims(String),
+    /// The token is for another cluster.
+    #[error("the token's `aud` does not name this cluster")]
+    OtherCluster,
+    /// The token is from another issuer.
+    #[error("the token's `iss` is not the issuer of this cluster (--auth-issuer)")]
+    OtherIssuer,
+    /// The token has a role that its issuer may not grant.
+    #[error("the token's issuer may not grant the role {0} (--auth-roles)")]
+    NotGranted(Role),
+    /// The token has expired.
+    #[error("the token has run out")]
+    Expired,
+    /// The token is not valid yet.
+    #[error("the token is not valid yet")]
+    Early,
+    /// The lifetime of the token is too long.
+    #[error("the token is valid for more than {0} hours; use a shorter one (--token-hours-max)")]
+    Long(u32),
+    /// The header of the token has a `crit` that this node does not support (RFC 7515, section
+    /// 4.1.11).
+    #[error("the token's header has `crit`, which this cluster does not support")]
+    Critical,
+    /// The claim for the role has none, and there is no default.
+    #[error("the token's claim `{0}` has no role of this cluster, such as rider or driver")]
+    NoRole(String),
+    /// The claim for the role has two different ones.
+    #[error("the token's claim `{0}` has two roles of this cluster")]
+    ManyRoles(String),
+    /// The role of the token requires a rider or driver as its subject.
+    #[error("the token's subject is neither an id of its role nor an external_id")]
+    Nobody,
+}
+
+/// Verifies tokens, and caches the results.
+pub struct Verifier {
+    file: Option<PathBuf>,
+    url: Option<Arc<KeyUrl>>,
+    /// The rules for tokens that are signed with a shared secret.
+    own: TokenRules,
+    /// The rules for all other tokens.
+    issuer: TokenRules,
+    keys: RwLock<Vec<Key>>,
+    verified: Mutex<BTreeMap<String, Held>>,
+    clock: Arc<dyn Clock>,
+}
+
+impl fmt::Debug for Verifier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Verifier").field("file", &self.file).finish_non_exhaustive()
+    }
+}
+
+/// Returns true if the header of a token has `crit`, which the JWT library ignores.
+fn is_critical(token: &str) -> bool {
+    let header = token.split('.').next().and_then(|part| URL_SAFE_NO_PAD.decode(part).ok());
+    let header = header.and_then(|bytes| serde_json::from_slice::<serde_json::Value>(&bytes).ok());
+    header.is_some_and(|header| header.get("crit").is_some())
+}
+
+impl Verifier {
+    /// Reads the keys of a cluster from their file. A `KeyReader` adds those of the URL.
+    pub fn open(
+        sources: &KeySources,
+        rules: &TokenRules,
+        cluster: &str,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, BadKeys> {
+        let own = TokenRules::own(cluster, rules.token_hours_max);
+        let mut issuer = rules.clone();
+        if issuer.auth_audience.is_empty() {
+            issuer.auth_audience.clone_from(&own.auth_audience);
+        }
+        let url = sources.url.clone().map(|url| Arc::new(KeyUrl::new(url, clock.mono())));
+        let verifier = Self {
+            file: sources.file.clone(),
+            url,
+            own,
+            issuer,
+            keys: RwLock::default(),
+            verified: Mutex::default(),
+            clock,
+        };
+        verifier.reload()?;
+        Ok(verifier)
+    }
+
+    /// Reads the file again, and lets the `KeyReader` read the URL. Returns the number of keys in
+    /// use. After an error, the old keys of the file stay in use.
+    pub fn reload(&self) -> Result<usize, BadKeys> {
+        if let Some(url) = &self.url {
+            url.read_now(self.clock.mono());
+        }
+        if let Some(path) = &self.file {
+            let from = path.display().to_string();
+            self.replace(Origin::File, key_set::usable(&read_keys(path)?, Origin::File, &from)?);
+        }
+        Ok(self.keys.read().len())
+    }
+
+    /// Replaces the keys of one origin.
+    fn replace(&self, origin: Origin, new: Vec<Key>) {
+        let mut keys = self.keys.write();
+        keys.retain(|key| key.origin != origin);
+        keys.extend(new);
+        // The write lock prevents that a token is verified with the old keys at the same time.
+        self.verified.lock().clear();
+        drop(keys);
+    }
+
+    /// Returns how long ago the URL was read, in milliseconds; `None` if there is no URL.
+    pub fn age_ms(&self) -> Option<u64> {
+        self.url.as_ref().map(|url| self.clock.wall().since(url.read_at()))
+    }
+
+    /// Returns true if a key is still in the set. Connections end when the key of their token is
+    /// removed.
+    pub fn has(&self, key: KeyMark) -> bool {
+        let keys = self.keys.read();
+        keys.iter().any(|known| known.mark == key)
+    }
+
+    /// Verifies a token, and returns its holder. If its key is unknown, this waits for a read of
+    /// the URL, because issuers sign with a new key at once.
+    pub async fn identify_or_read(&self, token: &str) -> Result<Held, BadToken> {
+        let result = self.identify(token);
+        if let Some(url) = &self.url
+            && result == Err(BadToken::UnknownKey)
+            && url.read_for_unknown_key(self.clock.mono()).await
+        {
+            return self.identify(token);
+        }
+        result
+    }
+
+    /// Verifies a token with the known keys, and returns its holder.
+    pub fn identify(&self, token: &str) -> Result<Held, BadToken> {
+        let held = self.held(token)?;
+        if held.until < self.clock.wall() {
+            return Err(BadToken::Expired);
+        }
+        Ok(held)
+    }
+
+    /// Returns the holder of a token in an emergency. The app of a rider or driver has no time to
+    /// renew its token then, so theirs counts for a week after its end. `None` if it is not valid.
+    pub fn identify_in_emergency(&self, token: &str) -> Option<Identity> {
+        let Held { identity, until, .. } = self.held(token).ok()?;
+        let grace_ms = if identity.party().is_some() { EMERGENCY_GRACE_MS } else { 0 };
+        (self.clock.wall() <= until.plus_ms(grace_ms)).then_some(identity)
+    }
+
+    /// Returns the holder of a token, whenever it expires.
+    fn held(&self, token: &str) -> Result<Held, BadToken> {
+        let now = self.clock.wall();
+        let known = self.verified.lock().get(token).cloned();
+        if let Some(known) = known {
+            return Ok(known);
+        }
+        // The lock is held until the result is cached, so that no key is removed in between.
+        let keys = self.keys.read();
+        let verified = self.verify(&keys, token, now)?;
+        let mut cache = self.verified.lock();
+        if cache.len() >= CACHED_MAX {
+            cache.clear();
+        }
+        cache.insert(token.to_owned(), verified.clone());
+        Ok(verified)
+    }
+
+    fn verify(&self, keys: &[Key], token: &str, now: WallMs) -> Result<Held, BadToken> {
+        let forged = |error: jsonwebtoken::errors::Error| BadToken::Forged(error.to_string());
+        if token.len() > TOKEN_MAX {
+            return Err(BadToken::Forged(format!("it is longer than {TOKEN_MAX} bytes")));
+        }
+        let header = jsonwebtoken::decode_header(token).map_err(forged)?;
+        if is_critical(token) {
+            return Err(BadToken::Critical);
+        }
+        let Key { algorithm, key, mark, .. } =
+            key_set::named(keys, &header).ok_or(BadToken::UnknownKey)?;
+        let rules = if *algorithm == Algorithm::HS256 { &self.own } else { &self.issuer };
+        // Times are compared below, with this node's own clock.
+        let mut validation = Validation::new(*algorithm);
+        validation.validate_exp = false;
+        validation.validate_aud = false;
+        validation.required_spec_claims.clear();
+        let claims: Value = jsonwebtoken::decode(token, key, &validation).map_err(forged)?.claims;
+        let said =
+            Said::deserialize(&claims).map_err(|error| BadToken::Claims(error.to_string()))?;
+        if !said.aud.has_any(&rules.auth_audience) {
+            return Err(BadToken::OtherCluster);
+        }
+        if rules
+            .auth_issuer
+            .as_deref()
+            .is_some_and(|own| said.iss.as_ref().is_none_or(|iss| iss != own))
+        {
+            return Err(BadToken::OtherIssuer);
+        }
+        if said.nbf.is_some_and(|nbf| ms(nbf) > now.0 + LEEWAY_MS) {
+            return Err(BadToken::Early);
+        }
+        let identity = rules.identity(&claims)?;
+        let hours_max = match identity {
+            Identity::Gateway | Identity::Service => rules.token_hours_max.max(GATEWAY_HOURS_MAX),
+            Identity::Rider(_)
+            | Identity::Driver(_)
+            | Identity::Operator
+            | Identity::Staff(_)
+            | Identity::Believed => rules.token_hours_max,
+        };
+        let until = WallMs(ms(said.exp)).plus_ms(LEEWAY_MS);
+        // Twice the tolerance, because the issuer's clock may be ahead.
+        if until.since(now) > u64::from(hours_max) * 3_600_000 + 2 * LEEWAY_MS {
+            return Err(BadToken::Long(hours_max));
+        }
+        let subject = rules.subject(&claims);
+        let named = identity.party().is_none() && !subject.is_empty();
+        let operator = named.then(|| subject.chars().take(SUBJECT_MAX).collect::<String>().into());
+        Ok(Held { identity, operator, until, key: *mark })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,63 @@
+//! Copies of trips on drivers' phones.
+
+use crate::App;
+use crate::backup::validate;
+use crate::backup::views;
+use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::openapi;
+use crate::http::response::{Reply, show};
+use api::{BackupOrders, NewBackup, PhoneBackup};
+use axum::extract::State;
+use axum::http::StatusCode;
+use proto::DriverId;
+use proto::rpc::GetPhone;
+
+/// How long to wait for an exchange, in milliseconds. One that brings a trip back takes two log
+/// entries and some requests between nodes.
+const EXCHANGE_WITHIN_MS: u32 = 3_000;
+
+/// Compares the copies of trips on a driver's phone with the trips of this region.
+///
+/// The phone does what the answer says, and sends its keys again until an answer is empty. It does
+/// that at its start, after each change of its trip, and every minute during a trip. If this region
+/// has lost a trip, it takes the trip back from the phone.
+#[utoipa::path(
+    post,
+    path = "/v1/drivers/{id}/backup",
+    tag = "drivers",
+    params(("id" = DriverId, Path)),
+    request_body = NewBackup,
+    responses((status = 200, description = "What the phone must do", body = BackupOrders), openapi::BackUp),
+)]
+pub(crate) async fn back_up(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<NewBackup>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    app.rates.admit_backup(driver)?;
+    let ask = validate::backup(driver, sent.value)?;
+    let context = call.context().within_ms(EXCHANGE_WITHIN_MS);
+    show(StatusCode::OK, app.router.served(ask, context).await, views::backup_orders)
+}
+
+/// Returns which copies a driver's phone had at its last exchange.
+///
+/// For operators.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}/backup",
+    tag = "drivers",
+    params(("id" = DriverId, Path)),
+    responses((status = 200, description = "The keys on the phone", body = PhoneBackup), openapi::Operations),
+)]
+pub(crate) async fn phone_backup(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+) -> Reply {
+    call.identity().operates()?;
+    let served = app.router.served(GetPhone { driver }, call.context()).await;
+    show(StatusCode::OK, served, |phone| views::phone_backup(driver, phone))
+}

@@ -1,0 +1,344 @@
+//! The keys of `--seal-keys`. Nodes seal the copies of trips that drivers' phones store, so a phone
+//! can neither read nor change them. All regions have the same keys.
+//!
+//! | offset | bytes | content |
+//! |---|---|---|
+//! | 0 | 1 | layout, 1 |
+//! | 1 | 4 | id of the key: the low 32 bits of the frozen hash of its `kid`, big-endian |
+//! | 5 | 24 | salt, random |
+//! | 29 | n | the message, encrypted with ChaCha20-Poly1305 (RFC 8439) |
+//! | 29 + n | 16 | tag |
+//!
+//! Each value has a key of its own: HKDF-SHA256 (RFC 5869) of the salt and the seal key. So nodes
+//! need no counter for nonces. The layout and what the value is for are associated data. A phone
+//! can't present a value as that of another phone or another version.
+//!
+//! The first key of the file seals, and every key opens. To rotate, add a key at the end of the
+//! file on all nodes of all regions, and then move it to the first place.
+
+pub(crate) mod endpoints;
+pub(crate) mod validate;
+pub(crate) mod views;
+
+use crate::auth::{BadKeys, read_keys};
+use crate::http::Routes;
+use crate::random::SeededRandom;
+use crate::telemetry::metrics::Metrics;
+use actors::runtime::deps::{Checked, Restoration, Vault};
+use arc_swap::ArcSwap;
+use membership::{ClusterKey, Purpose};
+use proto::record::backup::{Backup, BackupKey};
+use proto::slot::frozen_hash;
+use proto::units::Clock;
+use proto::{DriverId, codec};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::hkdf::{HKDF_SHA256, Salt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+const LAYOUT: u8 = 1;
+const SALT_LEN: usize = 24;
+/// The length of layout, id and salt.
+const HEAD_LEN: usize = 1 + 4 + SALT_LEN;
+const TAG_LEN: usize = 16;
+/// What the key of a value is derived for.
+const VALUE: &[u8] = b"value";
+/// The shortest secret in the file: 32 bytes in base64url.
+const SECRET_CHARS_MIN: usize = 43;
+
+#[derive(Debug)]
+struct SealKey {
+    id: u32,
+    key: ClusterKey,
+}
+
+impl SealKey {
+    /// Returns the cipher of one value. `None` never happens: the length of the key is valid.
+    fn cipher(&self, salt: &[u8]) -> Option<LessSafeKey> {
+        let secret = Salt::new(HKDF_SHA256, salt).extract(self.key.bytes());
+        let key = secret.expand(&[VALUE], &CHACHA20_POLY1305).ok()?;
+        Some(LessSafeKey::new(UnboundKey::from(key)))
+    }
+}
+
+/// Returns the nonce of all values. Each has its own key.
+fn nonce() -> Nonce {
+    Nonce::assume_unique_for_key([0; NONCE_LEN])
+}
+
+fn associated(about: &[u8]) -> Aad<Vec<u8>> {
+    Aad::from([&[LAYOUT][..], about].concat())
+}
+
+/// Returns what a copy is for: one phone and one key.
+fn place(driver: DriverId, key: &BackupKey) -> Vec<u8> {
+    [&driver.to_raw().to_be_bytes()[..], key.to_string().as_bytes()].concat()
+}
+
+/// Seals copies of trips for drivers' phones, and messages to other regions.
+#[derive(Debug)]
+pub(crate) struct SealKeys {
+    file: Option<PathBuf>,
+    cluster: String,
+    /// In the order of the file.
+    keys: ArcSwap<Vec<SealKey>>,
+    mint: Arc<SeededRandom>,
+    clock: Arc<dyn Clock>,
+    metrics: Arc<Metrics>,
+}
+
+impl SealKeys {
+    /// Reads the file. Without one, there are no keys, and no copies.
+    pub(crate) fn open(
+        file: Option<&Path>,
+        cluster: &str,
+        mint: Arc<SeededRandom>,
+        clock: Arc<dyn Clock>,
+        metrics: Arc<Metrics>,
+    ) -> Result<Self, BadKeys> {
+        let keys = Self {
+            file: file.map(Path::to_owned),
+            cluster: cluster.to_owned(),
+            keys: ArcSwap::default(),
+            mint,
+            clock,
+            metrics,
+        };
+        keys.reload()?;
+        Ok(keys)
+    }
+
+    /// Reads the file again. Returns the number of keys. After an error, the old keys stay.
+    pub(crate) fn reload(&self) -> Result<usize, BadKeys> {
+        let Some(file) = &self.file else { return Ok(0) };
+        let keys = read(file, &self.cluster)?;
+        let count = keys.len();
+        self.keys.store(Arc::new(keys));
+        Ok(count)
+    }
+
+    /// Seals a message. Only [`Self::open_bytes`] with the same `about` opens it. `None` if there
+    /// are no keys.
+    pub(crate) fn seal_bytes(&self, about: &[u8], message: &[u8]) -> Option<Vec<u8>> {
+        let keys = self.keys.load();
+        let key = keys.first()?;
+        let mut salt = [0; SALT_LEN];
+        self.mint.fill(&mut salt);
+        let mut sealed = Vec::with_capacity(HEAD_LEN + message.len() + TAG_LEN);
+        sealed.push(LAYOUT);
+        sealed.extend_from_slice(&key.id.to_be_bytes());
+        sealed.extend_from_slice(&salt);
+        sealed.extend_from_slice(message);
+        let cipher = key.cipher(&salt)?;
+        let text = &mut sealed[HEAD_LEN..];
+        let tag = cipher.seal_in_place_separate_tag(nonce(), associated(about), text).ok()?;
+        sealed.extend_from_slice(tag.as_ref());
+        Some(sealed)
+    }
+
+    /// Opens a sealed message. `None` if it was changed, is about something else, or its key is
+    /// missing.
+    pub(crate) fn open_bytes(&self, about: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+        let (layout, rest) = sealed.split_first()?;
+        let (id, rest) = rest.split_first_chunk::<4>()?;
+        let (salt, text) = rest.split_first_chunk::<SALT_LEN>()?;
+        let id = u32::from_be_bytes(*id);
+        let keys = self.keys.load();
+        let key = keys.iter().find(|key| *layout == LAYOUT && key.id == id)?;
+        let mut message = text.to_vec();
+        let cipher = key.cipher(salt)?;
+        let length = cipher.open_in_place(nonce(), associated(about), &mut message).ok()?.len();
+        message.truncate(length);
+        Some(message)
+    }
+}
+
+/// Reads the shared secrets of a JWK set.
+fn read(file: &Path, cluster: &str) -> Result<Vec<SealKey>, BadKeys> {
+    let bad = |kid: &str, why: &str| {
+        let from = file.display().to_string();
+        BadKeys::Key { from, kid: kid.to_owned(), why: why.to_owned() }
+    };
+    let mut keys: Vec<SealKey> = Vec::new();
+    for value in read_keys(file)? {
+        let kid = value["kid"].as_str().ok_or_else(|| bad("", "has no `kid`"))?;
+        let secret = value["k"].as_str().filter(|_| value["kty"] == "oct");
+        let secret = secret.ok_or_else(|| bad(kid, "is not a shared secret"))?;
+        if secret.len() < SECRET_CHARS_MIN {
+            return Err(bad(kid, "a shared secret needs 32 bytes or more"));
+        }
+        let [.., a, b, c, d] = frozen_hash(kid.as_bytes()).to_be_bytes();
+        let id = u32::from_be_bytes([a, b, c, d]);
+        if keys.iter().any(|known| known.id == id) {
+            return Err(bad(kid, "is in the set twice, or its name looks like another one"));
+        }
+        let key = ClusterKey::derive(cluster, secret, Purpose::Backup);
+        keys.push(SealKey { id, key: key.map_err(|error| bad(kid, &error.to_string()))? });
+    }
+    if keys.is_empty() { Err(bad("", "the set is empty")) } else { Ok(keys) }
+}
+
+impl Vault for SealKeys {
+    fn has_keys(&self) -> bool {
+        !self.keys.load().is_empty()
+    }
+
+    fn seal(&self, driver: DriverId, key: &BackupKey, value: &Backup) -> Option<Vec<u8>> {
+        let sealed = self.seal_bytes(&place(driver, key), &codec::encode(value))?;
+        let bytes = u32::try_from(sealed.len()).unwrap_or(u32::MAX);
+        self.metrics.backup.value_bytes.observe(bytes.into());
+        Some(sealed)
+    }
+
+    fn open(&self, driver: DriverId, key: &BackupKey, sealed: &[u8]) -> Option<Backup> {
+        codec::decode(&self.open_bytes(&place(driver, key), sealed)?).ok()
+    }
+
+    fn count_check(&self, driver: DriverId, app: &str, found: Checked) {
+        let result = match found {
+            Checked::Current => "current",
+            Checked::Behind => "behind",
+            Checked::Missing => "missing",
+            Checked::Unreadable => "unreadable",
+        };
+        self.metrics.apps.count_check(
+            app.as_bytes(),
+            Some(proto::record::people::party::Party::Driver(driver)),
+            result,
+            self.clock.mono(),
+        );
+    }
+
+    fn count_restoration(&self, result: Restoration) {
+        self.metrics.backup.count_restoration(match result {
+            Restoration::Restored => "restored",
+            Restoration::Refused => "refused",
+            Restoration::Unreadable => "unreadable",
+        });
+    }
+}
+
+/// Returns the endpoints of this feature.
+pub(crate) fn routes() -> Routes {
+    let served = OpenApiRouter::new().routes(routes!(endpoints::back_up, endpoints::phone_backup));
+    Routes { served, ..Routes::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::SystemClock;
+    use proto::TripId;
+    use proto::record::TripState;
+    use proto::record::rides::trip::Ended;
+    use serde_json::{Value, json};
+
+    /// 32 bytes from 0 to 31.
+    const SECRET: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8";
+
+    fn secret(kid: &str, k: &str) -> Value {
+        json!({ "kty": "oct", "alg": "HS256", "kid": kid, "k": k })
+    }
+
+    fn write(file: &Path, keys: &[Value]) {
+        std::fs::write(file, json!({ "keys": keys }).to_string()).unwrap();
+    }
+
+    fn keys(file: Option<&Path>) -> Result<SealKeys, BadKeys> {
+        let mint = Arc::new(SeededRandom::from_seed(1));
+        SealKeys::open(file, "hansom", mint, Arc::new(SystemClock::new()), Arc::default())
+    }
+
+    /// Returns the key of a trip, and how the trip ended.
+    fn ended(version: &str) -> (BackupKey, Backup) {
+        let key = format!("trp_0G000000000000000000000000@{version}+over");
+        let trip = TripId::from_raw(7);
+        let value = Backup::Over(Ended { trip, state: TripState::Completed, earned: None });
+        (key.parse().unwrap(), value)
+    }
+
+    #[test]
+    fn a_copy_opens_on_its_phone_under_its_key_and_only_unchanged() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        write(file.path(), &[secret("one", SECRET)]);
+        let keys = keys(Some(file.path())).unwrap();
+        let dee = DriverId::from_raw(1);
+        let (key, value) = ended("1.4");
+        let sealed = keys.seal(dee, &key, &value).unwrap();
+        assert_eq!(keys.open(dee, &key, &sealed), Some(value.clone()));
+        assert_ne!(keys.seal(dee, &key, &value), Some(sealed.clone()), "each has its own salt");
+        assert_eq!(keys.open(DriverId::from_raw(2), &key, &sealed), None, "another phone");
+        assert_eq!(keys.open(dee, &ended("1.5").0, &sealed), None, "another version");
+        let under_way = BackupKey { over: false, ..key.clone() };
+        assert_eq!(keys.open(dee, &under_way, &sealed), None, "not the key of an ended trip");
+        for place in 0..sealed.len() {
+            let mut changed = sealed.clone();
+            changed[place] ^= 1;
+            assert_eq!(keys.open(dee, &key, &changed), None, "byte {place} was changed");
+            assert_eq!(keys.open(dee, &key, &sealed[..place]), None, "{place} bytes are left");
+        }
+    }
+
+    #[test]
+    fn old_keys_open_and_the_first_one_seals() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let old = secret("old", SECRET);
+        let new = secret("new", &SECRET.replace('A', "B"));
+        write(file.path(), std::slice::from_ref(&old));
+        let keys = keys(Some(file.path())).unwrap();
+        let dee = DriverId::from_raw(1);
+        let (key, value) = ended("1.4");
+        let by_old = keys.seal(dee, &key, &value).unwrap();
+        write(file.path(), &[new.clone(), old]);
+        assert_eq!(keys.reload().unwrap(), 2);
+        let by_new = keys.seal(dee, &key, &value).unwrap();
+        assert_eq!(keys.open(dee, &key, &by_old), Some(value.clone()));
+        write(file.path(), &[new]);
+        assert_eq!(keys.reload().unwrap(), 1);
+        assert_eq!(keys.open(dee, &key, &by_new), Some(value.clone()));
+        assert_eq!(keys.open(dee, &key, &by_old), None, "its key is missing");
+        std::fs::write(file.path(), "{}").unwrap();
+        assert!(keys.reload().is_err());
+        assert_eq!(keys.open(dee, &key, &by_new), Some(value), "the keys stay after an error");
+    }
+
+    #[test]
+    fn without_a_file_nothing_is_sealed() {
+        let keys = keys(None).unwrap();
+        let (key, value) = ended("1.4");
+        assert!(!keys.has_keys());
+        assert_eq!(keys.seal(DriverId::from_raw(1), &key, &value), None);
+    }
+
+    #[test]
+    fn a_file_without_usable_secrets_is_refused_with_the_reason() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let one = secret("one", SECRET);
+        for (set, says) in [
+            (vec![], "the set is empty"),
+            (vec![one.clone(), one.clone()], "twice"),
+            (vec![one, secret("two", &SECRET[1..])], "\"two\": a shared secret needs 32 bytes"),
+            (vec![json!({ "kty": "RSA", "kid": "a", "n": "AQAB" })], "is not a shared secret"),
+            (vec![json!({ "kty": "oct", "k": SECRET })], "has no `kid`"),
+        ] {
+            write(file.path(), &set);
+            let error = keys(Some(file.path())).unwrap_err().to_string();
+            assert!(error.contains(says) && !error.contains(SECRET), "{error}");
+        }
+    }
+
+    /// The bytes come from a program in Python, with HKDF of its standard library.
+    #[test]
+    fn the_format_is_frozen() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        write(file.path(), &[secret("hansom", SECRET)]);
+        let keys = keys(Some(file.path())).unwrap();
+        let hex = "01383f31fb000102030405060708090a0b0c0d0e0f1011121314151617\
+                   6b60a0702c80db1ba46205895ece5942241c6b3d7520";
+        let byte = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        let sealed: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+        assert_eq!(keys.open_bytes(b"about", &sealed).as_deref(), Some(&b"a ride"[..]));
+    }
+}

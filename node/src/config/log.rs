@@ -1,0 +1,43 @@
+//! The values of `--log` and `--log-format`.
+
+use std::io;
+use tracing_subscriber::filter::{self, Targets};
+
+/// The format of log lines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum LogFormat {
+    /// Lines for people
+    Text,
+    /// One JSON object per line
+    Json,
+}
+
+/// Why logging did not start.
+#[derive(Debug, thiserror::Error)]
+pub enum LogError {
+    /// The filter has a syntax error.
+    #[error("{0}")]
+    Filter(#[from] filter::ParseError),
+    /// A level stands after a target without a name.
+    #[error("a target has no name; write a level, or target=level, ...")]
+    NoTarget,
+    /// This process has a logger already.
+    #[error("this process has a logger already")]
+    Twice,
+    /// The operating system has no thread or file handle left.
+    #[error("cannot start the writer of the log: {0}")]
+    Writer(#[from] io::Error),
+}
+
+/// Checks the syntax of a filter.
+pub(crate) fn check(filter: &str) -> Result<(), LogError> {
+    targets(filter).map(drop)
+}
+
+pub(crate) fn targets(filter: &str) -> Result<Targets, LogError> {
+    let targets: Targets = filter.parse()?;
+    if targets.iter().any(|(target, _)| target.is_empty()) {
+        return Err(LogError::NoTarget);
+    }
+    Ok(targets)
+}

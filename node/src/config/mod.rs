@@ -1,0 +1,211 @@
+//! The configuration of a node. [`Args`] holds the command line and the environment.
+//! [`Args::into_config`] checks all of it at once, before a port is bound. No other code checks the
+//! resulting [`Config`] again.
+
+mod args;
+mod environment;
+mod limits;
+pub(crate) mod log;
+mod policy;
+pub mod policy_document;
+mod print;
+mod splits;
+mod tariff;
+mod traces;
+mod web_origin;
+
+pub use args::Args;
+pub use environment::lenient;
+pub use limits::Limits;
+pub use policy::PolicyArgs;
+pub use splits::{Adaptive, SplitsArgs, Switch};
+pub use traces::{Collector, TracesArgs};
+pub use web_origin::{BadOrigin, WebOrigin};
+
+use crate::auth::{KeySources, TokenRules};
+use crate::config::log::LogFormat;
+use crate::config::policy_document::PolicyBody;
+use actors::seeded_bugs::Faults;
+use ledger::replicated::Faults as LedgerFaults;
+use ledger::replicated::bootstrap::{ClusterId, Layout};
+use membership::{Address, ClusterKey, SplitTable};
+use proto::RegionId;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// A refused configuration: the name of the setting and what to change.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct ConfigError(pub(crate) String);
+
+impl ConfigError {
+    pub(crate) fn new(sentence: impl Into<String>) -> Self {
+        Self(sentence.into())
+    }
+}
+
+/// A checked configuration.
+#[derive(Debug, Clone)]
+pub struct Config {
+    /// The name of the cluster.
+    pub cluster: String,
+    /// The region of this cluster.
+    pub region: RegionId,
+    /// The failure domain of this node.
+    pub zone: String,
+    /// The directory of the durable state.
+    pub data_dir: PathBuf,
+    /// The address of the listener for clients.
+    pub http: SocketAddr,
+    /// The address under which clients reach this node; `None` if it is `http`.
+    pub http_advertised: Option<Address>,
+    /// The address of the listener for metrics; `None` if they are served at `http`.
+    pub metrics: Option<SocketAddr>,
+    /// The address of the listener for edge gateways; `None` if there is none.
+    pub edge: Option<SocketAddr>,
+    /// The address of the listener for peers, TCP and UDP.
+    pub peer: SocketAddr,
+    /// The address under which peers reach this node. `None` if it is `peer`, or, if that is
+    /// unspecified, the address from which this machine reaches the seeds.
+    pub peer_advertised: Option<Address>,
+    /// Empty for `--single`.
+    pub seeds: Vec<Address>,
+    /// True if this node only ever joins a cluster.
+    pub no_bootstrap: bool,
+    /// How long an empty seed waits for a call from a cluster that exists, in milliseconds.
+    pub bootstrap_wait_ms: u64,
+    /// `None` if the flag is not given. Then the node takes the value of its cluster.
+    pub partitions: Option<u16>,
+    /// The same for the number of nodes that store each partition.
+    pub replicas: Option<u8>,
+    /// The number of members that hold each cell, including its owner.
+    pub cell_replicas: u8,
+    /// The time after which an unreachable node is replaced, in milliseconds.
+    pub replace_after_ms: u64,
+    /// The cells that are split from the start and never merged.
+    pub splits: SplitTable,
+    /// The rules that split and merge other cells by their load; `None` if that is off.
+    pub adaptive: Option<Adaptive>,
+    /// The key with which nodes prove their membership to peers.
+    pub hello_key: ClusterKey,
+    /// The key that encrypts gossip.
+    pub gossip_key: ClusterKey,
+    /// The key that seals quotes, derived from the shared secret.
+    pub quote_key: ClusterKey,
+    /// The file that contains the cluster key; `None` if it was given in another way.
+    pub cluster_key_file: Option<PathBuf>,
+    /// True if the keys come from the built-in secret, which is public.
+    pub key_is_public: bool,
+    /// The keys that sign clients' tokens; `None` if the headers `X-User-ID` and `X-Driver-ID` are
+    /// trusted.
+    pub auth_keys: Option<KeySources>,
+    /// What the claims of tokens must be.
+    pub tokens: TokenRules,
+    /// True if the headers are trusted from any machine, and not only from this one.
+    pub insecure_dev_auth: bool,
+    /// The origins of web apps on other hosts that may use the API.
+    pub web_origins: Vec<WebOrigin>,
+    /// The proxies that may name the address of a client.
+    pub trusted_proxies: Vec<ipnet::IpNet>,
+    /// The road network for driving times and its settings; `None` for straight lines.
+    pub roads: Option<(PathBuf, roads::Settings)>,
+    /// True if driving times on roads follow the trails that phones upload.
+    pub roads_learn: bool,
+    /// The file with the payment services; `None` if there are none.
+    pub payments: Option<PathBuf>,
+    /// The address of the listener for emergencies.
+    pub sos: SocketAddr,
+    /// True if nobody has chosen that address. If its port is in use, another one is as good.
+    pub sos_is_default: bool,
+    /// The file with the dispatch centres; `None` if there are none.
+    pub sos_settings: Option<PathBuf>,
+    /// The file with the services for push, SMS and mail; `None` if there are none.
+    pub channels: Option<PathBuf>,
+    /// The file with the sinks of events; `None` if there are none.
+    pub sinks: Option<PathBuf>,
+    /// The file with the keys that seal copies of trips; `None` if phones store none.
+    pub seal_keys: Option<PathBuf>,
+    /// The settings of dispatch.
+    pub policy: PolicyBody,
+    /// Faults that are injected on purpose; none in the shipped binary.
+    pub faults: Faults,
+    /// The same for the ledger.
+    pub ledger_faults: LedgerFaults,
+    /// The limits for clients.
+    pub limits: Limits,
+    /// Where spans go; `None` if there are no traces.
+    pub collector: Option<Collector>,
+    /// The filter for log lines.
+    pub log: String,
+    /// The format of log lines.
+    pub log_format: LogFormat,
+}
+
+impl Config {
+    /// Returns the flags without which this node can't keep a promise, each with what follows. The
+    /// log and `hansom ring` show them.
+    pub(crate) fn lacks(&self) -> impl Iterator<Item = &'static str> {
+        let flags = [
+            (
+                &self.sos_settings,
+                "--sos-settings, so an emergency reaches no dispatch centre and no phone of support",
+            ),
+            (
+                &self.seal_keys,
+                "--seal-keys, so phones keep no copies of rides for the loss of this region",
+            ),
+        ];
+        flags.into_iter().filter(|(file, _)| file.is_none()).map(|(_, lack)| lack)
+    }
+}
+
+/// The layout of a cluster that is bootstrapped without `--partitions` and `--replicas`.
+const LAYOUT_DEFAULT: Layout = Layout { partitions: 64, replicas: 3 };
+
+/// A flag contradicts what was fixed when the cluster was bootstrapped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the cluster was bootstrapped with {0}, which cannot change; nothing was changed; start this \
+     node with these values, or without the two flags"
+)]
+pub struct OtherLayout(Layout);
+
+impl Config {
+    /// Returns the name under which nodes and data directories know this cluster.
+    pub(crate) fn name_among_nodes(&self) -> String {
+        name_among_nodes(&self.cluster, self.region)
+    }
+
+    /// Returns the text that gossip and calls carry, so that only members of one cluster talk.
+    pub fn name_among_members(&self, id: ClusterId) -> String {
+        format!("{} #{id}", self.name_among_nodes())
+    }
+
+    /// Returns the layout with which this node would bootstrap a cluster.
+    pub fn layout(&self) -> Layout {
+        self.layout_or(LAYOUT_DEFAULT)
+    }
+
+    /// Checks the flags against the layout of a cluster that exists.
+    pub(crate) fn check_layout(&self, fixed: Layout) -> Result<(), OtherLayout> {
+        if self.layout_or(fixed) == fixed { Ok(()) } else { Err(OtherLayout(fixed)) }
+    }
+
+    fn layout_or(&self, other: Layout) -> Layout {
+        Layout {
+            partitions: self.partitions.unwrap_or(other.partitions),
+            replicas: self.replicas.unwrap_or(other.replicas),
+        }
+    }
+}
+
+/// Returns the name under which nodes and data directories know a cluster. From region 2 on, it has
+/// the region. A node with another `--region` would count its steps as those of another region, so
+/// it must neither join nor open the data. Clients and seal keys need the same name in all regions.
+fn name_among_nodes(cluster: &str, region: RegionId) -> String {
+    if region == RegionId::FIRST {
+        cluster.to_owned()
+    } else {
+        format!("{cluster}, region {region}")
+    }
+}

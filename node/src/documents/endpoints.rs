@@ -1,0 +1,197 @@
+//! Documents: the configuration that applies on all nodes, with its history.
+
+use crate::App;
+use crate::documents::{Edit, for_operators};
+use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::paging::PageIn;
+use crate::http::response::Reply;
+use axum::Json;
+use axum::extract::State;
+use axum::response::IntoResponse;
+use ledger::replicated::Document;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::{IntoParams, ToSchema};
+
+/// One version of a document.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct DocumentView {
+    pub name: String,
+    /// Counts the changes of the document. Version 0 of the policy is as configured on this node.
+    pub version: u64,
+    /// When this version was set. `null` for version 0.
+    pub set_at_ms: Option<u64>,
+    /// The `sub` of the operator's token, or `operator` if it has none.
+    pub by: String,
+    /// The operator's reason. May be empty.
+    pub why: String,
+    /// The content. Its form depends on the name.
+    pub body: Value,
+}
+
+impl DocumentView {
+    fn of(name: &str, document: Document) -> Self {
+        let Document { version, at, by, why, body } = document;
+        // Each body was JSON when it was stored.
+        let body = serde_json::from_slice(&body).unwrap_or_default();
+        let set_at_ms = (version > 0).then_some(at.0);
+        Self { name: name.to_owned(), version, set_at_ms, by, why, body }
+    }
+}
+
+/// A new version of a document.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DocumentIn {
+    /// The version that this one replaces, 0 for the first. The change is refused if the document
+    /// has another version. Switches (`off.*`) need no version, so that nothing delays them.
+    pub version: Option<u64>,
+    /// The reason, for the history.
+    #[serde(default)]
+    #[schema(max_length = 500)]
+    pub why: String,
+    /// The whole content.
+    pub body: Value,
+}
+
+/// A document without its content.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DocumentEntry {
+    pub name: String,
+    pub version: u64,
+    pub set_at_ms: u64,
+    pub by: String,
+    pub why: String,
+    /// Whether the feature of a switch is off. Other documents have no such field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub off: Option<bool>,
+}
+
+impl From<(String, Document)> for DocumentEntry {
+    fn from((name, document): (String, Document)) -> Self {
+        let Document { version, at, by, why, body } = document;
+        // Only switches have a body that is true or false.
+        let off = serde_json::from_slice(&body).ok();
+        Self { name, version, set_at_ms: at.0, by, why, off }
+    }
+}
+
+/// All documents.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DocumentsView {
+    pub documents: Vec<DocumentEntry>,
+}
+
+/// A part of a document's history, newest version first.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct VersionsPage {
+    pub versions: Vec<DocumentView>,
+    /// The `cursor` of the next page. `null` on the last one.
+    pub next_cursor: Option<String>,
+}
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct DryRun {
+    /// Check the document, and store nothing.
+    #[serde(default)]
+    #[param(required = false)]
+    dry_run: bool,
+}
+
+/// Lists the documents.
+///
+/// For operators. Documents are configuration that applies on all nodes.
+#[utoipa::path(
+    get,
+    path = "/v1/documents",
+    tag = "cluster",
+    responses((status = 200, description = "The documents", body = DocumentsView), openapi::Operations),
+)]
+pub(crate) async fn documents(State(app): State<App>, call: RequestContext) -> Reply {
+    call.identity().operates()?;
+    let documents = app.documents.all()?.into_iter().map(DocumentEntry::from).collect();
+    Ok(Json(DocumentsView { documents }).into_response())
+}
+
+/// Returns a document.
+///
+/// For operators. Changes reach each node after a moment.
+#[utoipa::path(
+    get,
+    path = "/v1/documents/{name}",
+    tag = "cluster",
+    params(("name" = String, Path)),
+    responses((status = 200, description = "The document", body = DocumentView), openapi::ReadDocument),
+)]
+pub(crate) async fn document(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(name): Id<String>,
+) -> Reply {
+    call.identity().operates()?;
+    Ok(Json(DocumentView::of(&name, app.documents.get(&name)?)).into_response())
+}
+
+/// Sets a document, on all nodes.
+///
+/// For operators. The node checks the document before it stores it. `policy` has the settings of
+/// dispatch as `base`; those that `base` does not name are as configured on this node. `flags` has
+/// feature flags by key, and `texts.LOCALE` the texts of apps by key. `off.NAME` is `true` while a
+/// feature is off.
+///
+/// After `RETRY`, the version tells whether the change happened. The same request may be sent
+/// again.
+#[utoipa::path(
+    put,
+    path = "/v1/documents/{name}",
+    tag = "cluster",
+    params(("name" = String, Path), DryRun),
+    request_body = DocumentIn,
+    responses(
+        (status = 200, description = "The document as it is stored, or would be", body = DocumentView),
+        openapi::SetDocument,
+    ),
+)]
+pub(crate) async fn set_document(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(name): Id<String>,
+    QueryParams(DryRun { dry_run }): QueryParams<DryRun>,
+    sent: JsonBody<DocumentIn>,
+) -> Reply {
+    call.identity().operates()?;
+    for_operators(&name)?;
+    let DocumentIn { version, why, body } = sent.value;
+    let edit = Edit { version, by: call.author().to_owned(), why, body };
+    let document = match dry_run {
+        true => app.documents.check(&name, edit, app.clock.wall())?,
+        false => app.documents.set(&name, edit).await?,
+    };
+    Ok(Json(DocumentView::of(&name, document)).into_response())
+}
+
+/// Lists the versions of a document, newest first.
+///
+/// For operators. To restore a version, set its body again.
+#[utoipa::path(
+    get,
+    path = "/v1/documents/{name}/history",
+    tag = "cluster",
+    params(("name" = String, Path), PageIn),
+    responses((status = 200, description = "A page", body = VersionsPage), openapi::ReadDocument),
+)]
+pub(crate) async fn versions(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(name): Id<String>,
+    QueryParams(page): QueryParams<PageIn>,
+) -> Reply {
+    call.identity().operates()?;
+    let before = page.cursor::<u64>()?;
+    let found = app.documents.history(&name, before, page.limit()?)?;
+    let next_cursor = found.last().filter(|last| last.version > 1).map(|it| it.version.to_string());
+    let versions = found.into_iter().map(|document| DocumentView::of(&name, document)).collect();
+    Ok(Json(VersionsPage { versions, next_cursor }).into_response())
+}

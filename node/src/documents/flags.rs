@@ -1,0 +1,211 @@
+//! Feature flags for apps, over the OpenFeature Remote Evaluation Protocol (OFREP) 0.3. The client
+//! libraries of OpenFeature read them.
+//!
+//! Invalid requests and unknown flags get the errors of that protocol, others problem+json.
+
+use crate::App;
+use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::problem::{Problem, status};
+use crate::http::response::Reply;
+use crate::http::{etag, openapi};
+use crate::input::{place, ride};
+use actors::policy::flags::{Answer, Flags, Missing, Reason};
+use actors::policy::rulebook::Rulebook;
+use actors::policy::rules::Subject;
+use api::{
+    EvaluatedFlag, EvaluatedFlags, FlagContext, FlagError, FlagFailure, FlagReason, FlagRequest,
+    FlagResult,
+};
+use axum::Json;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::IntoResponse;
+use proto::record::people::party::Party;
+use proto::{DriverId, RiderId};
+
+/// Returns the values of all flags for a person and a place.
+///
+/// Send the `ETag` of the last answer as `If-None-Match`. The answer is 304 if nothing has changed.
+#[utoipa::path(
+    post,
+    path = "/ofrep/v1/evaluate/flags",
+    tag = "apps",
+    params(openapi::ByEither),
+    request_body = FlagRequest,
+    responses(
+        (status = 200, description = "The flags", body = EvaluatedFlags),
+        (status = 304, description = "Nothing has changed"),
+        (status = 400, description = "The request is invalid", body = FlagFailure),
+        openapi::EvaluateFlags,
+    ),
+)]
+pub(crate) async fn flags(
+    State(app): State<App>,
+    call: Result<RequestContext, Problem>,
+    headers: HeaderMap,
+    sent: Result<JsonBody<FlagRequest>, Problem>,
+) -> Reply {
+    let book = app.documents.current().policy.load_full();
+    match asked(&app, &book, call, sent) {
+        Ok((subject, person)) => etag::show(&headers, &all(book.flags(), &subject, person)),
+        Err(problem) => invalid(None, problem),
+    }
+}
+
+/// Returns the value of a flag for a person and a place.
+#[utoipa::path(
+    post,
+    path = "/ofrep/v1/evaluate/flags/{key}",
+    tag = "apps",
+    params(("key" = String, Path), openapi::ByEither),
+    request_body = FlagRequest,
+    responses(
+        (status = 200, description = "The flag", body = EvaluatedFlag),
+        (status = 400, description = "The request is invalid", body = FlagFailure),
+        (status = 404, description = "No flag has this key", body = FlagFailure),
+        openapi::EvaluateFlags,
+    ),
+)]
+pub(crate) async fn flag(
+    State(app): State<App>,
+    call: Result<RequestContext, Problem>,
+    Id(key): Id<String>,
+    sent: Result<JsonBody<FlagRequest>, Problem>,
+) -> Reply {
+    let book = app.documents.current().policy.load_full();
+    let (subject, person) = match asked(&app, &book, call, sent) {
+        Ok(asked) => asked,
+        Err(problem) => return invalid(Some(key), problem),
+    };
+    let Some(answer) = book.flags().answer(&key, &subject, person) else {
+        let error_details = format!("there is no flag {key}");
+        let error_code = FlagError::FlagNotFound;
+        let failure = FlagFailure { key: Some(key), error_code, error_details };
+        return Ok((StatusCode::NOT_FOUND, Json(failure)).into_response());
+    };
+    let result = result(&key, answer);
+    let status = match result {
+        FlagResult::Value(_) => StatusCode::OK,
+        FlagResult::Failure(_) => StatusCode::BAD_REQUEST,
+    };
+    Ok((status, Json(result)).into_response())
+}
+
+/// Returns what the rules test, and the hash of the person's id.
+fn asked(
+    app: &App,
+    book: &Rulebook,
+    call: Result<RequestContext, Problem>,
+    sent: Result<JsonBody<FlagRequest>, Problem>,
+) -> Result<(Subject, Option<u64>), Problem> {
+    let party = call?.party();
+    let FlagRequest { context } = sent?.value;
+    let FlagContext { targeting_key, lat, lng, vehicle_type, tier, capabilities } = context;
+    let pickup = match (lat, lng) {
+        (Some(lat), Some(lng)) => Some(place::point("context.lat, lng", lat, lng)?),
+        (None, None) => None,
+        (..) => return Err(Problem::bad("context.lat, lng", "must both be there, or neither")),
+    };
+    let city = pickup.and_then(|place| book.cities().at(place));
+    let subject = Subject {
+        kind: vehicle_type,
+        tier: ride::tier(tier)?,
+        pickup,
+        capabilities: ride::capabilities("context.capabilities", &capabilities)?,
+        ..book.subject_at(city, app.clock.wall())
+    };
+    let person = match party {
+        Ok(Party::Rider(rider)) => Some(rider.to_raw()),
+        Ok(Party::Driver(driver)) => Some(driver.to_raw()),
+        Err(_) => targeting_key.filter(|key| !key.is_empty()).map(|key| person(&key)),
+    };
+    Ok((subject, person))
+}
+
+/// Returns the hash of a person's id. A rider has the same one by id, `external_id` and token.
+fn person(key: &str) -> u64 {
+    let rider = key.parse::<RiderId>().map(RiderId::to_raw);
+    let known = rider.or_else(|_| key.parse::<DriverId>().map(DriverId::to_raw));
+    known.unwrap_or_else(|_| RiderId::of_name(key).to_raw())
+}
+
+/// Returns the values of all flags.
+pub(crate) fn all(flags: &Flags, subject: &Subject, person: Option<u64>) -> EvaluatedFlags {
+    let one = |key: &str| Some(result(key, flags.answer(key, subject, person)?));
+    EvaluatedFlags { flags: flags.keys().filter_map(one).collect() }
+}
+
+fn result(key: &str, answer: Result<Answer<'_>, Missing>) -> FlagResult {
+    let key = key.to_owned();
+    match answer {
+        Ok(Answer { variant, value, reason }) => FlagResult::Value(EvaluatedFlag {
+            key,
+            value: value.clone(),
+            variant: variant.to_owned(),
+            reason: match reason {
+                Reason::Static => FlagReason::Static,
+                Reason::Targeted => FlagReason::TargetingMatch,
+                Reason::Split => FlagReason::Split,
+                Reason::Disabled => FlagReason::Disabled,
+            },
+        }),
+        Err(missing) => FlagResult::Failure(FlagFailure {
+            key: Some(key),
+            error_code: match missing {
+                Missing::Person => FlagError::TargetingKeyMissing,
+                Missing::City => FlagError::InvalidContext,
+            },
+            error_details: missing.to_string(),
+        }),
+    }
+}
+
+/// Returns the error of the protocol for an invalid request. Other problems stay as they are.
+fn invalid(key: Option<String>, problem: Problem) -> Reply {
+    if status(problem.refusal.code) != StatusCode::BAD_REQUEST {
+        return Err(problem);
+    }
+    let error_details = problem.refusal.detail;
+    let failure = FlagFailure { key, error_code: FlagError::InvalidContext, error_details };
+    Ok((StatusCode::BAD_REQUEST, Json(failure)).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn a_person_has_one_hash_by_each_of_their_ids() {
+        let rider = RiderId::of_name("auth0|5f7c8e");
+        assert_eq!(person("auth0|5f7c8e"), rider.to_raw());
+        assert_eq!(person(&rider.to_string()), rider.to_raw());
+        assert_eq!(person(&DriverId::from_raw(7).to_string()), 7);
+    }
+
+    #[test]
+    fn answers_have_the_shapes_of_the_protocol() {
+        let flag = |rules| {
+            let flag = json!({
+                "variants": { "on": true, "off": false }, "default": "off", "owner": "chat",
+                "expires": "2999-12-31", "rules": rules,
+            });
+            serde_json::from_value(flag).unwrap()
+        };
+        let flags = Flags::new(BTreeMap::from([
+            ("chat".to_owned(), flag(json!([{ "variant": "on" }]))),
+            ("new-map".to_owned(), flag(json!([{ "share_pct": { "on": 50 } }]))),
+        ]))
+        .unwrap();
+        let book = Rulebook::from(actors::policy::Policy::default());
+        let subject = book.subject_at(None, proto::WallMs(0));
+        let answer = serde_json::to_value(all(&flags, &subject, None)).unwrap();
+        let details = "this flag depends on the person, and no person is named";
+        let expected = json!({ "flags": [
+            { "key": "chat", "value": true, "variant": "on", "reason": "TARGETING_MATCH" },
+            { "key": "new-map", "errorCode": "TARGETING_KEY_MISSING", "errorDetails": details },
+        ] });
+        assert_eq!(answer, expected);
+    }
+}

@@ -1,0 +1,442 @@
+//! The documents of group 0: configuration that applies on all nodes, such as the policy. Each node
+//! follows the documents in its own replica, and has their values ready in [`Current`]. A change is
+//! checked here, stored with its author, and archived for ever.
+//!
+//! `kinds` has the check of each kind of document. `regions`: which region serves which city.
+//! `drill`: the last drill with other regions, which no operator sets.
+
+pub(crate) mod app_texts;
+pub(crate) mod drill;
+pub mod endpoints;
+pub(crate) mod flags;
+mod kinds;
+pub(crate) mod policy;
+pub(crate) mod regions;
+pub(crate) mod texts;
+
+use crate::config::policy_document;
+use crate::http::Routes;
+pub use kinds::Current;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::config::policy_document::PolicyBody;
+use actors::policy::Policy;
+use api::PolicyChange;
+use ledger::Refused;
+use ledger::replicated::{ChangeRejected, Document, NewDocument, Replicated};
+use proto::code::{Code, Refusal};
+use proto::{RegionId, WallMs};
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// The name of the document with the policy.
+const POLICY: &str = "policy";
+/// The longest reason for a change, in characters.
+const WHY_MAX: usize = 500;
+/// How long a starting node waits for the current documents. Group 0 may have no leader. Then the
+/// documents on disk apply.
+const CURRENT_WITHIN: Duration = Duration::from_secs(2);
+/// How long a change waits until this node has it: three times the period in which nodes look.
+const SEEN_WITHIN: Duration = Duration::from_secs(1);
+/// How many earlier versions are tried if this build cannot read the current one at the start. Each
+/// has 64 KiB at most, and operators make few changes during an upgrade.
+const EARLIER_MAX: usize = 20;
+
+/// The documents as this node has them. Clones share them.
+#[derive(Clone)]
+pub struct Documents(Arc<Parts>);
+
+struct Parts {
+    ledger: Replicated,
+    current: Current,
+    seen: watch::Sender<Seen>,
+}
+
+/// The documents that this node has taken into use, by name. The replica may have newer ones.
+#[derive(Debug, Clone, Default)]
+struct Seen {
+    documents: Arc<BTreeMap<String, Arc<Document>>>,
+    /// False until this node has caught up after its start.
+    is_current: bool,
+}
+
+impl Seen {
+    /// Returns true once this node has had documents, or knows that there are none.
+    fn is_any(&self) -> bool {
+        self.is_current || !self.documents.is_empty()
+    }
+
+    fn has(&self, name: &str, version: u64) -> bool {
+        self.documents.get(name).is_some_and(|document| document.version >= version)
+    }
+}
+
+/// A change of a document, as an operator sends it.
+#[derive(Debug, Clone)]
+pub(crate) struct Edit {
+    /// The version that it replaces, 0 for the first. Switches need none.
+    pub(crate) version: Option<u64>,
+    /// The operator.
+    pub(crate) by: String,
+    /// Their reason.
+    pub(crate) why: String,
+    pub(crate) body: Value,
+}
+
+/// Why a stored document was not taken into use.
+#[derive(Debug, thiserror::Error)]
+enum NotTaken {
+    #[error("this build does not know documents with this name")]
+    Unknown,
+    #[error(transparent)]
+    Unreadable(#[from] serde_json::Error),
+}
+
+impl Documents {
+    /// `configured` is the policy that applies until there is a document.
+    pub(crate) fn new(ledger: Replicated, configured: PolicyBody, region: RegionId) -> Self {
+        let mut current = Current::new(configured);
+        current.region = region;
+        Self(Arc::new(Parts { ledger, current, seen: watch::Sender::default() }))
+    }
+
+    /// Returns the current values of all documents.
+    pub fn current(&self) -> &Current {
+        &self.0.current
+    }
+
+    /// Takes each new version into use, for as long as the ledger lives.
+    pub(crate) async fn follow(self) {
+        let Parts { ledger, seen, .. } = &*self.0;
+        let mut known = ledger.known();
+        loop {
+            let news = Arc::clone(&known.borrow_and_update());
+            let mut now = seen.borrow().clone();
+            for (name, version) in &*news.documents {
+                if now.has(name, *version) {
+                    continue;
+                }
+                let document = match ledger.document(name) {
+                    Ok(Some(document)) => Arc::new(document),
+                    unread => {
+                        tracing::error!(
+                            document = name,
+                            version,
+                            ?unread,
+                            "cannot read a document, its previous version stays"
+                        );
+                        continue;
+                    }
+                };
+                let version = document.version;
+                match self.take(name, &document) {
+                    Ok(()) => tracing::info!(document = name, version, "a document has changed"),
+                    // Another build wrote this version, and checked it there.
+                    Err(error) => {
+                        tracing::error!(
+                            document = name,
+                            version,
+                            %error,
+                            "unreadable document, its previous version stays"
+                        );
+                        if !now.documents.contains_key(name) {
+                            self.take_earlier(name, version);
+                        }
+                    }
+                }
+                Arc::make_mut(&mut now.documents).insert(name.clone(), document);
+            }
+            now.is_current = news.caught_up;
+            seen.send_replace(now);
+            if known.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn take(&self, name: &str, document: &Document) -> Result<(), NotTaken> {
+        let (kind, id) = kinds::find(name).ok_or(NotTaken::Unknown)?;
+        Ok((kind.take)(&self.0.current, id, serde_json::from_slice(&document.body)?)?)
+    }
+
+    /// Takes the newest version before `version` into use that this build can read. A node that has
+    /// just started uses none yet, and would book rides with the prices of its flags.
+    fn take_earlier(&self, name: &str, version: u64) {
+        let earlier = self.0.ledger.document_versions(name, Some(version), EARLIER_MAX);
+        let mut earlier = earlier.unwrap_or_default().into_iter();
+        if let Some(used) = earlier.find(|document| self.take(name, document).is_ok()) {
+            tracing::warn!(document = name, version = used.version, "using an earlier version");
+        }
+    }
+
+    /// Waits until this node has the current documents, but only for a limited time.
+    pub(crate) async fn wait_until_current(&self) {
+        let mut seen = self.0.seen.subscribe();
+        if timeout(CURRENT_WITHIN, seen.wait_for(|seen| seen.is_current)).await.is_err() {
+            tracing::warn!("group 0 does not answer, its documents may be out of date");
+        }
+    }
+
+    /// Waits until this node has a version, but only for a limited time.
+    async fn wait_for(&self, name: &str, version: u64) {
+        let mut seen = self.0.seen.subscribe();
+        let wait = seen.wait_for(|seen| seen.has(name, version));
+        let _late = timeout(SEEN_WITHIN, wait).await; // the change is stored anyway
+    }
+
+    /// Returns the version of a document that this node uses, if there is one.
+    pub(crate) fn find(&self, name: &str) -> Result<Option<Document>, Refusal> {
+        Ok(self.used()?.get(name).map(|document| Document::clone(document)))
+    }
+
+    /// Refuses while this node has never had the documents. It has just joined the cluster, and its
+    /// own flags name no cities. A ride would get another city, with prices in another currency.
+    pub(crate) fn ready(&self) -> Result<(), Refusal> {
+        let detail = "this node has just joined and does not know the cities yet; nothing was \
+                      changed; ask another node";
+        let is_any = self.0.seen.borrow().is_any();
+        is_any.then_some(()).ok_or_else(|| Refusal::new(Code::NotReady, detail))
+    }
+
+    /// Returns the documents that this node uses. Refused until it has caught up after its start.
+    fn used(&self) -> Result<Arc<BTreeMap<String, Arc<Document>>>, Refusal> {
+        let Seen { documents, is_current } = self.0.seen.borrow().clone();
+        let detail = "this node has not received the current documents yet";
+        is_current.then_some(documents).ok_or_else(|| Refusal::new(Code::NotReady, detail))
+    }
+
+    /// Returns the version of an operators' document that this node uses. Version 0 of the policy
+    /// is the configured one.
+    pub(crate) fn get(&self, name: &str) -> Result<Document, Refusal> {
+        for_operators(name)?;
+        match self.find(name)? {
+            Some(document) => Ok(document),
+            None if name == POLICY => {
+                let body = serde_json::to_vec(&self.0.current.configured).unwrap_or_default();
+                Ok(Document {
+                    version: 0,
+                    at: WallMs(0),
+                    by: String::new(),
+                    why: String::new(),
+                    body,
+                })
+            }
+            None => Err(not_found(name)),
+        }
+    }
+
+    /// Returns all operators' documents that this node uses, by name.
+    pub(crate) fn all(&self) -> Result<Vec<(String, Document)>, Refusal> {
+        let documents = self.used()?;
+        let documents = documents.iter().filter(|(name, _)| for_operators(name).is_ok());
+        Ok(documents.map(|(name, document)| (name.clone(), (**document).clone())).collect())
+    }
+
+    /// Returns at most `max` versions of a document before the version `before`, newest first.
+    pub(crate) fn history(
+        &self,
+        name: &str,
+        before: Option<u64>,
+        max: u16,
+    ) -> Result<Vec<Document>, Refusal> {
+        self.get(name)?;
+        self.0.ledger.document_versions(name, before, usize::from(max)).map_err(not_read)
+    }
+
+    /// Checks a change without storing it. Returns the version that it would make.
+    pub(crate) fn check(&self, name: &str, edit: Edit, at: WallMs) -> Result<Document, Refusal> {
+        let NewDocument { expected, by, why, body, .. } = self.checked(name, edit)?;
+        let version = self.find(name)?.map_or(0, |document| document.version);
+        // The caller may have read a newer version than this node has.
+        match expected {
+            Some(expected) if expected < version => Err(changed(name, version)),
+            _ => Ok(Document { version: version + 1, at, by, why, body }),
+        }
+    }
+
+    fn checked(&self, name: &str, edit: Edit) -> Result<NewDocument, Refusal> {
+        let Edit { version, by, why, body } = edit;
+        let (kind, id) = kinds::find(name).ok_or_else(|| not_found(name))?;
+        if kind.has_versions && version.is_none() {
+            let detail =
+                "version: is missing; send the version that you have read, or 0 for the first";
+            return Err(Refusal::new(Code::BadRequest, detail));
+        }
+        if why.chars().count() > WHY_MAX {
+            let detail = format!("why: may have at most {WHY_MAX} characters");
+            return Err(Refusal::new(Code::BadRequest, detail));
+        }
+        let body = (kind.check)(&self.0.current, id, body)?;
+        let new = NewDocument {
+            name: name.to_owned(),
+            expected: version.filter(|_| kind.has_versions),
+            most: kind.most,
+            by,
+            why,
+            body: body.to_string().into_bytes(),
+        };
+        new.check_size().map_err(|rejected| not_set(name, rejected))?;
+        Ok(new)
+    }
+
+    /// Checks and stores a change. Returns once this node has it, or a second later.
+    pub(crate) async fn set(&self, name: &str, edit: Edit) -> Result<Document, Refusal> {
+        self.store(self.checked(name, edit)?).await
+    }
+
+    /// Stores a checked change, as [`Self::set`] does.
+    async fn store(&self, new: NewDocument) -> Result<Document, Refusal> {
+        let NewDocument { name, by, why, body, .. } = new.clone();
+        match self.0.ledger.set_document(new).await {
+            Ok(Ok(stored)) => {
+                self.wait_for(&name, stored.version).await;
+                Ok(Document { version: stored.version, at: stored.at, by, why, body })
+            }
+            Ok(Err(rejected)) => Err(not_set(&name, rejected)),
+            Err(Refused::Overloaded) => Err(Code::Overloaded.into()),
+            Err(refused) => Err(Refusal::new(Code::Retry, refused.to_string())),
+        }
+    }
+
+    /// Returns the version and the body of the policy. The version is 0 if it was never set.
+    fn policy_body(&self) -> Result<(u64, PolicyBody), Refusal> {
+        let document = self.get(POLICY)?;
+        Ok((document.version, serde_json::from_slice(&document.body).map_err(unreadable)?))
+    }
+
+    /// Returns the policy without its rules.
+    pub(crate) fn policy(&self) -> Result<(u64, Policy), Refusal> {
+        self.policy_body().map(|(version, body)| (version, body.base))
+    }
+
+    /// Returns the policy if it is newer than `version` and already has these values. Then the
+    /// change is a repeat, whose first answer was lost, or another operator has made the same one.
+    fn changed_before(
+        &self,
+        version: u64,
+        set: &Map<String, Value>,
+    ) -> Result<Option<api::Policy>, Refusal> {
+        let (now, body) = self.policy_body()?;
+        let is_there = now > version && body.has(set);
+        Ok(is_there
+            .then(|| api::Policy { version: now, policy: policy_document::values(&body.base) }))
+    }
+
+    /// Changes some values of the policy, if it still has the version of the change. Rules stay,
+    /// and so do values that this build does not know. A change to values that a newer version
+    /// already has succeeds, and stores nothing.
+    pub(crate) async fn change_policy(
+        &self,
+        change: PolicyChange,
+        by: String,
+    ) -> Result<api::Policy, Refusal> {
+        let PolicyChange { version, set } = change;
+        let (mut now, mut body) = self.policy_body()?;
+        if now.checked_add(1) == Some(version) {
+            // The caller may have read a version that is still on its way to this node.
+            self.wait_for(POLICY, version).await;
+            (now, body) = self.policy_body()?;
+        }
+        if let Some(policy) = self.changed_before(version, &set)? {
+            return Ok(policy);
+        }
+        if now != version {
+            return Err(changed(POLICY, now));
+        }
+        let names: Vec<&str> = set.keys().map(String::as_str).collect();
+        let why = format!("set {}", names.join(", ")).chars().take(WHY_MAX).collect();
+        let body = body.with(set.clone())?;
+        let policy = policy_document::values(&body.base);
+        let body = serde_json::to_value(body).unwrap_or_default(); // refused if it were not an object
+        let mut new = self.checked(POLICY, Edit { version: Some(version), by, why, body })?;
+        // If the policy has changed since, the ledger refuses the change.
+        let stored = self.get(POLICY)?.body;
+        new.body = policy_document::keep_unknown(&stored, &new.body).map_err(unreadable)?;
+        match self.store(new).await {
+            Ok(document) => Ok(api::Policy { version: document.version, policy }),
+            Err(refusal) if refusal.code == Code::PolicyChanged => {
+                // The newer version is still on its way to this node.
+                self.wait_for(POLICY, version.saturating_add(1)).await;
+                self.changed_before(version, &set)?.ok_or(refusal)
+            }
+            Err(refusal) => Err(refusal),
+        }
+    }
+}
+
+/// Refuses a document that the cluster stores for itself. Operators neither see nor set it, so that
+/// the history of documents has only what people have changed.
+pub(crate) fn for_operators(name: &str) -> Result<(), Refusal> {
+    if name == drill::NAME { Err(not_found(name)) } else { Ok(()) }
+}
+
+fn not_found(name: &str) -> Refusal {
+    Refusal::new(Code::DocumentNotFound, format!("there is no document {name}"))
+}
+
+fn changed(name: &str, version: u64) -> Refusal {
+    let detail = format!("{name} has version {version}; nothing was changed; read it again");
+    Refusal::new(Code::PolicyChanged, detail)
+}
+
+fn unreadable(error: serde_json::Error) -> Refusal {
+    let detail = format!("this node cannot read the policy, upgrade it: {error}");
+    Refusal::new(Code::NotReady, detail)
+}
+
+fn not_read(refused: Refused) -> Refusal {
+    Refusal::new(Code::NotReady, format!("this node cannot read its documents: {refused}"))
+}
+
+fn not_set(name: &str, rejected: ChangeRejected) -> Refusal {
+    let code = match rejected {
+        ChangeRejected::Stale { version } => return changed(name, version),
+        ChangeRejected::DocumentTooLarge
+        | ChangeRejected::DocumentsTooLarge
+        | ChangeRejected::TooManyDocuments { .. } => Code::TooLarge,
+        ChangeRejected::NotFounded
+        | ChangeRejected::TooManyNodes
+        | ChangeRejected::Unknown
+        | ChangeRejected::TooFew
+        | ChangeRejected::TooOld { .. }
+        | ChangeRejected::NotEverybody
+        | ChangeRejected::TooManySplits => Code::NotReady,
+    };
+    Refusal::new(code, format!("{rejected}; nothing was changed"))
+}
+
+/// Returns the endpoints of this feature.
+pub(crate) fn routes() -> Routes {
+    let served = OpenApiRouter::new()
+        .routes(routes!(flags::flags))
+        .routes(routes!(flags::flag))
+        .routes(routes!(app_texts::texts));
+    let operated = OpenApiRouter::new()
+        .routes(routes!(policy::policy, policy::set_policy))
+        .routes(routes!(policy::policy_at))
+        .routes(routes!(endpoints::documents))
+        .routes(routes!(endpoints::document, endpoints::set_document))
+        .routes(routes!(endpoints::versions));
+    Routes { served, operated, ..Routes::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_knows_no_cities_before_it_has_had_documents_or_learned_that_there_are_none() {
+        assert!(!Seen::default().is_any());
+        assert!(Seen { is_current: true, ..Seen::default() }.is_any());
+        let why = String::new();
+        let old = Document { version: 1, at: WallMs(0), by: why.clone(), why, body: Vec::new() };
+        let old = Arc::new(old);
+        let old = BTreeMap::from([("city.1".to_owned(), old)]);
+        assert!(Seen { documents: Arc::new(old), is_current: false }.is_any());
+    }
+}

@@ -1,0 +1,108 @@
+//! The policy of bookings at a place: the base values, and what rules make of them.
+
+use crate::App;
+use crate::config::policy_document;
+use crate::http::extractors::{JsonBody, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::response::Reply;
+use crate::input::{place, ride};
+use actors::policy::rulebook::Setting;
+use api::{Policy, PolicyAt, PolicyChange, PolicySetting};
+use axum::Json;
+use axum::extract::State;
+use axum::response::IntoResponse;
+use proto::code::{Code, Refusal};
+use proto::record::VehicleType;
+use proto::record::rides::booking::Need;
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+/// The bookings whose policy to show.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Bookings {
+    /// The latitude of the pickup.
+    #[param(minimum = -90, maximum = 90)]
+    lat: f64,
+    /// The longitude of the pickup.
+    #[param(minimum = -180, maximum = 180)]
+    lng: f64,
+    /// `SEDAN` by default.
+    #[serde(default, deserialize_with = "api::text::maybe::deserialize")]
+    vehicle_type: Option<VehicleType>,
+    /// The rider's tier; 0 by default.
+    #[param(minimum = 0, maximum = 9)]
+    tier: Option<u8>,
+}
+
+/// Returns the policy of a booking that is made here now.
+///
+/// For operators. The reply names the rule that set each value. Rules with the condition `needs`
+/// are left out.
+#[utoipa::path(
+    get,
+    path = "/v1/policy/at",
+    tag = "cluster",
+    params(Bookings),
+    responses((status = 200, description = "The settings", body = PolicyAt), openapi::PolicyAt),
+)]
+pub(crate) async fn policy_at(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(bookings): QueryParams<Bookings>,
+) -> Reply {
+    call.identity().operates()?;
+    let Bookings { lat, lng, vehicle_type, tier } = bookings;
+    let pickup = place::point("lat, lng", lat, lng)?;
+    let tier = ride::tier(tier.unwrap_or(0))?;
+    let book = app.documents.current().policy.load_full();
+    let city = book.cities().at(pickup).ok_or_else(|| Refusal::from(Code::NotServed))?;
+    let need = Need { city, ..Need::seat(vehicle_type.unwrap_or(VehicleType::Sedan)) };
+    let subject = book.subject(&need, pickup, tier, app.clock.wall());
+    let currency = book.cities().about(city).and_then(|about| about.currency);
+    let setting = |Setting { name, value, rule }| {
+        // The currency of the tariff applies only without city documents.
+        let currency = currency.filter(|_| name == "tariff.currency");
+        let value = currency.map_or(value, |currency| currency.to_string().into());
+        PolicySetting { name, value, rule }
+    };
+    let settings = book.settings(&subject).into_iter().map(setting).collect();
+    Ok(Json(PolicyAt { city_id: city.0, settings }).into_response())
+}
+
+/// Returns the policy: the settings of dispatch.
+///
+/// For operators and gateways. Changes reach each node after a moment.
+#[utoipa::path(
+    get,
+    path = "/v1/policy",
+    tag = "cluster",
+    responses((status = 200, description = "The policy", body = Policy), openapi::Operations),
+)]
+pub(crate) async fn policy(State(app): State<App>, call: RequestContext) -> Reply {
+    call.identity().oversees()?;
+    let (version, policy) = app.documents.policy()?;
+    Ok(Json(Policy { version, policy: policy_document::values(&policy) }).into_response())
+}
+
+/// Changes settings of dispatch, on all nodes.
+///
+/// For operators. The new values apply to each node's next decisions. Current searches keep the old
+/// values. After `RETRY` or without an answer, send the same request again. It succeeds if the
+/// policy already has these values.
+#[utoipa::path(
+    patch,
+    path = "/v1/policy",
+    tag = "cluster",
+    request_body = PolicyChange,
+    responses((status = 200, description = "The policy", body = Policy), openapi::SetPolicy),
+)]
+pub(crate) async fn set_policy(
+    State(app): State<App>,
+    call: RequestContext,
+    sent: JsonBody<PolicyChange>,
+) -> Reply {
+    call.identity().operates()?;
+    let changed = app.documents.change_policy(sent.value, call.author().to_owned()).await?;
+    Ok(Json(changed).into_response())
+}

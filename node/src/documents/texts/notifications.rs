@@ -1,0 +1,324 @@
+//! The texts of notices. English and Hindi are built in. An entry `notice.NAME.title` or
+//! `notice.NAME.text` of a document replaces one of them, or adds it in another language.
+
+use super::{BUILT_IN, Table, Texts};
+use crate::input::language::Language;
+use crate::input::links;
+use actors::notifications::Message;
+use std::collections::BTreeMap;
+
+/// The languages of the texts in the program.
+const BUILT_IN_TAGS: [&str; 2] = [BUILT_IN, "hi"];
+/// The first part of the keys in documents.
+const PREFIX: &str = "notice.";
+
+/// The places of a notice's text: the end of the key, and the place in [`built_in`].
+const PARTS: [(&str, usize); 2] = [("title", 0), ("text", 1)];
+
+/// A notice in words.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Wording {
+    /// The tag of the language.
+    pub(crate) language: String,
+    /// The heading of a push, or the subject of a mail.
+    pub(crate) title: String,
+    pub(crate) text: String,
+}
+
+/// Returns title and text of a message. `None` if this build does not have the language.
+fn built_in(language: &str, message: Message) -> Option<[&'static str; 2]> {
+    match language {
+        "en" => Some(english(message)),
+        "hi" => Some(hindi(message)),
+        _ => None,
+    }
+}
+
+const fn english(message: Message) -> [&'static str; 2] {
+    match message {
+        Message::Offer => {
+            ["New ride: {fare}", "{km} km, {minutes} min. The pickup is {pickup_minutes} min away."]
+        }
+        Message::OfferTaken => {
+            ["The ride is gone", "Another driver has it, or the rider has cancelled."]
+        }
+        Message::Assigned => {
+            ["Your driver is on the way", "{driver} is coming. Look for {vehicle} {plate}."]
+        }
+        Message::Reassigned => {
+            ["Another driver comes", "{driver} arrives earlier. Look for {vehicle} {plate}."]
+        }
+        Message::Arrived => {
+            ["Your driver is here", "{driver} waits at the pickup. Look for {vehicle} {plate}."]
+        }
+        Message::Started => ["Your ride has started", "You are on the way with {driver}."],
+        Message::SafetyCheck => [
+            "Are you all right?",
+            "Something about your ride with {driver} is unusual. Please answer in the app.",
+        ],
+        Message::Completed => ["How was your ride?", "Rate your ride with {driver}."],
+        Message::PaymentDue => [
+            "Payment due: {total}",
+            "Your ride is not paid yet. Please pay in the app before you book again.",
+        ],
+        Message::Expired => ["No driver found", "No driver could come. Please book again."],
+        Message::DriverCancelled => {
+            ["Your driver has cancelled", "{driver} cannot come. Please book again."]
+        }
+        Message::SearchesAgain => [
+            "Your driver has cancelled",
+            "{driver} cannot come. We are looking for another driver.",
+        ],
+        Message::RiderCancelled => ["Ride cancelled", "{rider} has cancelled the ride."],
+        Message::Cancelled => ["Ride cancelled", "The ride was cancelled. Support can say why."],
+        Message::TakenOver => {
+            ["Another driver takes over", "{rider} gets a driver who arrives earlier."]
+        }
+        Message::Receipt => [
+            "Receipt for your ride: {total}",
+            "Hello {rider},\n\nyour card {card} has paid {total} for your ride, with {tax} tax.\n\n\
+             From: {pickup}\nTo: {destination}\nDistance: {km} km\nTime: {minutes} min\n\
+             Driver: {driver}, {plate}\nRide: {trip}\n",
+        ],
+        Message::Bill => [
+            "Your ride: {total}",
+            "Hello {rider},\n\nyour ride costs {total}, with {tax} tax.\n\n\
+             From: {pickup}\nTo: {destination}\nDistance: {km} km\nTime: {minutes} min\n\
+             Driver: {driver}, {plate}\nRide: {trip}\n",
+        ],
+        Message::CashReceipt => [
+            "Receipt for your ride: {total}",
+            "Hello {rider},\n\nyou have paid {total} in cash for your ride, with {tax} tax.\n\n\
+             From: {pickup}\nTo: {destination}\nDistance: {km} km\nTime: {minutes} min\n\
+             Driver: {driver}, {plate}\nRide: {trip}\n",
+        ],
+        Message::Fee => [
+            "Fee for a cancelled ride: {total}",
+            "Hello {rider},\n\nyou cancelled after the driver was on the way. The fee is {total}.\n\n\
+             Ride: {trip}\n",
+        ],
+        Message::Emergency => [
+            "Emergency",
+            "{name} has pressed the emergency button during a ride. Place: {place}. Car: {car}.",
+        ],
+        Message::Refund => [
+            "Refund: {amount}",
+            "Hello {rider},\n\nyour card gets back {amount} of the {total} that it has paid.\n\n\
+             Ride: {trip}\n",
+        ],
+    }
+}
+
+const fn hindi(message: Message) -> [&'static str; 2] {
+    match message {
+        Message::Offer => {
+            ["नई राइड: {fare}", "{km} किमी, {minutes} मिनट। पिकअप {pickup_minutes} मिनट दूर है।"]
+        }
+        Message::OfferTaken => {
+            ["राइड अब उपलब्ध नहीं है", "यह दूसरे ड्राइवर को मिली है या राइडर ने इसे रद्द कर दिया है।"]
+        }
+        Message::Assigned => ["आपका ड्राइवर रास्ते में है", "{driver} आ रहे हैं। गाड़ी: {vehicle} {plate}."],
+        Message::Reassigned => {
+            ["दूसरा ड्राइवर आ रहा है", "{driver} जल्दी पहुँचेंगे। गाड़ी: {vehicle} {plate}."]
+        }
+        Message::Arrived => {
+            ["आपका ड्राइवर पहुँच गया है", "{driver} पिकअप पर इंतज़ार कर रहे हैं। गाड़ी: {vehicle} {plate}."]
+        }
+        Message::Started => ["आपकी राइड शुरू हो गई है", "आप {driver} के साथ रास्ते में हैं।"],
+        Message::SafetyCheck => {
+            ["क्या आप ठीक हैं?", "{driver} के साथ आपकी राइड में कुछ असामान्य है। कृपया ऐप में जवाब दें।"]
+        }
+        Message::Completed => ["आपकी राइड कैसी रही?", "{driver} के साथ अपनी राइड को रेटिंग दें।"],
+        Message::PaymentDue => [
+            "भुगतान बाकी है: {total}",
+            "आपकी राइड का भुगतान नहीं हुआ है। कृपया अगली बुकिंग से पहले ऐप में भुगतान करें।",
+        ],
+        Message::Expired => ["कोई ड्राइवर नहीं मिला", "कोई ड्राइवर नहीं आ सका। कृपया फिर से बुक करें।"],
+        Message::DriverCancelled => {
+            ["आपके ड्राइवर ने राइड रद्द कर दी है", "{driver} नहीं आ सकते। कृपया फिर से बुक करें।"]
+        }
+        Message::SearchesAgain => {
+            ["आपके ड्राइवर ने राइड रद्द कर दी है", "{driver} नहीं आ सकते। हम दूसरा ड्राइवर ढूँढ रहे हैं।"]
+        }
+        Message::RiderCancelled => ["राइड रद्द", "{rider} ने राइड रद्द कर दी है।"],
+        Message::Cancelled => ["राइड रद्द", "राइड रद्द कर दी गई है। कारण सपोर्ट से पूछें।"],
+        Message::TakenOver => ["दूसरा ड्राइवर जा रहा है", "{rider} के पास दूसरा ड्राइवर जल्दी पहुँचेगा।"],
+        Message::Receipt => [
+            "आपकी राइड की रसीद: {total}",
+            "नमस्ते {rider},\n\nआपके कार्ड {card} से राइड के लिए {total} का भुगतान हुआ, जिसमें {tax} टैक्स है।\n\n\
+             कहाँ से: {pickup}\nकहाँ तक: {destination}\nदूरी: {km} किमी\nसमय: {minutes} मिनट\n\
+             ड्राइवर: {driver}, {plate}\nराइड: {trip}\n",
+        ],
+        Message::Bill => [
+            "आपकी राइड: {total}",
+            "नमस्ते {rider},\n\nआपकी राइड का किराया {total} है, जिसमें {tax} टैक्स है।\n\n\
+             कहाँ से: {pickup}\nकहाँ तक: {destination}\nदूरी: {km} किमी\nसमय: {minutes} मिनट\n\
+             ड्राइवर: {driver}, {plate}\nराइड: {trip}\n",
+        ],
+        Message::CashReceipt => [
+            "आपकी राइड की रसीद: {total}",
+            "नमस्ते {rider},\n\nआपने राइड के लिए {total} नकद दिए, जिसमें {tax} टैक्स है।\n\n\
+             कहाँ से: {pickup}\nकहाँ तक: {destination}\nदूरी: {km} किमी\nसमय: {minutes} मिनट\n\
+             ड्राइवर: {driver}, {plate}\nराइड: {trip}\n",
+        ],
+        Message::Fee => [
+            "रद्द की गई राइड का शुल्क: {total}",
+            "नमस्ते {rider},\n\nआपने ड्राइवर के निकलने के बाद राइड रद्द की। शुल्क {total} है।\n\n\
+             राइड: {trip}\n",
+        ],
+        Message::Emergency => {
+            ["आपात स्थिति", "{name} ने राइड के दौरान इमरजेंसी बटन दबाया है। जगह: {place}। गाड़ी: {car}।"]
+        }
+        Message::Refund => [
+            "रिफ़ंड: {amount}",
+            "नमस्ते {rider},\n\nआपके कार्ड से दिए गए {total} में से {amount} वापस किए जा रहे हैं।\n\n\
+             राइड: {trip}\n",
+        ],
+    }
+}
+
+/// Checks the entries for notices in a document. The error says what is invalid.
+pub(crate) fn check(table: &Table) -> Result<(), String> {
+    for (key, text) in table {
+        let Some(rest) = key.strip_prefix(PREFIX) else { continue };
+        let message = rest.rsplit_once('.').and_then(|(name, part)| {
+            let known = PARTS.iter().any(|(end, _)| *end == part);
+            Message::ALL.into_iter().find(|message| known && message.name() == name)
+        });
+        let Some(message) = message else {
+            let names = Message::ALL.map(Message::name).join(", ");
+            return Err(format!(
+                "{key}: must be notice.NAME.title or notice.NAME.text; the names are {names}"
+            ));
+        };
+        if let Some(unknown) = places(text).find(|name| !message.values().contains(name)) {
+            let known = message.values().join(", ");
+            return Err(format!("{key}: there is no value {unknown}; the values are {known}"));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the names of the places in a text.
+fn places(text: &str) -> impl Iterator<Item = &str> {
+    text.split('{').skip(1).filter_map(|part| Some(part.split_once('}')?.0))
+}
+
+impl Texts {
+    /// Returns a notice in the first of some languages that has it: that of the recipient, then the
+    /// default of the city. English comes last.
+    pub(crate) fn notice(
+        &self,
+        locales: &[&str],
+        message: Message,
+        values: &BTreeMap<&'static str, String>,
+    ) -> Wording {
+        let locales = locales.iter().copied().chain([BUILT_IN]);
+        let wanted: Vec<Language> = locales.filter_map(Language::parse).collect();
+        let [title, text] = PARTS.map(|(end, place)| {
+            let key = format!("{PREFIX}{}.{end}", message.name());
+            let built_in = |language: &str| built_in(language, message).map(|parts| parts[place]);
+            let found = wanted.iter().find_map(|wanted| self.entry(wanted, &key, built_in));
+            let (language, template) = found.unwrap_or((BUILT_IN, "")); // each text is built in
+            (language.to_owned(), fill(template, values))
+        });
+        Wording { language: text.0, title: title.1, text: text.1 }
+    }
+
+    /// Returns the closest entry for a language, with its tag. A document wins over a built-in text
+    /// that is as close.
+    fn entry(
+        &self,
+        wanted: &Language,
+        key: &str,
+        built_in: impl Fn(&str) -> Option<&'static str>,
+    ) -> Option<(&str, &str)> {
+        let own = self
+            .closest(wanted)
+            .into_iter()
+            .filter_map(|(distance, tag, table)| Some((distance, tag, table.get(key)?.as_str())));
+        let others = BUILT_IN_TAGS.into_iter().filter_map(|tag| {
+            Some((wanted.distance(&Language::parse(tag)?)?, tag, built_in(tag)?))
+        });
+        own.chain(others).min_by_key(|(distance, ..)| *distance).map(|(_, tag, text)| (tag, text))
+    }
+}
+
+/// Puts the values in their places. A value may be empty, so double spaces disappear. Clients
+/// have chosen most values, so links in them are broken up.
+fn fill(template: &str, values: &BTreeMap<&'static str, String>) -> String {
+    let mut parts = template.split('{');
+    let mut filled = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (name, rest) = part.split_once('}').unwrap_or(("", part));
+        filled += &links::defanged(values.get(name).map_or("", String::as_str));
+        filled += rest;
+    }
+    let words =
+        |line: &str| line.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+    filled.split('\n').map(words).collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn a_text_has_the_same_places_in_all_languages() {
+        for message in Message::ALL {
+            let names = |language| {
+                built_in(language, message)
+                    .unwrap()
+                    .map(|text| places(text).collect::<BTreeSet<_>>())
+            };
+            assert_eq!(names("en"), names("hi"), "{message:?}");
+            let mut used = names("en").into_iter().flatten();
+            assert!(used.all(|name| message.values().contains(&name)), "{message:?}");
+        }
+    }
+
+    #[test]
+    fn an_entry_of_a_document_replaces_one_text() {
+        let mut texts = Texts::default();
+        let table = json!({ "notice.arrived.title": "{driver} यहाँ हैं" });
+        texts.set("hi-IN", super::super::check(table).unwrap());
+        texts.set("de", super::super::check(json!({ "notice.arrived.text": "Da!" })).unwrap());
+        let values = BTreeMap::from([("driver", "Dee".to_owned()), ("plate", "KA 1".to_owned())]);
+        let said = |locale: Option<&str>| {
+            let Wording { language, title, text } =
+                texts.notice(locale.as_slice(), Message::Arrived, &values);
+            (language, title, text)
+        };
+        let english = "Dee waits at the pickup. Look for KA 1.";
+        assert_eq!(said(None), ("en".into(), "Your driver is here".into(), english.into()));
+        assert_eq!(said(Some("fr")), said(None));
+        assert_eq!(said(Some("hi-in")).1, "Dee यहाँ हैं");
+        assert_eq!(said(Some("hi-IN")).2, said(Some("hi")).2);
+        let german = ("de".into(), "Your driver is here".into(), "Da!".into());
+        assert_eq!(said(Some("de-AT")), german);
+    }
+
+    #[test]
+    fn a_document_cannot_have_an_entry_that_nobody_reads() {
+        let table = |key: &str, text: &str| Table::from([(key.to_owned(), text.to_owned())]);
+        for (key, text) in [("notice.fee.text", "{total}"), ("hello", "{name}")] {
+            assert_eq!(check(&table(key, text)), Ok(()));
+        }
+        for (key, text, says) in [
+            ("notice.fees.text", "", "the names are offer, "),
+            ("notice.fee.body", "", "notice.NAME.title"),
+            ("notice.fee", "", "notice.NAME.title"),
+            ("notice.fee.text", "{driver}", "no value driver; the values are rider, total, trip"),
+        ] {
+            assert!(check(&table(key, text)).unwrap_err().contains(says), "{key}");
+        }
+    }
+
+    #[test]
+    fn a_value_is_not_a_template_and_may_be_empty() {
+        let values = BTreeMap::from([("a", "{b}".to_owned()), ("b", String::new())]);
+        assert_eq!(fill("{a} and {b} more\n\n {a}", &values), "{b} and more\n\n{b}");
+    }
+}

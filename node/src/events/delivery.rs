@@ -1,0 +1,230 @@
+//! Sends the messages of one partition to one sink, one delivery after another.
+
+use super::feed::{Feed, mark};
+use super::sender::{Next, Sender};
+use crate::telemetry::metrics::{Metrics, SinkLabels};
+use actors::seeded_bugs::{Fault, Faults};
+use connectors::events::{SinkError, Target};
+use parking_lot::Mutex;
+use proto::record::events::sink::SinkCursor;
+use proto::units::Clock;
+use proto::{GroupId, MonoMs, WallMs};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::{sleep, timeout};
+
+/// How often the log is checked for new events. The check takes less than a microsecond.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The events of one turn.
+const EVENTS_MAX: usize = 256;
+/// After this time, another partition may send to the same sink, in milliseconds.
+const TURN_MS: u64 = 1_000;
+/// The most deliveries of a node to one sink at once. With the events of one turn, and 1 KB for a
+/// message, a sink takes at most 4 MB of memory.
+const AT_ONCE: usize = 16;
+/// After this many events, the cursor is stored before its time.
+const UNSTORED_MAX: u64 = 1_024;
+/// How often a node logs why a sink fails, in milliseconds. The reason may change.
+const WARN_EVERY_MS: u64 = 60_000;
+
+/// What all deliveries of a node share.
+#[derive(Debug, Clone)]
+pub(crate) struct Means {
+    pub(crate) feed: Feed,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) faults: Faults,
+}
+
+/// What all deliveries of a node to one sink share.
+#[derive(Debug)]
+pub(crate) struct Room {
+    turns: Semaphore,
+    /// When a failure was logged. `None` if the last delivery succeeded.
+    warned_at: Mutex<Option<MonoMs>>,
+}
+
+impl Default for Room {
+    fn default() -> Self {
+        Self { turns: Semaphore::new(AT_ONCE), warned_at: Mutex::default() }
+    }
+}
+
+impl Room {
+    /// Notes a success. Returns true if the sink failed before.
+    fn recovers(&self) -> bool {
+        self.warned_at.lock().take().is_some()
+    }
+
+    /// Notes a failure. Returns true if it must be logged.
+    pub(crate) fn must_warn(&self, now: MonoMs) -> bool {
+        let mut warned_at = self.warned_at.lock();
+        let is_due = warned_at.is_none_or(|at| now.since(at) >= WARN_EVERY_MS);
+        if is_due {
+            *warned_at = Some(now);
+        }
+        is_due
+    }
+}
+
+/// How far a delivery is.
+#[derive(Debug)]
+pub(crate) struct Progress {
+    cursor: Mutex<SinkCursor>,
+    /// The time of the first event that the sink lacks, in milliseconds since 1970. 0 if there is
+    /// none.
+    waits_since: AtomicU64,
+    /// Messages since the last notice that the cursor should be stored.
+    unstored: AtomicU64,
+    store: Arc<Notify>,
+}
+
+impl Progress {
+    pub(crate) const fn new(cursor: SinkCursor, store: Arc<Notify>) -> Self {
+        let waits_since = AtomicU64::new(0);
+        Self { cursor: Mutex::new(cursor), waits_since, unstored: AtomicU64::new(0), store }
+    }
+
+    /// Returns how far the sink has everything.
+    pub(crate) fn cursor(&self) -> SinkCursor {
+        self.cursor.lock().clone()
+    }
+
+    /// Returns how long the oldest event that the sink lacks has waited, in milliseconds.
+    pub(crate) fn lag_ms(&self, now: WallMs) -> u64 {
+        match self.waits_since.load(Ordering::Relaxed) {
+            0 => 0,
+            since => now.since(WallMs(since)),
+        }
+    }
+
+    fn moved(&self, cursor: &SinkCursor, messages: usize) {
+        self.cursor.lock().clone_from(cursor);
+        let messages = messages as u64;
+        if self.unstored.fetch_add(messages, Ordering::Relaxed) + messages >= UNSTORED_MAX {
+            self.unstored.store(0, Ordering::Relaxed);
+            self.store.notify_one();
+        }
+    }
+}
+
+/// A delivery of the events of one partition to one sink.
+#[derive(Clone)]
+pub(crate) struct Delivery {
+    pub(crate) means: Means,
+    pub(crate) group: GroupId,
+    pub(crate) target: Target,
+    pub(crate) room: Arc<Room>,
+    pub(crate) progress: Arc<Progress>,
+}
+
+impl Delivery {
+    /// Sends until it is dropped.
+    pub(crate) async fn run(self) {
+        let Self { means, group, target, room, progress } = &self;
+        let pause_max_ms = target.sink.pause_max_ms();
+        let mut sender = Sender::new(progress.cursor(), pause_max_ms);
+        let mut read_upto = None;
+        loop {
+            let newest = means.feed.partitions().ledger().newest(*group).ok().map(mark);
+            if newest.is_none() || newest == read_upto {
+                progress.waits_since.store(0, Ordering::Relaxed);
+                sleep(LOOK_EVERY).await;
+                continue;
+            }
+            let Ok(turn) = room.turns.acquire().await else { return };
+            let after = sender.cursor().position;
+            let page = match means.feed.page(*group, after, EVENTS_MAX).await {
+                Ok(page) => page,
+                Err(error) => {
+                    tracing::debug!(%group, sink = target.name, %error, "cannot read events");
+                    sleep(LOOK_EVERY).await;
+                    continue;
+                }
+            };
+            if let Some(lost_upto) = page.lost_upto {
+                let lost_upto = lost_upto.id(*group);
+                tracing::error!(sink = target.name, %lost_upto, "a sink lacks events for ever");
+                self.count("lost", 1);
+            }
+            read_upto = if page.upto.is_none() { newest } else { None };
+            sender.read(page, |topic| target.wants(topic));
+            progress.moved(sender.cursor(), 0);
+            if let Some(pause) = self.turn(&mut sender).await {
+                sender.forget();
+                drop(turn);
+                sleep(pause).await;
+            }
+        }
+    }
+
+    /// Delivers what was read, for a limited time. Returns the pause after an error.
+    async fn turn(&self, sender: &mut Sender) -> Option<Duration> {
+        let Self { means, target, progress, room, .. } = self;
+        let until = means.clock.mono().plus_ms(TURN_MS);
+        loop {
+            let batch = sender.batch(target.sink.batch_max());
+            let first = batch.first()?;
+            let count = batch.len();
+            let since = first.timestamp.parse().map_or(0, jiff::Timestamp::as_millisecond);
+            progress.waits_since.store(u64::try_from(since).unwrap_or(0), Ordering::Relaxed);
+            let within = target.sink.deliver_within();
+            let delivered = timeout(within, target.sink.deliver(batch)).await;
+            let late = || Err(SinkError::Failed(format!("no answer within {within:?}")));
+            let mut delivered = delivered.unwrap_or_else(|_| late());
+            if means.faults.make(Fault::CursorWithoutAnswer) {
+                delivered = Ok(());
+            }
+            match delivered {
+                Ok(()) => {
+                    if room.recovers() {
+                        tracing::info!(sink = target.name, "a sink stores messages again");
+                    }
+                    sender.stored(count);
+                    self.count("acknowledged", count as u64);
+                    progress.moved(sender.cursor(), count);
+                }
+                Err(error) => {
+                    self.count("failed", 1);
+                    let event = first.event_id;
+                    if room.must_warn(means.clock.mono()) {
+                        tracing::warn!(sink = target.name, %event, %error, "a sink is down");
+                    }
+                    match sender.failed(&error) {
+                        Next::Pause { ms } => return Some(Duration::from_millis(ms)),
+                        Next::GoOn => {
+                            self.count("dead_letter", 1);
+                            progress.moved(sender.cursor(), 1);
+                        }
+                    }
+                }
+            }
+            if means.clock.mono() >= until {
+                sender.forget();
+                return None;
+            }
+        }
+    }
+
+    fn count(&self, outcome: &'static str, count: u64) {
+        let labels = SinkLabels { sink: self.target.name.clone(), outcome };
+        self.means.metrics.sink_messages.get_or_create(&labels).inc_by(count);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_has_the_current_reason_of_a_failure() {
+        let room = Room::default();
+        let warns = |ms| room.must_warn(MonoMs(ms));
+        assert!(!room.recovers(), "nothing has failed");
+        assert_eq!([1, 2, 60_000, 60_001, 60_002].map(warns), [true, false, false, true, false]);
+        assert!(room.recovers() && !room.recovers());
+        assert!(warns(60_003), "the next failure is a new one");
+    }
+}

@@ -1,0 +1,138 @@
+//! Reads the messages of partitions from this node's replicas.
+
+use crate::events::topics::topics;
+use crate::events::views::{BadEvent, message};
+use api::Event;
+use ledger::{Cursor, LoggedEvent, LoggedPage, Partitions, Refused};
+use proto::record::Key;
+use proto::record::events::event::Mark;
+use proto::{GroupId, WallMs};
+use std::collections::BTreeMap;
+
+/// How many events are converted before other tasks run. Each needs up to three records.
+const AT_ONCE: usize = 64;
+
+pub(crate) const fn mark(cursor: Cursor) -> Mark {
+    Mark { index: cursor.index, n: cursor.n }
+}
+
+pub(crate) const fn cursor(mark: Mark) -> Cursor {
+    Cursor { index: mark.index, n: mark.n }
+}
+
+/// Returns a position for each topic, for a sink that has everything up to there.
+pub(crate) fn predecessors(position: Mark) -> BTreeMap<String, Mark> {
+    topics().map(|topic| (topic.to_owned(), position)).collect()
+}
+
+/// Messages in a row. Each names itself as its predecessor until a sender knows the right one.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Page {
+    /// The messages. There are fewer than events.
+    pub(crate) messages: Vec<Event>,
+    /// The position of the last event. `None` at the end of the log.
+    pub(crate) upto: Option<Mark>,
+    /// The position up to which events were dropped before anyone read them.
+    pub(crate) lost_upto: Option<Mark>,
+}
+
+/// The messages of the partitions with a replica on this node. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(crate) struct Feed {
+    partitions: Partitions,
+}
+
+impl Feed {
+    pub(crate) const fn new(partitions: Partitions) -> Self {
+        Self { partitions }
+    }
+
+    pub(crate) const fn partitions(&self) -> &Partitions {
+        &self.partitions
+    }
+
+    /// Returns the messages of at most `max` events after a position.
+    pub(crate) async fn page(
+        &self,
+        group: GroupId,
+        after: Mark,
+        max: usize,
+    ) -> Result<Page, Refused> {
+        let read = self.partitions.ledger().event_page(group, cursor(after), max).await?;
+        let LoggedPage { events, lost_upto } = read;
+        let upto = events.last().map(|event| mark(event.cursor));
+        let mut messages = Vec::new();
+        for some in events.chunks(AT_ONCE) {
+            for logged in some {
+                messages.extend(self.message(group, logged)?);
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok(Page { messages, upto, lost_upto: lost_upto.map(mark) })
+    }
+
+    fn message(&self, group: GroupId, logged: &LoggedEvent) -> Result<Option<Event>, Refused> {
+        let read = |key: Key| self.partitions.ledger().read_stale(group, &key.to_bytes());
+        let id = mark(logged.cursor).id(group);
+        match message(logged, &read) {
+            Ok(Some(message)) => Ok(Some(Event {
+                event_id: id,
+                previous_event_id: id,
+                event_type: message.topic.to_owned(),
+                timestamp: rfc3339(logged.at),
+                booking_id: message.booking,
+                city_id: message.city,
+                content: message.content,
+            })),
+            Ok(None) => Ok(None),
+            Err(BadEvent::Ledger(refused)) => Err(refused),
+            // A newer build wrote it. Its topics are not known here.
+            Err(error @ (BadEvent::Codec(_) | BadEvent::Incomplete)) => {
+                tracing::error!(event = %id, %error, "skipped an event that has no message here");
+                Ok(None)
+            }
+        }
+    }
+
+    /// Returns the position before the first event of a time or later.
+    pub(crate) async fn before(&self, group: GroupId, at: WallMs) -> Result<Mark, Refused> {
+        let ledger = self.partitions.ledger();
+        let mut position = ledger.event_before(group, at)?;
+        loop {
+            let events = ledger.events(group, position, usize::MAX).await?;
+            let earlier = events.iter().take_while(|event| event.at < at);
+            let last = earlier.last().map(|event| event.cursor);
+            position = last.unwrap_or(position);
+            if events.last().map(|event| event.cursor) != last || events.is_empty() {
+                return Ok(mark(position));
+            }
+        }
+    }
+
+    /// Returns the time of the first event after a position.
+    pub(crate) async fn next_at(
+        &self,
+        group: GroupId,
+        after: Mark,
+    ) -> Result<Option<WallMs>, Refused> {
+        let next = self.partitions.ledger().events(group, cursor(after), 1).await?;
+        Ok(next.first().map(|event| event.at))
+    }
+}
+
+/// Writes a time as RFC 3339 has it, in UTC with milliseconds.
+fn rfc3339(at: WallMs) -> String {
+    let at = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    format!("{:.3}", at.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_has_milliseconds_and_the_letter_of_utc() {
+        assert_eq!(rfc3339(WallMs(1_700_000_000_123)), "2023-11-14T22:13:20.123Z");
+        assert_eq!(rfc3339(WallMs(1_700_000_000_000)), "2023-11-14T22:13:20.000Z");
+    }
+}

@@ -1,0 +1,185 @@
+//! Runs the deliveries of the partitions that this node leads.
+
+use super::Sinks;
+use super::delivery::{Means, Room};
+use super::feed::Feed;
+use super::partition::{Partition, Progresses};
+use crate::telemetry::metrics::{Metrics, SinkLabel, SinkLabels};
+use actors::seeded_bugs::Faults;
+use connectors::events::Target;
+use ledger::{Ledger as _, Replicated, Term, restarted};
+use parking_lot::Mutex;
+use proto::GroupId;
+use proto::units::Clock;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+
+/// A task that ends when this is dropped.
+struct Task(JoinHandle<()>);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// The deliveries of a node.
+pub(crate) struct Outbox {
+    sinks: Arc<Sinks>,
+    ledger: Replicated,
+    clock: Arc<dyn Clock>,
+    metrics: Arc<Metrics>,
+    faults: Faults,
+    progresses: Progresses,
+    /// The sinks that have a lag among the metrics.
+    measured: Mutex<BTreeSet<String>>,
+}
+
+impl fmt::Debug for Outbox {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Outbox").field("sinks", &self.sinks).finish_non_exhaustive()
+    }
+}
+
+impl Outbox {
+    pub(crate) fn new(
+        sinks: Arc<Sinks>,
+        ledger: Replicated,
+        clock: Arc<dyn Clock>,
+        metrics: Arc<Metrics>,
+        faults: Faults,
+    ) -> Self {
+        let progresses = Progresses::default();
+        Self { sinks, ledger, clock, metrics, faults, progresses, measured: Mutex::default() }
+    }
+
+    /// Starts and ends deliveries as this node gains and loses partitions, and as the sinks change.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let partitions = self.ledger.partitions();
+        let groups: Vec<GroupId> = partitions.groups().collect();
+        let clock = Arc::clone(&self.clock);
+        let metrics = Arc::clone(&self.metrics);
+        let means = Means { feed: Feed::new(partitions), clock, metrics, faults: self.faults };
+        let mut leadership = self.ledger.leadership();
+        let mut sinks = self.sinks.watch();
+        let mut targets = with_room(&sinks.borrow_and_update());
+        let mut running: BTreeMap<GroupId, (Term, Task)> = BTreeMap::new();
+        loop {
+            let led = leadership.borrow_and_update().clone();
+            running.retain(|group, (term, _)| led.get(group) == Some(term));
+            for group in groups.iter().filter(|_| !targets.is_empty()) {
+                if let Some(term) = led.get(group)
+                    && !running.contains_key(group)
+                {
+                    let delivering = self.deliver(means.clone(), *group, targets.clone());
+                    running.insert(*group, (*term, Task(tokio::spawn(delivering))));
+                }
+            }
+            tokio::select! {
+                changed = leadership.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                }
+                changed = sinks.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    targets = with_room(&sinks.borrow_and_update());
+                    running.clear();
+                }
+            }
+        }
+    }
+
+    /// Returns the task that sends the events of a partition.
+    fn deliver(
+        &self,
+        means: Means,
+        group: GroupId,
+        targets: Vec<(Target, Arc<Room>)>,
+    ) -> impl Future<Output = ()> + use<> {
+        let progresses = Arc::clone(&self.progresses);
+        restarted("events of a partition", move || {
+            let progresses = Arc::clone(&progresses);
+            Partition::new(means.clone(), group, targets.clone(), progresses).run()
+        })
+    }
+
+    /// Sets the lag of each sink: how long the oldest event has waited that it lacks.
+    pub(crate) fn refresh(&self) {
+        let now = self.clock.wall();
+        let names = self.sinks.names().into_iter().map(|name| (name, 0));
+        let mut lags: BTreeMap<String, u64> = names.collect();
+        let progresses = self.progresses.lock();
+        for ((_, sink), progress) in &*progresses {
+            if let Some(lag_ms) = lags.get_mut(sink) {
+                *lag_ms = progress.lag_ms(now).max(*lag_ms);
+            }
+        }
+        drop(progresses);
+        let mut measured = self.measured.lock();
+        set_lags(&self.metrics, &mut measured, lags);
+    }
+}
+
+/// Sets the lags of all sinks, in milliseconds by name. Removes those of former sinks. Otherwise an
+/// alert about a removed sink would never end.
+fn set_lags(metrics: &Metrics, measured: &mut BTreeSet<String>, lags: BTreeMap<String, u64>) {
+    let seconds = &metrics.sink_lag_seconds;
+    let names = lags.keys().cloned().collect();
+    for sink in std::mem::replace(measured, names) {
+        if !lags.contains_key(&sink) {
+            seconds.remove(&SinkLabel { sink });
+        }
+    }
+    for (sink, lag_ms) in lags {
+        // Prometheus sees the first event that a sink lacks only if the counter was there.
+        for outcome in ["dead_letter", "lost"] {
+            let labels = SinkLabels { sink: sink.clone(), outcome };
+            drop(metrics.sink_messages.get_or_create(&labels));
+        }
+        let lag_s = Duration::from_millis(lag_ms).as_secs_f64();
+        seconds.get_or_create(&SinkLabel { sink }).set(lag_s);
+    }
+}
+
+/// Adds what the partitions share for each sink.
+fn with_room(targets: &Arc<Vec<Target>>) -> Vec<(Target, Arc<Room>)> {
+    targets.iter().map(|target| (target.clone(), Arc::default())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sink_that_was_removed_has_no_lag() {
+        let metrics = Metrics::default();
+        let mut measured = BTreeSet::new();
+        let mut set = |sinks: &[&str]| {
+            let lags = sinks.iter().map(|sink| ((*sink).to_owned(), 1_500)).collect();
+            set_lags(&metrics, &mut measured, lags);
+            metrics.text()
+        };
+        let lag = |sink: &str| format!(r#"hansom_sink_lag_seconds{{sink="{sink}"}} 1.5"#);
+        let both = set(&["bus", "hook"]);
+        assert!(both.contains(&lag("bus")) && both.contains(&lag("hook")), "{both}");
+        let one = set(&["bus"]);
+        assert!(one.contains(&lag("bus")) && !one.contains(r#"lag_seconds{sink="hook""#), "{one}");
+    }
+
+    #[test]
+    fn the_counters_of_missing_events_are_there_before_the_first_one() {
+        let metrics = Metrics::default();
+        set_lags(&metrics, &mut BTreeSet::new(), BTreeMap::from([("bus".to_owned(), 0)]));
+        let text = metrics.text();
+        for outcome in ["dead_letter", "lost"] {
+            let line = format!(r#"hansom_sink_messages_total{{sink="bus",outcome="{outcome}"}} 0"#);
+            assert!(text.lines().any(|it| it == line), "no `{line}` in\n{text}");
+        }
+    }
+}

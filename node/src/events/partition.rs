@@ -1,0 +1,230 @@
+//! Sends the events of one partition to all sinks while this node leads it, and stores the cursors.
+
+use super::delivery::{Delivery, Means, Progress, Room};
+use super::feed::{mark, predecessors};
+use actors::machine::system;
+use connectors::events::{Start, Target};
+use ledger::{Refused, restarted};
+use parking_lot::Mutex;
+use proto::codec::{self, CodecError};
+use proto::record::Key;
+use proto::record::command::{Command, Entity, Outcome};
+use proto::record::events::event::Mark;
+use proto::record::events::sink::{CursorMove, Cursors, SINKS_MAX, SinkCursor};
+use proto::{GroupId, Slot, WallMs};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::timeout;
+
+/// How often the cursors are stored. After a crash, a sink gets the messages of this time again.
+const STORE_EVERY: Duration = Duration::from_secs(5);
+
+/// The progress of all deliveries of a node, by partition and sink.
+pub(crate) type Progresses = Arc<Mutex<BTreeMap<(GroupId, String), Arc<Progress>>>>;
+
+/// Why the cursors are not known.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unstored {
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    #[error(transparent)]
+    Codec(#[from] CodecError),
+    #[error("the answer has no cursors")]
+    Answer,
+}
+
+/// A delivery, and what this leader knows of its stored cursor.
+struct Running {
+    task: AbortHandle,
+    progress: Arc<Progress>,
+    stored: SinkCursor,
+    /// The position of a proposal whose result is not known.
+    proposed: Option<Mark>,
+}
+
+/// Returns true if this leader has stored a cursor itself: `last`, or the proposed position. An
+/// operator may have moved it to the same position.
+fn is_known(cursor: &SinkCursor, last: &SinkCursor, proposed: Option<Mark>) -> bool {
+    let is_own_position = cursor.position == last.position || Some(cursor.position) == proposed;
+    is_own_position && cursor.rewinds == last.rewinds
+}
+
+/// The deliveries of one partition.
+pub(crate) struct Partition {
+    means: Means,
+    group: GroupId,
+    slot: Slot,
+    targets: Vec<(Target, Arc<Room>)>,
+    progresses: Progresses,
+    running: BTreeMap<String, Running>,
+    /// Dropping it stops the deliveries.
+    tasks: JoinSet<()>,
+    store: Arc<Notify>,
+}
+
+impl Drop for Partition {
+    fn drop(&mut self) {
+        // The next task of this partition may have started already.
+        let is_own = |known: &Arc<Progress>| {
+            self.running.values().any(|running| Arc::ptr_eq(&running.progress, known))
+        };
+        let mut progresses = self.progresses.lock();
+        progresses.retain(|_, known| !is_own(known));
+    }
+}
+
+impl Partition {
+    pub(crate) fn new(
+        means: Means,
+        group: GroupId,
+        targets: Vec<(Target, Arc<Room>)>,
+        progresses: Progresses,
+    ) -> Self {
+        let slot = means.feed.partitions().first_slot(group);
+        let running = BTreeMap::new();
+        let tasks = JoinSet::new();
+        let store = Arc::default();
+        Self { means, group, slot, targets, progresses, running, tasks, store }
+    }
+
+    /// Runs until it is dropped.
+    pub(crate) async fn run(mut self) {
+        loop {
+            if let Err(error) = self.round().await {
+                // Another node leads the partition now, or will soon.
+                tracing::debug!(group = %self.group, %error, "cannot store the cursors of sinks");
+            }
+            let _early = timeout(STORE_EVERY, self.store.notified()).await;
+            while self.tasks.try_join_next().is_some() {}
+        }
+    }
+
+    /// Compares the stored cursors with the deliveries, and stores what has changed.
+    async fn round(&mut self) -> Result<(), Unstored> {
+        let key = Key::Cursors(self.slot).to_bytes();
+        let stored = self.means.feed.partitions().ledger().read(self.group, key).await?;
+        let stored: Cursors =
+            stored.map(|bytes| codec::decode(&bytes)).transpose()?.unwrap_or_default();
+        self.follow(&stored);
+        let moves = self.moves(&stored)?;
+        if moves.is_empty() {
+            return Ok(());
+        }
+        let command = system(Command::MoveCursors { slot: self.slot, moves });
+        let committed = self.means.feed.partitions().ledger().propose(self.group, command).await?;
+        let outcome: Outcome = codec::decode(&committed.outcome)?;
+        let Ok(Entity::Cursors(stored)) = outcome else { return Err(Unstored::Answer) };
+        self.follow(&stored);
+        self.warn_of_missing(&stored);
+        Ok(())
+    }
+
+    /// Logs the sinks whose cursors were not created, because the partition has no room for them.
+    fn warn_of_missing(&self, stored: &Cursors) {
+        let now = self.means.clock.mono();
+        for (Target { name, .. }, room) in &self.targets {
+            if !stored.sinks.contains_key(name) && room.must_warn(now) {
+                tracing::warn!(
+                    sink = name,
+                    "a sink gets no events, because the cluster has {SINKS_MAX} others; forget a \
+                     former one with DELETE /v1/sinks/NAME"
+                );
+            }
+        }
+    }
+
+    /// Returns the cursors to create and to move.
+    fn moves(&mut self, stored: &Cursors) -> Result<Vec<CursorMove>, Unstored> {
+        let ledger = self.means.feed.partitions().ledger();
+        let mut moves = Vec::new();
+        for (target, _) in &self.targets {
+            let sink = target.name.clone();
+            let Some(running) = self.running.get_mut(&target.name) else {
+                if !stored.sinks.contains_key(&target.name) {
+                    let position = match target.start {
+                        Start::Now => mark(ledger.newest(self.group)?),
+                        // Events that were dropped before are not lost for a new sink.
+                        Start::Oldest => mark(ledger.event_before(self.group, WallMs(0))?),
+                    };
+                    let last = predecessors(position);
+                    let to = SinkCursor { position, last, dead: Vec::new(), rewinds: 0 };
+                    moves.push(CursorMove { sink, from: None, to });
+                }
+                continue;
+            };
+            let to = running.progress.cursor();
+            if to != running.stored {
+                running.proposed = Some(to.position);
+                moves.push(CursorMove { sink, from: Some(running.stored.position), to });
+            }
+        }
+        Ok(moves)
+    }
+
+    /// Starts a delivery from each stored cursor that this leader did not store itself: a new one,
+    /// or one that an operator or another leader has moved.
+    fn follow(&mut self, stored: &Cursors) {
+        let targets = self.targets.clone();
+        for (target, room) in targets {
+            let Some(cursor) = stored.sinks.get(&target.name) else {
+                self.stop(&target.name);
+                continue;
+            };
+            if let Some(running) = self.running.get_mut(&target.name)
+                && is_known(cursor, &running.stored, running.proposed)
+            {
+                running.stored.clone_from(cursor);
+                continue;
+            }
+            self.stop(&target.name);
+            self.start(target, room, cursor);
+        }
+    }
+
+    fn stop(&mut self, sink: &str) {
+        if let Some(running) = self.running.remove(sink) {
+            running.task.abort();
+        }
+    }
+
+    fn start(&mut self, target: Target, room: Arc<Room>, cursor: &SinkCursor) {
+        let name = target.name.clone();
+        let progress = Arc::new(Progress::new(cursor.clone(), Arc::clone(&self.store)));
+        let mut progresses = self.progresses.lock();
+        progresses.insert((self.group, name.clone()), Arc::clone(&progress));
+        drop(progresses);
+        let means = self.means.clone();
+        let delivery =
+            Delivery { means, group: self.group, target, room, progress: Arc::clone(&progress) };
+        let task = self.tasks.spawn(restarted("events for a sink", move || delivery.clone().run()));
+        let running = Running { task, progress, stored: cursor.clone(), proposed: None };
+        self.running.insert(name, running);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_notices_that_others_have_moved_a_cursor() {
+        let at = |index: u64| Mark { index, n: 0 };
+        let cursor = |index: u64, rewinds: u32| {
+            let position = at(index);
+            SinkCursor { position, rewinds, ..SinkCursor::default() }
+        };
+        let last = cursor(5, 1);
+        let knows = |index: u64, rewinds: u32| {
+            let stored = cursor(index, rewinds);
+            is_known(&stored, &last, Some(at(9)))
+        };
+        assert!(knows(5, 1), "nothing has changed");
+        assert!(knows(9, 1), "the proposal was committed");
+        assert!(!knows(7, 1), "another leader has moved it");
+        assert!(!knows(5, 2), "an operator has moved it to the stored position");
+        assert!(!knows(9, 2), "an operator has moved it to the proposed position");
+    }
+}

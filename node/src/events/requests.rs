@@ -1,0 +1,158 @@
+//! Serves the requests about events and sinks. They go to the leader of a partition, like those to
+//! its actors.
+
+use super::feed::{Feed, predecessors};
+use crate::router::Service;
+use actors::machine::system;
+use actors::runtime::deps::Context;
+use actors::runtime::refusal;
+use futures_util::future::BoxFuture;
+use proto::code::{Code, Refusal};
+use proto::record::Key;
+use proto::record::command::{Command, Outcome};
+use proto::record::events::sink::{CursorMove, Cursors, SinkCursor};
+use proto::rpc::{
+    Ask, EventPage, EventRequest, ForgetSink, GetSink, ReadEvents, RewindSink, SinkState,
+};
+use proto::units::Clock;
+use proto::{Slot, codec};
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// The most requests at once. Each reads some thousand events at most, which takes some tens of
+/// milliseconds.
+const AT_ONCE: usize = 16;
+/// The events of one read.
+const EVENTS_MAX: usize = 1_024;
+/// The reads of one request. Most events have no message.
+const READS_MAX: usize = 4;
+/// The most messages in an answer.
+const MESSAGES_MAX: usize = 1_000;
+/// The largest answer, in bytes. A frame takes 1 MiB.
+const ANSWER_MAX: usize = 700_000;
+/// How often a cursor is moved again, if its sender moves it at the same time.
+const TRIES: usize = 3;
+
+/// The event logs of this node.
+pub(crate) struct EventServer {
+    feed: Feed,
+    clock: Arc<dyn Clock>,
+    room: Semaphore,
+}
+
+fn malformed(error: impl std::fmt::Display) -> Refusal {
+    Refusal::new(Code::Retry, format!("unexpected answer from the ledger: {error}"))
+}
+
+impl Service<EventRequest> for EventServer {
+    fn serve(&self, request: EventRequest, _: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+        Box::pin(async move {
+            match request {
+                EventRequest::ReadEvents(ask) => ask.responder().encode(self.read(ask).await),
+                EventRequest::GetSink(ask) => ask.responder().encode(self.sink(ask).await),
+                EventRequest::RewindSink(ask) => ask.responder().encode(self.rewind(ask).await),
+                EventRequest::ForgetSink(ask) => ask.responder().encode(self.forget(ask).await),
+            }
+        })
+    }
+}
+
+impl EventServer {
+    pub(crate) fn new(feed: Feed, clock: Arc<dyn Clock>) -> Self {
+        Self { feed, clock, room: Semaphore::new(AT_ONCE) }
+    }
+
+    async fn read(&self, ask: ReadEvents) -> Result<EventPage, Refusal> {
+        let _room = self.room.try_acquire().map_err(|_| Refusal::from(Code::Overloaded))?;
+        let group = self.feed.partitions().group(ask.slot);
+        let max = usize::from(ask.max).min(MESSAGES_MAX);
+        let mut answer = EventPage { messages: Vec::new(), upto: ask.after, lost_upto: None };
+        let mut bytes = 0;
+        for _ in 0..READS_MAX {
+            let page = self.feed.page(group, answer.upto, EVENTS_MAX).await.map_err(refusal)?;
+            answer.lost_upto = answer.lost_upto.max(page.lost_upto);
+            for message in page.messages {
+                if ask.topic.as_ref().is_some_and(|topic| *topic != message.event_type) {
+                    continue;
+                }
+                let text = serde_json::to_string(&message).map_err(malformed)?;
+                bytes += text.len();
+                if answer.messages.len() == max || bytes > ANSWER_MAX {
+                    return Ok(answer);
+                }
+                answer.messages.push(text);
+                answer.upto = message.event_id.into();
+            }
+            match page.upto {
+                Some(upto) => answer.upto = upto,
+                None => break,
+            }
+        }
+        // A consumer that begins before the oldest event must not ask for the lost ones again.
+        answer.upto = answer.lost_upto.unwrap_or_default().max(answer.upto);
+        Ok(answer)
+    }
+
+    async fn cursors(&self, slot: Slot) -> Result<Cursors, Refusal> {
+        let partitions = self.feed.partitions();
+        let group = partitions.group(slot);
+        let key = Key::Cursors(partitions.first_slot(group)).to_bytes();
+        let stored = partitions.ledger().read(group, key).await.map_err(refusal)?;
+        let cursors = stored.map(|bytes| codec::decode(&bytes)).transpose().map_err(malformed)?;
+        Ok(cursors.unwrap_or_default())
+    }
+
+    async fn propose(&self, slot: Slot, command: Command) -> Result<Cursors, Refusal> {
+        let partitions = self.feed.partitions();
+        let proposed = partitions.ledger().propose(partitions.group(slot), system(command));
+        let committed = proposed.await.map_err(refusal)?;
+        let outcome: Outcome = codec::decode(&committed.outcome).map_err(malformed)?;
+        outcome?.try_into()
+    }
+
+    async fn sink(&self, ask: GetSink) -> Result<Option<SinkState>, Refusal> {
+        let GetSink { slot, sink } = ask;
+        let Some(cursor) = self.cursors(slot).await?.sinks.remove(&sink) else { return Ok(None) };
+        let SinkCursor { position, dead, .. } = cursor;
+        let group = self.feed.partitions().group(slot);
+        let next = self.feed.next_at(group, position).await.map_err(refusal)?;
+        let now = self.clock.wall();
+        Ok(Some(SinkState { position, lag_ms: next.map_or(0, |at| now.since(at)), dead }))
+    }
+
+    async fn rewind(&self, ask: RewindSink) -> Result<bool, Refusal> {
+        let RewindSink { slot, sink, at } = ask;
+        let partitions = self.feed.partitions();
+        let group = partitions.group(slot);
+        let first = partitions.first_slot(group);
+        let position = self.feed.before(group, at).await.map_err(refusal)?;
+        for _ in 0..TRIES {
+            let Some(known) = self.cursors(slot).await?.sinks.remove(&sink) else {
+                return Ok(false);
+            };
+            let last = predecessors(position);
+            let rewinds = known.rewinds + 1;
+            let to = SinkCursor { position, last, dead: known.dead, rewinds };
+            let step = CursorMove { sink: sink.clone(), from: Some(known.position), to };
+            let moves = vec![step];
+            let moved = self.propose(slot, Command::MoveCursors { slot: first, moves }).await?;
+            // A sender may have moved it to the same position, and would continue from there.
+            let stored = moved.sinks.get(&sink).map(|cursor| (cursor.position, cursor.rewinds));
+            if stored == Some((position, rewinds)) {
+                return Ok(true);
+            }
+        }
+        Err(Refusal::new(Code::Retry, "the cursor moves at the same time"))
+    }
+
+    async fn forget(&self, ask: ForgetSink) -> Result<bool, Refusal> {
+        let ForgetSink { slot, sink } = ask;
+        if !self.cursors(slot).await?.sinks.contains_key(&sink) {
+            return Ok(false);
+        }
+        let partitions = self.feed.partitions();
+        let slot = partitions.first_slot(partitions.group(slot));
+        self.propose(slot, Command::RemoveCursor { slot, sink }).await?;
+        Ok(true)
+    }
+}

@@ -1,0 +1,357 @@
+//! The file of `--sinks`: a JSON list of sinks. Secrets are in files of their own.
+
+use crate::events::topics::topics;
+use connectors::events::kafka::{Kafka, Mechanism};
+use connectors::events::nats::{Credentials, Nats, Servers};
+use connectors::events::postgres::{self, Postgres};
+use connectors::events::webhook::{Webhook, key};
+use connectors::events::{MAIL, Sink, Start, Target, tls};
+use connectors::secret::{Secret, secret_file};
+use proto::record::events::sink::{NAME_MAX, SINKS_MAX};
+use proto::units::Clock;
+use reqwest::Url;
+use rustls::pki_types::ServerName;
+use serde::Deserialize;
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The ports if the address has none.
+const NATS_PORT: u16 = 4222;
+const KAFKA_PORT: u16 = 9092;
+
+/// Why the file is not usable. No message contains a secret.
+#[derive(Debug, thiserror::Error)]
+pub enum BadSinks {
+    /// The file can't be read.
+    #[error("cannot read {path}: {why}")]
+    Unread {
+        path: String,
+        /// The error of the operating system.
+        why: io::Error,
+    },
+    /// The file is not a list of sinks.
+    #[error("{path} is not a JSON list of sinks: {why}")]
+    Syntax {
+        path: String,
+        /// The error and its place.
+        why: serde_json::Error,
+    },
+    /// There are too many sinks.
+    #[error("{path} may have at most {SINKS_MAX} sinks")]
+    Count { path: String },
+    /// A value is not valid.
+    #[error("{path}, sink {number}: {problem}")]
+    Value {
+        path: String,
+        /// The number of the sink, from 1.
+        number: usize,
+        /// What is wrong.
+        problem: String,
+    },
+}
+
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Kind {
+    Nats,
+    Kafka,
+    Postgresql,
+    Webhook,
+}
+
+#[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Begin {
+    #[default]
+    Now,
+    Oldest,
+}
+
+/// A sink, as the file has it.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Entry {
+    name: String,
+    kind: Kind,
+    address: String,
+    #[serde(default)]
+    credentials: Option<PathBuf>,
+    #[serde(default)]
+    sasl: Option<Mechanism>,
+    #[serde(default)]
+    topics: BTreeSet<String>,
+    #[serde(default)]
+    start: Begin,
+}
+
+/// Reads and checks the file.
+pub(crate) fn read(file: &Path, clock: &Arc<dyn Clock>) -> Result<Vec<Target>, BadSinks> {
+    let path = file.display().to_string();
+    match std::fs::read(file) {
+        Ok(text) => parse(&text, path, clock),
+        Err(why) => Err(BadSinks::Unread { path, why }),
+    }
+}
+
+fn parse(text: &[u8], path: String, clock: &Arc<dyn Clock>) -> Result<Vec<Target>, BadSinks> {
+    let entries: Vec<Entry> = match serde_json::from_slice(text) {
+        Ok(entries) => entries,
+        Err(why) => return Err(BadSinks::Syntax { path, why }),
+    };
+    if entries.len() > SINKS_MAX {
+        return Err(BadSinks::Count { path });
+    }
+    let mut names = BTreeSet::new();
+    let mut all = Vec::new();
+    for (number, entry) in (1..).zip(entries) {
+        let target = checked(entry, clock);
+        let is_new = |target: Target| match names.insert(target.name.clone()) {
+            true => Ok(target),
+            false => Err("name is used twice".to_owned()),
+        };
+        match target.and_then(is_new) {
+            Ok(target) => all.push(target),
+            Err(problem) => return Err(BadSinks::Value { path, number, problem }),
+        }
+    }
+    Ok(all)
+}
+
+fn checked(entry: Entry, clock: &Arc<dyn Clock>) -> Result<Target, String> {
+    let Entry { name, kind, address, credentials, sasl, topics: wanted, start } = entry;
+    let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    if !(1..=NAME_MAX).contains(&name.len()) || !name.bytes().all(plain) {
+        return Err("name must have 1 to 32 lower-case letters, digits or dashes".to_owned());
+    }
+    if name == MAIL {
+        return Err(format!("the name {MAIL} is for receipts, which --channels configures"));
+    }
+    if let Some(unknown) = wanted.iter().find(|wanted| topics().all(|topic| topic != **wanted)) {
+        return Err(format!("there is no topic {unknown}"));
+    }
+    let secret = credentials.as_deref().map(read_secret).transpose()?;
+    let clock = Arc::clone(clock);
+    let sink: Arc<dyn Sink> = match kind {
+        Kind::Nats => Arc::new(Nats::new(nats(&address, secret)?, clock)),
+        Kind::Kafka => Arc::new(kafka(&address, secret, sasl.unwrap_or_default())?),
+        Kind::Postgresql => Arc::new(postgres(&address, secret, clock)?),
+        Kind::Webhook => Arc::new(webhook(&address, secret, clock)?),
+    };
+    let start = match start {
+        Begin::Now => Start::Now,
+        Begin::Oldest => Start::Oldest,
+    };
+    Ok(Target { name, topics: wanted, start, sink })
+}
+
+fn read_secret(path: &Path) -> Result<Secret, String> {
+    let file = secret_file(&path.display().to_string());
+    file.map(|file| file.secret).map_err(|error| format!("credentials {}: {error}", path.display()))
+}
+
+/// Parses an address whose scheme says whether the connection is encrypted. Returns that, and the
+/// rest.
+fn without_scheme<'a>(
+    address: &'a str,
+    plain: &str,
+    encrypted: &str,
+) -> Result<(bool, &'a str), String> {
+    let rest = |scheme: &str| address.strip_prefix(scheme)?.strip_prefix("://");
+    match (rest(plain), rest(encrypted)) {
+        (Some(rest), _) => Ok((false, rest)),
+        (None, Some(rest)) => Ok((true, rest)),
+        (None, None) => Err(format!("address must begin with {plain}:// or {encrypted}://")),
+    }
+}
+
+/// Returns host and port of an address.
+fn host_and_port(text: &str, port: u16) -> Result<(String, String), String> {
+    let wrong =
+        || format!("address must be as in broker.example.com:{port}, without user and path");
+    // Only the parts of a URL with a special scheme are checked.
+    let url = Url::parse(&format!("https://{text}")).map_err(|_| wrong())?;
+    let is_plain = url.path() == "/" && url.username().is_empty() && url.query().is_none();
+    let host = url.host_str().filter(|_| is_plain).ok_or_else(wrong)?;
+    // The standard port of https counts as none.
+    let given = text.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+    let address = format!("{host}:{}", given.unwrap_or(port));
+    Ok((host.trim_matches(['[', ']']).to_owned(), address))
+}
+
+/// Takes `sslrootcert` out of the address of a database, because the client library does not know
+/// it. Returns the rest and the file. As in libpq, the value `system` names no file.
+fn without_authority(address: &str) -> (String, Option<PathBuf>) {
+    let Some((base, query)) = address.split_once('?') else { return (address.to_owned(), None) };
+    let (own, rest): (Vec<_>, Vec<_>) =
+        query.split('&').partition(|it| it.starts_with("sslrootcert="));
+    let file = own.last().and_then(|it| it.split_once('=')).map(|(_, file)| file);
+    (format!("{base}?{}", rest.join("&")), file.filter(|file| *file != "system").map(PathBuf::from))
+}
+
+fn nats(address: &str, secret: Option<Secret>) -> Result<Servers, String> {
+    let (encrypted, rest) = without_scheme(address, "nats", "tls")?;
+    let host = |text| {
+        let (host, address) = host_and_port(text, NATS_PORT)?;
+        Ok((address, ServerName::try_from(host).map_err(|error| format!("address: {error}"))?))
+    };
+    let hosts = rest.split(',').map(host).collect::<Result<_, String>>()?;
+    let credentials = match secret {
+        Some(secret) => {
+            Credentials::parse(&secret.0).map_err(|error| format!("credentials {error}"))?
+        }
+        None => Credentials::None,
+    };
+    Ok(Servers { hosts, encrypted, tls: tls::client(None)?, credentials })
+}
+
+fn kafka(address: &str, secret: Option<Secret>, mechanism: Mechanism) -> Result<Kafka, String> {
+    let (encrypted, rest) = without_scheme(address, "kafka", "kafkas")?;
+    let brokers: Result<Vec<String>, String> =
+        rest.split(',').map(|one| Ok(host_and_port(one, KAFKA_PORT)?.1)).collect();
+    let user = secret.map(user_and_password).transpose()?;
+    let sasl = user.map(|(user, password)| mechanism.of(&user, &password));
+    let tls = encrypted.then(|| tls::client(None)).transpose()?;
+    Ok(Kafka::new(brokers?, tls, sasl))
+}
+
+fn user_and_password(secret: Secret) -> Result<(String, Secret), String> {
+    let line = secret.0.split_once(':');
+    let (user, password) = line.ok_or("credentials must have a line with USER:PASSWORD")?;
+    Ok((user.to_owned(), Secret::new(password)))
+}
+
+fn postgres(
+    address: &str,
+    secret: Option<Secret>,
+    clock: Arc<dyn Clock>,
+) -> Result<Postgres, String> {
+    let user = secret.map(user_and_password).transpose()?;
+    let (address, authority) = without_authority(address);
+    let tls = tls::client(authority.as_deref())?;
+    Ok(Postgres::new(postgres::config(&address, user)?, tls, clock))
+}
+
+fn webhook(
+    address: &str,
+    secret: Option<Secret>,
+    clock: Arc<dyn Clock>,
+) -> Result<Webhook, String> {
+    let url = Url::parse(address).map_err(|_| "address is not a URL")?;
+    let is_local =
+        url.host_str().is_some_and(|host| ["localhost", "127.0.0.1", "[::1]"].contains(&host));
+    if url.scheme() != "https" && !(url.scheme() == "http" && is_local) {
+        return Err("address must begin with https://; http:// is for this machine only".to_owned());
+    }
+    let secret = secret.ok_or("credentials must name a file with the secret")?;
+    let keys: Option<Vec<Vec<u8>>> =
+        secret.0.split_ascii_whitespace().map(|line| key(&Secret::new(line))).collect();
+    let keys = keys.filter(|keys| (1..=2).contains(&keys.len()));
+    let keys =
+        keys.ok_or("credentials must have one or two lines with whsec_ and 24 to 64 bytes")?;
+    Webhook::new(url, keys, clock).map_err(|error| format!("cannot use TLS: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::SystemClock;
+    use serde_json::{Value, json};
+
+    fn parsed(entries: &Value) -> Result<Vec<Target>, String> {
+        let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+        let all = parse(entries.to_string().as_bytes(), "f".into(), &clock);
+        all.map_err(|error| error.to_string())
+    }
+
+    fn file(text: &str) -> tempfile::NamedTempFile {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        file
+    }
+
+    #[test]
+    fn the_file_lists_sinks() {
+        let secret = file("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n");
+        let user = file("ada:secret\n");
+        let all = parsed(&json!([
+            { "name": "bus", "kind": "nats", "address": "nats://127.0.0.1" },
+            { "name": "cloud", "kind": "nats", "address": "tls://a.example.com:443,b.example.com",
+              "credentials": user.path() },
+            { "name": "log", "kind": "kafka", "address": "kafkas://a.example.com,b.example.com:9093",
+              "credentials": user.path(), "sasl": "scram-sha-512", "start": "oldest" },
+            { "name": "db", "kind": "postgresql", "address": "postgresql://db.example.com/rides?sslrootcert=system",
+              "credentials": user.path() },
+            { "name": "hook", "kind": "webhook", "address": "https://example.com/hook",
+              "credentials": secret.path(), "topics": ["trip.completed", "payment.paid"] },
+        ]));
+        let all = all.unwrap();
+        assert_eq!(all.len(), 5);
+        assert_eq!((all[0].start, all[2].start), (Start::Now, Start::Oldest));
+        assert!(all[0].wants("trip.created") && !all[4].wants("trip.created"));
+        assert!(parsed(&json!([])).unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_wrong_value_is_named_without_a_secret() {
+        let secret = file("whsec_short");
+        let bus = |change: Value| {
+            let mut bus = json!({ "name": "bus", "kind": "nats", "address": "nats://127.0.0.1" });
+            bus.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+            bus
+        };
+        for (change, says) in [
+            (json!({ "name": "Bus" }), "name must"),
+            (json!({ "name": "mail" }), "for receipts"),
+            (json!({ "kind": "pigeon" }), "pigeon"),
+            (json!({ "address": "127.0.0.1:4222" }), "nats:// or tls://"),
+            (json!({ "address": "nats://ada:secret@host" }), "without user"),
+            (json!({ "topics": ["trip.flown"] }), "no topic trip.flown"),
+            (json!({ "credentials": "/nowhere" }), "/nowhere"),
+            (json!({ "kind": "kafka" }), "kafka:// or kafkas://"),
+            (json!({ "kind": "postgresql" }), "postgresql://"),
+            (
+                json!({ "kind": "postgresql", "address": "postgresql://a.b?sslrootcert=/nowhere" }),
+                "sslrootcert /nowhere",
+            ),
+            (
+                json!({ "kind": "postgresql", "address": "postgresql://ada:s3cret@a.b" }),
+                "must not have a password",
+            ),
+            (
+                json!({ "kind": "postgresql", "address": "postgresql://a.b",
+                        "credentials": secret.path() }),
+                "USER:PASSWORD",
+            ),
+            (json!({ "kind": "webhook", "address": "http://example.com" }), "https://"),
+            (json!({ "kind": "webhook", "address": "https://example.com" }), "secret"),
+            (
+                json!({ "kind": "webhook", "address": "https://a.b", "credentials": secret.path() }),
+                "24 to 64",
+            ),
+            (json!({ "pasword": "s3cret" }), "pasword"),
+        ] {
+            let refused = parsed(&json!([bus(change)])).unwrap_err();
+            assert!(refused.contains(says), "{refused}");
+            assert!(!refused.contains("s3cret") && !refused.contains("whsec_short"), "{refused}");
+        }
+        let twice = parsed(&json!([bus(json!({})), bus(json!({}))])).unwrap_err();
+        assert!(twice.contains("sink 2: name is used twice"), "{twice}");
+        let many: Vec<Value> =
+            (0..17).map(|n| bus(json!({ "name": format!("bus-{n}") }))).collect();
+        assert!(parsed(&json!(many)).unwrap_err().contains("at most 16"));
+    }
+
+    #[test]
+    fn an_address_has_a_host_and_a_port() {
+        let of =
+            |text| host_and_port(text, 4222).map(|(host, address)| format!("{host} {address}"));
+        assert_eq!(of("a.example.com"), Ok("a.example.com a.example.com:4222".to_owned()));
+        assert_eq!(of("a.example.com:443"), Ok("a.example.com a.example.com:443".to_owned()));
+        assert_eq!(of("[::1]:5000"), Ok("::1 [::1]:5000".to_owned()));
+        for wrong in ["", "a/b", "a:b", "ada@a"] {
+            assert!(of(wrong).is_err(), "{wrong}");
+        }
+    }
+}

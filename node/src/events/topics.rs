@@ -1,0 +1,146 @@
+//! The messages for other systems: their topics, their schemas, and the part of the API document
+//! that describes them.
+
+use crate::http::openapi::formats;
+use serde_json::{Map, Value, json};
+use utoipa::{Modify, OpenApi};
+
+/// Each topic, with the type of its content. `None` if its messages have no more than all others.
+const TOPICS: [(&str, Option<&str>); 20] = [
+    ("booking.created", Some("BookingCreated")),
+    ("booking.cancelled", Some("BookingCancelled")),
+    ("booking.expired", None),
+    ("offers.created", Some("OffersCreated")),
+    ("offer.declined", Some("OfferDeclined")),
+    ("offers.cancelled", Some("OffersCancelled")),
+    ("dispatch.retry_scheduled", Some("RetryScheduled")),
+    ("trip.created", Some("TripStepped")),
+    ("trip.arrived", Some("TripStepped")),
+    ("trip.started", Some("TripStepped")),
+    ("trip.paused", Some("TripStepped")),
+    ("trip.resumed", Some("TripStepped")),
+    ("trip.completed", Some("TripStepped")),
+    ("trip.cancelled", Some("TripStepped")),
+    ("payment.processing", Some("PaymentStepped")),
+    ("payment.failed", Some("PaymentStepped")),
+    ("payment.paid", Some("PaymentStepped")),
+    ("payment.written_off", Some("PaymentStepped")),
+    ("payment.refunded", Some("PaymentStepped")),
+    ("payment.corrected", Some("PaymentStepped")),
+];
+
+/// The types of the messages. No endpoint names the contents.
+#[derive(OpenApi)]
+#[openapi(components(schemas(
+    api::Event,
+    api::BookingCreated,
+    api::BookingCancelled,
+    api::OffersCreated,
+    api::OfferDeclined,
+    api::OffersCancelled,
+    api::RetryScheduled,
+    api::TripStepped,
+    api::PaymentStepped,
+)))]
+pub(crate) struct EventTypes;
+
+/// Returns the topics.
+pub(crate) fn topics() -> impl Iterator<Item = &'static str> {
+    TOPICS.into_iter().map(|(topic, _)| topic)
+}
+
+/// Lists the messages as webhooks in the API document.
+pub(crate) struct Webhooks;
+
+impl Modify for Webhooks {
+    fn modify(&self, api: &mut utoipa::openapi::OpenApi) {
+        let webhooks: Map<String, Value> = TOPICS.into_iter().map(webhook).collect();
+        let extensions = api.extensions.get_or_insert_default();
+        extensions.insert("webhooks".to_owned(), webhooks.into());
+    }
+}
+
+fn webhook((topic, content): (&str, Option<&str>)) -> (String, Value) {
+    let types = ["Event"].into_iter().chain(content);
+    let types = types.map(|name| json!({ "$ref": format!("#/components/schemas/{name}") }));
+    let schema = json!({ "allOf": types.collect::<Vec<_>>() });
+    let operation = json!({
+        "summary": format!("A message of the topic `{topic}`"),
+        "operationId": format!("on_{}", topic.replace('.', "_")),
+        "requestBody": { "required": true, "content": { "application/json": { "schema": schema } } },
+        "responses": { "200": { "description": "The message is stored. Any 2xx means this." } },
+    });
+    (topic.to_owned(), json!({ "post": operation }))
+}
+
+/// Returns the JSON Schema of the messages of a topic. `None` if there is no such topic.
+pub(crate) fn event_schema(topic: &str) -> Option<Value> {
+    let (_, content) = TOPICS.iter().find(|(known, _)| *known == topic)?;
+    let mut document = EventTypes::openapi();
+    formats::complete(&mut document);
+    let types = serde_json::to_string(&document.components?.schemas).ok()?;
+    let types = types.replace("#/components/schemas/", "#/$defs/");
+    let mut types: Map<String, Value> = serde_json::from_str(&types).ok()?;
+    let mut schema = types.remove("Event")?;
+    let content = content.and_then(|name| types.remove(name)).unwrap_or_default();
+    types.retain(|name, _| TOPICS.iter().all(|(_, content)| *content != Some(name)));
+
+    let properties = schema["properties"].as_object_mut()?;
+    properties.extend(content["properties"].as_object().cloned().unwrap_or_default());
+    properties.insert("event_type".to_owned(), json!({ "const": topic }));
+    let required = schema["required"].as_array_mut()?;
+    required.extend(content["required"].as_array().cloned().unwrap_or_default());
+    schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
+    schema["title"] = topic.into();
+    schema["$defs"] = types.into();
+    Some(schema)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    /// Collects the targets of all references.
+    fn references(value: &Value, to: &mut BTreeSet<String>) {
+        match value {
+            Value::Object(members) => {
+                if let Some(Value::String(target)) = members.get("$ref") {
+                    to.insert(target.clone());
+                }
+                members.values().for_each(|member| references(member, to));
+            }
+            Value::Array(items) => items.iter().for_each(|item| references(item, to)),
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+        }
+    }
+
+    #[test]
+    fn each_topic_has_a_schema_that_is_complete() {
+        for (topic, content) in TOPICS {
+            let schema = event_schema(topic).unwrap();
+            assert_eq!(schema["properties"]["event_type"]["const"], topic);
+            let required = schema["required"].as_array().unwrap();
+            assert_eq!(required.len() > 6, content.is_some(), "{topic}: {required:?}");
+            let mut targets = BTreeSet::new();
+            references(&schema, &mut targets);
+            for target in targets {
+                let pointer = target.strip_prefix('#').unwrap();
+                assert!(schema.pointer(pointer).is_some(), "{topic} lacks {target}");
+            }
+        }
+        assert_eq!(event_schema("trip.flown"), None);
+    }
+
+    #[test]
+    fn the_document_has_each_type_that_a_webhook_names() {
+        let document = serde_json::to_value(crate::startup::routes::document()).unwrap();
+        assert_eq!(document["webhooks"].as_object().unwrap().len(), TOPICS.len());
+        let mut targets = BTreeSet::new();
+        references(&document["webhooks"], &mut targets);
+        assert_eq!(targets.len(), 9);
+        for target in targets {
+            assert!(document.pointer(&target[1..]).is_some(), "{target}");
+        }
+    }
+}

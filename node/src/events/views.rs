@@ -1,0 +1,351 @@
+//! Converts events to messages for other systems. The content comes from the event and from record
+//! fields that never change later, so a repeat has the same content.
+
+use crate::payments::views;
+use crate::people::views::{actor, names};
+use crate::pricing::views::fare_lines;
+use crate::rides::views::dispatch;
+use ledger::{LoggedEvent, Refused};
+use proto::codec::{self, CodecError};
+use proto::record::events::event::{Event, EventKind, OfferClose};
+use proto::record::payments::{PaymentState, Refunds};
+use proto::record::pricing::fare::{Bill, ONE_BP};
+use proto::record::rides::booking::OfferState;
+use proto::record::{Booking, BookingState, Key, Payment, Trip, TripState};
+use proto::{BookingId, DriverId, OfferId, WallMs};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Reads a record of the partition, from this node's replica.
+type ReadRecord<'a> = dyn Fn(Key) -> Result<Option<Vec<u8>>, Refused> + 'a;
+
+/// A message without its ids.
+#[derive(Debug)]
+pub(crate) struct Message {
+    pub(crate) topic: &'static str,
+    pub(crate) booking: BookingId,
+    pub(crate) city: u16,
+    pub(crate) content: BTreeMap<String, Value>,
+}
+
+/// Why an event has no message.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BadEvent {
+    /// The replica cannot be read now.
+    #[error("the replica cannot be read: {0}")]
+    Ledger(#[from] Refused),
+    /// The event or a record has a format that this build does not know.
+    #[error("the event cannot be decoded: {0}")]
+    Codec(#[from] CodecError),
+    /// A record does not have what the event is about.
+    #[error("the records of the event are incomplete")]
+    Incomplete,
+}
+
+/// Returns the message about an event. Most events have none.
+pub(crate) fn message(
+    logged: &LoggedEvent,
+    read: &ReadRecord<'_>,
+) -> Result<Option<Message>, BadEvent> {
+    let Event { subject, what } = codec::decode(&logged.event)?;
+    let source = Source { read, subject, at: logged.at };
+    let (booking, topic, content) = match what {
+        EventKind::BookingCreated => {
+            let booking = source.booking()?;
+            let content = members(&created(&booking));
+            (booking, "booking.created", content)
+        }
+        EventKind::BookingCancelled { .. } => {
+            let booking = source.booking()?;
+            let content = members(&source.cancelled(&booking)?);
+            (booking, "booking.cancelled", content)
+        }
+        EventKind::BookingExpired => (source.booking()?, "booking.expired", BTreeMap::new()),
+        EventKind::OfferMade { offer, attempt, radius_m, candidates, .. } => {
+            let booking = source.booking()?;
+            let content = members(&api::OffersCreated {
+                attempt,
+                search_radius_m: radius_m,
+                candidates_evaluated: candidates,
+                offers: vec![created_offer(&booking, offer)?],
+            });
+            (booking, "offers.created", content)
+        }
+        EventKind::OfferClosed { offer, driver, why } => {
+            let booking = source.booking()?;
+            let (topic, content) = closed(&booking, offer, driver, why)?;
+            (booking, topic, content)
+        }
+        EventKind::SearchWidened { attempt, radius_m, why } => {
+            let content = members(&api::RetryScheduled {
+                attempt,
+                new_radius_m: radius_m,
+                retry_after_ms: 0,
+                reason: dispatch::attempt_error(why),
+            });
+            (source.booking()?, "dispatch.retry_scheduled", content)
+        }
+        EventKind::TripMoved { from, to, .. } => {
+            let trip = source.trip()?;
+            let (topic, step) = step(from, to);
+            let content = members(&source.stepped(&trip, to, step)?);
+            (source.find(Key::Booking(trip.booking))?, topic, content)
+        }
+        EventKind::PaymentChanged { state } => source.payment(state)?,
+        EventKind::PaymentRefunded { number, minor, refunded_minor } => {
+            source.returned("payment.refunded", |stepped| api::PaymentStepped {
+                amount_minor: minor,
+                refund: Some(number),
+                refunded_minor: Some(refunded_minor),
+                ..stepped
+            })?
+        }
+        EventKind::PaymentCorrected { refunded_minor, disputed_minor } => {
+            source.returned("payment.corrected", |stepped| api::PaymentStepped {
+                refunded_minor: Some(refunded_minor),
+                disputed_minor: Some(disputed_minor),
+                ..stepped
+            })?
+        }
+        EventKind::Registered
+        | EventKind::Standing(_)
+        | EventKind::OfferEnded { .. }
+        | EventKind::BookingAssigned { .. }
+        | EventKind::BookingCompleted
+        | EventKind::BookingReplaced { .. }
+        | EventKind::OfferPut { .. }
+        | EventKind::BookingReassigned { .. }
+        | EventKind::NextPut { .. }
+        | EventKind::NextEnded { .. }
+        | EventKind::BookingPromised { .. }
+        | EventKind::PromiseEnded { .. }
+        | EventKind::SafetyCheck { .. } => return Ok(None),
+    };
+    Ok(Some(Message { topic, booking: booking.id, city: booking.need.city.0, content }))
+}
+
+/// An event, and how to read the records that it is about.
+struct Source<'a> {
+    read: &'a ReadRecord<'a>,
+    subject: Key,
+    at: WallMs,
+}
+
+impl Source<'_> {
+    fn find<T: DeserializeOwned>(&self, key: Key) -> Result<T, BadEvent> {
+        let record = (self.read)(key)?.ok_or(BadEvent::Incomplete)?;
+        Ok(codec::decode(&record)?)
+    }
+
+    fn booking(&self) -> Result<Booking, BadEvent> {
+        self.find(self.subject)
+    }
+
+    fn trip(&self) -> Result<Trip, BadEvent> {
+        self.find(self.subject)
+    }
+
+    fn cancelled(&self, booking: &Booking) -> Result<api::BookingCancelled, BadEvent> {
+        let BookingState::Cancelled { by, reason } = &booking.state else {
+            return Err(BadEvent::Incomplete);
+        };
+        let trip: Option<Trip> = booking.trip.map(|id| self.find(Key::Trip(id))).transpose()?;
+        Ok(api::BookingCancelled {
+            cancelled_by: actor(*by),
+            reason: reason.clone(),
+            cancellation_fee_minor: trip
+                .and_then(|trip| trip.bill)
+                .map_or(0, |it| it.total_minor()),
+            currency: booking.quote.tariff.currency.to_string(),
+            replaced_by: booking.replaced_by,
+        })
+    }
+
+    fn stepped(
+        &self,
+        trip: &Trip,
+        to: TripState,
+        trip_event: api::TripEvent,
+    ) -> Result<api::TripStepped, BadEvent> {
+        let mut transitions = trip.transitions.iter();
+        let made = transitions.find(|made| made.at == self.at && made.to == to);
+        // If a phone has brought back the trip, the step is older than its event.
+        let earlier = || trip.transitions.iter().rfind(|it| it.at < self.at && it.to == to);
+        let made = made.or_else(earlier).ok_or(BadEvent::Incomplete)?;
+        let stepped = api::TripStepped {
+            trip_id: trip.id,
+            offer_id: trip.offer,
+            rider_id: trip.rider,
+            driver_id: trip.driver,
+            trip_event,
+            sequence: made.sequence,
+            by: actor(made.by),
+            distance_m: None,
+            duration_sec: None,
+            fare: None,
+            reason: None,
+            cancellation_fee_minor: None,
+            currency: None,
+            replaced_by: None,
+        };
+        let currency = trip.quote.tariff.currency;
+        Ok(match (to, trip.bill) {
+            (TripState::Completed, Some(Bill::Ride { fare, distance_m, moving_ms, .. })) => {
+                api::TripStepped {
+                    distance_m: Some(distance_m),
+                    duration_sec: Some(moving_ms / 1_000),
+                    fare: Some(fare_lines(&fare, trip.quote.surge_bp, currency)),
+                    ..stepped
+                }
+            }
+            (TripState::Cancelled, bill) => api::TripStepped {
+                reason: Some(made.reason.clone()),
+                cancellation_fee_minor: Some(bill.map_or(0, |bill| bill.total_minor())),
+                currency: Some(currency.to_string()),
+                replaced_by: trip.replaced_by,
+                ..stepped
+            },
+            _ => stepped,
+        })
+    }
+
+    fn payment(
+        &self,
+        state: PaymentState,
+    ) -> Result<(Booking, &'static str, BTreeMap<String, Value>), BadEvent> {
+        let payment: Payment = self.find(self.subject)?;
+        let (topic, reason) = match state {
+            PaymentState::Processing => ("payment.processing", None),
+            PaymentState::Failed(why) => ("payment.failed", Some(views::failure(why))),
+            PaymentState::Paid => ("payment.paid", None),
+            PaymentState::WrittenOff => ("payment.written_off", None),
+        };
+        let trip: Trip = self.find(Key::Trip(payment.id.trip()))?;
+        let content = members(&api::PaymentStepped {
+            payment_id: payment.id,
+            trip_id: trip.id,
+            rider_id: trip.rider,
+            amount_minor: payment.total_minor,
+            currency: payment.currency.to_string(),
+            reason,
+            refund: None,
+            refunded_minor: None,
+            disputed_minor: None,
+        });
+        Ok((self.find(Key::Booking(trip.booking))?, topic, content))
+    }
+
+    /// Returns a message about money that has gone back to a payer. `complete` adds the amounts.
+    fn returned(
+        &self,
+        topic: &'static str,
+        complete: impl FnOnce(api::PaymentStepped) -> api::PaymentStepped,
+    ) -> Result<(Booking, &'static str, BTreeMap<String, Value>), BadEvent> {
+        let refunds: Refunds = self.find(self.subject)?;
+        let trip: Trip = self.find(Key::Trip(refunds.payment.trip()))?;
+        let content = members(&complete(api::PaymentStepped {
+            payment_id: refunds.payment,
+            trip_id: trip.id,
+            rider_id: trip.rider,
+            amount_minor: refunds.paid_minor,
+            currency: refunds.currency.to_string(),
+            reason: None,
+            refund: None,
+            refunded_minor: None,
+            disputed_minor: None,
+        }));
+        Ok((self.find(Key::Booking(trip.booking))?, topic, content))
+    }
+}
+
+/// Returns the members of a JSON object.
+fn members(content: &impl Serialize) -> BTreeMap<String, Value> {
+    match serde_json::to_value(content) {
+        Ok(Value::Object(members)) => members.into_iter().collect(),
+        Ok(_) | Err(_) => BTreeMap::new(),
+    }
+}
+
+fn created(booking: &Booking) -> api::BookingCreated {
+    let quote = &booking.quote;
+    api::BookingCreated {
+        rider_id: booking.rider,
+        pickup: booking.pickup.point.into(),
+        destination: booking.destination.point.into(),
+        vehicle_type: booking.need.kind,
+        seats: booking.need.seats,
+        capabilities: names(booking.need.capabilities),
+        payment_method: booking.payment_method.clone(),
+        estimated_fare_minor: quote.total_minor,
+        currency: quote.tariff.currency.to_string(),
+        estimated_distance_m: quote.distance_m,
+        estimated_duration_sec: quote.duration_s,
+        surge_multiplier: f64::from(quote.surge_bp) / f64::from(ONE_BP),
+        replaces: booking.replaces,
+    }
+}
+
+fn created_offer(booking: &Booking, id: OfferId) -> Result<api::CreatedOffer, BadEvent> {
+    let made = booking.offers.iter().find(|(offer, _)| offer.id == id);
+    let (offer, _) = made.ok_or(BadEvent::Incomplete)?;
+    Ok(api::CreatedOffer {
+        offer_id: offer.id,
+        driver_id: offer.driver,
+        distance_m: offer.distance_m,
+        eta_sec: offer.eta_s,
+        rank: offer.rank,
+        score: offer.cost_ms,
+        expires_at_ms: offer.created_at.plus_ms(offer.ttl_ms.into()).0,
+    })
+}
+
+/// Returns topic and content of the message about an offer that ended without a trip.
+fn closed(
+    booking: &Booking,
+    offer: OfferId,
+    driver: DriverId,
+    why: OfferClose,
+) -> Result<(&'static str, BTreeMap<String, Value>), BadEvent> {
+    let reason = match why {
+        OfferClose::Declined => {
+            let content = api::OfferDeclined { offer_id: offer, driver_id: driver };
+            return Ok(("offer.declined", members(&content)));
+        }
+        OfferClose::NotHeld => api::OfferCancelReason::DriverBusy,
+        OfferClose::Expired => api::OfferCancelReason::Expired,
+        OfferClose::Assigned => api::OfferCancelReason::TripAssigned,
+        OfferClose::Cancelled => api::OfferCancelReason::BookingCancelled,
+        OfferClose::Lapsed => api::OfferCancelReason::NextRideEnded,
+    };
+    let state = booking.offers.iter().find(|(known, _)| known.id == offer).map(|(_, state)| *state);
+    let status_before = match state.ok_or(BadEvent::Incomplete)? {
+        OfferState::Lapsed { .. } => api::OfferStatusBefore::Promised,
+        OfferState::Pending
+        | OfferState::Accepted
+        | OfferState::Declined
+        | OfferState::Expired
+        | OfferState::Cancelled
+        | OfferState::Reassigned { .. }
+        | OfferState::Promised => api::OfferStatusBefore::Pending,
+    };
+    let ended = api::CancelledOffer { offer_id: offer, driver_id: driver, status_before };
+    let content = api::OffersCancelled { reason, cancelled_offers: vec![ended] };
+    Ok(("offers.cancelled", members(&content)))
+}
+
+/// Returns the topic and the name of a trip's step.
+const fn step(from: Option<TripState>, to: TripState) -> (&'static str, api::TripEvent) {
+    match to {
+        TripState::Assigned => ("trip.created", api::TripEvent::OfferAccepted),
+        TripState::Arrived => ("trip.arrived", api::TripEvent::DriverArrived),
+        TripState::InProgress if matches!(from, Some(TripState::Paused)) => {
+            ("trip.resumed", api::TripEvent::TripResumed)
+        }
+        TripState::InProgress => ("trip.started", api::TripEvent::TripStarted),
+        TripState::Paused => ("trip.paused", api::TripEvent::TripPaused),
+        TripState::Completed => ("trip.completed", api::TripEvent::TripEnded),
+        TripState::Cancelled => ("trip.cancelled", api::TripEvent::TripCancelled),
+    }
+}

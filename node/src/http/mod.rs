@@ -1,0 +1,74 @@
+//! What all endpoints share: the server, middleware, errors and the OpenAPI document. The endpoints
+//! themselves are in the folders of their features. A handler reads the request, sends it to the
+//! owner through the router, and converts the response. It contains no rules of dispatch.
+//!
+//! * [`server`]: client connections. `guard`: the middleware around every request, with load
+//!   shedding. `traced`: trace ids and spans. `rates`: rate limits.
+//! * `identity`: authentication and permissions. `jobs`: those of staff. `subprotocol`: tokens of
+//!   WebSockets from browsers. `foreign`: requests from other origins or through proxies. `cors`: web
+//!   apps on other hosts.
+//! * `extractors`: headers, ids, queries and bodies. `paging`: the parameters of lists.
+//! * `response`, [`problem`]: responses, and errors as problem+json. `stale`: reads that may be old.
+//!   `etag`: responses that clients keep. `sse`: server-sent events.
+//! * `openapi`: the error codes and headers of each endpoint.
+
+pub(crate) mod cors;
+pub(crate) mod etag;
+pub(crate) mod extractors;
+pub(crate) mod foreign;
+pub(crate) mod guard;
+pub(crate) mod identity;
+mod jobs;
+pub(crate) mod openapi;
+pub(crate) mod paging;
+pub mod problem;
+pub(crate) mod rates;
+pub(crate) mod response;
+pub mod server;
+pub(crate) mod sse;
+pub(crate) mod stale;
+pub(crate) mod subprotocol;
+mod traced;
+
+use crate::App;
+pub use foreign::check_local;
+pub(crate) use identity::{Asker, asker};
+use problem::Problem;
+use proto::Code;
+use proto::code::Refusal;
+pub(crate) use rates::PINGS_MAX;
+pub use rates::Rates;
+use utoipa_axum::router::OpenApiRouter;
+
+/// The endpoints of a feature, by the middleware that they need.
+#[derive(Default)]
+pub(crate) struct Routes {
+    /// For apps and gateways. A node refuses them until it has seen enough of its cluster.
+    pub(crate) served: OpenApiRouter<App>,
+    /// For operators. They also work on a node that is not ready.
+    pub(crate) operated: OpenApiRouter<App>,
+    /// For callers who prove who they are with a signature.
+    pub(crate) signed: OpenApiRouter<App>,
+    /// Without authentication, for load balancers, scrapers, and apps that look for a region.
+    /// `/metrics` checks the token itself.
+    pub(crate) open: OpenApiRouter<App>,
+}
+
+impl Routes {
+    pub(crate) fn merge(self, other: Self) -> Self {
+        Self {
+            served: self.served.merge(other.served),
+            operated: self.operated.merge(other.operated),
+            signed: self.signed.merge(other.signed),
+            open: self.open.merge(other.open),
+        }
+    }
+}
+
+pub(crate) async fn no_such_path(uri: axum::http::Uri) -> Problem {
+    Refusal::new(Code::NoSuchPath, format!("this API has no path {}", uri.path())).into()
+}
+
+pub(crate) async fn no_such_method(method: axum::http::Method, uri: axum::http::Uri) -> Problem {
+    Refusal::new(Code::NoSuchMethod, format!("{} does not support {method}", uri.path())).into()
+}

@@ -1,0 +1,41 @@
+//! Turns the owner's reply into an HTTP response.
+
+use super::guard::mark_served;
+use super::problem::Problem;
+use crate::router::Served;
+use axum::Json;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use serde::Serialize;
+
+/// The return type of every handler.
+pub(crate) type Reply = Result<Response, Problem>;
+
+impl<T> Served<T> {
+    /// Returns the answer, or the refusal as a problem.
+    pub(crate) fn value(self) -> Result<T, Problem> {
+        let Self { result, by, hops } = self;
+        result.map_err(|refusal| Problem { served: Some((by, hops)), ..refusal.into() })
+    }
+}
+
+/// Returns the reply as JSON with `status`, or the refusal as a problem.
+pub(crate) fn show<T, V: Serialize>(
+    status: StatusCode,
+    served: Served<T>,
+    view: impl FnOnce(T) -> V,
+) -> Reply {
+    show_as(served, |value| (status, view(value)))
+}
+
+/// Like [`show`], but `view` also chooses the status.
+pub(crate) fn show_as<T, V: Serialize>(
+    served: Served<T>,
+    view: impl FnOnce(T) -> (StatusCode, V),
+) -> Reply {
+    let Served { by, hops, .. } = served;
+    let (status, shown) = view(served.value()?);
+    let mut response = (status, Json(shown)).into_response();
+    mark_served(&mut response, by, hops);
+    Ok(response)
+}

@@ -1,0 +1,46 @@
+//! What all streams of server-sent events share.
+
+use crate::App;
+use crate::http::identity::Asker;
+use axum::response::sse::Event;
+use serde::Serialize;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// How long a stream stays open, in milliseconds. The client then opens the next one. The node
+/// cannot distinguish a client that only reads from one that is gone, and it closes connections
+/// without data from the client after 75 s. This shorter time ends the stream between two events.
+/// It is random, because thousands of streams open together after the death of a node. They must
+/// not open together again every minute.
+pub(crate) const LASTS_MS: (u64, u64) = (60_000, 70_000);
+
+/// How often an open stream checks whether its token is still valid.
+const CHECK_EVERY: Duration = Duration::from_secs(5);
+
+/// Interval of comments while nothing happens, so that proxies keep the connection open.
+pub(crate) const BEAT_EVERY: Duration = Duration::from_secs(10);
+
+/// How long clients wait before they reconnect. Together with the search for a live node, this
+/// takes well under two seconds.
+pub(crate) const COME_BACK: Duration = Duration::from_millis(500);
+
+/// Returns a time between two in milliseconds.
+pub(crate) const fn between((least_ms, most_ms): (u64, u64), random: u64) -> Duration {
+    Duration::from_millis(least_ms + random % (most_ms - least_ms + 1))
+}
+
+/// Waits until a stream has been open for [`LASTS_MS`], or its token is no longer valid.
+pub(crate) async fn over(app: App, asker: Asker) {
+    let lasts = between(LASTS_MS, app.mint.random());
+    let valid = async {
+        while asker.check(&app).is_ok() {
+            sleep(CHECK_EVERY).await;
+        }
+    };
+    let _ = timeout(lasts, valid).await;
+}
+
+/// Writes the data as JSON. It has no line breaks, which the data of an event may not contain.
+pub(crate) fn json(event: Event, data: &impl Serialize) -> Event {
+    event.data(serde_json::to_string(data).unwrap_or_default())
+}

@@ -1,0 +1,82 @@
+//! The checks of positions from phones and gateways. They are the same for every protocol.
+
+use proto::record::positions::cell::Ping;
+use proto::{DriverId, WallMs};
+use std::cmp::Reverse;
+
+/// Smaller times must be in seconds: as milliseconds, they would be before 1973.
+pub(crate) const MILLISECONDS_FROM: u64 = 100_000_000_000;
+
+/// Why a position is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Unusable {
+    /// The position is 0,0, which clients send if they have none.
+    #[error("0,0 means that the client has no position")]
+    NoPlace,
+    /// The time is not in milliseconds.
+    #[error("the time must be in milliseconds since 1970; it seems to be missing or in seconds")]
+    Seconds,
+}
+
+/// Checks that a position can be used.
+pub(crate) fn usable(ping: &Ping) -> Result<(), Unusable> {
+    if ping.point.to_e7() == (0, 0) {
+        return Err(Unusable::NoPlace);
+    }
+    if ping.at.0 < MILLISECONDS_FROM {
+        return Err(Unusable::Seconds);
+    }
+    Ok(())
+}
+
+/// Corrects times that are ahead of this node's clock. Otherwise, correct positions of the driver
+/// would look older. The newest position of a driver gets the current time, and each earlier one a
+/// millisecond less.
+pub(crate) fn not_ahead(now: WallMs, pings: &mut [Ping]) {
+    let mut ahead: Vec<&mut Ping> = pings.iter_mut().filter(|ping| ping.at > now).collect();
+    ahead.sort_by_key(|ping| (ping.driver, Reverse(ping.at)));
+    let mut later: Option<(DriverId, u64)> = None;
+    for ping in ahead {
+        ping.at = match later {
+            Some((driver, at)) if driver == ping.driver => WallMs(at.saturating_sub(1)),
+            _ => now,
+        };
+        later = Some((ping.driver, ping.at.0));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::Point;
+
+    const NOW: WallMs = WallMs(1_700_000_000_000);
+
+    fn ping(driver: u64, at: u64) -> Ping {
+        let driver = DriverId::from_raw(driver);
+        let point = Point::from_e7(1, 0).unwrap();
+        Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 0, at: WallMs(at) }
+    }
+
+    #[test]
+    fn times_ahead_become_now_and_keep_their_order() {
+        let now = NOW.0;
+        let mut pings = [
+            ping(1, now + 30_001),
+            ping(2, now + 5),
+            ping(1, now + 30_000),
+            ping(1, now),
+            ping(3, now - 9),
+        ];
+        not_ahead(NOW, &mut pings);
+        assert_eq!(pings.map(|ping| ping.at.0), [now, now, now - 1, now, now - 9]);
+    }
+
+    #[test]
+    fn a_position_needs_a_place_and_milliseconds() {
+        assert_eq!(usable(&ping(1, NOW.0)), Ok(()));
+        assert_eq!(usable(&ping(1, NOW.0 / 1_000)), Err(Unusable::Seconds));
+        let nowhere = Ping { point: Point::from_e7(0, 0).unwrap(), ..ping(1, NOW.0) };
+        assert_eq!(usable(&nowhere), Err(Unusable::NoPlace));
+    }
+}

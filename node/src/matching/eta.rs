@@ -1,0 +1,165 @@
+//! Estimates driving times on the roads of a file. Places without a road nearby use a straight
+//! line. All places do while `roads_eta` of the policy is false.
+
+mod learn;
+
+use crate::config::Config;
+use actors::geo::Drive;
+use actors::policy::Policy;
+use actors::runtime::matching::eta::{Eta, StraightLine};
+use learn::{Beat, Learner};
+use proto::Point;
+use proto::record::rides::trail::TrailPiece;
+use roads::{FileError, Roads, Snap};
+use std::sync::Arc;
+
+/// Why driving times can't be estimated by road.
+#[derive(Debug, thiserror::Error)]
+pub enum EtaError {
+    /// The file of the road network can't be read.
+    #[error("--roads: {0}")]
+    File(#[from] FileError),
+    /// The thread that learns driving times did not start.
+    #[error("--roads-learn: cannot start its thread: {0}")]
+    Thread(#[from] std::io::Error),
+}
+
+/// Opens the file of streets, if the configuration names one.
+pub(crate) fn open_roads(config: &Config) -> Result<Option<Arc<Roads>>, EtaError> {
+    let Some((path, settings)) = &config.roads else { return Ok(None) };
+    let roads = Roads::open(path, settings)?;
+    tracing::info!(source = roads.source(), "estimating driving times by road");
+    Ok(Some(Arc::new(roads)))
+}
+
+/// Returns the estimator for these streets, or for straight lines if there are none.
+pub(crate) fn of(config: &Config, roads: Option<Arc<Roads>>) -> Result<Arc<dyn Eta>, EtaError> {
+    let Some(roads) = roads else { return Ok(Arc::new(StraightLine)) };
+    let learner = config.roads_learn.then(|| Learner::start(Arc::clone(&roads), Beat::USUAL));
+    Ok(Arc::new(OnRoads { roads, learner: learner.transpose()? }))
+}
+
+struct OnRoads {
+    roads: Arc<Roads>,
+    learner: Option<Learner>,
+}
+
+impl Eta for OnRoads {
+    fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
+        let mut answers = StraightLine.to_one(policy, from, to);
+        // `from` is usually empty where drivers are scarce.
+        if from.is_empty() || !policy.roads_eta {
+            return answers;
+        }
+        let Ok(to) = self.roads.snap(to) else { return answers };
+        let snapped = from.iter().map(|place| self.roads.snap(*place).ok());
+        let (places, on): (Vec<usize>, Vec<Snap>) =
+            snapped.enumerate().filter_map(|(place, snap)| Some((place, snap?))).unzip();
+        for (place, ms) in places.into_iter().zip(self.roads.many_to_one(&on, &to)) {
+            answers[place] = ms;
+        }
+        answers
+    }
+
+    fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive {
+        if !policy.roads_eta {
+            return StraightLine.drive(policy, from, to);
+        }
+        match self.roads.route(from, to) {
+            Ok(route) => Drive { ms: route.duration_ms(), road_m: route.whole_m() },
+            Err(_) => StraightLine.drive(policy, from, to),
+        }
+    }
+
+    fn driven(&self, trail: &TrailPiece) {
+        if let Some(learner) = &self.learner {
+            learner.take(&trail.points());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::WallMs;
+    use proto::record::rides::trail::TrailPoint;
+    use roads::{Plan, Settings, build};
+    use std::time::Duration;
+
+    /// Returns the roads of the fictional town of the crate `roads`. The map file has a plan of it.
+    fn town(beat: Option<Beat>) -> OnRoads {
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../roads/tests/town.osm");
+        let plan = Plan { sources: vec![source.into()], left_hand: false };
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("town.roads");
+        build(&plan, &file, &indicatif::ProgressBar::hidden()).unwrap();
+        let roads = Arc::new(Roads::open(&file, &Settings::default()).unwrap());
+        let learner = beat.map(|beat| Learner::start(Arc::clone(&roads), beat).unwrap());
+        OnRoads { roads, learner }
+    }
+
+    fn xy(x: f64, y: f64) -> Point {
+        Point::from_degrees(41.0 + y / 1e3, -8.0 + x / 1e3).unwrap()
+    }
+
+    #[test]
+    fn drives_go_by_road_and_straight_where_there_is_none() {
+        let town = town(None);
+        let policy = Policy::default();
+        // This road is one-way to the east, so the second car has to drive around the block.
+        let goal = xy(1.5, 0.0);
+        let near = xy(0.5, 0.0);
+        let passed = xy(2.5, 0.0);
+        let astray = xy(40.0, 0.0);
+        let times = town.to_one(&policy, &[near, astray, passed], goal);
+        let straight = StraightLine.to_one(&policy, &[near, astray, passed], goal);
+        assert_eq!(times[1], straight[1]);
+        assert!(times[0] < times[2] / 3, "{times:?}");
+        assert_eq!(
+            town.to_one(&policy, &[near], astray),
+            StraightLine.to_one(&policy, &[near], astray)
+        );
+        let drive = town.drive(&policy, passed, goal);
+        assert_eq!(drive.ms, times[2]);
+        assert!((460..490).contains(&drive.road_m), "three sides of two blocks: {drive:?}");
+        assert_eq!(town.drive(&policy, near, astray), StraightLine.drive(&policy, near, astray));
+    }
+
+    #[test]
+    fn the_policy_can_turn_driving_times_by_road_off() {
+        let town = town(None);
+        let on = Policy::default();
+        let off = Policy { roads_eta: false, ..Policy::default() };
+        // By road, the car has to drive around the block.
+        let from = xy(2.5, 0.0);
+        let to = xy(1.5, 0.0);
+        let straight = StraightLine.drive(&off, from, to);
+        assert_eq!(town.drive(&off, from, to), straight);
+        assert_eq!(town.to_one(&off, &[from], to), [straight.ms]);
+        assert_ne!(town.drive(&on, from, to), straight);
+        assert_ne!(town.to_one(&on, &[from], to), [straight.ms]);
+    }
+
+    #[test]
+    fn what_phones_recorded_changes_how_long_drives_take_if_that_is_wanted() {
+        let policy = Policy::default();
+        let a = xy(0.5, 3.0);
+        let b = xy(3.5, 3.0);
+        let slow = |built_ms: u64| {
+            let fix = |point, ms| TrailPoint { point, recorded_at: WallMs(ms), accuracy_m: 5 };
+            TrailPiece::pack(&[fix(a, 1_000_000), fix(b, 1_000_000 + built_ms * 2)])
+        };
+        let deaf = town(None);
+        let built_ms = deaf.drive(&policy, a, b).ms;
+        deaf.driven(&slow(built_ms));
+        assert_eq!(deaf.drive(&policy, a, b).ms, built_ms);
+        let quick = Beat { hops: 50, quiet: Duration::from_millis(20) };
+        let learning = town(Some(quick));
+        let doubled = (0..500).any(|_| {
+            learning.driven(&slow(built_ms));
+            std::thread::sleep(Duration::from_millis(10));
+            learning.drive(&policy, a, b).ms > built_ms * 18 / 10
+        });
+        assert!(doubled, "{built_ms} ms, and now {}", learning.drive(&policy, a, b).ms);
+    }
+}

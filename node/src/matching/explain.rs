@@ -1,0 +1,98 @@
+//! Explains how a booking got its driver: the attempts in its record, and the details of each
+//! search, which the searching nodes store.
+
+use crate::App;
+use crate::http::extractors::{Id, RequestContext};
+use crate::http::openapi;
+use crate::http::response::{Reply, show};
+use crate::rides::views::{attempts, search_log};
+use crate::router::Served;
+use axum::extract::State;
+use axum::http::StatusCode;
+use futures_util::future::join_all;
+use proto::code::Refusal;
+use proto::record::Booking;
+use proto::record::matching::explain::Explanation;
+use proto::rpc::{Explain, GetBooking};
+use proto::{BookingId, NodeId};
+use std::collections::BTreeSet;
+
+/// Timeout for the details from one node, in milliseconds. Without a reply, the node is listed
+/// in `gone`.
+const TELL_WITHIN_MS: u32 = 600;
+
+/// Explains why a booking got its driver.
+///
+/// For operators and gateways. The reply lists the drivers that each search considered, and why
+/// they got the booking or not. Each node keeps the details of its searches for 24 hours, but
+/// at most 64 MiB.
+#[utoipa::path(
+    get,
+    path = "/v1/bookings/{id}/explain",
+    tag = "bookings",
+    params(("id" = BookingId, Path)),
+    responses((status = 200, description = "The explanation", body = api::Explanation), openapi::Explain),
+)]
+pub(crate) async fn explain(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(booking): Id<BookingId>,
+) -> Reply {
+    call.acts_as().oversees()?;
+    let Served { result, by, hops } =
+        app.router.served(GetBooking { booking }, call.context()).await;
+    let result = match result {
+        Ok(record) => Ok(tell(&app, &call, record).await),
+        Err(refusal) => Err(refusal),
+    };
+    show(StatusCode::OK, Served { result, by, hops }, |view| view)
+}
+
+async fn tell(app: &App, call: &RequestContext, booking: Booking) -> api::Explanation {
+    let mut nodes: BTreeSet<NodeId> = booking.attempts.iter().map(|it| it.node).collect();
+    // The current leader may be searching before the record has an attempt of it.
+    nodes.extend(app.router.partitions().and_then(|all| all.leader(booking.id.slot())));
+    let asks = nodes.into_iter().map(|node| async move {
+        let ask = Explain { node, booking: booking.id };
+        let context = call.context().within_ms(TELL_WITHIN_MS);
+        (node, app.router.served(ask, context).await.result)
+    });
+    let answers = join_all(asks).await;
+    let gone = gone(&booking, &answers);
+    let mut told: Vec<Explanation> =
+        answers.into_iter().filter_map(|(_, answer)| answer.ok()).flatten().collect();
+    told.sort_by_key(|story| story.term);
+    api::Explanation {
+        booking_id: booking.id,
+        dispatch_attempts: attempts(&booking),
+        told: told.into_iter().map(search_log).collect(),
+        gone,
+    }
+}
+
+/// Returns the leaders in the record's attempts whose details are missing, with the reason.
+fn gone(
+    booking: &Booking,
+    answers: &[(NodeId, Result<Vec<Explanation>, Refusal>)],
+) -> Vec<api::MissingLog> {
+    let decided: BTreeSet<(u64, NodeId)> =
+        booking.attempts.iter().map(|attempt| (attempt.term, attempt.node)).collect();
+    let why = |(term, node): &(u64, NodeId)| {
+        let answer = answers.iter().find(|(asked, _)| asked == node).map(|(_, answer)| answer);
+        match answer {
+            Some(Ok(told)) if told.iter().any(|story| story.term == *term) => None,
+            Some(Ok(_)) => Some(
+                "the node has no details: it crashed during the search, lost its disk, or deleted \
+                 its older details (24 hours, 64 MiB)"
+                    .to_owned(),
+            ),
+            Some(Err(refusal)) => Some(format!("the node did not answer: {refusal}")),
+            None => Some("the node was not asked".to_owned()),
+        }
+    };
+    let gone = |decided: (u64, NodeId)| {
+        let why = why(&decided)?;
+        Some(api::MissingLog { node: decided.1, term: decided.0, why })
+    };
+    decided.into_iter().filter_map(gone).collect()
+}

@@ -1,0 +1,130 @@
+//! Stores explanations of the bookings that this node dispatched: for a day, in a separate index of
+//! limited size. They are written beside the dispatch, through a short queue. If the queue is full,
+//! an explanation is dropped and counted, because no ride may wait for its explanation.
+
+use actors::runtime::deps::Explanations;
+use futures_util::future::BoxFuture;
+use ledger::{Capped, Pages, StoreError};
+use proto::record::matching::explain::Explanation;
+use proto::units::Clock;
+use proto::{BookingId, codec};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::sync::{Mutex, mpsc};
+
+/// The most stored data, in bytes of values: 20,000 bookings of 3 KB. Until sled has cleaned up,
+/// its files are up to three times as large.
+const BYTES_MAX: u64 = 64 << 20;
+/// How long explanations are stored, in milliseconds.
+const AGE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
+/// The cache of the index in memory, in bytes. It is small, because most explanations are never
+/// read.
+pub(crate) const CACHE_BYTES: u64 = 8 << 20;
+/// The most explanations that wait to be written. This is one second of a node that ends 256
+/// bookings per second.
+const QUEUE_MAX: usize = 256;
+
+/// The store of explanations.
+pub(crate) struct ExplanationStore {
+    kept: Capped,
+    clock: Arc<dyn Clock>,
+    queue: mpsc::Sender<(BookingId, Explanation)>,
+    waiting: Mutex<mpsc::Receiver<(BookingId, Explanation)>>,
+    dropped: AtomicU64,
+}
+
+impl ExplanationStore {
+    /// Opens the store in `pages`, which must not be used for anything else.
+    pub(crate) fn open(
+        pages: Box<dyn Pages>,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Arc<Self>, StoreError> {
+        let (queue, waiting) = mpsc::channel(QUEUE_MAX);
+        let kept = Capped::open(pages, BYTES_MAX, AGE_MAX_MS)?;
+        let waiting = Mutex::new(waiting);
+        let dropped = AtomicU64::new(0);
+        Ok(Arc::new(Self { kept, clock, queue, waiting, dropped }))
+    }
+
+    /// Writes the queued explanations, for as long as the node runs.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let mut waiting = self.waiting.lock().await;
+        while let Some((booking, story)) = waiting.recv().await {
+            // This writes to sled's memory. A thread of sled writes the file.
+            let now_ms = self.clock.wall().0;
+            if let Err(error) =
+                self.kept.put(&key(booking, story.term), now_ms, &codec::encode(&story))
+            {
+                tracing::warn!(%booking, %error, "cannot store an explanation");
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Returns how many explanations found the queue full.
+    pub(crate) fn dropped(&self) -> u64 {
+        self.dropped.load(Ordering::Relaxed)
+    }
+
+    /// Closes the files.
+    pub(crate) fn close(&self) {
+        self.kept.close();
+    }
+}
+
+fn key(booking: BookingId, term: u64) -> Vec<u8> {
+    [&booking.to_raw().to_be_bytes()[..], &term.to_be_bytes()].concat()
+}
+
+impl Explanations for ExplanationStore {
+    fn keep(&self, booking: BookingId, story: Explanation) {
+        if self.queue.try_send((booking, story)).is_err() {
+            self.dropped.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    fn kept(&self, booking: BookingId) -> BoxFuture<'_, Vec<Explanation>> {
+        Box::pin(async move {
+            let prefix = booking.to_raw().to_be_bytes();
+            let told = self.kept.with_prefix(&prefix, self.clock.wall().0);
+            let told = told.unwrap_or_else(|error| {
+                tracing::warn!(%booking, %error, "cannot read the explanations");
+                Vec::new()
+            });
+            // Stories of another build may have another format, and are skipped.
+            told.iter().rev().filter_map(|story| codec::decode(story).ok()).collect()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::SystemClock;
+    use ledger::MemoryPages;
+    use proto::{NodeId, Slot, WallMs};
+
+    fn story(term: u64) -> Explanation {
+        Explanation { node: NodeId(1), term, searches: Vec::new(), forgotten: 0, under_way: false }
+    }
+
+    #[tokio::test]
+    async fn a_story_is_kept_for_each_term_and_dropped_where_too_many_wait() {
+        let clock = Arc::new(SystemClock::new());
+        let book = ExplanationStore::open(Box::new(MemoryPages::default()), clock).unwrap();
+        let booking = |n| BookingId::mint(Slot(1), WallMs(1), n);
+        for term in [3, 4] {
+            book.keep(booking(1), story(term));
+        }
+        for n in 0..QUEUE_MAX as u64 {
+            book.keep(booking(2 + n), story(1));
+        }
+        assert_eq!(book.dropped(), 2);
+        let writer = tokio::spawn(Arc::clone(&book).run());
+        while book.kept(booking(2)).await.is_empty() {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(book.kept(booking(1)).await, [story(3), story(4)]);
+        writer.abort();
+    }
+}

@@ -1,0 +1,20 @@
+//! The parts of matching outside the actors: driving times, queue zones, and explanations of a search.
+
+pub(crate) mod eta;
+pub(crate) mod explain;
+pub(crate) mod explanations;
+pub mod zones;
+
+use crate::http::Routes;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+/// Returns the endpoints of this feature.
+pub(crate) fn routes() -> Routes {
+    let served = OpenApiRouter::new()
+        .routes(routes!(zones::place))
+        .routes(routes!(zones::queue))
+        .routes(routes!(explain::explain));
+    let operated = OpenApiRouter::new().routes(routes!(zones::zones, zones::set_zones));
+    Routes { served, operated, ..Routes::default() }
+}

@@ -1,0 +1,177 @@
+//! Queue zones, in which drivers get offers in queue order: the zones, their queues, and a driver's
+//! place.
+
+use crate::App;
+use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::input::place::point;
+use crate::router::Served;
+use actors::policy::zone::{QueueZone, QueueZones};
+use api::{LatLng, NewZone, NewZones, PolicyChange, Queue, QueuePlace, QueuedDriver, Zone, Zones};
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use proto::record::matching::queue;
+use proto::rpc::GetQueue;
+use proto::{Code, DriverId, WallMs, ZoneId, record};
+use serde_json::Map;
+
+/// How far around a driver to look for their queue, in metres. Drivers keep their place for a while
+/// after they leave a zone.
+const AROUND_M: u32 = 10_000;
+/// The highest number of queues that are read to find one driver.
+const ASKED_MAX: usize = 4;
+
+fn queue_zone(new: NewZone) -> Result<QueueZone, Problem> {
+    let NewZone { name, ring, grace_s, refusals } = new;
+    let corners = ring.into_iter().map(|LatLng { lat, lng }| point("zones.ring", lat, lng));
+    let ring = corners.collect::<Result<_, _>>()?;
+    Ok(QueueZone { name, ring, grace_ms: grace_s.saturating_mul(1_000), refusals })
+}
+
+fn zone_of(zone: &QueueZone) -> Zone {
+    let QueueZone { name, ring, grace_ms, refusals } = zone;
+    Zone {
+        zone_id: zone.id(),
+        name: name.clone(),
+        ring: ring.iter().map(|corner| (*corner).into()).collect(),
+        grace_s: grace_ms / 1_000,
+        refusals: *refusals,
+    }
+}
+
+fn queue_of(queue: &record::Queue, now: WallMs) -> Queue {
+    let queued = |(place, it): (usize, &queue::QueuePlace)| QueuedDriver {
+        place,
+        driver_id: it.driver,
+        since_ms: it.since.0,
+        waited_s: now.since(it.since) / 1_000,
+    };
+    Queue { zone_id: queue.zone, drivers: (1..).zip(&queue.places).map(queued).collect() }
+}
+
+/// Lists the queue zones.
+///
+/// For drivers, operators and gateways. Changes reach each node after a moment.
+#[utoipa::path(
+    get,
+    path = "/v1/zones",
+    tag = "zones",
+    responses((status = 200, description = "The zones", body = Zones), openapi::Operations),
+)]
+pub(crate) async fn zones(State(app): State<App>, call: RequestContext) -> Reply {
+    call.acts_as().drives()?;
+    let (version, policy) = app.documents.policy()?;
+    let zones = policy.queue_zones.iter().map(zone_of).collect();
+    Ok(Json(Zones { version, zones }).into_response())
+}
+
+/// Replaces all queue zones, on all nodes.
+///
+/// For operators. The zones are part of the policy. A zone that keeps its name keeps its queue.
+#[utoipa::path(
+    put,
+    path = "/v1/zones",
+    tag = "zones",
+    request_body = NewZones,
+    responses((status = 200, description = "The zones", body = Zones), openapi::SetZones),
+)]
+pub(crate) async fn set_zones(
+    State(app): State<App>,
+    call: RequestContext,
+    sent: JsonBody<NewZones>,
+) -> Reply {
+    call.identity().operates()?;
+    let NewZones { version, zones } = sent.value;
+    let zones: Vec<QueueZone> = zones.into_iter().map(queue_zone).collect::<Result<_, _>>()?;
+    let zones = QueueZones::from(zones);
+    if let Some(problem) = zones.problem() {
+        return Err(Problem::bad("zones", problem));
+    }
+    let value = serde_json::to_value(&zones).unwrap_or_default();
+    let set = Map::from_iter([("queue_zones".to_owned(), value)]);
+    let change = PolicyChange { version, set };
+    let policy = app.documents.change_policy(change, call.author().to_owned()).await?;
+    let zones = zones.iter().map(zone_of).collect();
+    Ok(Json(Zones { version: policy.version, zones }).into_response())
+}
+
+/// Returns the drivers in a queue, in the order in which they get offers.
+///
+/// For operators and gateways.
+#[utoipa::path(
+    get,
+    path = "/v1/zones/{id}/queue",
+    tag = "zones",
+    params(("id" = ZoneId, Path)),
+    responses((status = 200, description = "The queue", body = Queue), openapi::ReadQueue),
+)]
+pub(crate) async fn queue(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(zone): Id<ZoneId>,
+) -> Reply {
+    call.acts_as().oversees()?;
+    if app.documents.current().policy.load().queue_zones.get(zone).is_none() {
+        return Err(proto::code::Refusal::from(Code::ZoneNotFound).into());
+    }
+    let served = app.router.served(GetQueue { zone }, call.context()).await;
+    show(StatusCode::OK, served, |queue| queue_of(&queue, app.clock.wall()))
+}
+
+/// Returns a driver's place in a queue.
+///
+/// Only zones near the driver's last position are searched. The driver's stream does not report the
+/// place, so apps read it again, such as every 30 s.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}/queue",
+    tag = "zones",
+    params(("id" = DriverId, Path)),
+    responses((status = 200, description = "The place", body = QueuePlace), openapi::OwnPlace),
+)]
+pub(crate) async fn place(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let policy = app.documents.current().policy.load_full();
+    let fix = app.streams.fix(driver).await;
+    let near = fix.map(|fix| policy.queue_zones.near(fix.point, AROUND_M)).unwrap_or_default();
+    for zone in near.into_iter().take(ASKED_MAX) {
+        let Served { result, by, hops } =
+            app.router.served(GetQueue { zone: zone.id() }, call.context()).await;
+        let view = result.map(|queue| own_place(zone, &queue, driver)).transpose();
+        if let Some(result) = view {
+            return show(StatusCode::OK, Served { result, by, hops }, |view| view);
+        }
+    }
+    Err(proto::code::Refusal::from(Code::NotQueued).into())
+}
+
+fn own_place(zone: &QueueZone, queue: &record::Queue, driver: DriverId) -> Option<QueuePlace> {
+    let at = queue.position(driver)?;
+    Some(QueuePlace {
+        zone_id: queue.zone,
+        zone: zone.name.clone(),
+        place: at + 1,
+        of: queue.places.len(),
+        since_ms: queue.places[at].since.0,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zone_without_details_has_the_defaults_of_the_policy() {
+        let new = serde_json::from_str(r#"{"name":"a","ring":[]}"#).unwrap();
+        let of_policy = serde_json::from_str(r#"{"name":"a","ring":[]}"#).unwrap();
+        assert_eq!(queue_zone(new).unwrap(), of_policy);
+    }
+}

@@ -1,0 +1,291 @@
+//! How riders and drivers are reached: a mail address for receipts, people to inform in an
+//! emergency, and the devices that get pushes.
+
+use crate::App;
+use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::notifications::validate;
+use crate::notifications::views;
+use api::{Contacts, Empty, NewContact, NewDevice};
+use axum::extract::{FromRequestParts, Path, State};
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use proto::record::command::{Command, Idempotency};
+use proto::record::notifications::{Contact, ContactsChange, Private};
+use proto::record::people::party::Party;
+use proto::rpc::GetReach;
+use proto::{DriverId, RiderId};
+use std::fmt::Display;
+use std::str::FromStr;
+
+/// The id of a party and the name of one of their devices, in the path.
+pub(crate) struct DeviceOf<T>(T, Private);
+
+impl<T: FromStr<Err: Display>> FromRequestParts<App> for DeviceOf<T> {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let bad = |error: String| Problem::bad("id in the path", error);
+        let path = Path::<(String, String)>::from_request_parts(parts, app).await;
+        let Path((id, device)) = path.map_err(|error| bad(error.body_text()))?;
+        let party = id.parse::<T>().map_err(|error| bad(error.to_string()))?;
+        Ok(Self(party, validate::device_name(device)?))
+    }
+}
+
+async fn read(app: &App, call: &RequestContext, party: Party) -> Reply {
+    let served = app.router.served(GetReach { party }, call.context()).await;
+    show(StatusCode::OK, served, |reach| views::contacts(reach.contacts))
+}
+
+async fn change(
+    app: &App,
+    call: &RequestContext,
+    party: Party,
+    change: ContactsChange,
+    idempotency: Option<Idempotency>,
+) -> Reply {
+    let command = Command::ChangeContacts { party, change: Box::new(change) };
+    show(
+        StatusCode::OK,
+        app.router.submit(command, idempotency, call.context()).await,
+        views::contacts,
+    )
+}
+
+/// Returns how a rider is reached.
+#[utoipa::path(
+    get,
+    path = "/v1/riders/{id}/contact",
+    tag = "riders",
+    params(("id" = RiderId, Path)),
+    responses((status = 200, description = "The contacts", body = Contacts), openapi::ReadRider),
+)]
+pub(crate) async fn rider_contact(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    read(&app, &call, Party::Rider(rider)).await
+}
+
+/// Replaces the mail address and the emergency contacts of a rider.
+///
+/// Devices stay as they are.
+#[utoipa::path(
+    put,
+    path = "/v1/riders/{id}/contact",
+    tag = "riders",
+    params(("id" = RiderId, Path), openapi::Keyed),
+    request_body = NewContact,
+    responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeRiderContacts),
+)]
+pub(crate) async fn set_rider_contact(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    sent: JsonBody<NewContact>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    let idempotency = call.idempotency(&sent);
+    let new = ContactsChange::SetContact(validate::contact(sent.value)?);
+    change(&app, &call, Party::Rider(rider), new, idempotency).await
+}
+
+/// Removes the mail address and the emergency contacts of a rider.
+#[utoipa::path(
+    delete,
+    path = "/v1/riders/{id}/contact",
+    tag = "riders",
+    params(("id" = RiderId, Path), openapi::Keyed),
+    responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeRiderContacts),
+)]
+pub(crate) async fn remove_rider_contact(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    let idempotency = call.idempotency(&sent);
+    let none = ContactsChange::SetContact(Contact::default());
+    change(&app, &call, Party::Rider(rider), none, idempotency).await
+}
+
+/// Registers a device of a rider for pushes.
+///
+/// The app chooses the name of the device, and keeps it. Send this after each login, and whenever
+/// the push service gives the app a new token.
+///
+/// The data of a push has its name in `notice`, the `booking_id`, and the `trip_id` if there is
+/// one. The names are `assigned`, `reassigned`, `arrived`, `started`, `safety_check`, `completed`,
+/// `payment_due`, `expired`, `driver_cancelled`, `searches_again` and `cancelled`.
+#[utoipa::path(
+    put,
+    path = "/v1/riders/{id}/devices/{device}",
+    tag = "riders",
+    params(
+        ("id" = RiderId, Path),
+        ("device" = String, Path, pattern = "^[A-Za-z0-9_-]{1,64}$"),
+        openapi::Keyed,
+    ),
+    request_body = NewDevice,
+    responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeRiderContacts),
+)]
+pub(crate) async fn set_rider_device(
+    State(app): State<App>,
+    call: RequestContext,
+    DeviceOf(rider, device): DeviceOf<RiderId>,
+    sent: JsonBody<NewDevice>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    let idempotency = call.idempotency(&sent);
+    let new = ContactsChange::SetDevice(validate::device(device, sent.value)?);
+    change(&app, &call, Party::Rider(rider), new, idempotency).await
+}
+
+/// Removes a device of a rider. It gets no more pushes.
+///
+/// Send this at each logout.
+#[utoipa::path(
+    delete,
+    path = "/v1/riders/{id}/devices/{device}",
+    tag = "riders",
+    params(
+        ("id" = RiderId, Path),
+        ("device" = String, Path, pattern = "^[A-Za-z0-9_-]{1,64}$"),
+        openapi::Keyed,
+    ),
+    responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeRiderContacts),
+)]
+pub(crate) async fn remove_rider_device(
+    State(app): State<App>,
+    call: RequestContext,
+    DeviceOf(rider, id): DeviceOf<RiderId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    let idempotency = call.idempotency(&sent);
+    let gone = ContactsChange::RemoveDevice { id, token: None };
+    change(&app, &call, Party::Rider(rider), gone, idempotency).await
+}
+
+/// Returns how a driver is reached.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}/contact",
+    tag = "drivers",
+    params(("id" = DriverId, Path)),
+    responses((status = 200, description = "The contacts", body = Contacts), openapi::ReadDriver),
+)]
+pub(crate) async fn driver_contact(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    read(&app, &call, Party::Driver(driver)).await
+}
+
+/// Replaces the mail address and the emergency contacts of a driver.
+///
+/// Devices stay as they are.
+#[utoipa::path(
+    put,
+    path = "/v1/drivers/{id}/contact",
+    tag = "drivers",
+    params(("id" = DriverId, Path), openapi::Keyed),
+    request_body = NewContact,
+    responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeDriverContacts),
+)]
+pub(crate) async fn set_driver_contact(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<NewContact>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let idempotency = call.idempotency(&sent);
+    let new = ContactsChange::SetContact(validate::contact(sent.value)?);
+    change(&app, &call, Party::Driver(driver), new, idempotency).await
+}
+
+/// Removes the mail address and the emergency contacts of a driver.
+#[utoipa::path(
+    delete,
+    path = "/v1/drivers/{id}/contact",
+    tag = "drivers",
+    params(("id" = DriverId, Path), openapi::Keyed),
+    responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeDriverContacts),
+)]
+pub(crate) async fn remove_driver_contact(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let idempotency = call.idempotency(&sent);
+    let none = ContactsChange::SetContact(Contact::default());
+    change(&app, &call, Party::Driver(driver), none, idempotency).await
+}
+
+/// Registers a device of a driver for pushes.
+///
+/// The app chooses the name of the device, and keeps it. Send this after each login, and whenever
+/// the push service gives the app a new token.
+///
+/// The data of a push has its name in `notice`. `offer` and `offer_taken` have an `offer_id`, and
+/// come only while the driver's stream is closed. `rider_cancelled`, `taken_over` and `cancelled`
+/// have `booking_id` and `trip_id`.
+#[utoipa::path(
+    put,
+    path = "/v1/drivers/{id}/devices/{device}",
+    tag = "drivers",
+    params(
+        ("id" = DriverId, Path),
+        ("device" = String, Path, pattern = "^[A-Za-z0-9_-]{1,64}$"),
+        openapi::Keyed,
+    ),
+    request_body = NewDevice,
+    responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeDriverContacts),
+)]
+pub(crate) async fn set_driver_device(
+    State(app): State<App>,
+    call: RequestContext,
+    DeviceOf(driver, device): DeviceOf<DriverId>,
+    sent: JsonBody<NewDevice>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let idempotency = call.idempotency(&sent);
+    let new = ContactsChange::SetDevice(validate::device(device, sent.value)?);
+    change(&app, &call, Party::Driver(driver), new, idempotency).await
+}
+
+/// Removes a device of a driver. It gets no more pushes.
+///
+/// Send this at each logout.
+#[utoipa::path(
+    delete,
+    path = "/v1/drivers/{id}/devices/{device}",
+    tag = "drivers",
+    params(
+        ("id" = DriverId, Path),
+        ("device" = String, Path, pattern = "^[A-Za-z0-9_-]{1,64}$"),
+        openapi::Keyed,
+    ),
+    responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeDriverContacts),
+)]
+pub(crate) async fn remove_driver_device(
+    State(app): State<App>,
+    call: RequestContext,
+    DeviceOf(driver, id): DeviceOf<DriverId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let idempotency = call.idempotency(&sent);
+    let gone = ContactsChange::RemoveDevice { id, token: None };
+    change(&app, &call, Party::Driver(driver), gone, idempotency).await
+}

@@ -1,0 +1,198 @@
+//! The tries to deliver one push or SMS. It is repeated only if the last try delivered nothing for
+//! certain, so it arrives at most once.
+
+use super::topics::Turn;
+use connectors::notifications::{Channel, Failed, Notice};
+use proto::units::Clock;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// The pauses between the tries, in milliseconds.
+const PAUSES_MS: [u64; 3] = [250, 1_000, 4_000];
+/// The longest try, in milliseconds.
+const TRY_MS: u64 = 60_000;
+
+/// Why a notice was not delivered.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Undelivered {
+    /// It was no longer valid, or a newer push has taken its place.
+    Late,
+    /// The last try failed.
+    Failed(Failed),
+}
+
+/// Delivers a notice, unless it is no longer valid. A push is not repeated after a newer one about
+/// the same topic.
+pub(super) async fn deliver(
+    channel: &dyn Channel,
+    clock: &dyn Clock,
+    key: &str,
+    notice: &Notice,
+    turn: &Turn<'_>,
+) -> Result<(), Undelivered> {
+    let mut pauses = PAUSES_MS.iter();
+    loop {
+        let left_ms = notice.valid_until.since(clock.wall());
+        if left_ms == 0 {
+            return Err(Undelivered::Late);
+        }
+        let within = Duration::from_millis(left_ms.min(TRY_MS));
+        let failed = match timeout(within, channel.deliver(key, notice)).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(failed)) => failed,
+            Err(_) => Failed::Unanswered("no answer in time".to_owned()),
+        };
+        let may_repeat = match failed {
+            Failed::NotSent(_) => true,
+            Failed::Unanswered(_) | Failed::Refused(_) | Failed::UnknownDevice => false,
+        };
+        let Some(pause_ms) = pauses.next().filter(|_| may_repeat) else {
+            return Err(Undelivered::Failed(failed));
+        };
+        sleep(Duration::from_millis(*pause_ms)).await;
+        if !turn.is_newest() {
+            return Err(Undelivered::Late);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::SystemClock;
+    use crate::notifications::topics::Topics;
+    use connectors::notifications::{Delivered, Recipient};
+    use ledger::BoxFuture;
+    use parking_lot::Mutex;
+    use proptest::prelude::*;
+    use proto::record::Phone;
+    use proto::record::people::party::Party;
+    use proto::{RiderId, WallMs};
+    use std::collections::VecDeque;
+    use tokio::runtime::Builder;
+
+    /// What a service does with a request.
+    #[derive(Debug, Clone, Copy)]
+    enum Fate {
+        /// It delivers and answers.
+        Taken,
+        /// It delivers, and the answer gets lost.
+        AnswerLost,
+        /// It delivers, and never answers.
+        Hangs,
+        /// The connection fails before the request.
+        Unreached,
+        /// It has too many requests.
+        Busy,
+        /// It refuses.
+        Refused,
+    }
+
+    /// A service with planned fates, the last of which stays. It counts what it delivers.
+    struct Service {
+        fates: Mutex<VecDeque<Fate>>,
+        delivered: Mutex<u32>,
+    }
+
+    impl Channel for Service {
+        fn deliver<'a>(
+            &'a self,
+            _: &'a str,
+            _: &'a Notice,
+        ) -> BoxFuture<'a, Result<Delivered, Failed>> {
+            Box::pin(async move {
+                let fate = {
+                    let mut fates = self.fates.lock();
+                    let next = fates.pop_front().unwrap();
+                    if fates.is_empty() {
+                        fates.push_back(next);
+                    }
+                    next
+                };
+                if let Fate::Taken | Fate::AnswerLost | Fate::Hangs = fate {
+                    *self.delivered.lock() += 1;
+                }
+                match fate {
+                    Fate::Taken => Ok(Delivered::Sent),
+                    Fate::AnswerLost => Err(Failed::Unanswered(String::new())),
+                    Fate::Hangs => std::future::pending().await,
+                    Fate::Unreached | Fate::Busy => Err(Failed::NotSent(String::new())),
+                    Fate::Refused => Err(Failed::Refused(String::new())),
+                }
+            })
+        }
+    }
+
+    /// Delivers an SMS on a clock that jumps over pauses. Returns the result, how often the service
+    /// has delivered, and when this ended.
+    fn run(valid_ms: u64, fates: Vec<Fate>) -> (Result<(), Undelivered>, u32, WallMs) {
+        let topics = Topics::default();
+        run_in(&topics.begin(None, 1), valid_ms, fates)
+    }
+
+    fn run_in(
+        turn: &Turn<'_>,
+        valid_ms: u64,
+        fates: Vec<Fate>,
+    ) -> (Result<(), Undelivered>, u32, WallMs) {
+        let service = Service { fates: Mutex::new(fates.into()), delivered: Mutex::default() };
+        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
+        runtime.unwrap().block_on(async {
+            let clock = SystemClock::starting_at(WallMs(0));
+            let phone = Recipient::Phone(Phone(String::new()));
+            let notice = Notice::new(phone, "en", String::new(), WallMs(valid_ms));
+            let result = deliver(&service, &clock, "key", &notice, turn).await;
+            let delivered = *service.delivered.lock();
+            (result, delivered, clock.wall())
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn an_sms_arrives_at_most_once(
+            fates in prop::collection::vec(
+                prop::sample::select(vec![
+                    Fate::Taken,
+                    Fate::AnswerLost,
+                    Fate::Hangs,
+                    Fate::Unreached,
+                    Fate::Busy,
+                    Fate::Refused,
+                ]),
+                1..8,
+            ),
+            valid_ms in 1_u64..600_000,
+        ) {
+            let (result, delivered, ended) = run(valid_ms, fates);
+            prop_assert!(delivered <= 1, "{result:?}");
+            prop_assert!(result.is_err() || delivered == 1);
+            let last_pause_ms = PAUSES_MS[PAUSES_MS.len() - 1];
+            prop_assert!(ended.0 <= valid_ms + last_pause_ms, "it took {ended:?}");
+        }
+    }
+
+    #[test]
+    fn a_service_that_comes_back_gets_the_notice() {
+        let fates = || vec![Fate::Unreached, Fate::Busy, Fate::Taken];
+        let (sent, delivered, ended) = run(60_000, fates());
+        assert_eq!((sent, delivered), (Ok(()), 1));
+        assert!((1_250..1_300).contains(&ended.0), "two pauses, not {ended:?}");
+        let (late, delivered, _) = run(1_000, fates());
+        assert_eq!((late, delivered), (Err(Undelivered::Late), 0));
+        let (unknown, delivered, _) = run(60_000, vec![Fate::AnswerLost, Fate::Taken]);
+        assert_eq!((unknown.is_err(), delivered), (true, 1));
+    }
+
+    #[test]
+    fn an_arrival_is_not_repeated_after_the_push_that_the_ride_is_cancelled() {
+        let topics = Topics::default();
+        let topic = || Some((Party::Rider(RiderId::from_raw(7)), "bkg_1".to_owned()));
+        let arrived = topics.begin(topic(), 1);
+        let fates = || vec![Fate::Busy, Fate::Taken];
+        assert_eq!(run_in(&arrived, 60_000, fates()).1, 1, "nothing newer");
+        let cancelled = topics.begin(topic(), 2);
+        let (late, delivered, _) = run_in(&arrived, 60_000, fates());
+        assert_eq!((late, delivered), (Err(Undelivered::Late), 0));
+        assert_eq!(run_in(&cancelled, 60_000, fates()).1, 1);
+    }
+}

@@ -1,0 +1,385 @@
+//! Notifications to riders and drivers by push, SMS and mail.
+//!
+//! The actors report the commands that this node has committed. A task reads their events, asks
+//! [`actors::notifications`] who gets what, and sends it. No other node reports the same command, so a
+//! push or SMS is sent at most once. What waits here is lost with the process, and nothing here
+//! delays a booking.
+//!
+//! Mails are different: [`Receipts`] is a sink of events, so a receipt is sent at least once.
+
+pub(crate) mod contacts;
+mod delivery;
+mod receipts;
+mod topics;
+pub(crate) mod validate;
+pub(crate) mod views;
+
+use crate::http::Routes;
+pub(crate) use receipts::Receipts;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::documents::Documents;
+use crate::documents::texts::Texts;
+use crate::documents::texts::notifications::Wording;
+use crate::router::NodeRouter;
+use crate::telemetry::metrics::Metrics;
+use actors::notifications::{Draft, Records, Source, Way, notices, sources};
+use actors::runtime::deps::Notices;
+use arc_swap::ArcSwap;
+use connectors::notifications::{Channels, Failed, Notice, Recipient, Service, TEXT_MAX};
+use delivery::{Undelivered, deliver};
+use futures_util::future::join_all;
+use ledger::{Cursor, Ledger, Replicated};
+use parking_lot::Mutex;
+use proto::code::{Code, Refusal};
+use proto::record::command::Command;
+use proto::record::events::event::Event;
+use proto::record::notifications::{ContactsChange, Device, Reach};
+use proto::record::people::party::Party;
+use proto::rpc::{Ask, GetBooking, GetPayments, GetReach, GetTrip, Submit};
+use proto::units::Clock;
+use proto::{GroupId, WallMs, codec};
+use std::collections::BTreeSet;
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use topics::Topics;
+
+/// The switch that turns notices off on all nodes.
+const SWITCH: &str = "notices";
+/// The most commands that wait to be read. A node commits some hundreds a second, and a notice that
+/// waits for ten seconds is of no use.
+const QUEUE_MAX: usize = 4_096;
+/// The most commands whose events and records are read at once.
+const READS_MAX: usize = 256;
+/// The most events of one answer of the ledger. A command has at most ten.
+const EVENTS_MAX: usize = 16;
+/// How long another node may take to answer, in milliseconds.
+const READ_MS: u32 = 1_000;
+/// The most notices that a service has under way.
+const PLACES: usize = 64;
+/// The pauses before a request is repeated, in milliseconds: an election takes about a second.
+const PAUSES_MS: [u64; 3] = [50, 300, 1_000];
+
+/// A command by its group and its index in the log.
+type LogPosition = (GroupId, u64);
+
+/// The commands whose events are not read yet.
+pub(crate) struct NoticeQueue {
+    commands: mpsc::Sender<LogPosition>,
+    channels: Arc<Channels>,
+    off: Arc<ArcSwap<BTreeSet<String>>>,
+    metrics: Arc<Metrics>,
+}
+
+impl NoticeQueue {
+    /// Returns the queue and its end, for [`Notifier::run`].
+    pub(crate) fn new(
+        channels: Arc<Channels>,
+        off: Arc<ArcSwap<BTreeSet<String>>>,
+        metrics: Arc<Metrics>,
+    ) -> (Arc<Self>, mpsc::Receiver<LogPosition>) {
+        let (commands, waiting) = mpsc::channel(QUEUE_MAX);
+        (Arc::new(Self { commands, channels, off, metrics }), waiting)
+    }
+}
+
+impl Notices for NoticeQueue {
+    fn committed(&self, group: GroupId, index: u64) {
+        let is_wanted = !self.channels.is_empty() && !self.off.load().contains(SWITCH);
+        if is_wanted && self.commands.try_send((group, index)).is_err() {
+            self.metrics.notice("none", "dropped");
+        }
+    }
+}
+
+/// A notice on its way to one recipient.
+#[derive(Debug)]
+struct Addressed {
+    party: Party,
+    service: Service,
+    /// Names event, recipient and service, so that repeats have the same.
+    key: String,
+    notice: Notice,
+}
+
+/// Sends the notices that follow from the commands in the queue.
+pub(crate) struct Notifier {
+    ledger: Replicated,
+    router: Arc<NodeRouter>,
+    documents: Documents,
+    channels: Arc<Channels>,
+    clock: Arc<dyn Clock>,
+    metrics: Arc<Metrics>,
+    /// The free places of each service.
+    places: BTreeMap<Service, Semaphore>,
+    topics: Topics,
+    /// The services whose last notice failed. Only the first failure is logged.
+    failing: Mutex<BTreeSet<Service>>,
+}
+
+/// What a [`Notifier`] needs of its node.
+pub(crate) struct NotifierDeps {
+    pub(crate) ledger: Replicated,
+    pub(crate) router: Arc<NodeRouter>,
+    pub(crate) documents: Documents,
+    pub(crate) channels: Arc<Channels>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+impl Notifier {
+    pub(crate) fn new(deps: NotifierDeps) -> Self {
+        let NotifierDeps { ledger, router, documents, channels, clock, metrics } = deps;
+        let places = Service::ALL.map(|service| (service, Semaphore::new(PLACES)));
+        Self {
+            ledger,
+            router,
+            documents,
+            channels,
+            clock,
+            metrics,
+            places: places.into(),
+            topics: Topics::default(),
+            failing: Mutex::default(),
+        }
+    }
+
+    /// Sends notices for as long as the queue is open.
+    pub(crate) async fn run(self: Arc<Self>, mut commands: mpsc::Receiver<LogPosition>) {
+        let reads = Arc::new(Semaphore::new(READS_MAX));
+        let mut under_way = JoinSet::new();
+        while let Some(command) = commands.recv().await {
+            while under_way.try_join_next().is_some() {}
+            let Ok(read) = Arc::clone(&reads).acquire_owned().await else { return };
+            under_way.spawn(Arc::clone(&self).notify(command, read));
+        }
+    }
+
+    /// Sends the notices of a command. `read` is free again once its records are read.
+    async fn notify(self: Arc<Self>, command: LogPosition, read: OwnedSemaphorePermit) {
+        let (_, index) = command;
+        let all = self.read(command).await;
+        drop(read);
+        join_all(all.iter().map(|addressed| self.send(index, addressed))).await;
+    }
+
+    /// Returns the notices of a command, without mails.
+    async fn read(&self, (group, index): LogPosition) -> Vec<Addressed> {
+        let lost = |refusal: Refusal| {
+            tracing::debug!(%group, index, %refusal, "notices are lost, their records are unread");
+            self.metrics.notice("none", "dropped");
+        };
+        let (at, events) = match self.events(group, index).await {
+            Ok(found) => found,
+            Err(refusal) => {
+                lost(refusal);
+                return Vec::new();
+            }
+        };
+        let mut all = Vec::new();
+        for (n, source) in sources(&events) {
+            let id = format!("evt_{}_{index}_{n}", group.0);
+            match self.of_event(&id, at, &events[n], source, |way| way != Way::Mail).await {
+                Ok(more) => all.extend(more),
+                Err(refusal) => lost(refusal),
+            }
+        }
+        all
+    }
+
+    /// Returns the time and the events of a command.
+    async fn events(&self, group: GroupId, index: u64) -> Result<(WallMs, Vec<Event>), Refusal> {
+        let mut after = Cursor { index: index.saturating_sub(1), n: u32::MAX };
+        let mut at = WallMs(0);
+        let mut events = Vec::new();
+        while after.index <= index {
+            let page = self.ledger.events(group, after, EVENTS_MAX).await;
+            let page = page.map_err(|refused| Refusal::new(Code::Retry, refused.to_string()))?;
+            let Some(last) = page.last() else { break };
+            after = last.cursor;
+            for logged in page.iter().filter(|logged| logged.cursor.index == index) {
+                at = logged.at;
+                let event = codec::decode(&logged.event);
+                events.push(event.map_err(|error| Refusal::new(Code::BadPeer, error.to_string()))?);
+            }
+        }
+        Ok((at, events))
+    }
+
+    /// Returns the notices of an event that go some ways.
+    async fn of_event(
+        &self,
+        id: &str,
+        at: WallMs,
+        event: &Event,
+        source: Source,
+        goes: fn(Way) -> bool,
+    ) -> Result<Vec<Addressed>, Refusal> {
+        let records = self.records(source).await?;
+        let mut drafts = notices(event, &records);
+        drafts.retain(|draft| goes(draft.way));
+        let book = self.documents.current().policy.load_full();
+        let city = records.pickup().and_then(|pickup| book.cities().at(pickup));
+        let about = city.and_then(|city| book.cities().about(city));
+        let city_language = about.and_then(|about| about.languages.first()).map(String::as_str);
+        let mut known = BTreeMap::new();
+        let mut all = Vec::new();
+        for draft in drafts {
+            let reach = match known.entry(draft.to) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => new.insert(self.ask(GetReach { party: draft.to }).await?),
+            };
+            let texts = self.documents.current().texts();
+            let has = |service| self.channels.has(service);
+            all.extend(address(id, at, draft, reach, (&texts, city_language), has));
+        }
+        Ok(all)
+    }
+
+    async fn records(&self, source: Source) -> Result<Records, Refusal> {
+        Ok(match source {
+            Source::Nothing => Records::Nothing,
+            Source::Booking(booking) => {
+                Records::Booking(Box::new(self.ask(GetBooking { booking }).await?))
+            }
+            Source::Trip(trip) => Records::Trip(Box::new(self.ask(GetTrip { trip }).await?)),
+            Source::Payment(payment) => {
+                let ask = GetPayments { slot: payment.slot(), payments: vec![payment] };
+                let paid = self.ask(ask).await?.pop().ok_or(Code::PaymentNotFound)?;
+                let trip = self.ask(GetTrip { trip: payment.trip() }).await?;
+                Records::Payment(Box::new((trip, paid.payment)))
+            }
+        })
+    }
+
+    /// Asks the owner of a record, again after a moment without a leader.
+    async fn ask<A: Ask + Clone>(&self, ask: A) -> Result<A::Answer, Refusal> {
+        for pause_ms in PAUSES_MS {
+            match self.ask_once(ask.clone()).await {
+                Err(refusal) if refusal.code.retryable() => {
+                    sleep(Duration::from_millis(pause_ms)).await;
+                }
+                answer => return answer,
+            }
+        }
+        self.ask_once(ask).await
+    }
+
+    async fn ask_once<A: Ask>(&self, ask: A) -> Result<A::Answer, Refusal> {
+        self.router.served(ask, self.router.own_context(READ_MS)).await.result
+    }
+
+    /// Sends a notice of the command with this log index.
+    async fn send(&self, index: u64, addressed: &Addressed) {
+        let Addressed { party, service, key, notice } = addressed;
+        let place = self.places.get(service).and_then(|places| places.try_acquire().ok());
+        let outcome = if place.is_none() {
+            "dropped"
+        } else {
+            let topic = notice.topic.clone().map(|topic| (*party, topic));
+            let turn = self.topics.begin(topic, index);
+            match deliver(&*self.channels, &*self.clock, key, notice, &turn).await {
+                Ok(()) => {
+                    self.failing.lock().remove(service);
+                    "sent"
+                }
+                Err(Undelivered::Late) => "late",
+                Err(Undelivered::Failed(Failed::UnknownDevice)) => {
+                    if let Recipient::Device(device) = &notice.recipient {
+                        self.forget(*party, device).await;
+                    }
+                    "failed"
+                }
+                Err(Undelivered::Failed(error)) => {
+                    let service = *service;
+                    if self.failing.lock().insert(service) {
+                        tracing::warn!(service = service.name(), %error, "notices do not arrive");
+                    }
+                    "failed"
+                }
+            }
+        };
+        self.metrics.notice(service.name(), outcome);
+    }
+
+    /// Removes a device whose token no longer works. If the app has a new token by now, it stays.
+    async fn forget(&self, party: Party, device: &Device) {
+        let Device { id, token, .. } = device.clone();
+        let change = Box::new(ContactsChange::RemoveDevice { id, token: Some(token) });
+        let command = Box::new(Command::ChangeContacts { party, change });
+        let removed = self.ask(Submit { command, idempotency: None }).await;
+        if let Err(refusal) = removed {
+            // The next notice tries it again.
+            tracing::debug!(%party, %refusal, "a device without a valid token stays");
+        }
+    }
+}
+
+/// Returns a notice in words, for each device, phone number or mail address that a service reaches.
+fn address(
+    event: &str,
+    at: WallMs,
+    draft: Draft,
+    reach: &Reach,
+    (texts, city_language): (&Texts, Option<&str>),
+    has: impl Fn(Service) -> bool,
+) -> Vec<Addressed> {
+    let Draft { to: party, way, message, values, valid_ms, topic, ids, if_away } = draft;
+    let has_better = reach.is_connected || way == Way::Sms && !reach.contacts.devices.is_empty();
+    if if_away && has_better {
+        return Vec::new();
+    }
+    let Reach { contacts, phone, locale, .. } = reach;
+    let recipients: Vec<Recipient> = match way {
+        Way::Push => contacts.devices.iter().cloned().map(Recipient::Device).collect(),
+        Way::Sms => phone.iter().cloned().map(Recipient::Phone).collect(),
+        Way::Mail => contacts.contact.mail.iter().cloned().map(Recipient::Mail).collect(),
+    };
+    let locales: Vec<&str> = locale.as_deref().into_iter().chain(city_language).collect();
+    let Wording { language, title, mut text } = texts.notice(&locales, message, &values);
+    if way != Way::Mail {
+        text.truncate(text.floor_char_boundary(TEXT_MAX));
+    }
+    let mut data = ids;
+    data.insert("notice", message.name().to_owned());
+    let valid_until = at.plus_ms(valid_ms);
+    let addressed = |(n, recipient): (usize, Recipient)| {
+        let service = Service::of(&recipient).filter(|service| has(*service))?;
+        let key = format!("{event}/{party}/{}/{n}", service.name());
+        let notice = Notice {
+            title: title.clone(),
+            budget: connectors::notifications::Budget::Rides(party),
+            topic: topic.clone(),
+            data: data.clone(),
+            ..Notice::new(recipient, &language, text.clone(), valid_until)
+        };
+        Some(Addressed { party, service, key, notice })
+    };
+    recipients.into_iter().enumerate().filter_map(addressed).collect()
+}
+
+#[cfg(test)]
+mod tests;
+
+/// Returns the endpoints of this feature.
+pub(crate) fn routes() -> Routes {
+    let served = OpenApiRouter::new()
+        .routes(routes!(
+            contacts::rider_contact,
+            contacts::set_rider_contact,
+            contacts::remove_rider_contact
+        ))
+        .routes(routes!(contacts::set_rider_device, contacts::remove_rider_device))
+        .routes(routes!(
+            contacts::driver_contact,
+            contacts::set_driver_contact,
+            contacts::remove_driver_contact
+        ))
+        .routes(routes!(contacts::set_driver_device, contacts::remove_driver_device));
+    Routes { served, ..Routes::default() }
+}

@@ -1,0 +1,211 @@
+//! Receipts by mail, as a sink of events. The cursor of a partition moves after the mail server has
+//! taken the mail. So a receipt is late after an outage, and lost only if the outage is longer than
+//! the log keeps events. After the death of a node, the mails of its last seconds come again, with
+//! the same `Message-ID`.
+//!
+//! # Not done
+//!
+//! The mails of a partition follow one another. One that the server never takes delays the others
+//! by some 20 minutes, or by days if the node sends no mail of another partition meanwhile.
+
+use super::{Addressed, Notifier, SWITCH};
+use crate::http::problem;
+use actors::notifications::{Way, sources};
+use actors::runtime::refusal;
+use connectors::events::{MAIL, Sink, SinkError, Start, Target};
+use connectors::notifications::{Service, Untaken};
+use ledger::{BoxFuture, Cursor, Ledger as _};
+use parking_lot::Mutex;
+use proto::code::{Code, Refusal};
+use proto::record::events::event::Event;
+use proto::{EventId, GroupId, MonoMs, codec};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The topics whose events can lead to a mail: a bill, a fee, a receipt or a refund.
+const TOPICS: [&str; 4] = ["trip.completed", "trip.cancelled", "payment.paid", "payment.refunded"];
+/// The longest time for one event: its mail may wait for others, each of which has ten minutes.
+const EVENT_WITHIN: Duration = Duration::from_secs(40 * 60);
+/// The longest pause after errors, in milliseconds.
+const PAUSE_MAX_MS: u64 = 60_000;
+/// How long a mail waits for a server that takes others, in milliseconds. Some servers refuse the
+/// first mail of a sender for some minutes.
+const WAIT_MAX_MS: u64 = 15 * 60_000;
+/// The status of a mail without an answer: a local error of the server (RFC 5321).
+const NO_ANSWER: u16 = 451;
+
+/// The sink of receipts.
+pub(crate) struct Receipts {
+    notifier: Arc<Notifier>,
+    waiting: Mutex<Waiting>,
+}
+
+impl Receipts {
+    /// Returns the sink. It gets the events from its first start on.
+    pub(crate) fn target(notifier: Arc<Notifier>) -> Target {
+        Target {
+            name: MAIL.to_owned(),
+            topics: TOPICS.map(str::to_owned).into(),
+            start: Start::Now,
+            sink: Arc::new(Self { notifier, waiting: Mutex::default() }),
+        }
+    }
+
+    /// Sends the mail of an event. Most events have none.
+    async fn send(&self, event: EventId) -> Result<(), SinkError> {
+        let notifier = &self.notifier;
+        if notifier.documents.current().is_off(SWITCH) {
+            return Ok(());
+        }
+        if !notifier.channels.has(Service::Mail) {
+            return Err(SinkError::Failed("--channels has no mail server now".to_owned()));
+        }
+        for Addressed { key, notice, .. } in notifier.mails(event).await.map_err(unread)? {
+            let sent = notifier.channels.receipt(&key, &notice).await;
+            let now = notifier.clock.mono();
+            match sent {
+                Ok(()) => self.waiting.lock().taken(event, now),
+                Err(untaken) => return Err(self.waiting.lock().judge(event, untaken, now)),
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Sink for Receipts {
+    fn batch_max(&self) -> usize {
+        1
+    }
+
+    fn pause_max_ms(&self) -> u64 {
+        PAUSE_MAX_MS
+    }
+
+    fn deliver_within(&self) -> Duration {
+        EVENT_WITHIN
+    }
+
+    fn deliver<'a>(&'a self, messages: &'a [api::Event]) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move {
+            for message in messages {
+                self.send(message.event_id).await?;
+            }
+            Ok(())
+        })
+    }
+}
+
+impl Notifier {
+    /// Returns the mails of an event.
+    async fn mails(&self, id: EventId) -> Result<Vec<Addressed>, Refusal> {
+        let at = Cursor { index: id.index, n: id.n };
+        // The log may have dropped the event before it.
+        let before = match id.n.checked_sub(1) {
+            Some(n) => Cursor { n, ..at },
+            None => Cursor { index: id.index.saturating_sub(1), n: u32::MAX },
+        };
+        let read = self.ledger.events(id.partition, before, 1).await.map_err(refusal)?;
+        let logged = read.into_iter().find(|logged| logged.cursor == at);
+        let dropped = || Refusal::new(Code::Retry, "the log has dropped the event");
+        let logged = logged.ok_or_else(dropped)?;
+        let event: Event = codec::decode(&logged.event)
+            .map_err(|error| Refusal::new(Code::BadPeer, error.to_string()))?;
+        let Some((_, source)) = sources(std::slice::from_ref(&event)).pop() else {
+            return Ok(Vec::new());
+        };
+        self.of_event(&id.to_string(), logged.at, &event, source, |way| way == Way::Mail).await
+    }
+}
+
+/// Returns what the refusal of a record means for the mail.
+fn unread(refusal: Refusal) -> SinkError {
+    match refusal.code.retryable() {
+        true => SinkError::Failed(refusal.to_string()),
+        false => SinkError::Rejected(problem::status(refusal.code).as_u16()),
+    }
+}
+
+/// The mails that the server has not taken. They tell a server that is down from one that does not
+/// want a single mail.
+#[derive(Debug, Default)]
+struct Waiting {
+    /// The next mail of each partition, and when the server first did not take it.
+    since: BTreeMap<GroupId, (EventId, MonoMs)>,
+    /// When the server last took a mail.
+    taken_at: Option<MonoMs>,
+}
+
+impl Waiting {
+    fn taken(&mut self, event: EventId, now: MonoMs) {
+        self.since.remove(&event.partition);
+        self.taken_at = Some(now);
+    }
+
+    /// Returns whether a mail must wait for the server, or is refused. The sender gives up a mail
+    /// that is refused several times.
+    fn judge(&mut self, event: EventId, untaken: Untaken, now: MonoMs) -> SinkError {
+        let first = self.since.entry(event.partition).or_insert((event, now));
+        if first.0 != event {
+            *first = (event, now);
+        }
+        let since = first.1;
+        let takes_others = self.taken_at.is_some_and(|at| at > since);
+        match untaken.0 {
+            // 530 to 538 refuse the login of the nodes, and not the mail.
+            Some(status @ (500..=529 | 539..)) => SinkError::Rejected(status),
+            status if takes_others && now.since(since) >= WAIT_MAX_MS => {
+                SinkError::Rejected(status.unwrap_or(NO_ANSWER))
+            }
+            Some(_) | None => SinkError::Failed(untaken.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::events::topics::topics;
+
+    const MINUTE_MS: u64 = 60_000;
+
+    fn event(partition: u16, index: u64) -> EventId {
+        EventId { partition: GroupId(partition), index, n: 0 }
+    }
+
+    /// Returns the status with which a mail is refused. `None` if it waits.
+    fn refused(waiting: &mut Waiting, event: EventId, status: Option<u16>, m: u64) -> Option<u16> {
+        match waiting.judge(event, Untaken(status), MonoMs(m * MINUTE_MS)) {
+            SinkError::Rejected(status) => Some(status),
+            SinkError::Failed(_) => None,
+        }
+    }
+
+    #[test]
+    fn a_mail_waits_for_a_server_that_is_down_and_for_a_password() {
+        let mut waiting = Waiting::default();
+        waiting.taken(event(1, 1), MonoMs(0));
+        for minute in 1..3 * 24 * 60 {
+            for status in [None, Some(421), Some(451), Some(535)] {
+                assert_eq!(refused(&mut waiting, event(1, 2), status, minute), None);
+            }
+        }
+        assert_eq!(refused(&mut waiting, event(1, 2), Some(550), 5_000), Some(550));
+    }
+
+    #[test]
+    fn a_mail_that_the_server_never_takes_gives_way_to_others() {
+        let mut waiting = Waiting::default();
+        assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 1), None);
+        waiting.taken(event(2, 9), MonoMs(2 * MINUTE_MS));
+        assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 15), None, "it may be early");
+        assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 16), Some(450));
+        assert_eq!(refused(&mut waiting, event(1, 2), None, 17), Some(451));
+        assert_eq!(refused(&mut waiting, event(1, 3), None, 18), None, "the next one waits too");
+    }
+
+    #[test]
+    fn the_sink_gets_topics_that_exist() {
+        assert!(TOPICS.iter().all(|wanted| topics().any(|topic| topic == *wanted)));
+    }
+}

@@ -1,0 +1,90 @@
+use super::*;
+use actors::notifications::Message;
+use proto::RiderId;
+use proto::record::Phone;
+use proto::record::notifications::{Contact, Contacts, DeviceKind, Private};
+
+fn reach() -> Reach {
+    let private = |text: &str| Private(text.into());
+    let device =
+        |id, kind| Device { id: private(id), kind, token: private("token"), app: String::new() };
+    Reach {
+        contacts: Contacts {
+            contact: Contact { mail: Some(private("ada@example.com")), emergency: Vec::new() },
+            devices: vec![device("new", DeviceKind::Fcm), device("old", DeviceKind::Apns)],
+        },
+        phone: Some(Phone("+91 98765 43210".into())),
+        locale: Some("hi-IN".into()),
+        is_connected: true,
+    }
+}
+
+fn draft(way: Way, if_away: bool) -> Draft {
+    Draft {
+        to: Party::Rider(RiderId::from_raw(7)),
+        way,
+        message: Message::Started,
+        values: BTreeMap::from([("driver", "d".repeat(2 * TEXT_MAX))]),
+        valid_ms: 60_000,
+        topic: Some("bkg_1".into()),
+        ids: BTreeMap::from([("booking_id", "bkg_1".into())]),
+        if_away,
+    }
+}
+
+#[test]
+fn each_device_with_a_service_gets_the_push_in_its_language() {
+    let texts = Texts::default();
+    let at = WallMs(1_000);
+    let sent = |way, if_away, has: fn(Service) -> bool| {
+        address("evt_1_2_0", at, draft(way, if_away), &reach(), (&texts, None), has)
+    };
+    let pushes = sent(Way::Push, false, |service| service != Service::Fcm);
+    let [Addressed { service, key, notice, .. }] = &pushes[..] else {
+        panic!("{pushes:?}");
+    };
+    assert_eq!(*service, Service::Apns);
+    assert_eq!(*key, format!("evt_1_2_0/{}/apns/1", RiderId::from_raw(7)));
+    assert_eq!((&*notice.language, notice.valid_until), ("hi", WallMs(61_000)));
+    assert_eq!(notice.data["notice"], "started");
+    assert_eq!(notice.data["booking_id"], "bkg_1");
+    assert!(notice.text.len() <= TEXT_MAX && notice.text.len() > TEXT_MAX - 4);
+
+    assert_eq!(sent(Way::Push, false, |_| true).len(), 2);
+    assert!(sent(Way::Push, true, |_| true).is_empty(), "the app is connected");
+    assert!(sent(Way::Sms, false, |_| false).is_empty());
+    assert_eq!(sent(Way::Sms, false, |_| true)[0].service, Service::Sms);
+    let mails = sent(Way::Mail, false, |_| true);
+    assert!(mails[0].notice.text.len() > TEXT_MAX, "a mail has room");
+}
+
+/// Returns a queue with a service, and its end.
+fn queue() -> (Arc<NoticeQueue>, mpsc::Receiver<LogPosition>) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let sms = r#"{ "sms": { "account": "AC1", "auth_token": "t", "from": "1" } }"#;
+    std::fs::write(&file, sms).unwrap();
+    let clock = Arc::new(crate::clock::SystemClock::new());
+    let channels = Channels::open(Some(file.path()), clock).unwrap();
+    NoticeQueue::new(Arc::new(channels), Arc::default(), Arc::default())
+}
+
+#[test]
+fn a_full_queue_drops_commands_and_never_waits() {
+    let (queue, mut waiting) = queue();
+    let count = u64::try_from(QUEUE_MAX).unwrap();
+    for index in 0..count + 7 {
+        queue.committed(GroupId(1), index);
+    }
+    let dropped = r#"hansom_notices_total{channel="none",outcome="dropped"} 7"#;
+    assert!(queue.metrics.text().contains(dropped));
+    assert_eq!(waiting.try_recv(), Ok((GroupId(1), 0)));
+    assert_eq!(waiting.len(), QUEUE_MAX - 1);
+}
+
+#[test]
+fn the_switch_stops_notices() {
+    let (queue, mut waiting) = queue();
+    queue.off.store(Arc::new(BTreeSet::from([SWITCH.to_owned()])));
+    queue.committed(GroupId(1), 1);
+    assert!(waiting.try_recv().is_err());
+}

@@ -1,0 +1,26 @@
+//! Converts how a party is reached. Tokens of devices stay here.
+
+use api::PushService;
+use proto::record::Phone;
+use proto::record::notifications::{Contact, Contacts, Device, DeviceKind, EmergencyContact};
+
+pub(crate) fn contacts(contacts: Contacts) -> api::Contacts {
+    let Contacts { contact: Contact { mail, emergency }, devices } = contacts;
+    let person = |person: EmergencyContact| {
+        let EmergencyContact { name, phone: Phone(phone) } = person;
+        api::EmergencyContact { name: name.0, phone }
+    };
+    let device = |device: Device| api::Device {
+        device: device.id.0,
+        kind: match device.kind {
+            DeviceKind::Apns => PushService::Apns,
+            DeviceKind::Fcm => PushService::Fcm,
+            DeviceKind::Web => PushService::Web,
+        },
+    };
+    api::Contacts {
+        mail: mail.map(|mail| mail.0),
+        emergency_contacts: emergency.into_iter().map(person).collect(),
+        devices: devices.into_iter().map(device).collect(),
+    }
+}

@@ -1,0 +1,128 @@
+//! Accounts: the books of all partitions, and the balances of drivers.
+
+use crate::App;
+use crate::auth::Identity;
+use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::paging::PageIn;
+use crate::http::response::{Reply, show};
+use crate::payments::charges::required;
+use crate::payments::validate;
+use crate::payments::views;
+use api::{AdjustmentsPage, Books, DriverBalances, NewAdjustment};
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use futures_util::future::join_all;
+use proto::code::{Code, Refusal};
+use proto::record::command::Command;
+use proto::record::payments::{BalanceChange, PastAdjustment, Signature};
+use proto::rpc::{DriverAdjustments, GetBooks};
+use proto::{DriverId, GroupId};
+
+/// Number of partitions that are asked at the same time.
+const AT_ONCE: usize = 64;
+/// Timeout for one partition, in milliseconds. Then the answer is partial.
+const PARTITION_WITHIN_MS: u32 = 400;
+
+/// Returns the accounts of all partitions.
+///
+/// For operators. In each partition, the sums of one currency are 0 together.
+#[utoipa::path(
+    get,
+    path = "/v1/books",
+    tag = "payments",
+    responses((status = 200, description = "The accounts", body = Books), openapi::Operations),
+)]
+pub(crate) async fn books(State(app): State<App>, call: RequestContext) -> Reply {
+    call.identity().operates()?;
+    let partitions = app.router.partitions().ok_or_else(|| Refusal::from(Code::NotReady))?;
+    let context = call.context().within_ms(PARTITION_WITHIN_MS);
+    let groups: Vec<GroupId> = partitions.groups().collect();
+    let mut books = Books { partitions: Vec::new(), partial: false };
+    for some in groups.chunks(AT_ONCE) {
+        let read = |group: &GroupId| {
+            app.router.served(GetBooks { slot: partitions.first_slot(*group) }, context)
+        };
+        for (group, served) in some.iter().zip(join_all(some.iter().map(read)).await) {
+            match served.result {
+                Ok(own) => books.partitions.push(views::partition_books(*group, own)),
+                Err(_) => books.partial = true,
+            }
+        }
+    }
+    Ok(Json(books).into_response())
+}
+
+/// Changes what a driver is owed.
+///
+/// For accountants and operators: a credit, a debit, or money that was paid out or paid in. Support may `RELEASE`
+/// and `WITHHOLD` the earnings in `GET /v1/holds`. The `Idempotency-Key` is required.
+#[utoipa::path(
+    post,
+    path = "/v1/drivers/{id}/adjustments",
+    operation_id = "adjust_balance",
+    tag = "payments",
+    params(("id" = DriverId, Path), openapi::Keyed),
+    request_body = NewAdjustment,
+    responses(
+        (status = 201, description = "The balances after it", body = DriverBalances),
+        openapi::AdjustBalance,
+    ),
+)]
+pub(crate) async fn adjust(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<NewAdjustment>,
+) -> Reply {
+    call.identity().operates()?;
+    let idempotency = Some(required(call.idempotency(&sent))?);
+    let (change, reason) = validate::adjustment(sent.value)?;
+    if let BalanceChange::Post { .. } = change {
+        call.identity().settles()?;
+    }
+    let signature = Signature { by: call.author().to_owned(), reason };
+    let command = Command::AdjustBalance { driver, change, signature };
+    show(
+        StatusCode::CREATED,
+        app.router.submit(command, idempotency, call.context()).await,
+        views::balances,
+    )
+}
+
+/// Lists the adjustments of a driver's balance, newest first.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}/adjustments",
+    operation_id = "list_adjustments",
+    tag = "payments",
+    params(("id" = DriverId, Path), PageIn, openapi::ByDriver),
+    responses((status = 200, description = "A page", body = AdjustmentsPage), openapi::ReadDriver),
+)]
+pub(crate) async fn adjustments(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    QueryParams(page): QueryParams<PageIn>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let max = page.limit()?;
+    let ask = DriverAdjustments { driver, before: page.cursor()?, max };
+    let for_staff = call.acts_as() != Identity::Driver(driver);
+    show(
+        StatusCode::OK,
+        app.router.served(ask, call.context()).await,
+        |found: Vec<PastAdjustment>| {
+            let last = found.last().filter(|_| found.len() == usize::from(max));
+            AdjustmentsPage {
+                next_cursor: last.map(|past| past.number.to_string()),
+                adjustments: found
+                    .into_iter()
+                    .map(|past| views::adjustment(past, for_staff))
+                    .collect(),
+            }
+        },
+    )
+}

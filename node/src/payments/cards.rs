@@ -1,0 +1,117 @@
+//! The saved cards of riders. The app gives the card to the payment service, so no node ever sees
+//! its number.
+
+use crate::App;
+use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::people;
+use actors::payments::provider::{ProviderError, Setup};
+use api::{CardSetup, Empty, Rider, SavedCard};
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use proto::code::Refusal;
+use proto::record::command::Command;
+use proto::rpc::GetRider;
+use proto::{Code, RiderId};
+
+/// Returns the answer to a rider whose request a payment service has not served. A repeat does not
+/// help after a refusal, so operators find its reason in the log.
+fn problem(rider: RiderId, error: ProviderError) -> Problem {
+    let detail = format!("{error}; no card was changed");
+    match error {
+        ProviderError::Missing => Refusal::from(Code::ProviderNotFound).into(),
+        ProviderError::Refused(_) | ProviderError::TooSmall => {
+            tracing::warn!(%rider, %error, "the provider refuses to save a card");
+            Refusal::new(Code::CardNotReady, detail).into()
+        }
+        ProviderError::Failed(_)
+        | ProviderError::Lost(_)
+        | ProviderError::Limited(_)
+        | ProviderError::Unavailable(_) => Refusal::new(Code::Retry, detail).into(),
+    }
+}
+
+/// Starts to save a rider's card.
+///
+/// The app gives the answer and the card to the SDK of the payment service: Stripe, or one with the
+/// same API. Then it sends `setup` with `PUT`. Until then, an earlier card stays in use.
+#[utoipa::path(
+    post,
+    path = "/v1/riders/{id}/card",
+    tag = "payments",
+    params(("id" = RiderId, Path)),
+    responses((status = 201, description = "What the app needs", body = CardSetup), openapi::SetUpCard),
+)]
+pub(crate) async fn set_up_card(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
+    let known = app.router.served(GetRider { rider }, call.context()).await.result?;
+    let started = app.provider.start_setup(rider, known.card).await;
+    let started = started.map_err(|error| problem(rider, error))?;
+    let Setup { reference: setup, client_secret, publishable_key } = started;
+    let body = CardSetup { setup, client_secret, publishable_key };
+    Ok((StatusCode::CREATED, Json(body)).into_response())
+}
+
+/// Lets a rider pay with the card that the payment service has saved.
+#[utoipa::path(
+    put,
+    path = "/v1/riders/{id}/card",
+    tag = "payments",
+    params(("id" = RiderId, Path), openapi::Keyed),
+    request_body = SavedCard,
+    responses((status = 200, description = "The rider", body = Rider), openapi::UseCard),
+)]
+pub(crate) async fn use_card(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    sent: JsonBody<SavedCard>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
+    let idempotency = call.idempotency(&sent);
+    app.router.served(GetRider { rider }, call.context()).await.result?;
+    let card = app.provider.finish_setup(rider, sent.value.setup).await;
+    let card = card.map_err(|error| problem(rider, error))?;
+    let card = Some(card.ok_or(Refusal::from(Code::CardNotReady))?);
+    let command = Command::SetCard { rider, card };
+    show(
+        StatusCode::OK,
+        app.router.submit(command, idempotency, call.context()).await,
+        people::views::rider,
+    )
+}
+
+/// Removes a rider's saved card.
+///
+/// A payment that is being charged continues.
+#[utoipa::path(
+    delete,
+    path = "/v1/riders/{id}/card",
+    tag = "payments",
+    params(("id" = RiderId, Path), openapi::Keyed),
+    responses((status = 200, description = "The rider", body = Rider), openapi::RemoveCard),
+)]
+pub(crate) async fn remove_card(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    let command = Command::SetCard { rider, card: None };
+    show(
+        StatusCode::OK,
+        app.router.submit(command, call.idempotency(&sent), call.context()).await,
+        people::views::rider,
+    )
+}

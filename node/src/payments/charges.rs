@@ -1,0 +1,214 @@
+//! Payments of trips: reading, paying again, looking up, refunds and write-offs.
+
+use crate::App;
+use crate::auth::Identity;
+use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::payments::validate;
+use crate::payments::views;
+use crate::router::Served;
+use actors::payments::payment::is_charged;
+use api::{Empty, NewRefund, Payment, PaymentStatus, Refund};
+use axum::extract::State;
+use axum::http::StatusCode;
+use proto::record::command::Idempotency;
+use proto::record::payments::{Method, PaymentState};
+use proto::record::{Booking, BookingState, Trip};
+use proto::rpc::{GetPayments, LookUpPayment, PayAgain, PaymentReply, RefundPayment, WriteOff};
+use proto::{Code, PaymentId};
+use std::collections::BTreeSet;
+
+/// How long a request waits that needs a payment service, in milliseconds. The payment's owner
+/// answers after 8 s, even without an answer of the service.
+pub(crate) const PROVIDER_WITHIN_MS: u32 = 9_000;
+
+/// Returns the key of a request that moves money.
+pub(crate) fn required(idempotency: Option<Idempotency>) -> Result<Idempotency, Problem> {
+    let missing = "is missing; without it, a repeated request would pay twice";
+    idempotency.ok_or_else(|| Problem::bad("header Idempotency-Key", missing))
+}
+
+/// Reads a payment, if the caller may see it.
+async fn read(app: &App, call: &RequestContext, payment: PaymentId) -> Served<PaymentReply> {
+    let ask = GetPayments { slot: payment.slot(), payments: vec![payment] };
+    app.router.served(ask, call.context()).await.and_then(|found| {
+        let found = found.into_iter().next().ok_or(Code::PaymentNotFound)?;
+        call.acts_as().concerns(found.payment.payer, std::iter::empty())?;
+        Ok(found)
+    })
+}
+
+/// Converts a payment for the caller. Only the payer gets the secret.
+fn shown(call: &RequestContext) -> impl Fn(PaymentReply) -> Payment {
+    let reader = call.acts_as();
+    move |reply| {
+        let is_payer = reader == Identity::Rider(reply.payment.payer);
+        let client_secret = reply.client_secret.clone().filter(|_| is_payer);
+        views::payment(PaymentReply { client_secret, ..reply })
+    }
+}
+
+/// Returns a payment.
+///
+/// The payment of a trip has the trip's id, with `pay_` instead of `trp_`.
+#[utoipa::path(
+    get,
+    path = "/v1/payments/{id}",
+    tag = "payments",
+    params(("id" = PaymentId, Path), openapi::ByRider),
+    responses((status = 200, description = "The payment", body = Payment), openapi::ReadPayment),
+)]
+pub(crate) async fn payment(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(payment): Id<PaymentId>,
+) -> Reply {
+    call.acts_as().books()?;
+    show(StatusCode::OK, read(&app, &call, payment).await, shown(&call))
+}
+
+/// Charges the rider's card again after a failure.
+///
+/// The answer comes after the payment service has answered, or after 8 seconds. If it has a
+/// `client_secret`, the bank wants the payer to confirm the payment. The app gives the secret to
+/// the SDK of the service, and then requests a `look-up`.
+#[utoipa::path(
+    post,
+    path = "/v1/payments/{id}/pay",
+    tag = "payments",
+    params(("id" = PaymentId, Path), openapi::ByRider, openapi::Keyed),
+    responses((status = 200, description = "The payment", body = Payment), openapi::Pay),
+)]
+pub(crate) async fn pay(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(payment): Id<PaymentId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
+    let ask = PayAgain { payment, rider: call.rider()?, idempotency: call.idempotency(&sent) };
+    let context = call.context().within_ms(PROVIDER_WITHIN_MS);
+    show(StatusCode::OK, app.router.served(ask, context).await, shown(&call))
+}
+
+/// Asks the payment service for the state of a payment.
+///
+/// Nodes also do this by themselves, but less often. For staff, it also takes over the refunds and
+/// disputes that the service has for a paid payment.
+#[utoipa::path(
+    post,
+    path = "/v1/payments/{id}/look-up",
+    operation_id = "look_up_payment",
+    tag = "payments",
+    params(("id" = PaymentId, Path), openapi::ByRider),
+    responses((status = 200, description = "The payment", body = Payment), openapi::ReadPayment),
+)]
+pub(crate) async fn look_up(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(payment): Id<PaymentId>,
+) -> Reply {
+    call.acts_as().books()?;
+    read(&app, &call, payment).await.value()?;
+    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
+    let context = call.context().within_ms(PROVIDER_WITHIN_MS);
+    let ask = LookUpPayment { payment, audit: call.acts_as().operates().is_ok() };
+    show(StatusCode::OK, app.router.served(ask, context).await, shown(&call))
+}
+
+/// Refunds a payment, or a part of it.
+///
+/// For operators. The `Idempotency-Key` is required. A payment by card can be refunded for 120
+/// days. The driver keeps the earnings.
+#[utoipa::path(
+    post,
+    path = "/v1/payments/{id}/refunds",
+    operation_id = "refund_payment",
+    tag = "payments",
+    params(("id" = PaymentId, Path), openapi::Keyed),
+    request_body = NewRefund,
+    responses((status = 201, description = "The refund", body = Refund), openapi::RefundPayment),
+)]
+pub(crate) async fn refund(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(payment): Id<PaymentId>,
+    sent: JsonBody<NewRefund>,
+) -> Reply {
+    call.identity().operates()?;
+    let idempotency = Some(required(call.idempotency(&sent))?);
+    let (minor, reason) = validate::refund(sent.value)?;
+    tracing::info!(%payment, minor, reason, by = call.author(), "staff refund a payment");
+    let ask = RefundPayment { payment, minor, idempotency };
+    let context = call.context().within_ms(PROVIDER_WITHIN_MS);
+    show(StatusCode::CREATED, app.router.served(ask, context).await, views::refund)
+}
+
+/// Gives up an unpaid amount.
+///
+/// For operators. The rider can book again, and the card will not be charged any more.
+#[utoipa::path(
+    post,
+    path = "/v1/payments/{id}/write-off",
+    operation_id = "write_off_payment",
+    tag = "payments",
+    params(("id" = PaymentId, Path), openapi::Keyed),
+    responses((status = 200, description = "The payment", body = Payment), openapi::WriteOffPayment),
+)]
+pub(crate) async fn write_off(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(payment): Id<PaymentId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    call.identity().operates()?;
+    let ask = WriteOff { payment, idempotency: call.idempotency(&sent) };
+    let context = call.context().within_ms(PROVIDER_WITHIN_MS);
+    show(StatusCode::OK, app.router.served(ask, context).await, shown(&call))
+}
+
+/// Returns the current status of a trip's payment, and what was refunded of it. `None` if the cluster does not charge the rider,
+/// or if the payment can't be read now.
+pub(crate) async fn status_of(
+    app: &App,
+    call: &RequestContext,
+    trip: Option<&Trip>,
+) -> Option<(PaymentStatus, u64)> {
+    let payment = PaymentId::of(trip.filter(|trip| is_charged(trip))?.id);
+    let ask = GetPayments { slot: payment.slot(), payments: vec![payment] };
+    let found = app.router.served(ask, call.context()).await.result.ok()?;
+    let PaymentReply { payment, refunds, .. } = found.first()?;
+    let status = views::payment_status(payment.state);
+    // A driver sees that the fare is not collected yet, but not why, and no refunds.
+    if let Identity::Driver(_) = call.acts_as() {
+        return Some((
+            if status == PaymentStatus::Paid { status } else { PaymentStatus::Processing },
+            0,
+        ));
+    }
+    Some((status, refunds.map_or(0, |refunds| refunds.refunded_minor)))
+}
+
+/// Marks the completed bookings of one rider that are paid. If their payments can't be read now,
+/// they stay completed.
+pub(crate) async fn mark_paid(app: &App, call: &RequestContext, bookings: &mut [Booking]) {
+    let payment = |booking: &Booking| {
+        let is_over =
+            booking.method != Method::External && booking.state == BookingState::Completed;
+        booking.trip.filter(|_| is_over).map(PaymentId::of)
+    };
+    let payments: Vec<PaymentId> = bookings.iter().filter_map(payment).collect();
+    let Some(first) = payments.first() else { return };
+    let ask = GetPayments { slot: first.slot(), payments };
+    let Ok(found) = app.router.served(ask, call.context()).await.result else { return };
+    let is_paid = |reply: &&PaymentReply| reply.payment.state == PaymentState::Paid;
+    let paid: BTreeSet<PaymentId> =
+        found.iter().filter(is_paid).map(|reply| reply.payment.id).collect();
+    for booking in bookings {
+        if payment(booking).is_some_and(|payment| paid.contains(&payment)) {
+            booking.state = BookingState::Paid;
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! Cards, charges, refunds and balances. `actors::payments` has the rules, and `connectors::payments`
+//! calls the payment service.
+
+pub(crate) mod balances;
+pub(crate) mod cards;
+pub(crate) mod charges;
+pub(crate) mod provider_events;
+pub(crate) mod totals;
+pub(crate) mod validate;
+pub(crate) mod views;
+
+use crate::http::Routes;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+/// Returns the endpoints of this feature.
+pub(crate) fn routes() -> Routes {
+    let served = OpenApiRouter::new()
+        .routes(routes!(cards::set_up_card, cards::use_card, cards::remove_card))
+        .routes(routes!(charges::payment))
+        .routes(routes!(charges::pay))
+        .routes(routes!(charges::look_up))
+        .routes(routes!(charges::refund))
+        .routes(routes!(charges::write_off))
+        .routes(routes!(balances::books))
+        .routes(routes!(balances::adjust, balances::adjustments))
+        .routes(routes!(totals::of_rider))
+        .routes(routes!(totals::of_driver));
+    let signed = OpenApiRouter::new().routes(routes!(provider_events::event));
+    Routes { served, signed, ..Routes::default() }
+}

@@ -1,0 +1,55 @@
+//! Checks of refunds and adjustments.
+
+use crate::http::problem::Problem;
+use crate::input::text;
+use api::{NewAdjustment, NewRefund};
+use proto::record::payments::{Adjustment, AdjustmentKind, BalanceChange};
+
+/// The largest amount, in minor units. A larger one is a mistake.
+const AMOUNT_MAX: u64 = 1_000_000_000_000;
+
+fn amount(minor: u64) -> Result<u64, Problem> {
+    if (1..=AMOUNT_MAX).contains(&minor) {
+        Ok(minor)
+    } else {
+        Err(Problem::bad("amount_minor", format!("must be 1 to {AMOUNT_MAX}")))
+    }
+}
+
+/// Checks a refund. Returns its amount and the reason.
+pub(crate) fn refund(new: NewRefund) -> Result<(Option<u64>, String), Problem> {
+    let NewRefund { amount_minor, reason } = new;
+    Ok((amount_minor.map(amount).transpose()?, text::line("reason", Some(reason))?))
+}
+
+/// Checks an adjustment. Returns it with the reason.
+pub(crate) fn adjustment(new: NewAdjustment) -> Result<(BalanceChange, String), Problem> {
+    let NewAdjustment { kind, amount_minor, currency, trip_id, force, reason } = new;
+    let post = |kind| {
+        if trip_id.is_some() {
+            return Err(Problem::bad("trip_id", "belongs to RELEASE and WITHHOLD only"));
+        }
+        let minor = amount(amount_minor.ok_or_else(|| missing("amount_minor"))?)?;
+        let currency = currency.as_deref().ok_or_else(|| missing("currency"))?;
+        let currency = actors::policy::city::currency(currency)
+            .map_err(|why| Problem::bad("currency", why))?;
+        Ok(BalanceChange::Post { adjustment: Adjustment { kind, minor, currency }, force })
+    };
+    let trip = || match amount_minor {
+        None => trip_id.ok_or_else(|| missing("trip_id")),
+        Some(_) => Err(Problem::bad("amount_minor", "must be left out: a hold ends as a whole")),
+    };
+    let change = match kind {
+        api::AdjustmentKind::Credit => post(AdjustmentKind::Credit)?,
+        api::AdjustmentKind::Debit => post(AdjustmentKind::Debit)?,
+        api::AdjustmentKind::Payout => post(AdjustmentKind::Payout)?,
+        api::AdjustmentKind::Deposit => post(AdjustmentKind::Deposit)?,
+        api::AdjustmentKind::Release => BalanceChange::Release(trip()?),
+        api::AdjustmentKind::Withhold => BalanceChange::Withhold(trip()?),
+    };
+    Ok((change, text::line("reason", Some(reason))?))
+}
+
+fn missing(field: &str) -> Problem {
+    Problem::bad(field, "is missing")
+}

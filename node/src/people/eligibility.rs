@@ -1,0 +1,238 @@
+//! Whether riders and drivers may take part, and the bans that operators set.
+
+use crate::App;
+use crate::auth::Identity;
+use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::people::validate;
+use crate::people::views;
+use actors::rides::{driver, rider};
+use api::{Driver, DriverMeta, Eligibility, Empty, NewBan, Rider};
+use axum::extract::State;
+use axum::http::StatusCode;
+use proto::code::Refusal;
+use proto::record::Ban;
+use proto::record::command::{Command, Idempotency};
+use proto::record::people::party::is_banned;
+use proto::rpc::{GetDriver, GetRider};
+use proto::{Code, DriverId, RiderId, WallMs};
+
+/// Returns whether a rider may book now, and if not, why.
+///
+/// It assumes the usual payment method of the cluster. `GET /v1/launch` assumes that of the rider's
+/// place, which the policy can change.
+#[utoipa::path(
+    get,
+    path = "/v1/riders/{id}/can_book",
+    tag = "riders",
+    params(("id" = RiderId, Path)),
+    responses((status = 200, description = "The answer", body = Eligibility), openapi::ReadRider),
+)]
+pub(crate) async fn can_book(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    let now = app.clock.wall();
+    let served = app.router.served(GetRider { rider }, call.context()).await;
+    let payment = app.documents.current().policy.load().usual_payment();
+    show(StatusCode::OK, served, |rider| Eligibility {
+        ban_reason: ban_reason(&call, rider.ban.as_ref(), now),
+        ..views::eligibility(rider::can_book(&rider, payment, now))
+    })
+}
+
+/// Returns the reason of a ban in force, for operators. It may name the person who complained.
+fn ban_reason(call: &RequestContext, ban: Option<&Ban>, now: WallMs) -> Option<String> {
+    if call.acts_as().operates().is_err() || !is_banned(ban, now) {
+        return None;
+    }
+    ban.map(|ban| ban.reason.clone()).filter(|reason| !reason.is_empty())
+}
+
+/// Returns whether a driver may get offers now, and if not, why.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}/can_accept_bookings",
+    tag = "drivers",
+    params(("id" = DriverId, Path)),
+    responses((status = 200, description = "The answer", body = Eligibility), openapi::ReadDriver),
+)]
+pub(crate) async fn can_accept(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let now = app.clock.wall();
+    let served = app.router.served(GetDriver { driver }, call.context()).await;
+    show(StatusCode::OK, served, |driver| Eligibility {
+        ban_reason: ban_reason(&call, driver.ban.as_ref(), now),
+        ..views::eligibility(driver::can_accept(&driver, now))
+    })
+}
+
+/// Returns the state and position of a driver at work.
+///
+/// It fails if the last position is more than a minute old.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}/meta",
+    tag = "drivers",
+    params(("id" = DriverId, Path)),
+    responses((status = 200, description = "The driver", body = DriverMeta), openapi::Meta),
+)]
+pub(crate) async fn meta(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let served = app.router.served(GetDriver { driver }, call.context()).await;
+    let fix = app.streams.fix(driver).await;
+    let served = served.and_then(|known| Ok((known, fix.ok_or(Code::DriverNotSeen)?)));
+    show(StatusCode::OK, served, |(known, fix)| views::driver_meta(known, fix, app.clock.wall()))
+}
+
+/// Bans a rider for a while.
+///
+/// For operators. The rider cannot make new bookings. A current ride continues.
+#[utoipa::path(
+    put,
+    path = "/v1/riders/{id}/ban",
+    tag = "riders",
+    params(("id" = RiderId, Path), openapi::Keyed),
+    request_body = NewBan,
+    responses((status = 200, description = "The rider", body = Rider), openapi::BanRider),
+)]
+pub(crate) async fn ban_rider(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    sent: JsonBody<NewBan>,
+) -> Reply {
+    let idempotency = call.idempotency(&sent);
+    set_rider(&app, &call, rider, Some(validate::ban(sent.value, app.clock.wall())?), idempotency)
+        .await
+}
+
+/// Lifts a rider's ban.
+///
+/// For operators.
+#[utoipa::path(
+    delete,
+    path = "/v1/riders/{id}/ban",
+    tag = "riders",
+    params(("id" = RiderId, Path), openapi::Keyed),
+    responses((status = 200, description = "The rider", body = Rider), openapi::BanRider),
+)]
+pub(crate) async fn unban_rider(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    let idempotency = call.idempotency(&sent);
+    set_rider(&app, &call, rider, None, idempotency).await
+}
+
+async fn set_rider(
+    app: &App,
+    call: &RequestContext,
+    rider: RiderId,
+    ban: Option<Ban>,
+    idempotency: Option<Idempotency>,
+) -> Reply {
+    call.identity().operates()?;
+    let command = Command::BanRider { rider, ban };
+    show(
+        StatusCode::OK,
+        app.router.submit(command, idempotency, call.context()).await,
+        views::rider,
+    )
+}
+
+/// Bans a driver for a while.
+///
+/// For operators. The driver goes offline at once, or when the current trip ends.
+#[utoipa::path(
+    put,
+    path = "/v1/drivers/{id}/ban",
+    tag = "drivers",
+    params(("id" = DriverId, Path), openapi::Keyed),
+    request_body = NewBan,
+    responses((status = 200, description = "The driver", body = Driver), openapi::BanDriver),
+)]
+pub(crate) async fn ban_driver(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<NewBan>,
+) -> Reply {
+    let idempotency = call.idempotency(&sent);
+    set_driver(&app, &call, driver, Some(validate::ban(sent.value, app.clock.wall())?), idempotency)
+        .await
+}
+
+/// Lifts a driver's ban.
+///
+/// For operators. The driver stays offline until they go online again.
+#[utoipa::path(
+    delete,
+    path = "/v1/drivers/{id}/ban",
+    tag = "drivers",
+    params(("id" = DriverId, Path), openapi::Keyed),
+    responses((status = 200, description = "The driver", body = Driver), openapi::BanDriver),
+)]
+pub(crate) async fn unban_driver(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    let idempotency = call.idempotency(&sent);
+    set_driver(&app, &call, driver, None, idempotency).await
+}
+
+async fn set_driver(
+    app: &App,
+    call: &RequestContext,
+    driver: DriverId,
+    ban: Option<Ban>,
+    idempotency: Option<Idempotency>,
+) -> Reply {
+    call.identity().operates()?;
+    let command = Command::BanDriver { driver, ban };
+    show(
+        StatusCode::OK,
+        app.router.submit(command, idempotency, call.context()).await,
+        views::driver,
+    )
+}
+
+/// Refuses a banned party. It sees receipts and the current ride, but no other data of past rides.
+pub(crate) async fn not_banned(app: &App, call: &RequestContext) -> Result<(), Problem> {
+    let now = app.clock.wall();
+    let context = call.context();
+    let ban = match call.acts_as() {
+        Identity::Rider(rider) => app.router.served(GetRider { rider }, context).await.result?.ban,
+        Identity::Driver(driver) => {
+            app.router.served(GetDriver { driver }, context).await.result?.ban
+        }
+        Identity::Believed
+        | Identity::Gateway
+        | Identity::Operator
+        | Identity::Staff(_)
+        | Identity::Service => None,
+    };
+    match is_banned(ban.as_ref(), now) {
+        false => Ok(()),
+        true => {
+            Err(Refusal::new(Code::Forbidden, "a banned party sees only receipts of past rides")
+                .into())
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! Riders and drivers: registration, details, verification, bans and ratings.
+
+pub(crate) mod eligibility;
+pub(crate) mod parties;
+pub(crate) mod ratings;
+pub(crate) mod validate;
+pub(crate) mod views;
+
+use crate::http::Routes;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+/// Returns the endpoints of this feature.
+pub(crate) fn routes() -> Routes {
+    let served = OpenApiRouter::new()
+        .routes(routes!(parties::register_rider))
+        .routes(routes!(parties::rider, parties::change_rider))
+        .routes(routes!(parties::register_driver))
+        .routes(routes!(parties::driver, parties::change_driver))
+        .routes(routes!(parties::verify, parties::unverify))
+        .routes(routes!(eligibility::can_book))
+        .routes(routes!(eligibility::can_accept))
+        .routes(routes!(eligibility::meta))
+        .routes(routes!(eligibility::ban_rider, eligibility::unban_rider))
+        .routes(routes!(eligibility::ban_driver, eligibility::unban_driver))
+        .routes(routes!(parties::go_online))
+        .routes(routes!(parties::go_offline))
+        .routes(routes!(ratings::rate));
+    Routes { served, ..Routes::default() }
+}

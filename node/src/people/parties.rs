@@ -1,0 +1,366 @@
+//! Riders and drivers: registration, availability, and the offers of a driver.
+
+use crate::App;
+use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::http::stale::{self, Freshness};
+use crate::people::validate;
+use crate::people::validate::Newcomer;
+use crate::people::views;
+use crate::regions::redirect;
+use api::{
+    Driver, DriverChanges, Empty, NewDriver, NewRider, NewVerification, Rider, RiderChanges,
+};
+use axum::extract::State;
+use axum::http::StatusCode;
+use proto::code::{Code, Refusal};
+use proto::record::command::{Command, Idempotency};
+use proto::record::rides::driver::Kyc;
+use proto::record::{Actor, CityId, Key};
+use proto::rpc::{GetDriver, GetRider};
+use proto::{DriverId, RiderId};
+use sha2::{Digest as _, Sha256};
+
+/// Registers a rider.
+///
+/// With a rider's own token, `external_id` must be its `sub`. A repeated registration with the same
+/// `external_id` returns the existing rider and changes nothing.
+#[utoipa::path(
+    post,
+    path = "/v1/riders",
+    tag = "riders",
+    params(openapi::Keyed),
+    request_body = NewRider,
+    responses((status = 201, description = "The rider", body = Rider), openapi::RegisterRider),
+)]
+pub(crate) async fn register_rider(
+    State(app): State<App>,
+    call: RequestContext,
+    mut sent: JsonBody<NewRider>,
+) -> Reply {
+    sent.conceal("pin");
+    let idempotency = call.idempotency(&sent);
+    let Newcomer { external_id, name, profile } = validate::rider(sent.value)?;
+    let rider = match &external_id {
+        Some(key) => RiderId::of_name(key),
+        None => RiderId::from_raw(fresh_id(&app, &call, idempotency)?),
+    };
+    call.acts_as().owns_rider(rider)?;
+    let command = Command::RegisterRider { rider, external_id, name, profile };
+    show(
+        StatusCode::CREATED,
+        app.router.submit(command, idempotency, call.context()).await,
+        views::rider,
+    )
+}
+
+/// Returns the id of a new person without an external id. It follows from the idempotency key, so
+/// that a repeated request finds the same person.
+fn fresh_id(
+    app: &App,
+    call: &RequestContext,
+    idempotency: Option<Idempotency>,
+) -> Result<u64, Problem> {
+    if call.identity().vouches().is_err() {
+        let why = "is missing; only gateways and operators register people without it";
+        return Err(Problem::bad("external_id", why));
+    }
+    Ok(idempotency.map_or_else(|| app.mint.random(), |idempotency| id_of(idempotency.key)))
+}
+
+/// Returns the id of the person whom a request with this key registers. A gateway may forward the
+/// key of a phone. With a hash that can be inverted, a phone could send the key of another person's
+/// id, and get their record.
+fn id_of(key: u64) -> u64 {
+    let hash = Sha256::digest(key.to_be_bytes());
+    hash.iter().take(8).fold(0, |id, byte| id << 8 | u64::from(*byte))
+}
+
+/// Refuses a city that does not exist.
+fn serves(app: &App, city: CityId) -> Result<(), Problem> {
+    app.documents.ready()?;
+    match app.documents.current().policy.load().cities().has(city) {
+        true => Ok(()),
+        false => Err(Problem::bad("city_id", format!("there is no document city.{}", city.0))),
+    }
+}
+
+/// Changes the details of a rider.
+///
+/// Fields that are missing keep their values. Only operators may set `tier`.
+#[utoipa::path(
+    patch,
+    path = "/v1/riders/{id}",
+    tag = "riders",
+    params(("id" = RiderId, Path), openapi::Keyed),
+    request_body = RiderChanges,
+    responses((status = 200, description = "The rider", body = Rider), openapi::ChangeRider),
+)]
+pub(crate) async fn change_rider(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    mut sent: JsonBody<RiderChanges>,
+) -> Reply {
+    sent.conceal("pin");
+    call.acts_as().owns_rider(rider)?;
+    if sent.value.tier.is_some() {
+        call.identity().operates()?;
+    }
+    let idempotency = call.idempotency(&sent);
+    let changes = validate::rider_changes(sent.value)?;
+    let command = Command::ChangeRider { rider, changes };
+    show(
+        StatusCode::OK,
+        app.router.submit(command, idempotency, call.context()).await,
+        views::rider,
+    )
+}
+
+/// Changes the details of a driver.
+///
+/// Fields that are missing keep their values. Vehicle and city stay as they are while the driver
+/// has an offer or a trip. A driver who changes type, seats, capabilities or plate goes offline
+/// until they are verified again.
+#[utoipa::path(
+    patch,
+    path = "/v1/drivers/{id}",
+    tag = "drivers",
+    params(("id" = DriverId, Path), openapi::Keyed),
+    request_body = DriverChanges,
+    responses((status = 200, description = "The driver", body = Driver), openapi::ChangeDriver),
+)]
+pub(crate) async fn change_driver(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<DriverChanges>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    // A gateway that names the driver forwards a request of their phone.
+    let by = if call.acts_as().vouches().is_ok() { Actor::System } else { Actor::Driver };
+    if let Some(city) = sent.value.city_id {
+        if by == Actor::Driver {
+            let why = "a driver cannot change their city; a gateway or an operator can, without \
+                       X-Driver-ID";
+            return Err(Refusal::new(Code::Forbidden, why).into());
+        }
+        serves(&app, CityId(city))?;
+    }
+    let idempotency = call.idempotency(&sent);
+    let changes = validate::driver_changes(sent.value)?;
+    let command = Command::ChangeDriver { driver, changes, by };
+    show(
+        StatusCode::OK,
+        app.router.submit(command, idempotency, call.context()).await,
+        views::driver,
+    )
+}
+
+/// Verifies a driver.
+///
+/// For gateways and operators, without `X-Driver-ID`. Only verified drivers can go online.
+#[utoipa::path(
+    put,
+    path = "/v1/drivers/{id}/kyc",
+    tag = "drivers",
+    params(("id" = DriverId, Path), openapi::Keyed),
+    request_body = NewVerification,
+    responses((status = 200, description = "The driver", body = Driver), openapi::BanDriver),
+)]
+pub(crate) async fn verify(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<NewVerification>,
+) -> Reply {
+    call.acts_as().vouches()?;
+    let idempotency = call.idempotency(&sent);
+    let by = call.author().to_owned();
+    let kyc = Some(validate::verification(&sent.value, by, app.clock.wall())?);
+    let command = Command::SetKyc { driver, kyc };
+    show(
+        StatusCode::OK,
+        app.router.submit(command, idempotency, call.context()).await,
+        views::driver,
+    )
+}
+
+/// Ends the verification of a driver.
+///
+/// For gateways and operators, without `X-Driver-ID`. The driver goes offline at once, or when the
+/// current trip ends.
+#[utoipa::path(
+    delete,
+    path = "/v1/drivers/{id}/kyc",
+    tag = "drivers",
+    params(("id" = DriverId, Path), openapi::Keyed),
+    responses((status = 200, description = "The driver", body = Driver), openapi::BanDriver),
+)]
+pub(crate) async fn unverify(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    call.acts_as().vouches()?;
+    let command = Command::SetKyc { driver, kyc: None };
+    show(
+        StatusCode::OK,
+        app.router.submit(command, call.idempotency(&sent), call.context()).await,
+        views::driver,
+    )
+}
+
+/// Returns a rider.
+#[utoipa::path(
+    get,
+    path = "/v1/riders/{id}",
+    tag = "riders",
+    params(("id" = RiderId, Path), Freshness),
+    responses((status = 200, description = "The rider", body = Rider), openapi::ReadRider),
+)]
+pub(crate) async fn rider(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    QueryParams(freshness): QueryParams<Freshness>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    let read = (Key::Rider(rider), GetRider { rider });
+    stale::read(&app, &call, freshness, read, |_| Ok(()), views::rider).await
+}
+
+/// Registers a driver.
+///
+/// With a driver's own token, `external_id` must be its `sub`. A repeated registration with the
+/// same `external_id` returns the existing driver and changes nothing. A new driver is offline.
+#[utoipa::path(
+    post,
+    path = "/v1/drivers",
+    tag = "drivers",
+    params(openapi::Keyed),
+    request_body = NewDriver,
+    responses((status = 201, description = "The driver", body = Driver), openapi::RegisterDriver),
+)]
+pub(crate) async fn register_driver(
+    State(app): State<App>,
+    call: RequestContext,
+    sent: JsonBody<NewDriver>,
+) -> Reply {
+    let idempotency = call.idempotency(&sent);
+    let city = CityId(sent.value.city_id);
+    let kyc_verified = sent.value.kyc_verified;
+    let (Newcomer { external_id, name, profile }, vehicle) = validate::driver(sent.value)?;
+    let driver = match &external_id {
+        Some(key) => DriverId::of_name(key),
+        None => DriverId::from_raw(fresh_id(&app, &call, idempotency)?),
+    };
+    call.acts_as().owns_driver(driver)?;
+    serves(&app, city)?;
+    let mut kyc = None;
+    if kyc_verified {
+        call.acts_as().vouches()?;
+        let until = app.clock.wall().plus_ms(Kyc::LONG_MS);
+        kyc = Some(Kyc { until, by: call.author().to_owned() });
+    }
+    let command =
+        Command::RegisterDriver { driver, external_id, name, city, vehicle, kyc, profile };
+    show(
+        StatusCode::CREATED,
+        app.router.submit(command, idempotency, call.context()).await,
+        views::driver,
+    )
+}
+
+/// Returns a driver.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}",
+    tag = "drivers",
+    params(("id" = DriverId, Path), Freshness),
+    responses((status = 200, description = "The driver", body = Driver), openapi::ReadDriver),
+)]
+pub(crate) async fn driver(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    QueryParams(freshness): QueryParams<Freshness>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let read = (Key::Driver(driver), GetDriver { driver });
+    stale::read(&app, &call, freshness, read, |_| Ok(()), views::driver).await
+}
+
+/// Puts a driver online, so that they get offers.
+///
+/// The driver must be verified and not banned. After three minutes without a position, they go
+/// offline again.
+#[utoipa::path(
+    post,
+    path = "/v1/drivers/{id}/online",
+    tag = "drivers",
+    params(("id" = DriverId, Path), openapi::Keyed),
+    request_body = Empty,
+    responses((status = 200, description = "The driver", body = Driver), openapi::GoOnline),
+)]
+pub(crate) async fn go_online(
+    app: State<App>,
+    call: RequestContext,
+    id: Id<DriverId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    set_duty(app, call, id, sent, true).await
+}
+
+/// Takes a driver offline, and declines an open offer.
+///
+/// This is refused while the driver has an accepted booking or a trip.
+#[utoipa::path(
+    post,
+    path = "/v1/drivers/{id}/offline",
+    tag = "drivers",
+    params(("id" = DriverId, Path), openapi::Keyed),
+    request_body = Empty,
+    responses((status = 200, description = "The driver", body = Driver), openapi::GoOffline),
+)]
+pub(crate) async fn go_offline(
+    app: State<App>,
+    call: RequestContext,
+    id: Id<DriverId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    set_duty(app, call, id, sent, false).await
+}
+
+async fn set_duty(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<Empty>,
+    online: bool,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    if online {
+        redirect::serves_driver(&app, call.context(), driver, &mut None).await?;
+    }
+    let command = Command::SetDuty { driver, online };
+    show(
+        StatusCode::OK,
+        app.router.submit(command, call.idempotency(&sent), call.context()).await,
+        views::driver,
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_id_of_a_person_does_not_reveal_the_key_that_returns_their_record() {
+        // The first bytes of `printf '\0\0\0\0\0\0\0\7' | sha256sum`.
+        assert_eq!(id_of(7), 0xa3eb_8db8_9fc5_123c);
+    }
+}

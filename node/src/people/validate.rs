@@ -1,0 +1,120 @@
+//! Validates requests about riders and drivers, and converts them to records.
+
+use crate::http::problem::Problem;
+use crate::input::ride::{self, capabilities, seats};
+use crate::input::text::{self, reason};
+use api::NewRating;
+use proto::WallMs;
+use proto::record::command::{DriverChanges, RiderChanges};
+use proto::record::people::party::Pin;
+use proto::record::rides::driver::Kyc;
+use proto::record::{Ban, CityId, Profile, Vehicle};
+
+/// A new rider or driver: the operator's key for the person, the name, and the profile.
+pub(crate) struct Newcomer {
+    pub(crate) external_id: Option<String>,
+    pub(crate) name: String,
+    pub(crate) profile: Profile,
+}
+
+/// Checks a new rider.
+pub(crate) fn rider(new: api::NewRider) -> Result<Newcomer, Problem> {
+    let api::NewRider { name, external_id, phone, pin, locale, quiet_ride } = new;
+    let profile = Profile {
+        phone: text::phone(phone)?,
+        pin: pin.as_deref().map(pin_of).transpose()?,
+        locale: text::locale(locale)?,
+        quiet_ride,
+    };
+    let external_id = text::external_id(external_id)?;
+    Ok(Newcomer { external_id, name: text::name(name)?, profile })
+}
+
+fn pin_of(text: &str) -> Result<Pin, Problem> {
+    text::pin(text).map_err(|error| Problem::bad("pin", error))
+}
+
+/// Checks new details of a rider.
+pub(crate) fn rider_changes(new: api::RiderChanges) -> Result<RiderChanges, Problem> {
+    let api::RiderChanges { name, phone, pin, locale, quiet_ride, tier } = new;
+    Ok(RiderChanges {
+        name: name.map(text::name).transpose()?,
+        phone: phone.map(text::phone).transpose()?,
+        pin: pin.map(|pin| pin.as_deref().map(pin_of).transpose()).transpose()?,
+        locale: locale.map(text::locale).transpose()?,
+        quiet_ride,
+        tier: tier.map(ride::tier).transpose()?,
+    })
+}
+
+/// Checks new details of a driver.
+pub(crate) fn driver_changes(new: api::DriverChanges) -> Result<DriverChanges, Problem> {
+    let api::DriverChanges { name, phone, locale, vehicle: new, city_id } = new;
+    Ok(DriverChanges {
+        name: name.map(text::name).transpose()?,
+        phone: phone.map(text::phone).transpose()?,
+        locale: locale.map(text::locale).transpose()?,
+        vehicle: new.map(vehicle).transpose()?,
+        city: city_id.map(CityId),
+    })
+}
+
+/// Checks a new driver.
+pub(crate) fn driver(new: api::NewDriver) -> Result<(Newcomer, Vehicle), Problem> {
+    let profile = Profile {
+        phone: text::phone(new.phone)?,
+        locale: text::locale(new.locale)?,
+        ..Profile::default()
+    };
+    let external_id = text::external_id(new.external_id)?;
+    Ok((Newcomer { external_id, name: text::name(new.name)?, profile }, vehicle(new.vehicle)?))
+}
+
+fn vehicle(new: api::NewVehicle) -> Result<Vehicle, Problem> {
+    let api::NewVehicle { kind, seats: n, capabilities: names, plate, make, model, color } = new;
+    Ok(Vehicle {
+        kind,
+        seats: seats("vehicle.seats", n)?,
+        capabilities: capabilities("vehicle.capabilities", &names)?,
+        plate: text::line("vehicle.plate", plate)?,
+        make: text::line("vehicle.make", make)?,
+        model: text::line("vehicle.model", model)?,
+        color: text::line("vehicle.color", color)?,
+    })
+}
+
+/// The longest verification, in seconds: ten years.
+const KYC_MAX_S: u32 = 315_360_000;
+
+/// Returns a verification that begins at `now`.
+pub(crate) fn verification(
+    new: &api::NewVerification,
+    by: String,
+    now: WallMs,
+) -> Result<Kyc, Problem> {
+    let for_s = new.for_s.unwrap_or(KYC_MAX_S);
+    if !(1..=KYC_MAX_S).contains(&for_s) {
+        return Err(Problem::bad("for_s", format!("must be 1 to {KYC_MAX_S}")));
+    }
+    Ok(Kyc { until: now.plus_ms(u64::from(for_s) * 1_000), by })
+}
+
+/// The longest ban, in seconds: ten years.
+const BAN_MAX_S: u32 = 315_360_000;
+
+/// Returns a ban that begins at `now`.
+pub(crate) fn ban(new: api::NewBan, now: WallMs) -> Result<Ban, Problem> {
+    if !(1..=BAN_MAX_S).contains(&new.for_s) {
+        return Err(Problem::bad("for_s", format!("must be 1 to {BAN_MAX_S}")));
+    }
+    let until = now.plus_ms(u64::from(new.for_s) * 1_000);
+    Ok(Ban { until, reason: reason(new.reason)? })
+}
+
+/// Returns the stars of a rating.
+pub(crate) fn stars(rating: NewRating) -> Result<u8, Problem> {
+    match rating.stars {
+        stars @ 1..=5 => Ok(stars),
+        _ => Err(Problem::bad("stars", "must be 1 to 5")),
+    }
+}

@@ -1,0 +1,166 @@
+//! Converts riders, drivers and vehicles to JSON.
+
+use proto::record::payments::Card;
+use proto::record::people::party::Rating;
+use proto::record::people::vehicle::Capabilities;
+use proto::record::pricing::fare::ONE_BP;
+use proto::record::rides::driver::{Commitment, DriverStatus};
+use proto::record::{Actor, Driver, Duty, Phone, Rider, Vehicle};
+use proto::rpc::LastPosition;
+use proto::{Code, WallMs};
+
+pub(crate) fn rider(rider: Rider) -> api::Rider {
+    let Rider { id, external_id, name, active, profile, ban, tier, rating, card, unpaid, .. } =
+        rider;
+    api::Rider {
+        rider_id: id,
+        external_id,
+        name,
+        locale: profile.locale,
+        quiet_ride: profile.quiet_ride,
+        tier,
+        rating: mean(rating),
+        phone: profile.phone.map(|Phone(number)| number),
+        banned_until_ms: ban.map(|ban| ban.until.0),
+        active_booking_id: active,
+        card: card.map(self::card),
+        unpaid_payment_ids: unpaid.iter().map(|unpaid| unpaid.payment).collect(),
+    }
+}
+
+/// Returns the mean of ratings. With fewer than five, single ratings could be recognised.
+fn mean(rating: Rating) -> Option<f64> {
+    let Rating { sum, count } = rating;
+    (count >= 5).then(|| (f64::from(sum) / f64::from(count) * 10.0).round() / 10.0)
+}
+
+pub(crate) fn names(capabilities: Capabilities) -> Vec<String> {
+    let has = |bit: u32| capabilities.0 & bit != 0;
+    Capabilities::NAMES
+        .iter()
+        .filter(|(_, bit)| has(*bit))
+        .map(|(name, _)| (*name).into())
+        .collect()
+}
+
+pub(crate) fn vehicle(vehicle: Vehicle) -> api::Vehicle {
+    let Vehicle { kind, seats, capabilities, plate, make, model, color } = vehicle;
+    api::Vehicle { kind, seats, capabilities: names(capabilities), plate, make, model, color }
+}
+
+pub(crate) fn driver(driver: Driver) -> api::Driver {
+    let mut offer = None;
+    let mut booking = None;
+    let mut trip = None;
+    match &driver.current {
+        Some(Commitment::Offered { offer: held }) => offer = Some(held.id),
+        Some(Commitment::Accepted { offer: taken, trip: of, .. }) => {
+            booking = Some(taken.booking);
+            trip = *of;
+        }
+        None => {}
+    }
+    let mut next_offer = None;
+    let mut next_booking = None;
+    match &driver.next {
+        Some(Commitment::Offered { offer }) => next_offer = Some(offer.id),
+        Some(Commitment::Accepted { offer, .. }) => next_booking = Some(offer.booking),
+        None => {}
+    }
+    let online = driver.duty == Duty::Online;
+    let status = match (&driver.current, online) {
+        (Some(Commitment::Accepted { .. }), _) => api::DriverStatus::OnTrip,
+        (Some(Commitment::Offered { .. }), _) | (None, true) => api::DriverStatus::Online,
+        (None, false) => api::DriverStatus::Offline,
+    };
+    let rate = driver.acceptance_bp();
+    let verified = driver.kyc.is_some();
+    api::Driver {
+        balances: balances_of(&driver),
+        acceptance_rate: rate.map(|bp| f64::from(bp) / f64::from(ONE_BP)),
+        phone: driver.profile.phone.map(|Phone(number)| number),
+        banned_until_ms: driver.ban.map(|ban| ban.until.0),
+        driver_id: driver.id,
+        name: driver.name,
+        city_id: driver.city.0,
+        status,
+        vehicle: vehicle(driver.vehicle),
+        kyc_verified: verified,
+        kyc_until_ms: driver.kyc.map(|kyc| kyc.until.0),
+        locale: driver.profile.locale,
+        rating: mean(driver.rating),
+        external_id: driver.external_id,
+        can_accept_bookings: online && verified && driver.current.is_none(),
+        current_offer_id: offer,
+        current_booking_id: booking,
+        current_trip_id: trip,
+        next_offer_id: next_offer,
+        next_booking_id: next_booking,
+    }
+}
+
+pub(crate) const fn actor(actor: Actor) -> api::Actor {
+    match actor {
+        Actor::Rider => api::Actor::Rider,
+        Actor::Driver => api::Actor::Driver,
+        Actor::System => api::Actor::System,
+    }
+}
+
+pub(crate) const fn driver_status(status: DriverStatus) -> api::DriverStatus {
+    match status {
+        DriverStatus::Offline => api::DriverStatus::Offline,
+        DriverStatus::Free | DriverStatus::Offered => api::DriverStatus::Online,
+        DriverStatus::Accepted => api::DriverStatus::OnTrip,
+    }
+}
+
+/// Shows a driver with the last position.
+pub(crate) fn driver_meta(known: Driver, fix: LastPosition, now: WallMs) -> api::DriverMeta {
+    let trip_count_today = actors::rides::driver::trips_today(&known, now);
+    let api::Driver {
+        driver_id,
+        city_id,
+        status,
+        vehicle,
+        acceptance_rate,
+        current_booking_id,
+        ..
+    } = driver(known);
+    api::DriverMeta {
+        driver_id,
+        city_id,
+        status,
+        vehicle_type: vehicle.kind,
+        at: fix.point.into(),
+        acceptance_rate,
+        trip_count_today,
+        last_updated_ms: fix.at.0,
+        current_booking_id,
+    }
+}
+
+pub(crate) fn eligibility(may: Result<(), Code>) -> api::Eligibility {
+    let code = may.err();
+    api::Eligibility {
+        allowed: code.is_none(),
+        code: code.map(|code| code.as_str().to_owned()),
+        detail: code.map(|code| code.meaning().trim().to_owned()),
+        ban_reason: None,
+    }
+}
+
+pub(crate) fn card(card: Card) -> api::Card {
+    let Card { brand, last4, .. } = card;
+    api::Card { brand, last4 }
+}
+
+pub(crate) fn balances_of(driver: &Driver) -> Vec<api::Balance> {
+    let held = |currency| driver.holds.iter().filter(move |hold| hold.currency == currency);
+    let balances = driver.balances.iter().map(|(currency, minor)| api::Balance {
+        currency: currency.to_string(),
+        balance_minor: *minor,
+        held_minor: held(*currency).map(|hold| hold.minor).sum(),
+    });
+    balances.collect()
+}

@@ -1,0 +1,71 @@
+//! The listener for edge gateways: the binary protocol of [`proto::edge`], on its own port.
+//!
+//! Each connection is one task. Until it is authenticated, it uses one of a few slots for
+//! handshakes, and must leave it soon. So unauthenticated clients can't use up the connections of
+//! gateways.
+//!
+//! Then the task reads the available bytes, collects the pings of all complete frames in them,
+//! applies these at once, and answers with one write. So the cost of a ping does not depend on how
+//! the gateway splits them into frames. While a group is applied, nothing is read, and the
+//! gateway's TCP connection fills up. This slows the gateway down.
+
+mod connection;
+mod frames;
+mod limits;
+
+use crate::App;
+use crate::net::Listener;
+use crate::net::connections::{Connections, HANDSHAKES_MAX, Place, Replaced};
+use crate::telemetry::metrics::OutcomeLabels;
+use connectors::stream::BoxStream;
+use limits::ConnectionLimits;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// The pause after the operating system refused to accept a connection, mostly because no file
+/// handle was free.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Serves gateways until it is dropped. Dropping it also ends their connections.
+pub(crate) async fn listen(mut listener: Box<dyn Listener>, app: App) {
+    let places = Arc::new(ConnectionLimits::new(app.metrics.edge_connections.clone()));
+    let seats = Connections::new(HANDSHAKES_MAX);
+    let mut connections = JoinSet::new();
+    loop {
+        // The number of ended tasks is limited by the number of slots and connections.
+        while connections.try_join_next().is_some() {}
+        match listener.accept().await {
+            Ok((stream, from)) => {
+                let seat = seats.enter(from.ip()).await;
+                connections.spawn(serve(stream, from, app.clone(), Arc::clone(&places), seat));
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept an edge connection");
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Serves one connection until it ends.
+async fn serve(
+    stream: BoxStream,
+    from: SocketAddr,
+    app: App,
+    places: Arc<ConnectionLimits>,
+    (seat, replaced): (Place, Replaced),
+) {
+    let entered = tokio::select! {
+        entered = connection::enter(stream, from, &app, &places) => entered,
+        _ = replaced => Err("GAVE_WAY"),
+    };
+    drop(seat);
+    let outcome = *entered.as_ref().err().unwrap_or(&"OK");
+    app.metrics.edge_hellos.get_or_create(&OutcomeLabels { outcome }).inc();
+    if let Ok(guest) = entered {
+        guest.stay(&app).await;
+    }
+}

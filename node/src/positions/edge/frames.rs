@@ -1,0 +1,163 @@
+//! Handles the frames of one gateway: pings in groups, and searches one by one, in order.
+
+use crate::App;
+use crate::auth::Identity;
+use crate::http::Asker;
+pub(crate) use crate::positions::frames::{decode, may_say, refusal};
+use crate::positions::nearby;
+use crate::positions::pings::Lane;
+use crate::telemetry::metrics::KindLabels;
+use actors::runtime::{NearbyQuery, NearbyResult};
+use prometheus_client::metrics::counter::Counter;
+use proto::code::Refusal;
+use proto::edge::{BadBody, Found, Frame, Kind, Near, Pinged, Refused, Spotted};
+use proto::record::positions::cell::{Candidate, Ping, PingCounts, Seek};
+use proto::record::rides::booking::Need;
+use proto::{Code, WallMs};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The most pings that are applied at once. A frame that does not fit begins the next group.
+const GROUP_MAX: usize = 4_096;
+/// How long a search may take. Each owner of cells has much less time.
+const NEAR_WITHIN: Duration = Duration::from_secs(1);
+
+/// A frame whose pings are in the group.
+struct Taken {
+    number: u32,
+    /// The end of its pings in the group.
+    end: usize,
+    /// The number of its pings that were not valid.
+    bad: u32,
+}
+
+/// The frames of one gateway, and the answers to them.
+pub(super) struct FrameHandler {
+    pub(super) app: App,
+    asker: Asker,
+    lane: Lane,
+    pings: Vec<Ping>,
+    frames: Vec<Taken>,
+    /// Answers that were not written yet.
+    pub(super) answers: Vec<u8>,
+    counted: [Counter; 3],
+}
+
+impl FrameHandler {
+    pub(super) fn new(app: &App, asker: Asker) -> Self {
+        let counted = ["pings", "near", "refused"]
+            .map(|kind| app.metrics.edge_frames.get_or_create(&KindLabels { kind }).clone());
+        Self {
+            app: app.clone(),
+            asker,
+            lane: app.pings.lane(),
+            pings: Vec::new(),
+            frames: Vec::new(),
+            answers: Vec::new(),
+            counted,
+        }
+    }
+
+    /// Checks that the gateway's token is still valid and that this node serves requests.
+    pub(super) fn check(&self) -> Result<(), Refusal> {
+        self.asker.check(&self.app)?;
+        self.app.facts.serves().map_err(|why| Refusal::new(Code::NotReady, why))
+    }
+
+    /// Executes a frame, adds it to the group that [`settle`](Self::settle) applies, or refuses it.
+    /// Returns false if it was refused.
+    pub(super) async fn take(&mut self, frame: &Frame<'_>, now: WallMs) -> bool {
+        let number = frame.number;
+        let done = match self.understand(frame) {
+            Ok(Wish::Pings) => self.gather(frame, now).await,
+            Ok(Wish::Near(near)) => {
+                self.settle().await;
+                self.look(number, near).await
+            }
+            Err(refusal) => Err(refusal),
+        };
+        let Err(refusal) = done else { return true };
+        // Answers are sent in the order of the frames.
+        self.settle().await;
+        Refused::of(&refusal).put(number, &mut self.answers);
+        self.counted[2].inc();
+        false
+    }
+
+    fn understand(&self, frame: &Frame<'_>) -> Result<Wish, Refusal> {
+        match frame.kind().map_err(refusal)? {
+            Kind::Pings => Ok(Wish::Pings),
+            Kind::Near => {
+                self.asker.identity.oversees().map_err(|problem| problem.refusal)?;
+                Ok(Wish::Near(Near::get(frame.body).map_err(refusal)?))
+            }
+            Kind::Hello | Kind::Welcome | Kind::Pinged | Kind::Found | Kind::Refused => {
+                Err(refusal(BadBody::Kind(frame.kind_byte)))
+            }
+        }
+    }
+
+    /// Adds the pings of a frame to the group.
+    async fn gather(&mut self, frame: &Frame<'_>, now: WallMs) -> Result<(), Refusal> {
+        let more = frame.pings().map_err(refusal)?.len();
+        may_say(self.asker.identity, frame)?;
+        if let Identity::Driver(driver) = self.asker.identity {
+            self.app.rates.admit_pings(driver, more)?;
+        }
+        if self.pings.len() + more > GROUP_MAX {
+            self.settle().await;
+        }
+        let bad = decode(frame, now, &mut self.pings)?;
+        self.frames.push(Taken { number: frame.number, end: self.pings.len(), bad });
+        self.counted[0].inc();
+        Ok(())
+    }
+
+    /// Applies the group and answers its frames.
+    pub(super) async fn settle(&mut self) {
+        if self.frames.is_empty() {
+            return;
+        }
+        let fates = self.lane.apply(&self.pings).await;
+        let mut start = 0;
+        let mut bad_in_all = 0;
+        for Taken { number, end, bad } in self.frames.drain(..) {
+            let mut counts: PingCounts = fates[start..end].iter().copied().collect();
+            counts.refused += bad;
+            Pinged(counts).put(number, &mut self.answers);
+            (start, bad_in_all) = (end, bad_in_all + bad);
+        }
+        self.pings.clear();
+        self.app.metrics.ping("refused", bad_in_all.into());
+    }
+
+    /// Answers a search for drivers.
+    async fn look(&mut self, number: u32, near: Near) -> Result<(), Refusal> {
+        let Near { center, radius_m, max, free_only, kind, seats, capabilities, fresh_ms } = near;
+        nearby::within_sight(radius_m, max).map_err(|problem| problem.refusal)?;
+        let need = kind.map(|kind| Need { capabilities, seats, ..Need::seat(kind) });
+        let need = need.map(|need| nearby::need_at(&self.app, center, need));
+        let fresh_ms = (fresh_ms > 0).then_some(fresh_ms);
+        let seek = Seek::free_only(free_only);
+        let wanted = NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms: 0 };
+        let searched = timeout(NEAR_WITHIN, self.app.router.nearby(wanted)).await;
+        let late = || Refusal::new(Code::Retry, "the search took too long");
+        let NearbyResult { candidates, partial, .. } = searched.map_err(|_| late())??;
+        let partial = partial || self.app.facts.ready().is_err();
+        let drivers = candidates.into_iter().map(spotted).collect();
+        Found { partial, drivers }.put(number, &mut self.answers);
+        self.counted[1].inc();
+        Ok(())
+    }
+}
+
+/// The request in a frame.
+enum Wish {
+    Pings,
+    Near(Near),
+}
+
+fn spotted(candidate: Candidate) -> Spotted {
+    let Candidate { driver, point, at, distance_m, status, .. } = candidate;
+    Spotted { driver, point, distance_m, at, status, kind: None }
+}

@@ -1,0 +1,41 @@
+//! Positions in binary frames, from gateways and from drivers' WebSockets: who may send them, and
+//! what they contain.
+
+use crate::auth::Identity;
+use crate::input::position;
+use proto::WallMs;
+use proto::code::Refusal;
+use proto::edge::{BadBody, Frame};
+use proto::record::positions::cell::Ping;
+
+/// Appends the valid positions of a frame. Returns the number of the others.
+pub(crate) fn decode(frame: &Frame<'_>, now: WallMs, to: &mut Vec<Ping>) -> Result<u32, Refusal> {
+    let before = to.len();
+    let mut bad = 0;
+    for ping in frame.pings().map_err(refusal)? {
+        match ping {
+            Ok(ping) if position::usable(&ping).is_ok() => to.push(ping),
+            Ok(_) | Err(_) => bad += 1,
+        }
+    }
+    position::not_ahead(now, &mut to[before..]);
+    Ok(bad)
+}
+
+/// Checks that the client may send positions of the drivers in a frame. The drivers are only read
+/// if the client's role requires it.
+pub(crate) fn may_say(identity: Identity, frame: &Frame<'_>) -> Result<(), Refusal> {
+    if identity.acts_for_others() {
+        return Ok(());
+    }
+    // Pings that are not valid are refused later, one by one.
+    for ping in frame.pings().map_err(refusal)?.flatten() {
+        identity.owns_driver(ping.driver).map_err(|problem| problem.refusal)?;
+    }
+    Ok(())
+}
+
+/// Returns the refusal of a frame that is not valid.
+pub(crate) fn refusal(bad: BadBody) -> Refusal {
+    Refusal::new(bad.code(), bad.to_string())
+}

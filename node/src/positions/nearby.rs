@@ -1,0 +1,165 @@
+//! Positions of drivers, and the search for drivers near a point.
+
+use crate::App;
+use crate::http::extractors::{Id, JsonBody, OneOrMany, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use crate::input::place::{Around, Checked, ping, point};
+use crate::input::position;
+use crate::people::views::driver_status;
+use actors::matching::dispatch::Prospect;
+use actors::runtime::{NearbyQuery, NearbyResult};
+use api::{DriverFix, Fix, FixCounts, Nearby};
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use proto::code::Refusal;
+use proto::record::positions::cell::{Candidate, Ping, PingCounts, Seek};
+use proto::record::rides::booking::Need;
+use proto::{Code, DriverId, Point};
+
+/// The highest number of positions in a request.
+const BATCH_MAX: usize = 1_000;
+/// The highest number of drivers in a reply.
+const SHOWN_MAX: u16 = 200;
+/// The default number of drivers in a reply.
+const SHOWN: u16 = 20;
+/// The highest value of `within_s`, in seconds: ten minutes.
+const WITHIN_MAX_S: u32 = 600;
+/// The default search radius, in metres.
+const RADIUS_M: u32 = 2_000;
+
+/// Updates the positions of drivers.
+///
+/// Send one position, or an array of up to 1,000. The newest position of a driver counts. Positions
+/// without a usable place or time are refused. The request fails only if all of them are.
+#[utoipa::path(
+    put,
+    path = "/v1/drivers/location",
+    operation_id = "locate_drivers",
+    tag = "drivers",
+    request_body = Vec<DriverFix>,
+    responses((status = 202, description = "The result", body = FixCounts), openapi::Locate),
+)]
+pub(crate) async fn locate(
+    State(app): State<App>,
+    call: RequestContext,
+    OneOrMany(fixes): OneOrMany<DriverFix>,
+) -> Reply {
+    if fixes.len() > BATCH_MAX {
+        let detail = format!("{} positions, the limit is {BATCH_MAX}", fixes.len());
+        return Err(Refusal::new(Code::TooLarge, detail).into());
+    }
+    for fix in &fixes {
+        call.acts_as().owns_driver(fix.driver_id)?;
+    }
+    apply(&app, fixes.iter().map(|each| ping(&each.fix, each.driver_id))).await
+}
+
+/// Updates the position of one driver.
+///
+/// Drivers' apps send positions over their WebSocket instead, which costs less.
+/// Searches ignore positions older than ten seconds (`fresh_ms` of the policy).
+#[utoipa::path(
+    post,
+    path = "/v1/drivers/{id}/location",
+    operation_id = "locate_driver",
+    tag = "drivers",
+    params(("id" = DriverId, Path)),
+    request_body = Fix,
+    responses((status = 202, description = "The result", body = FixCounts), openapi::Locate),
+)]
+pub(crate) async fn locate_one(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    sent: JsonBody<Fix>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    apply(&app, std::iter::once(ping(&sent.value, driver))).await
+}
+
+async fn apply(app: &App, all: impl Iterator<Item = Result<Ping, Problem>>) -> Reply {
+    let mut checked = Checked::of(all)?;
+    position::not_ahead(app.clock.wall(), &mut checked.pings);
+    let PingCounts { applied, stale, refused, lost } = app.pings.apply(&checked.pings).await;
+    let counts = FixCounts { applied, stale, refused: refused + lost + checked.refused };
+    Ok((StatusCode::ACCEPTED, Json(counts)).into_response())
+}
+
+/// Checks the radius and the number of results of a search.
+pub(crate) fn within_sight(radius_m: u32, max: u16) -> Result<(), Problem> {
+    let radius_max = actors::geo::SEARCH_RADIUS_MAX_M;
+    if !(1..=radius_max).contains(&radius_m) {
+        return Err(Problem::bad("radius_m", format!("must be 1 to {radius_max}")));
+    }
+    if !(1..=SHOWN_MAX).contains(&max) {
+        return Err(Problem::bad("limit", format!("must be 1 to {SHOWN_MAX}")));
+    }
+    Ok(())
+}
+
+/// Returns a need with the city of a place, because only its drivers serve the bookings there.
+/// Outside all cities, the need keeps its own.
+pub(crate) fn need_at(app: &App, center: Point, need: Need) -> Need {
+    let city = app.documents.current().policy.load().cities().at(center);
+    Need { city: city.unwrap_or(need.city), ..need }
+}
+
+/// Returns the drivers nearest to a point.
+///
+/// For operators and gateways, because the reply has ids and positions of drivers. With `within_s`,
+/// it also has drivers whose trips end in the circle soon.
+#[utoipa::path(
+    get,
+    path = "/v1/nearby",
+    tag = "drivers",
+    params(Around),
+    responses((status = 200, description = "Nearest first", body = Nearby), openapi::Nearby),
+)]
+pub(crate) async fn nearby(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(around): QueryParams<Around>,
+) -> Reply {
+    call.acts_as().oversees()?;
+    let center = point("lat, lng", around.lat, around.lng)?;
+    let radius_m = around.radius_m.unwrap_or(RADIUS_M);
+    let max = around.limit.unwrap_or(SHOWN);
+    within_sight(radius_m, max)?;
+    let need = around.need()?.map(|need| need_at(&app, center, need));
+    let seek = Seek::free_only(around.free_only);
+    let within_s = around.within_s.unwrap_or(0);
+    if within_s > WITHIN_MAX_S {
+        return Err(Problem::bad("within_s", format!("must be 0 to {WITHIN_MAX_S}")));
+    }
+    let fresh_ms = None;
+    let within_ms = within_s * 1_000;
+    let wanted = NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms };
+    let mut nearby = app.router.nearby(wanted).await?;
+    nearby.partial |= app.facts.ready().is_err();
+    Ok(Json(view(nearby)).into_response())
+}
+
+fn view(nearby: NearbyResult) -> api::Nearby {
+    let NearbyResult { candidates, expected, partial, .. } = nearby;
+    let soon = |prospect: &Prospect| {
+        let Candidate { driver, point, distance_m, .. } = prospect.candidate;
+        let free_in_s = prospect.free_in_ms.div_ceil(1_000);
+        api::ExpectedDriver { driver_id: driver, at: point.into(), distance_m, free_in_s }
+    };
+    let seen = |candidate: Candidate| api::NearbyDriver {
+        driver_id: candidate.driver,
+        at: candidate.point.into(),
+        distance_m: candidate.distance_m,
+        status: driver_status(candidate.status),
+        seen_at_ms: candidate.at.0,
+    };
+    api::Nearby {
+        drivers: candidates.into_iter().map(seen).collect(),
+        expected: expected.iter().map(soon).collect(),
+        partial,
+    }
+}

@@ -1,0 +1,317 @@
+//! The queue of pings to one peer: the newest one of each driver, for a limited number of drivers.
+
+use crate::router::NodeRouter;
+use crate::telemetry::metrics::Metrics;
+use actors::runtime::deps::Context;
+use parking_lot::Mutex;
+use proto::envelope::Subject;
+use proto::record::positions::cell::{Ping, PingFate, PingFates};
+use proto::record::positions::pings::PingBatch;
+use proto::rpc::Pings;
+use proto::{DriverId, NodeId};
+use rustc_hash::FxHashMap;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::time::Duration;
+use tokio::sync::{Notify, Semaphore};
+
+/// A queue of this many pings is sent at once, even if no client waits for them.
+const FLUSH_AT: usize = 256;
+/// The longest delay of a ping for which no client waits. Phones send a ping per second, so this
+/// adds a fortieth of that, and saves a call per ping.
+const FLUSH_EVERY: Duration = Duration::from_millis(25);
+/// The most pings in one call. With 28 bytes each, these are 112 KiB, which do not delay other
+/// calls for long.
+const CALL_MAX: usize = 4_096;
+/// The most calls at once: one that is served, one on its way, and two for the answers. While all
+/// are in use, pings accumulate, and the next calls are larger.
+const CALLS_MAX: usize = 4;
+/// The most drivers whose pings may wait: a quarter of the fleet of a large city, and 4 MB. Further
+/// ones are refused.
+const WAITING_MAX: usize = 65_536;
+/// How long a call may take, in milliseconds.
+const CALL_WITHIN_MS: u32 = 1_000;
+
+/// The queue to one peer.
+#[derive(Debug)]
+pub(crate) struct Outbox {
+    node: NodeId,
+    waiting: Mutex<Waiting>,
+    /// Notified when there is something to send.
+    some: Notify,
+    /// Notified when a client waits for a ping, or when the queue is long enough.
+    now: Notify,
+    /// The number of consecutive calls without an answer.
+    failures: AtomicUsize,
+    metrics: Arc<Metrics>,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    /// The position of each driver's ping, counted from the first one ever queued. Never iterated.
+    place_of: FxHashMap<DriverId, usize>,
+    queue: VecDeque<Waiter>,
+    /// The number of pings that were removed.
+    taken: usize,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    ping: Ping,
+    ticket: Option<Ticket>,
+}
+
+/// The batch that waits for the result of a ping, and the ping's index in it.
+#[derive(Debug)]
+struct Ticket(Arc<Awaited>, u32);
+
+/// A batch of pings, some of them forwarded, and their results.
+#[derive(Debug)]
+pub(crate) struct Awaited {
+    fates: Box<[AtomicU8]>,
+    /// The number of forwarded pings without a result.
+    left: AtomicUsize,
+    settled: Notify,
+}
+
+impl Awaited {
+    /// Creates a batch of `pings` pings, none of them forwarded yet.
+    pub(crate) fn new(pings: usize) -> Arc<Self> {
+        let fates = (0..pings).map(|_| AtomicU8::new(PingFate::Lost as u8)).collect();
+        Arc::new(Self { fates, left: AtomicUsize::new(0), settled: Notify::new() })
+    }
+
+    /// Waits until every forwarded ping has a result. Must be called after all of them were added.
+    pub(crate) async fn settled(&self) {
+        while self.left.load(Ordering::Acquire) > 0 {
+            self.settled.notified().await;
+        }
+    }
+
+    /// Returns the result of a forwarded ping. It is `Lost` until it is known.
+    pub(crate) fn fate(&self, item: u32) -> PingFate {
+        match self.fates[item as usize].load(Ordering::Relaxed) {
+            0 => PingFate::Applied,
+            1 => PingFate::Stale,
+            2 => PingFate::Refused,
+            _ => PingFate::Lost,
+        }
+    }
+
+    fn settle(&self, item: u32, fate: PingFate) {
+        self.fates[item as usize].store(fate as u8, Ordering::Relaxed);
+        if self.left.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.settled.notify_one();
+        }
+    }
+}
+
+impl Outbox {
+    pub(crate) fn new(node: NodeId, metrics: Arc<Metrics>) -> Arc<Self> {
+        let waiting = Mutex::default();
+        let some = Notify::new();
+        let now = Notify::new();
+        Arc::new(Self { node, waiting, some, now, failures: AtomicUsize::new(0), metrics })
+    }
+
+    /// Adds a ping for which no client waits.
+    pub(crate) fn add(&self, ping: Ping) {
+        let mut waiting = self.waiting.lock();
+        let lost = waiting.add(Waiter { ping, ticket: None });
+        let enough = waiting.queue.len() >= FLUSH_AT;
+        drop(waiting);
+        if let Some((_, fate)) = lost {
+            self.count([fate]);
+        }
+        self.some.notify_one();
+        if enough {
+            self.now.notify_one();
+        }
+    }
+
+    /// Adds the pings with the indexes in `items`, whose results go to `awaited`. If the last calls
+    /// to the peer had no answer, all but one of the pings are lost at once. The remaining one
+    /// tests whether the peer is back. Otherwise, the waiting client would also delay its pings for
+    /// other peers.
+    pub(crate) fn add_all(&self, pings: &[Ping], items: &[u32], awaited: &Arc<Awaited>) {
+        if self.failures.load(Ordering::Relaxed) >= CALLS_MAX {
+            self.count(items.iter().map(|_| PingFate::Lost));
+            if let Some(first) = items.first().filter(|_| self.waiting.lock().queue.is_empty()) {
+                self.add(pings[*first as usize]);
+            }
+            return;
+        }
+        awaited.left.fetch_add(items.len(), Ordering::AcqRel);
+        let mut waiting = self.waiting.lock();
+        let mut lost = Vec::new();
+        for item in items {
+            let ticket = Some(Ticket(Arc::clone(awaited), *item));
+            lost.extend(waiting.add(Waiter { ping: pings[*item as usize], ticket }));
+        }
+        drop(waiting);
+        self.count(lost.iter().map(|(_, fate)| *fate));
+        for (ticket, fate) in lost {
+            if let Some(Ticket(awaited, item)) = ticket {
+                awaited.settle(item, fate);
+            }
+        }
+        self.some.notify_one();
+        self.now.notify_one();
+    }
+
+    /// Sends the queued pings, until dropped.
+    pub(crate) async fn send_all(self: Arc<Self>, router: Arc<NodeRouter>) {
+        let permits = Arc::new(Semaphore::new(CALLS_MAX));
+        loop {
+            self.some.notified().await;
+            // Both results are fine: the queue is urgent, or the time has passed.
+            let _ = tokio::time::timeout(FLUSH_EVERY, self.now.notified()).await;
+            loop {
+                let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
+                let Some(batch) = self.waiting.lock().take() else { break };
+                let outbox = Arc::clone(&self);
+                let router = Arc::clone(&router);
+                tokio::spawn(async move {
+                    outbox.call(&router, batch).await;
+                    drop(permit);
+                });
+            }
+        }
+    }
+
+    async fn call(&self, router: &NodeRouter, batch: Vec<Waiter>) {
+        let pings: Vec<Ping> = batch.iter().map(|waiter| waiter.ping).collect();
+        let ask = Pings { node: self.node, pings: PingBatch::from_pings(&pings) };
+        let subject = Subject::Anonymous;
+        let context = Context { trace: 0, subject, deadline_ms: CALL_WITHIN_MS };
+        let fates: Vec<PingFate> = match router.served(ask, context).await.result {
+            Ok(fates) => PingFates::iter(&fates).collect(),
+            Err(refusal) => {
+                let code = refusal.code;
+                tracing::debug!(owner = %self.node, %code, pings = pings.len(), "pings lost");
+                Vec::new()
+            }
+        };
+        match fates.is_empty() {
+            true => self.failures.fetch_add(1, Ordering::Relaxed),
+            false => self.failures.swap(0, Ordering::Relaxed),
+        };
+        let fates = fates.into_iter().chain(std::iter::repeat(PingFate::Lost));
+        let fated: Vec<_> = batch.into_iter().zip(fates).collect();
+        self.count(fated.iter().map(|(_, fate)| *fate));
+        for (Waiter { ticket, .. }, fate) in fated {
+            if let Some(Ticket(awaited, item)) = ticket {
+                awaited.settle(item, fate);
+            }
+        }
+    }
+
+    /// Counts pings when their result is known, because the client may have disconnected.
+    fn count(&self, fates: impl IntoIterator<Item = PingFate>) {
+        self.metrics.count_pings(fates.into_iter().collect());
+    }
+}
+
+impl Waiting {
+    /// Adds a ping. If this one or an older one is dropped for it, returns that ping's result and
+    /// the batch that waits for it.
+    fn add(&mut self, new: Waiter) -> Option<(Option<Ticket>, PingFate)> {
+        if let Some(place) = self.place_of.get(&new.ping.driver) {
+            let known = &mut self.queue[*place - self.taken];
+            let older =
+                if new.ping.at > known.ping.at { std::mem::replace(known, new) } else { new };
+            return Some((older.ticket, PingFate::Stale));
+        }
+        if self.queue.len() >= WAITING_MAX {
+            return Some((new.ticket, PingFate::Refused));
+        }
+        self.place_of.insert(new.ping.driver, self.taken + self.queue.len());
+        self.queue.push_back(new);
+        None
+    }
+
+    /// Removes the pings for one call, the longest waiting drivers first; `None` if the queue is
+    /// empty.
+    fn take(&mut self) -> Option<Vec<Waiter>> {
+        let batch: Vec<Waiter> = self.queue.drain(..self.queue.len().min(CALL_MAX)).collect();
+        self.taken += batch.len();
+        match self.queue.is_empty() {
+            true => self.place_of.clear(),
+            false => batch.iter().for_each(|waiter| {
+                self.place_of.remove(&waiter.ping.driver);
+            }),
+        }
+        (!batch.is_empty()).then_some(batch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::{Point, WallMs};
+
+    fn ping(driver: u64, at: u64) -> Ping {
+        Ping {
+            driver: DriverId::from_raw(driver),
+            point: Point::from_e7(1, 1).expect("on the globe"),
+            heading_deg: 0,
+            speed_cms: 0,
+            accuracy_m: 0,
+            at: WallMs(at),
+        }
+    }
+
+    fn add(waiting: &mut Waiting, ping: Ping) -> Option<PingFate> {
+        waiting.add(Waiter { ping, ticket: None }).map(|(_, fate)| fate)
+    }
+
+    fn taken(waiting: &mut Waiting) -> Vec<Ping> {
+        waiting.take().unwrap_or_default().into_iter().map(|waiter| waiter.ping).collect()
+    }
+
+    #[test]
+    fn the_newest_ping_of_a_driver_wins_in_whatever_order_they_come() {
+        let mut waiting = Waiting::default();
+        assert_eq!(add(&mut waiting, ping(1, 10)), None);
+        assert_eq!(add(&mut waiting, ping(1, 12)), Some(PingFate::Stale));
+        assert_eq!(add(&mut waiting, ping(1, 11)), Some(PingFate::Stale));
+        assert_eq!(taken(&mut waiting), [ping(1, 12)]);
+        assert_eq!(taken(&mut waiting), []);
+        assert_eq!(add(&mut waiting, ping(1, 11)), None, "sent pings leave the queue");
+    }
+
+    #[test]
+    fn a_driver_too_many_is_refused_but_not_a_newer_ping_of_a_known_one() {
+        let mut waiting = Waiting::default();
+        for driver in 0..WAITING_MAX as u64 {
+            assert_eq!(add(&mut waiting, ping(driver, 1)), None);
+        }
+        assert_eq!(add(&mut waiting, ping(u64::MAX, 1)), Some(PingFate::Refused));
+        assert_eq!(add(&mut waiting, ping(2, 2)), Some(PingFate::Stale));
+        let mut all = Vec::new();
+        while let Some(batch) = waiting.take() {
+            assert!(batch.len() <= CALL_MAX);
+            all.extend(batch.into_iter().map(|waiter| waiter.ping));
+        }
+        assert_eq!(all.len(), WAITING_MAX);
+        assert!(all.contains(&ping(2, 2)) && waiting.place_of.is_empty());
+    }
+
+    #[tokio::test]
+    async fn who_waits_hears_when_the_last_fate_is_known() {
+        let awaited = Awaited::new(3);
+        let outbox = Outbox::new(NodeId(2), Arc::default());
+        let pings = [ping(1, 1), ping(2, 1), ping(1, 2)];
+        outbox.add_all(&pings, &[0, 1, 2], &awaited);
+        assert_eq!(awaited.fate(0), PingFate::Stale, "replaced by a newer ping of the same driver");
+        let batch = outbox.waiting.lock().take().expect("two pings");
+        assert_eq!(batch.len(), 2);
+        for Waiter { ticket, .. } in batch {
+            let Some(Ticket(awaited, item)) = ticket else { panic!("it was awaited") };
+            awaited.settle(item, PingFate::Applied);
+        }
+        tokio::time::timeout(Duration::from_secs(1), awaited.settled()).await.expect("all known");
+        assert_eq!([1, 2].map(|item| awaited.fate(item)), [PingFate::Applied; 2]);
+    }
+}

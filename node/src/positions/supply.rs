@@ -1,0 +1,123 @@
+//! Supply and demand by area, for pricing and operators.
+
+use crate::App;
+use crate::http::extractors::{QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use crate::input::place::point;
+use actors::geo::cell_of;
+use api::{AreaSupply, Supply};
+use axum::Json;
+use axum::extract::State;
+use axum::response::IntoResponse;
+use futures_util::future::join_all;
+use h3o::{CellIndex, Resolution};
+use membership::View;
+use proto::NodeId;
+use proto::record::VehicleType;
+use proto::rpc::{AreaCount, AreaSet, Areas};
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+use utoipa::IntoParams;
+
+/// The highest number of rings around the central area: 91 areas, about 470 square kilometres.
+const RINGS_MAX: u32 = 5;
+/// The default number of rings.
+const RINGS: u32 = 1;
+/// Timeout for the counts of one node, in milliseconds.
+const COUNT_WITHIN_MS: u32 = 200;
+
+/// The requested place.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Here {
+    #[param(minimum = -90, maximum = 90)]
+    lat: f64,
+    #[param(minimum = -180, maximum = 180)]
+    lng: f64,
+    /// Rings of areas around the area of the point; 1 by default.
+    #[param(minimum = 0, maximum = 5)]
+    rings: Option<u32>,
+}
+
+/// Returns the numbers of drivers and bookings by area and vehicle type.
+///
+/// For operators and gateways. Each change updates the counts. Areas without drivers and bookings
+/// are left out.
+#[utoipa::path(
+    get,
+    path = "/v1/supply",
+    tag = "drivers",
+    params(Here),
+    responses((status = 200, description = "Ordered by area", body = Supply), openapi::Supply),
+)]
+pub(crate) async fn supply(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(here): QueryParams<Here>,
+) -> Reply {
+    call.acts_as().oversees()?;
+    let center = point("lat, lng", here.lat, here.lng)?;
+    let rings = here.rings.unwrap_or(RINGS);
+    if rings > RINGS_MAX {
+        return Err(Problem::bad("rings", format!("must be 0 to {RINGS_MAX}")));
+    }
+    let middle = cell_of(center).parent(Resolution::Seven);
+    let areas: Vec<CellIndex> = middle.map(|area| area.grid_disk(rings)).unwrap_or_default();
+    let owners = owners(&app.membership.view(), &areas);
+    let asks = owners.into_iter().map(|(node, areas)| {
+        let areas = areas.into_iter().map(u64::from).collect();
+        let ask = Areas { node, of: AreaSet::Cells(areas) };
+        app.router.served(ask, call.context().within_ms(COUNT_WITHIN_MS))
+    });
+    let mut sums: BTreeMap<(u64, VehicleType), AreaCount> = BTreeMap::new();
+    let mut partial = app.facts.ready().is_err();
+    for answer in join_all(asks).await {
+        let Ok(counts) = answer.result else {
+            partial = true;
+            continue;
+        };
+        for count in counts {
+            let AreaCount { area, kind, .. } = count;
+            let empty = AreaCount { area, kind, ..AreaCount::default() };
+            sums.entry((area, kind)).or_insert(empty).add(&count);
+        }
+    }
+    let some = sums.values().filter(|count| count.drivers + count.bookings_5m + count.waiting > 0);
+    let areas = some.map(area_supply).collect();
+    Ok(Json(Supply { areas, partial }).into_response())
+}
+
+/// Returns the nodes that own cells in these areas, with their areas.
+fn owners(view: &View, areas: &[CellIndex]) -> BTreeMap<NodeId, BTreeSet<CellIndex>> {
+    let mut owners: BTreeMap<NodeId, BTreeSet<CellIndex>> = BTreeMap::new();
+    for area in areas {
+        for cell in area.children(Resolution::Eight) {
+            if let Some(owner) = view.cell_owner(view.ring_key(cell)) {
+                owners.entry(owner).or_default().insert(*area);
+            }
+        }
+    }
+    owners
+}
+
+fn area_supply(count: &AreaCount) -> AreaSupply {
+    let AreaCount { area, drivers, busy, accepts_pct, silent_ms, bookings_5m, waiting, .. } =
+        *count;
+    let each = |sum: f64| (drivers > 0).then(|| sum / f64::from(drivers));
+    // The sums of a city are far below 2^53, up to which `f64` is exact.
+    let whole = |sum: u64| sum as f64;
+    AreaSupply {
+        h3_r7: format!("{area:x}"),
+        vehicle_type: count.kind,
+        active_drivers: drivers,
+        avg_last_seen_sec: each(whole(silent_ms) / 1_000.0),
+        busy_ratio: each(f64::from(busy)),
+        acceptance_rate: each(whole(accepts_pct) / 100.0),
+        bookings_5m,
+        waiting_bookings: waiting,
+        pressure: each(f64::from(bookings_5m)),
+    }
+}

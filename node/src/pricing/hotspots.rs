@@ -1,0 +1,163 @@
+//! Demand of a city: hotspots for drivers, and the surge tables over time.
+
+use crate::App;
+use crate::http::extractors::{Id, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::input::place::point;
+use actors::geo::{center_of, distance_m};
+use actors::pricing::surge;
+use actors::pricing::surge::MINUTE_MS;
+use api::{CityMarket, Hotspot, Hotspots, MarketArea, MarketTable, text};
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use h3o::CellIndex;
+use proto::code::{Code, Refusal};
+use proto::record::pricing::fare::ONE_BP;
+use proto::record::pricing::surge::{Market, MarketRow};
+use proto::record::rides::booking::Need;
+use proto::record::{CityId, VehicleType};
+use proto::rpc::GetMarkets;
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+/// Hotspots are shown for this long after riders and cars were counted, in milliseconds.
+const FRESH_MS: u64 = 120_000;
+/// The highest value of `km`.
+const KM_MAX: u32 = 100;
+/// Number of tables in an answer.
+const TABLES: u16 = 8;
+
+/// The place whose city to show.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Here {
+    #[param(minimum = -90, maximum = 90)]
+    lat: f64,
+    #[param(minimum = -180, maximum = 180)]
+    lng: f64,
+    /// The distance within which areas are returned, in kilometres. The whole city by default.
+    #[param(minimum = 1, maximum = 100)]
+    km: Option<u32>,
+    /// The vehicle type that riders request.
+    #[serde(deserialize_with = "text::deserialize")]
+    vehicle_type: VehicleType,
+}
+
+/// Returns the areas where riders will probably find no car.
+///
+/// For drivers, operators and gateways. The areas change once a minute.
+#[utoipa::path(
+    get,
+    path = "/v1/hotspots",
+    tag = "drivers",
+    params(Here),
+    responses((status = 200, description = "The areas", body = Hotspots), openapi::Hotspots),
+)]
+pub(crate) async fn hotspots(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(here): QueryParams<Here>,
+) -> Reply {
+    call.acts_as().drives()?;
+    let Here { lat, lng, km, vehicle_type: kind } = here;
+    let center = point("lat, lng", lat, lng)?;
+    if km.is_some_and(|km| !(1..=KM_MAX).contains(&km)) {
+        return Err(Problem::bad("km", format!("must be 1 to {KM_MAX}")));
+    }
+    let book = app.documents.current().policy.load_full();
+    let city = book.cities().at(center).ok_or_else(|| Refusal::from(Code::NotServed))?;
+    let now = app.clock.wall();
+    let table = app.markets.newest(city).await;
+    let table = table.filter(|table| now.since(surge::counted_at(table)) <= FRESH_MS);
+    let is_near = |area: u64| {
+        let area = CellIndex::try_from(area).ok();
+        area.is_some_and(|area| {
+            km.is_none_or(|km| distance_m(center, center_of(area)) <= km * 1_000)
+        })
+    };
+    let found = table.as_ref().map(|table| surge::hotspots(table, kind, is_near));
+    let is_off = app.documents.current().is_off("surge");
+    let need = Need { city, ..Need::seat(kind) };
+    let mut hotspots = Vec::new();
+    for surge::Hotspot { area, score_bp } in found.unwrap_or_default() {
+        let Ok(cell) = CellIndex::try_from(area) else { continue };
+        let at = center_of(cell);
+        let policy = book.for_subject(&book.subject(&need, at, 0, now));
+        let surge_bp = app.markets.surge_bp(&policy, &need, at, is_off).await;
+        hotspots.push(Hotspot {
+            h3_r7: format!("{area:x}"),
+            at: at.into(),
+            score: share(score_bp),
+            surge: share(surge_bp),
+        });
+    }
+    let counted_at_ms = table.map(|table| surge::counted_at(&table).0);
+    Ok(Json(Hotspots { city_id: city.0, counted_at_ms, hotspots }).into_response())
+}
+
+/// The requested time.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Before {
+    /// Only return tables of minutes that began before this time, in milliseconds since 1970. Send
+    /// the `at_ms` of the last table to get the next ones.
+    before: Option<u64>,
+}
+
+/// Returns the surge tables of a city, newest first.
+///
+/// For operators and gateways. There is a table for each of the last two minutes, and for every
+/// fifth minute before. A city without riders and cars gets no tables.
+#[utoipa::path(
+    get,
+    path = "/v1/cities/{id}/market",
+    tag = "drivers",
+    params(("id" = u16, Path, description = "The number of the city"), Before),
+    responses((status = 200, description = "The tables", body = CityMarket), openapi::ReadDocument),
+)]
+pub(crate) async fn city_market(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(city): Id<u16>,
+    QueryParams(Before { before }): QueryParams<Before>,
+) -> Reply {
+    call.acts_as().oversees()?;
+    let city = CityId(city);
+    if !app.documents.current().policy.load().cities().ids().contains(&city) {
+        let detail = format!("there is no document city.{}", city.0);
+        return Err(Refusal::new(Code::DocumentNotFound, detail).into());
+    }
+    // The table of the next minute may exist already.
+    let before = before.map_or(app.clock.wall().0 / MINUTE_MS + 1, |ms| ms.div_ceil(MINUTE_MS));
+    let ask = GetMarkets { city, before: Some(before), max: TABLES };
+    let served = app.router.served(ask, call.context()).await;
+    show(StatusCode::OK, served, |tables| CityMarket {
+        tables: tables.iter().map(market_table).collect(),
+    })
+}
+
+fn market_table(table: &Market) -> MarketTable {
+    let area = |row: &MarketRow| {
+        let MarketRow { kind, area, asked, found, free, surge_bp, .. } = *row;
+        MarketArea {
+            h3_r7: format!("{area:x}"),
+            vehicle_type: kind,
+            asked,
+            found,
+            free,
+            score: share(surge::score_bp(table, kind, area)),
+            surge: share(surge_bp),
+        }
+    };
+    let at_ms = table.minute.saturating_mul(MINUTE_MS);
+    MarketTable { at_ms, areas: table.rows.iter().map(area).collect() }
+}
+
+/// Converts basis points to a number.
+fn share(bp: u32) -> f64 {
+    f64::from(bp) / f64::from(ONE_BP)
+}

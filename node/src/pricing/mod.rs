@@ -1,0 +1,24 @@
+//! Quotes, fares, fees and surge.
+
+pub(crate) mod hotspots;
+pub(crate) mod prices;
+pub(crate) mod quotes;
+pub(crate) mod seal;
+pub(crate) mod surge;
+pub(crate) mod views;
+
+use crate::http::Routes;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+/// Returns the endpoints of this feature.
+pub(crate) fn routes() -> Routes {
+    let served = OpenApiRouter::new()
+        .routes(routes!(quotes::quote))
+        .routes(routes!(quotes::cars))
+        .routes(routes!(prices::calculate_fare))
+        .routes(routes!(prices::cancellation_fee))
+        .routes(routes!(hotspots::hotspots))
+        .routes(routes!(hotspots::city_market));
+    Routes { served, ..Routes::default() }
+}

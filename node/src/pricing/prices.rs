@@ -1,0 +1,198 @@
+//! What a ride and a cancellation cost, for services that know the ride already.
+
+use crate::App;
+use crate::http::extractors::{QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use crate::input::ride::trip_state;
+use crate::pricing::quotes::tariff;
+use crate::pricing::views::fare_lines;
+use actors::policy::rules::Subject;
+use actors::pricing::fare;
+use actors::rides::trip;
+use api::{CancellationFee, CancellationFeeReason, Fare, TripStatus};
+use axum::Json;
+use axum::extract::State;
+use axum::response::IntoResponse;
+use proto::TripId;
+use proto::record::command::TripStep;
+use proto::record::pricing::fare::{ONE_BP, Tariff};
+use proto::record::{Actor, CityId, VehicleType};
+use proto::rpc::{GetCancellationFee, GetTrip};
+use serde::Deserialize;
+use std::ops::RangeInclusive;
+use utoipa::IntoParams;
+
+/// The valid distances, in kilometres.
+const DISTANCE_KM: RangeInclusive<f64> = 0.0..=1_000.0;
+/// The valid factors of surge. The policy allows no higher one.
+const SURGE: RangeInclusive<f64> = 1.0..=2.5;
+
+/// The measures of a ride.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Ride {
+    #[param(minimum = 0, maximum = 1_000)]
+    distance_km: f64,
+    /// The time on the way, in seconds.
+    duration_sec: u32,
+    /// The factor on the price because of high demand; 1 by default.
+    #[param(minimum = 1, maximum = 2.5)]
+    surge: Option<f64>,
+    /// `SEDAN` by default.
+    #[serde(default, deserialize_with = "api::text::maybe::deserialize")]
+    vehicle_type: Option<VehicleType>,
+    /// The city; 1 by default.
+    city_id: Option<u16>,
+}
+
+/// Returns the fare of a ride of this length at the current prices, line by line.
+#[utoipa::path(
+    get,
+    path = "/v1/pricing/calculate-fare",
+    tag = "trips",
+    params(Ride),
+    responses((status = 200, description = "The fare", body = Fare), openapi::Operations),
+)]
+pub(crate) async fn calculate_fare(
+    State(app): State<App>,
+    _call: RequestContext,
+    QueryParams(ride): QueryParams<Ride>,
+) -> Reply {
+    let Ride { distance_km, duration_sec, surge, vehicle_type, city_id } = ride;
+    let metres = scaled("distance_km", distance_km, DISTANCE_KM, 1_000.0)?;
+    let surge_bp = scaled("surge", surge.unwrap_or(1.0), SURGE, f64::from(ONE_BP))?;
+    let tariff = current(&app, vehicle_type, city_id)?;
+    let distance_mm = u64::from(metres) * 1_000;
+    let fare = fare::fare(&tariff, surge_bp, distance_mm, u64::from(duration_sec) * 1_000, 0);
+    Ok(Json(fare_lines(&fare, surge_bp, tariff.currency)).into_response())
+}
+
+/// A cancellation.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Cancellation {
+    /// The trip that its rider may want to cancel. With it, the other parameters are not needed.
+    #[serde(default, deserialize_with = "api::text::maybe::deserialize")]
+    trip_id: Option<TripId>,
+    /// The status of the trip before the cancellation.
+    status: Option<TripStatus>,
+    /// The party that cancels.
+    cancelled_by: Option<api::Actor>,
+    /// Time since the driver was assigned, in seconds. The first of the trip's `transitions` has
+    /// that time.
+    time_since_assigned: Option<u32>,
+    /// `SEDAN` by default.
+    #[serde(default, deserialize_with = "api::text::maybe::deserialize")]
+    vehicle_type: Option<VehicleType>,
+    /// The city; 1 by default.
+    city_id: Option<u16>,
+}
+
+/// Returns what the cancellation of a trip costs the rider.
+///
+/// With `trip_id`, it is the fee of that trip at this moment: it has the prices of its booking, and
+/// no fee if the driver is over five minutes late for the pickup. Without one, it is the fee at the
+/// current prices for `status`, `cancelled_by` and `time_since_assigned`.
+#[utoipa::path(
+    get,
+    path = "/v1/policies/cancellation-fee",
+    tag = "trips",
+    params(Cancellation, openapi::ByEither),
+    responses((status = 200, description = "The fee", body = CancellationFee), openapi::CancellationFee),
+)]
+pub(crate) async fn cancellation_fee(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(cancellation): QueryParams<Cancellation>,
+) -> Reply {
+    let Cancellation { trip_id, status, cancelled_by, time_since_assigned, vehicle_type, city_id } =
+        cancellation;
+    if let Some(trip) = trip_id {
+        return fee_of_trip(&app, &call, trip).await;
+    }
+    let (Some(status), Some(cancelled_by), Some(time_since_assigned)) =
+        (status, cancelled_by, time_since_assigned)
+    else {
+        let needed = "needs trip_id, or status, cancelled_by and time_since_assigned";
+        return Err(Problem::bad("query", needed));
+    };
+    let cancel = TripStep::Cancel { reason: String::new() };
+    if let Err(code) = trip::next(trip_state(status), &cancel) {
+        return Err(Problem::bad("status", code.meaning().trim()));
+    }
+    let by = match cancelled_by {
+        api::Actor::Rider => Actor::Rider,
+        api::Actor::Driver => Actor::Driver,
+        api::Actor::System => Actor::System,
+    };
+    let tariff = current(&app, vehicle_type, city_id)?;
+    let fee_minor = fare::cancellation_fee(&tariff, by, u64::from(time_since_assigned) * 1_000);
+    let reason = match by {
+        Actor::Rider if fee_minor > 0 => CancellationFeeReason::Late,
+        Actor::Rider => CancellationFeeReason::InTime,
+        Actor::Driver | Actor::System => CancellationFeeReason::NotByRider,
+    };
+    let currency = tariff.currency.to_string();
+    Ok(Json(CancellationFee { fee_minor, currency, reason }).into_response())
+}
+
+async fn fee_of_trip(app: &App, call: &RequestContext, id: TripId) -> Reply {
+    let trip = app.router.served(GetTrip { trip: id }, call.context()).await.value()?;
+    call.acts_as().concerns(trip.rider, [trip.driver].into_iter())?;
+    let fee_minor =
+        app.router.served(GetCancellationFee { trip: id }, call.context()).await.value()?;
+    let tariff = trip.quote.tariff;
+    let since_ms = trip.transitions.first().map_or(0, |first| app.clock.wall().since(first.at));
+    let reason = match (fee_minor, fare::cancellation_fee(&tariff, Actor::Rider, since_ms)) {
+        (0, 0) => CancellationFeeReason::InTime,
+        (0, _) => CancellationFeeReason::DriverLate,
+        _ => CancellationFeeReason::Late,
+    };
+    let currency = tariff.currency.to_string();
+    Ok(Json(CancellationFee { fee_minor, currency, reason }).into_response())
+}
+
+/// Returns the current prices of a vehicle type in a city.
+fn current(
+    app: &App,
+    vehicle_type: Option<VehicleType>,
+    city_id: Option<u16>,
+) -> Result<Tariff, Problem> {
+    let book = app.documents.current().policy.load_full();
+    let city = CityId(city_id.unwrap_or(1));
+    if !book.cities().has(city) {
+        return Err(Problem::bad("city_id", format!("there is no document city.{}", city.0)));
+    }
+    let kind = Some(vehicle_type.unwrap_or(VehicleType::Sedan));
+    let subject = Subject { kind, ..book.subject_at(Some(city), app.clock.wall()) };
+    Ok(tariff(&book, &book.for_subject(&subject), city))
+}
+
+/// Converts a value of a request to an integer.
+fn scaled(field: &str, value: f64, valid: RangeInclusive<f64>, scale: f64) -> Result<u32, Problem> {
+    if !valid.contains(&value) {
+        let what = format!("must be {} to {}", valid.start(), valid.end());
+        return Err(Problem::bad(field, what));
+    }
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the valid values are small and not negative"
+    )]
+    let scaled = (value * scale).round() as u32;
+    Ok(scaled)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_outside_its_range_is_refused() {
+        let surge = |value| scaled("surge", value, SURGE, 10_000.0).ok();
+        assert_eq!([surge(1.0), surge(1.25)], [Some(10_000), Some(12_500)]);
+        assert_eq!([surge(0.9), surge(2.6), surge(f64::NAN)], [None; 3]);
+    }
+}

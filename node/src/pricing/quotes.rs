@@ -1,0 +1,425 @@
+//! Prices before booking, and free cars as riders may see them.
+
+use crate::App;
+use crate::http::extractors::{JsonBody, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use crate::input::{place, ride};
+use crate::pricing::seal::{Sealed, VALID_MS};
+use actors::geo::{Drive, center_of, distance_m};
+use actors::policy::rulebook::Rulebook;
+use actors::policy::rules::Subject;
+use actors::policy::{Policy, RideOrder};
+use actors::runtime::NearbyQuery;
+use actors::seeded_bugs::Fault;
+use api::{Car, Cars, NewQuote, Quotes, RideQuote};
+use axum::Json;
+use axum::extract::State;
+use axum::response::IntoResponse;
+use futures_util::future::join_all;
+use h3o::{CellIndex, LatLng, Resolution};
+use proto::code::{Code, Refusal};
+use proto::record::payments::PaymentTerms;
+use proto::record::positions::cell::{Candidate, Seek};
+use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
+use proto::record::rides::booking::{Need, Terms};
+use proto::record::{CityId, Rider, VehicleType};
+use proto::rpc::GetRider;
+use proto::slot::frozen_hash;
+use proto::{Point, RiderId, WallMs};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::timeout;
+use utoipa::IntoParams;
+
+/// How long the search for the nearest cars may take. The prices do not wait for it.
+const CARS_WITHIN: Duration = Duration::from_millis(300);
+/// Number of free cars of each type that riders see.
+const CARS_MAX: usize = 8;
+/// How far the cells of these cars may be away, in metres.
+const CARS_RADIUS_M: u32 = 3_000;
+/// More than the distance from the middle of such a cell to a corner, in metres.
+const CELL_M: u32 = 300;
+/// Number of cars of each type that a search returns. The nearest [`CARS_MAX`] by their cells are
+/// among them, unless the cells have dozens of cars.
+const CARS_SOUGHT: u16 = 64;
+/// The same for the pickup time, which only the nearest one decides.
+const NEAREST_SOUGHT: u16 = 8;
+
+/// Returns the prices of a ride with each vehicle type.
+///
+/// Send the `quote` of the selected ride with the booking. The bill then keeps its prices.
+#[utoipa::path(
+    post,
+    path = "/v1/quotes",
+    tag = "bookings",
+    params(openapi::ByRider),
+    request_body = NewQuote,
+    responses((status = 200, description = "The prices", body = Quotes), openapi::Quote),
+)]
+pub(crate) async fn quote(
+    State(app): State<App>,
+    call: RequestContext,
+    sent: JsonBody<NewQuote>,
+) -> Reply {
+    call.identity().books()?;
+    app.documents.ready()?;
+    let rider = call.only_rider();
+    let NewQuote { pickup, destination, seats, capabilities } = sent.value;
+    let from = place::place("pickup", pickup)?.point;
+    let to = place::place("destination", destination)?.point;
+    let book = app.documents.current().policy.load_full();
+    let drive = app.eta.drive(&book, from, to);
+    let city = open_city(&app, &book, (from, to), drive)?;
+    let tier = tier(&app, &call, rider).await?;
+    let now = app.clock.wall();
+    let mut asked = Vec::new();
+    for kind in VehicleType::ALL {
+        let need = Need { city, ..ride::need(kind, seats, &capabilities)? };
+        let policy = book.for_subject(&book.subject(&need, from, tier, now));
+        let also = policy.also_vehicles;
+        asked.push((Need { also, ..need }, policy));
+    }
+    let search =
+        asked.iter().map(|(need, policy)| priced(&app, &book, policy, *need, (from, drive)));
+    let found = join_all(search).await;
+    let mut currency = book.tariff.currency;
+    let mut rides = Vec::new();
+    for ((_, policy), (terms, pickup_s)) in asked.into_iter().zip(found) {
+        currency = terms.quote.tariff.currency;
+        let sealed = sealed(rider, &terms, (from, to), now);
+        rides.push(RideQuote { pickup_s, ..shown(&app, &policy, &terms, &sealed) });
+    }
+    // The order is that of all rides from here, so rules for single vehicle types do not matter.
+    let here = Subject { tier, pickup: Some(from), ..book.subject_at(Some(city), now) };
+    match book.for_subject(&here).ride_order {
+        RideOrder::Cheapest => rides.sort_by_key(|ride| ride.expected_minor),
+        RideOrder::Soonest => rides.sort_by_key(|ride| ride.pickup_s.unwrap_or(u32::MAX)),
+    }
+    Ok(Json(Quotes {
+        city_id: city.0,
+        currency: currency.to_string(),
+        decimals: currency.decimals(),
+        distance_m: drive.road_m,
+        duration_s: drive.seconds(),
+        rides,
+    })
+    .into_response())
+}
+
+/// Returns a quote for a booking with these terms, which a rider needs after `PRICE_CHANGED`.
+pub(crate) fn new_quote(
+    app: &App,
+    rider: RiderId,
+    terms: &Terms,
+    (from, to): (Point, Point),
+) -> Box<RideQuote> {
+    let now = app.clock.wall();
+    let book = app.documents.current().policy.load_full();
+    let policy = book.for_subject(&book.subject(&terms.need, from, terms.tier, now));
+    let sealed = sealed(Some(rider), terms, (from, to), now);
+    Box::new(shown(app, &policy, terms, &sealed))
+}
+
+/// Returns the city that serves a ride and takes new bookings.
+pub(crate) fn open_city(
+    app: &App,
+    book: &Rulebook,
+    (from, to): (Point, Point),
+    drive: Drive,
+) -> Result<CityId, Refusal> {
+    let city = book.cities().serving(from, to)?;
+    is_open(app, city)?;
+    book.cities().allows(city, drive.road_m)?;
+    Ok(city)
+}
+
+/// Refuses a city while an operator has closed it, or while another region serves it.
+pub(crate) fn is_open(app: &App, city: CityId) -> Result<(), Refusal> {
+    app.documents.current().serves_city(city)?;
+    if app.documents.current().is_off(&format!("bookings.{}", city.0)) {
+        return Err(Refusal::new(
+            Code::CityClosed,
+            "the city takes no new bookings now; try later",
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the tier of a rider. It is 0 for an unknown rider, and if no rule depends on the tier.
+pub(crate) async fn tier(
+    app: &App,
+    call: &RequestContext,
+    rider: Option<RiderId>,
+) -> Result<u8, Refusal> {
+    let matters = app.documents.current().policy.load().reads_tiers();
+    let Some(rider) = rider.filter(|_| matters) else { return Ok(0) };
+    tier_of(app.router.served(GetRider { rider }, call.context()).await.result)
+}
+
+/// Returns the tier in a record. It is 0 if there is none.
+pub(crate) fn tier_of(record: Result<Rider, Refusal>) -> Result<u8, Refusal> {
+    match record {
+        Ok(rider) => Ok(rider.tier),
+        Err(refusal) if refusal.code == Code::RiderNotFound => Ok(0),
+        Err(refusal) => Err(refusal),
+    }
+}
+
+/// Returns the prices of a policy, in the currency of a city.
+pub(crate) fn tariff(book: &Rulebook, policy: &Policy, city: CityId) -> Tariff {
+    let currency = book.cities().about(city).and_then(|about| about.currency);
+    let currency = currency.unwrap_or(policy.tariff.currency);
+    actors::pricing::fare::chargeable(Tariff { currency, ..policy.tariff })
+}
+
+/// Returns the current price of a ride from this pickup. The other terms have their defaults. The
+/// surge table may take a moment to read.
+pub(crate) async fn price(
+    app: &App,
+    book: &Rulebook,
+    policy: &Policy,
+    need: Need,
+    (pickup, drive): (Point, Drive),
+) -> Terms {
+    let tariff = tariff(book, policy, need.city);
+    let is_off = app.documents.current().is_off("surge") && !app.faults.make(Fault::SurgeAfterOff);
+    let surge_bp = app.markets.surge_bp(policy, &need, pickup, is_off).await;
+    let quote = actors::pricing::fare::quote(tariff, surge_bp, drive.road_m, drive.seconds());
+    Terms { need, quote, tier: 0, payment: PaymentTerms::default() }
+}
+
+/// Returns the current price of a ride, and the time until a car can be at the pickup, in seconds.
+pub(crate) async fn priced(
+    app: &App,
+    book: &Rulebook,
+    policy: &Policy,
+    need: Need,
+    (pickup, drive): (Point, Drive),
+) -> (Terms, Option<u32>) {
+    tokio::join!(
+        price(app, book, policy, need, (pickup, drive)),
+        pickup_s(app, policy, need, pickup),
+    )
+}
+
+fn sealed(rider: Option<RiderId>, terms: &Terms, way: (Point, Point), now: WallMs) -> Sealed {
+    let Quote { tariff, surge_bp, .. } = terms.quote;
+    let (pickup, destination) = way;
+    let until = now.plus_ms(VALID_MS);
+    Sealed { rider, need: terms.need, pickup, destination, tariff, surge_bp, until }
+}
+
+fn shown(app: &App, policy: &Policy, terms: &Terms, sealed: &Sealed) -> RideQuote {
+    let Terms { need, quote, .. } = terms;
+    // The range stands for a way and a time that differ from the estimate. A fixed price has none.
+    let Tariff { per_km_minor, per_minute_minor, .. } = quote.tariff;
+    let range_pct =
+        if per_km_minor == 0 && per_minute_minor == 0 { 0 } else { policy.quote_range_pct };
+    let part = quote.total_minor * u64::from(range_pct) / 100;
+    let least = actors::pricing::fare::fare(&quote.tariff, quote.surge_bp, 0, 0, 0).total_minor;
+    RideQuote {
+        vehicle_type: need.kind,
+        seats: policy.seats,
+        expected_minor: quote.total_minor,
+        low_minor: least.max(quote.total_minor - part),
+        high_minor: quote.total_minor + part,
+        surge: f64::from(quote.surge_bp) / f64::from(ONE_BP),
+        pickup_s: None,
+        payment_methods: policy.payment_methods.clone(),
+        quote: app.quotes.seal(sealed),
+        valid_s: u32::try_from(VALID_MS / 1_000).unwrap_or(u32::MAX),
+    }
+}
+
+/// Returns the driving time of the nearest free car to the pickup, in seconds. It counts from the
+/// middle of the car's cell, because several exact times would reveal the car's position.
+async fn pickup_s(app: &App, policy: &Policy, need: Need, from: Point) -> Option<u32> {
+    let mut cells = free(app, need, from, NEAREST_SOUGHT).await;
+    cells.dedup();
+    let places: Vec<Point> = cells.into_iter().map(center_of).collect();
+    let ms = app.eta.to_one(policy, &places, from).into_iter().min()?;
+    u32::try_from(ms.div_ceil(1_000)).ok()
+}
+
+/// Returns the cells of free cars around a point, of at most `max` cars.
+async fn free(app: &App, need: Need, center: Point, max: u16) -> Vec<CellIndex> {
+    let query = NearbyQuery {
+        center,
+        radius_m: CARS_RADIUS_M + CELL_M,
+        need: Some(need),
+        seek: Seek::Free,
+        max,
+        fresh_ms: None,
+        within_ms: 0,
+    };
+    match timeout(CARS_WITHIN, app.router.nearby(query)).await {
+        Ok(Ok(found)) => nearest_cells(&found.candidates, center),
+        Ok(Err(_)) | Err(_) => Vec::new(),
+    }
+}
+
+/// Returns the H3 cells of the nearest cars. They have resolution 9 and 0.1 km². A cell with
+/// several cars is there several times.
+///
+/// Only the cells decide which cars these are. Otherwise a caller could move the centre until a car
+/// appears, and so find its position.
+fn nearest_cells(cars: &[Candidate], center: Point) -> Vec<CellIndex> {
+    let mut cells = Vec::new();
+    for car in cars {
+        if let Ok(at) = LatLng::new(car.point.lat(), car.point.lng()) {
+            let cell = at.to_cell(Resolution::Nine);
+            cells.push((distance_m(center, center_of(cell)), cell));
+        }
+    }
+    cells.retain(|(away_m, _)| *away_m <= CARS_RADIUS_M);
+    cells.sort_unstable();
+    cells.into_iter().map(|(_, cell)| cell).take(CARS_MAX).collect()
+}
+
+/// The place whose surroundings to show.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Here {
+    #[param(minimum = -90, maximum = 90)]
+    pub(crate) lat: f64,
+    #[param(minimum = -180, maximum = 180)]
+    pub(crate) lng: f64,
+}
+
+/// Returns free cars around a point, for the map of riders.
+///
+/// Each car is shown at a place within 200 m of its position, and without its id. The place stays
+/// the same for a minute.
+#[utoipa::path(
+    get,
+    path = "/v1/cars",
+    tag = "riders",
+    params(Here),
+    responses((status = 200, description = "Nearest first", body = Cars), openapi::Cars),
+)]
+pub(crate) async fn cars(
+    State(app): State<App>,
+    _call: RequestContext,
+    QueryParams(here): QueryParams<Here>,
+) -> Reply {
+    let center = place::point("lat, lng", here.lat, here.lng)?;
+    let city = app.documents.current().policy.load().cities().at(center);
+    let city = city.ok_or_else(|| Problem::from(Refusal::from(Code::NotServed)))?;
+    Ok(Json(Cars { cars: cars_near(&app, city, center).await }).into_response())
+}
+
+/// Returns free cars around a point as riders may see them, nearest first.
+pub(crate) async fn cars_near(app: &App, city: CityId, center: Point) -> Vec<Car> {
+    let minute = app.clock.wall().0 / 60_000;
+    let kinds = VehicleType::ALL.into_iter();
+    let search =
+        kinds.clone().map(|kind| free(app, Need { city, ..Need::seat(kind) }, center, CARS_SOUGHT));
+    let found = join_all(search).await;
+    let mut cars: Vec<(u32, Car)> = Vec::new();
+    for (vehicle_type, found) in kinds.zip(found) {
+        for point in blurred(&found, minute) {
+            cars.push((distance_m(center, point), Car { vehicle_type, at: point.into() }));
+        }
+    }
+    cars.sort_by_key(|(away_m, _)| *away_m);
+    cars.into_iter().map(|(_, car)| car).collect()
+}
+
+/// Returns a place for each car in its cell. Only the cell, the car's number in it and the minute
+/// decide the place. So repeated requests reveal the cell, never the position.
+fn blurred(cars: &[CellIndex], minute: u64) -> Vec<Point> {
+    let mut by_cell: BTreeMap<CellIndex, u8> = BTreeMap::new();
+    for cell in cars {
+        *by_cell.entry(*cell).or_default() += 1;
+    }
+    let mut places = Vec::new();
+    for (cell, count) in by_cell {
+        // The cells two steps smaller: some 49, each 50 m wide.
+        let parts: Vec<CellIndex> = cell.children(Resolution::Eleven).collect();
+        for number in 0..count {
+            let seed = [&u64::from(cell).to_be_bytes()[..], &minute.to_be_bytes(), &[number]];
+            let pick = frozen_hash(&seed.concat()) % parts.len().max(1) as u64;
+            let part = usize::try_from(pick).ok().and_then(|pick| parts.get(pick));
+            let at = LatLng::from(part.copied().unwrap_or(cell));
+            places.extend(Point::from_degrees(at.lat(), at.lng()).ok());
+        }
+    }
+    places
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use actors::policy::city::Cities;
+    use proto::DriverId;
+    use proto::record::DriverStatus;
+    use serde_json::json;
+    use std::sync::Arc;
+
+    fn car(id: u64, lat: f64) -> Candidate {
+        Candidate {
+            driver: DriverId::from_raw(id),
+            point: Point::from_degrees(lat, -73.98).unwrap(),
+            at: WallMs(0),
+            distance_m: 0,
+            status: DriverStatus::Free,
+            version: 1,
+            spare: 0,
+            idle_since: WallMs(0),
+        }
+    }
+
+    #[test]
+    fn fixed_prices_are_rounded_for_the_currency_of_the_city() {
+        let kuwait = json!({
+            "name": "Kuwait", "rings": [[[29.0, 47.0], [29.0, 48.0], [30.0, 48.0]]],
+            "currency": "KWD", "languages": ["ar"], "time_zone": "Asia/Kuwait",
+        });
+        let mut cities = Cities::default();
+        cities.set(CityId(7), serde_json::from_value(kuwait).unwrap()).unwrap();
+        let prices = Tariff { cancel_fee_minor: 404, ..Policy::default().tariff };
+        let policy = Policy { tariff: prices, ..Policy::default() };
+        let book = Rulebook::new(policy.clone(), &[], Arc::new(cities)).unwrap();
+        let fee = |city| tariff(&book, &policy, CityId(city)).cancel_fee_minor;
+        assert_eq!((fee(7), fee(8)), (400, 404));
+    }
+
+    #[test]
+    fn a_shown_car_is_near_its_place_and_does_not_follow_it() {
+        let here = car(1, 40.75).point;
+        let all = |cars: &[Candidate], minute| blurred(&nearest_cells(cars, here), minute);
+        let shown = |lat, minute| all(&[car(1, lat)], minute);
+        let place = shown(40.75, 7);
+        assert!(distance_m(place[0], here) < 400, "{place:?}");
+        assert_eq!(shown(40.750_05, 7), place, "the car moves within its cell");
+        let minutes: std::collections::BTreeSet<String> =
+            (0..20).map(|minute| format!("{:?}", shown(40.75, minute))).collect();
+        assert!(minutes.len() > 10, "the place changes each minute");
+        assert_eq!(all(&[car(1, 40.75), car(2, 40.75)], 7).len(), 2);
+    }
+
+    #[test]
+    fn no_centre_of_a_search_reveals_where_in_its_cell_a_car_is() {
+        let known = car(1, 40.75);
+        let middle = center_of(nearest_cells(&[known], known.point)[0]);
+        let north_of_it =
+            |degrees: f64| Point::from_degrees(middle.lat() + degrees, middle.lng()).unwrap();
+        // Two cars that are 111 m apart in one cell.
+        let [one, other] = [0.000_5, -0.000_5].map(|degrees| {
+            let point = north_of_it(degrees);
+            [Candidate { point, ..known }]
+        });
+        let mut found = 0;
+        for step in 0..60 {
+            // 2.7 to 3.3 km away
+            let center = north_of_it(0.024 + 0.000_1 * f64::from(step));
+            let cells = nearest_cells(&one, center);
+            assert_eq!(cells, nearest_cells(&other, center), "step {step}");
+            found += cells.len();
+        }
+        assert!((1..60).contains(&found), "the car disappears at one of the steps: {found}");
+    }
+}

@@ -1,0 +1,189 @@
+//! Prices that clients hold. A node seals the price of a ride into a text, and any node of the
+//! cluster honours it later. So no node stores quotes.
+
+use crate::random::SeededRandom;
+use actors::geo::distance_m;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use membership::{ClusterKey, Seal};
+use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
+use proto::record::rides::booking::Need;
+use proto::units::Point;
+use proto::{Code, RiderId, WallMs, codec};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// How long a quote is valid, in milliseconds.
+pub(crate) const VALID_MS: u64 = 180_000;
+/// How far pickup and destination may each move after the quote, in metres. Riders correct the pin.
+const MOVED_MAX_M: u32 = 200;
+/// The longest text that is opened, in characters. A quote has some 200.
+const TEXT_MAX: usize = 1_024;
+
+/// The price of a ride, as sealed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Sealed {
+    /// The rider who asked. `None` if a gateway asked for no rider in particular.
+    pub(crate) rider: Option<RiderId>,
+    pub(crate) need: Need,
+    pub(crate) pickup: Point,
+    pub(crate) destination: Point,
+    pub(crate) tariff: Tariff,
+    pub(crate) surge_bp: u32,
+    pub(crate) until: WallMs,
+}
+
+impl Sealed {
+    /// Returns true if the quote holds for this booking. The types that may serve it too, and the
+    /// prices, may have changed since.
+    pub(crate) fn covers(
+        &self,
+        rider: RiderId,
+        need: &Need,
+        from: Point,
+        to: Point,
+        now: WallMs,
+    ) -> bool {
+        let Need { city, kind, also: _, capabilities, seats } = *need;
+        let quoted = &self.need;
+        now < self.until
+            && self.rider.is_none_or(|own| own == rider)
+            && (quoted.city, quoted.kind, quoted.capabilities, quoted.seats)
+                == (city, kind, capabilities, seats)
+            && distance_m(self.pickup, from) <= MOVED_MAX_M
+            && distance_m(self.destination, to) <= MOVED_MAX_M
+    }
+}
+
+/// Seals and opens quotes.
+#[derive(Debug)]
+pub struct QuoteSeal {
+    seal: Seal,
+    mint: Arc<SeededRandom>,
+}
+
+impl QuoteSeal {
+    /// Creates the seal of a cluster.
+    pub(crate) fn new(cluster: &str, key: &ClusterKey, mint: Arc<SeededRandom>) -> Self {
+        Self { seal: Seal::new(cluster, key), mint }
+    }
+
+    /// Returns the text for the client.
+    pub(crate) fn seal(&self, quote: &Sealed) -> String {
+        BASE64.encode(self.seal.seal(&mut self.mint.fork(), &codec::encode(quote)))
+    }
+
+    /// Opens a text. `None` if this cluster did not seal it, or changed its key since.
+    pub(crate) fn open(&self, text: &str) -> Option<Sealed> {
+        let bytes = BASE64.decode(Some(text).filter(|text| text.len() <= TEXT_MAX)?).ok()?;
+        codec::decode(&self.seal.open(&bytes)?).ok()
+    }
+}
+
+/// Returns the tariff and the surge of a new booking. `held` is the rider's quote, and `now` the
+/// current price. `is_valid` is true if the quote holds for this booking.
+///
+/// | quote | price now | result |
+/// |---|---|---|
+/// | valid | any | the quote's tariff, and the lower of both surges |
+/// | not valid | another tariff | the rider has to see the price first |
+/// | not valid, or none | surge above 1.0 | the same |
+/// | not valid, or none | the same tariff, surge 1.0 | the current tariff |
+pub(crate) fn agreed(
+    held: Option<&Sealed>,
+    is_valid: bool,
+    now: &Quote,
+) -> Result<(Tariff, u32), Code> {
+    match held {
+        Some(held) if is_valid => Ok((held.tariff, held.surge_bp.min(now.surge_bp))),
+        Some(held) if held.tariff != now.tariff => Err(Code::PriceChanged),
+        Some(_) | None if now.surge_bp > ONE_BP => Err(Code::PriceChanged),
+        Some(_) | None => Ok((now.tariff, now.surge_bp)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use actors::policy::Policy;
+    use membership::Purpose;
+    use proto::record::VehicleType;
+
+    fn at(lat: f64) -> Point {
+        Point::from_degrees(lat, 20.0).unwrap()
+    }
+
+    fn quote() -> Sealed {
+        Sealed {
+            rider: Some(RiderId::from_raw(7)),
+            need: Need::seat(VehicleType::Suv),
+            pickup: at(10.0),
+            destination: at(10.1),
+            tariff: Policy::default().tariff,
+            surge_bp: 12_000,
+            until: WallMs(1_000),
+        }
+    }
+
+    #[test]
+    fn only_the_same_cluster_opens_a_quote() {
+        let seal = |secret: &str| {
+            let key = ClusterKey::derive("c", secret, Purpose::Quote).unwrap();
+            QuoteSeal::new("c", &key, Arc::new(SeededRandom::from_seed(1)))
+        };
+        let ours = seal("a secret of sixteen bytes");
+        let other = seal("another secret of theirs");
+        let text = ours.seal(&quote());
+        assert_eq!(ours.open(&text), Some(quote()));
+        assert_eq!(other.open(&text), None);
+        assert_eq!(ours.open(&text[1..]), None);
+        assert_eq!(ours.open(&"A".repeat(TEXT_MAX + 1)), None);
+        assert!(text.len() < 400, "{} characters", text.len());
+    }
+
+    #[test]
+    fn a_booking_never_costs_more_than_its_rider_was_shown() {
+        let shown = quote();
+        let dearer = Tariff { base_minor: 999, ..shown.tariff };
+        for (held, surge_now, result) in [
+            (Some(&shown), 15_000, Ok((shown.tariff, 12_000))),
+            (Some(&shown), 11_000, Ok((shown.tariff, 11_000))),
+            (Some(&shown), ONE_BP, Ok((shown.tariff, ONE_BP))),
+            (None, ONE_BP, Ok((dearer, ONE_BP))),
+            (None, 11_000, Err(Code::PriceChanged)),
+        ] {
+            let now = actors::pricing::fare::quote(dearer, surge_now, 5_000, 600);
+            let agreed = agreed(held, held.is_some(), &now);
+            assert_eq!(agreed, result, "{held:?}, surge {surge_now}");
+        }
+    }
+
+    #[test]
+    fn a_rider_sees_a_new_tariff_before_they_book_with_an_expired_quote() {
+        let expired = quote();
+        let agreed = |tariff| {
+            let now = actors::pricing::fare::quote(tariff, ONE_BP, 5_000, 600);
+            agreed(Some(&expired), false, &now)
+        };
+        let evening = Tariff { base_minor: 999, ..expired.tariff };
+        assert_eq!(agreed(evening), Err(Code::PriceChanged));
+        assert_eq!(agreed(expired.tariff), Ok((expired.tariff, ONE_BP)));
+    }
+
+    #[test]
+    fn a_quote_holds_for_its_rider_ride_and_time() {
+        let quote = quote();
+        let rider = RiderId::from_raw(7);
+        let need = quote.need;
+        let holds = |rider, need, from, to, now| quote.covers(rider, &need, from, to, WallMs(now));
+        assert!(holds(rider, need, at(10.0), at(10.1), 999));
+        assert!(holds(rider, need, at(10.0015), at(10.1), 0), "167 m away");
+        assert!(!holds(rider, need, at(10.002), at(10.1), 0), "222 m away");
+        assert!(!holds(rider, need, at(10.0), at(10.2), 0));
+        assert!(!holds(rider, need, at(10.0), at(10.1), 1_000));
+        assert!(!holds(RiderId::from_raw(8), need, at(10.0), at(10.1), 0));
+        assert!(!holds(rider, Need { seats: 2, ..need }, at(10.0), at(10.1), 0));
+        let also = Need { also: need.also.with(VehicleType::Sedan), ..need };
+        assert!(holds(rider, also, at(10.0), at(10.1), 0));
+    }
+}

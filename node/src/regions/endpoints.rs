@@ -1,0 +1,147 @@
+//! Regions: which cluster serves which city, and the drill that proves that another one could.
+
+use crate::App;
+use crate::documents::regions::public;
+use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext, Trace, read_body};
+use crate::http::identity::identify;
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use actors::runtime::deps::Context;
+use api::{Regions, RegionsFile};
+use axum::Json;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::IntoResponse;
+use proto::envelope::Subject;
+use serde::Deserialize;
+use std::ops::RangeInclusive;
+use utoipa::IntoParams;
+
+/// How long phones can be asked for their copies, in seconds.
+const WITHIN_S: RangeInclusive<u16> = 1..=600;
+/// How long the restoration of some trips may take, in milliseconds. The other region waits 10 s.
+const REHEARSE_WITHIN_MS: u32 = 5_000;
+
+/// Returns the regions, and which of them serves each city.
+///
+/// Needs no token. Apps store the answer: if their region does not answer, they go to another one.
+/// Only operators and gateways see the last drill, and the nodes of a region that has URLs for
+/// phones.
+#[utoipa::path(
+    get,
+    path = "/v1/regions",
+    tag = "regions",
+    responses((status = 200, description = "The regions", body = Regions)),
+    security(()),
+)]
+pub(crate) async fn regions(State(app): State<App>, headers: HeaderMap) -> Json<Regions> {
+    let all = app.regions.view();
+    let asked = identify(&app, &headers).await;
+    let oversees = asked.is_ok_and(|asker| asker.identity.oversees().is_ok());
+    Json(if oversees { all } else { public(all) })
+}
+
+/// Sets the regions file, in this region only.
+///
+/// For operators. Set the same file in each region. Cities that were moved stay where they are. A
+/// file without regions removes the old one.
+#[utoipa::path(
+    put,
+    path = "/v1/regions",
+    tag = "regions",
+    request_body = RegionsFile,
+    responses((status = 200, description = "The regions", body = Regions), openapi::Operations),
+)]
+pub(crate) async fn set_regions(
+    State(app): State<App>,
+    call: RequestContext,
+    sent: JsonBody<RegionsFile>,
+) -> Reply {
+    call.identity().operates()?;
+    Ok(Json(app.regions.set_file(sent.value, call.author()).await?).into_response())
+}
+
+/// Lets this region serve a city from now on.
+///
+/// For operators. Other regions learn it within seconds, and then refuse new bookings there with
+/// `WRONG_REGION`. Their trips under way go on.
+#[utoipa::path(
+    post,
+    path = "/v1/regions/cities/{city_id}/take",
+    tag = "regions",
+    params(("city_id" = u16, Path)),
+    responses((status = 200, description = "The regions", body = Regions), openapi::Regions),
+)]
+pub(crate) async fn take_city(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(city): Id<u16>,
+) -> Reply {
+    call.identity().operates()?;
+    Ok(Json(app.regions.take(city, call.author()).await?).into_response())
+}
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct DrillTime {
+    /// How long phones are asked for their copies, in seconds; 60 by default. During a trip, they
+    /// are in contact at least every minute.
+    #[param(minimum = 1, maximum = 600)]
+    within_s: Option<u16>,
+}
+
+/// Starts a drill: another region tries to restore all trips from the copies on drivers' phones.
+///
+/// For operators. It changes no ride. `drill` has the result once `done` is true, after a minute or
+/// two. A drill that is running starts again. One starts by itself each hour.
+#[utoipa::path(
+    post,
+    path = "/v1/regions/drill",
+    tag = "regions",
+    params(DrillTime),
+    responses((status = 202, description = "The drill has begun", body = Regions), openapi::Regions),
+)]
+pub(crate) async fn start_drill(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(DrillTime { within_s }): QueryParams<DrillTime>,
+) -> Reply {
+    call.identity().operates()?;
+    if within_s.is_some_and(|within_s| !WITHIN_S.contains(&within_s)) {
+        let range = format!("must be {} to {}", WITHIN_S.start(), WITHIN_S.end());
+        return Err(Problem::bad("within_s", range));
+    }
+    let phones_ms = within_s.map(|within_s| u32::from(within_s) * 1_000);
+    let begun = app.regions.start_drill(phones_ms, call.author()).await?;
+    Ok((StatusCode::ACCEPTED, Json(begun)).into_response())
+}
+
+/// Answers another region in its drill.
+///
+/// For other regions. Request and answer are sealed with the keys of `--seal-keys`, so no token is
+/// needed.
+#[utoipa::path(
+    post,
+    path = "/v1/regions/trips",
+    operation_id = "rehearse_trips",
+    tag = "regions",
+    security(()),
+    request_body(content = String, description = "Sealed", content_type = "application/octet-stream"),
+    responses(
+        (
+            status = 200,
+            description = "The sealed answer",
+            body = String,
+            content_type = "application/octet-stream",
+        ),
+        openapi::Operations,
+    ),
+)]
+pub(crate) async fn trips(State(app): State<App>, request: Request) -> Reply {
+    let trace = request.extensions().get().map_or(0, |Trace(trace)| *trace);
+    let body = read_body(request, &app).await?;
+    let context = Context { trace, subject: Subject::Anonymous, deadline_ms: REHEARSE_WITHIN_MS };
+    let answer = app.regions.answer(&body, context).await?;
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], answer).into_response())
+}

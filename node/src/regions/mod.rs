@@ -1,0 +1,206 @@
+//! Regions: clusters that can take over each other's cities. They share no nodes and no storage.
+//! The document `regions` says who serves which city, and [`crate::documents::regions`] has its
+//! rules.
+//!
+//! * `store`: changes of the documents `regions` and `drill`. `poll`: cities that an operator has
+//!   moved in other regions.
+//! * `drill`: the hourly proof that another region could go on. `phones`, `server`: what drivers'
+//!   phones send for it. `rehearsal`: the answer to the drill of another region.
+//! * `neighbours`: requests to the nodes of other regions. `sealed`: their content.
+
+mod drill;
+pub(crate) mod endpoints;
+mod neighbours;
+mod phones;
+mod poll;
+pub(crate) mod redirect;
+mod rehearsal;
+mod sealed;
+mod server;
+mod store;
+
+use crate::http::Routes;
+pub(crate) use server::RegionServer;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::backup::SealKeys;
+use crate::config::Config;
+use crate::documents::Documents;
+use crate::documents::drill::LastDrill;
+use crate::documents::regions::RegionTable;
+use crate::random::SeededRandom;
+use crate::router::NodeRouter;
+use crate::telemetry::metrics::Metrics;
+use actors::runtime::deps::{Context, Vault as _};
+use api::{Regions, RegionsFile};
+use ledger::replicated::CLUSTER_GROUP;
+use ledger::{Ledger as _, Replicated};
+use membership::Membership;
+use neighbours::Neighbours;
+use parking_lot::Mutex;
+use phones::Phones;
+use poll::Heard;
+use proto::code::{Code, Refusal};
+use proto::record::CityId;
+use proto::rpc::DrillCounts;
+use proto::units::Clock;
+use proto::{RegionId, WallMs};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use store::RegionStore;
+use tokio::sync::Semaphore;
+
+/// The author of changes that no operator has made.
+const AUTHOR: &str = "hansom";
+/// How long another node may take to answer, in milliseconds.
+const ANSWER_WITHIN_MS: u32 = 3_000;
+/// How long an operator who takes a city waits for each other region. It may be down.
+const LEARN_WITHIN: Duration = Duration::from_secs(1);
+/// The most requests of other regions at once. Each tries the restoration of up to 64 trips.
+const PLACES: usize = 16;
+
+/// What a [`RegionService`] needs of its node.
+pub(crate) struct RegionDeps {
+    pub(crate) config: Arc<Config>,
+    pub(crate) documents: Documents,
+    pub(crate) ledger: Replicated,
+    pub(crate) membership: Membership,
+    pub(crate) router: Arc<NodeRouter>,
+    pub(crate) vault: Arc<SealKeys>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) mint: Arc<SeededRandom>,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+/// This region and its neighbours.
+pub(crate) struct RegionService {
+    region: RegionId,
+    store: RegionStore,
+    ledger: Replicated,
+    membership: Membership,
+    router: Arc<NodeRouter>,
+    /// Opens the copies of trips on drivers' phones, and what other regions send.
+    vault: Arc<SealKeys>,
+    neighbours: Neighbours,
+    clock: Arc<dyn Clock>,
+    mint: Arc<SeededRandom>,
+    metrics: Arc<Metrics>,
+    /// What the other regions said last.
+    heard: Mutex<BTreeMap<RegionId, Heard>>,
+    /// What drivers' phones have sent in the last drill.
+    phones: Mutex<Phones>,
+    /// What this node has counted in the last round.
+    counted: Mutex<Option<(WallMs, DrillCounts)>>,
+    places: Semaphore,
+}
+
+impl RegionService {
+    pub(crate) fn new(deps: RegionDeps) -> Arc<Self> {
+        let RegionDeps {
+            config,
+            documents,
+            ledger,
+            membership,
+            router,
+            vault,
+            clock,
+            mint,
+            metrics,
+        } = deps;
+        Arc::new(Self {
+            region: config.region,
+            store: RegionStore::new(documents),
+            ledger,
+            membership,
+            router,
+            vault,
+            neighbours: Neighbours::new(Arc::clone(&mint), Arc::clone(&metrics)),
+            clock,
+            mint,
+            metrics,
+            heard: Mutex::default(),
+            phones: Mutex::default(),
+            counted: Mutex::default(),
+            places: Semaphore::new(PLACES),
+        })
+    }
+
+    /// Returns the regions, and which of them serves each city.
+    pub(crate) fn view(&self) -> Regions {
+        self.view_of(&self.store.table(), &self.store.drill())
+    }
+
+    fn view_of(&self, table: &RegionTable, drill: &LastDrill) -> Regions {
+        Regions { drill: drill.view(), ..table.view(self.region) }
+    }
+
+    /// Sets the regions file.
+    pub(crate) async fn set_file(&self, file: RegionsFile, by: &str) -> Result<Regions, Refusal> {
+        let set = |table: &mut RegionTable| {
+            table.set_file(file.clone());
+            Ok(())
+        };
+        let table = self.store.change(by, "regions file", set).await?;
+        Ok(self.view_of(&table, &self.store.drill()))
+    }
+
+    /// Lets this region serve a city. Other regions that answer at once are read before, so that
+    /// this decision is newer than theirs. The answer names those of the city that are silent.
+    pub(crate) async fn take(&self, city: u16, by: &str) -> Result<Regions, Refusal> {
+        let others = self.read_others(LEARN_WITHIN).await;
+        let now = self.clock.wall();
+        let take = |table: &mut RegionTable| {
+            others.values().flatten().for_each(|theirs| drop(table.learn(theirs)));
+            table.take(self.region, city, now)
+        };
+        let table = self.store.change(by, &format!("take city {city}"), take).await?;
+        let mut silent = table.after(self.region, CityId(city));
+        silent.retain(|region| others.get(region).is_some_and(Option::is_none));
+        let silent = silent.into_iter().map(RegionId::get).collect();
+        Ok(Regions { silent, ..self.view_of(&table, &self.store.drill()) })
+    }
+
+    /// Starts a drill. Phones are asked for their copies for so long.
+    pub(crate) async fn start_drill(&self, ms: Option<u32>, by: &str) -> Result<Regions, Refusal> {
+        if self.store.table().others(self.region).next().is_none() {
+            let detail = "no other region is known; nothing was started; set the regions file first \
+                          (hansom region set FILE)";
+            return Err(Refusal::new(Code::DocumentNotFound, detail));
+        }
+        if !self.vault.has_keys() {
+            let detail =
+                "this node has no --seal-keys, so phones store no trips; nothing was started";
+            return Err(Refusal::new(Code::BadRequest, detail));
+        }
+        let now = self.clock.wall();
+        let start = |drill: &mut LastDrill| {
+            drill.start(now, ms.unwrap_or(drill::PHONES_MS));
+            Ok(())
+        };
+        let begun = self.store.change(by, "drill", start).await?;
+        Ok(self.view_of(&self.store.table(), &begun))
+    }
+
+    /// Returns true if this node leads group 0.
+    fn leads(&self) -> bool {
+        self.ledger.leadership().borrow().contains_key(&CLUSTER_GROUP)
+    }
+
+    /// Returns the context of a request that no client causes.
+    fn context(&self) -> Context {
+        self.router.own_context(ANSWER_WITHIN_MS)
+    }
+}
+
+/// Returns the endpoints of this feature.
+pub(crate) fn routes() -> Routes {
+    let operated = OpenApiRouter::new()
+        .routes(routes!(endpoints::set_regions))
+        .routes(routes!(endpoints::take_city))
+        .routes(routes!(endpoints::start_drill));
+    let signed = OpenApiRouter::new().routes(routes!(endpoints::trips));
+    let open = OpenApiRouter::new().routes(routes!(endpoints::regions));
+    Routes { operated, signed, open, ..Routes::default() }
+}

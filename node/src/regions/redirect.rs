@@ -1,0 +1,100 @@
+//! Requests that another region serves. They are refused with `WRONG_REGION` and that region.
+
+use crate::App;
+use crate::documents::regions::wrong_region;
+use crate::http::problem::Problem;
+use actors::rides::trip::SETTLED;
+use actors::runtime::deps::Context;
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use proto::code::{Code, Refusal};
+use proto::record::{CityId, Trip};
+use proto::rpc::GetDriver;
+use proto::{BookingId, DriverId, PaymentId, RegionId, TripId};
+
+/// Middleware. If a booking, trip or payment is unknown here and another region made it, names that
+/// region.
+pub(crate) async fn redirect(State(app): State<App>, request: Request, next: Next) -> Response {
+    let table = app.documents.current().regions();
+    let made_in = if table.is_set() { made_in(request.uri().path()) } else { None };
+    let mut response = next.run(request).await;
+    let own = app.documents.current().region();
+    let maker = made_in.filter(|region| table.others(own).any(|(other, _)| other == *region));
+    if let Some(region) = maker
+        && let Some(problem) = response.extensions_mut().get_mut::<Problem>()
+        && matches!(
+            problem.refusal.code,
+            Code::BookingNotFound | Code::TripNotFound | Code::PaymentNotFound
+        )
+    {
+        let detail = format!("region {region} made this id, and this region does not know it");
+        problem.refusal = wrong_region(region, detail);
+    }
+    response
+}
+
+/// Returns the region that made the booking, trip or payment in a path.
+fn made_in(path: &str) -> Option<RegionId> {
+    path.split('/').find_map(|part| {
+        let booking = part.parse::<BookingId>().map(BookingId::region);
+        let trip = booking.or_else(|_| part.parse::<TripId>().map(TripId::region));
+        trip.or_else(|_| part.parse::<PaymentId>().map(PaymentId::region)).ok()
+    })
+}
+
+/// Refuses a free driver whose city another region serves. `city` is what the caller knows of the
+/// driver. So the record is read only once, unless another region serves the city.
+pub(crate) async fn serves_driver(
+    app: &App,
+    context: Context,
+    driver: DriverId,
+    city: &mut Option<CityId>,
+) -> Result<(), Refusal> {
+    let current = app.documents.current();
+    let is_served = |city: CityId| current.serves_city(city).is_ok();
+    if !current.regions().is_set() || city.is_some_and(is_served) {
+        return Ok(());
+    }
+    match app.router.served(GetDriver { driver }, context).await.result {
+        Ok(record) => {
+            *city = Some(record.city);
+            // A trip that is under way here goes on.
+            if record.current.is_some() { Ok(()) } else { current.serves_city(record.city) }
+        }
+        // The request itself will tell what is wrong.
+        Err(_) => Ok(()),
+    }
+}
+
+/// Refuses the receipt of a trip that another region has ended. That one has charged it, and this
+/// one has no amounts.
+pub(crate) fn has_receipt(app: &App, trip: &Trip) -> Result<(), Refusal> {
+    let current = app.documents.current();
+    let table = current.regions();
+    let last = trip.transitions.last().filter(|last| last.reason == SETTLED);
+    let ended_in = last.map(|last| last.region);
+    let other = table.others(current.region()).find(|(other, _)| ended_in == Some(*other));
+    other.map_or(Ok(()), |(region, _)| {
+        let detail = format!("region {region} has ended this trip, and has its receipt");
+        Err(wrong_region(region, detail))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::{Slot, WallMs};
+
+    #[test]
+    fn a_path_names_the_region_that_made_its_booking_trip_or_payment() {
+        let two = RegionId::new(2).unwrap();
+        let booking = BookingId::mint(Slot(7), WallMs(1), 1).made_in(two);
+        let trip = TripId::mint(Slot(7), WallMs(1), 1);
+        assert_eq!(made_in(&format!("/v1/bookings/{booking}/stream")), Some(two));
+        assert_eq!(made_in(&format!("/v1/trips/{trip}")), Some(RegionId::FIRST));
+        let payment = PaymentId::of(trip.made_in(two));
+        assert_eq!(made_in(&format!("/v1/payments/{payment}/pay")), Some(two));
+        assert_eq!(made_in("/v1/trips/active"), None);
+    }
+}

@@ -1,0 +1,288 @@
+//! Bookings: create, read, cancel.
+
+use crate::App;
+use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::http::stale::{self, Freshness};
+use crate::payments::charges;
+use crate::people::eligibility;
+use crate::pricing::quotes::{self, new_quote, open_city};
+use crate::pricing::seal::agreed;
+use crate::rides::bookings::quotes::price;
+use crate::rides::fares;
+use crate::rides::privacy::{self, Shown};
+use crate::rides::validate;
+use crate::rides::validate::Wish;
+use crate::rides::views::{self, BookingOrOffer};
+use actors::seeded_bugs::Fault;
+use api::{Booking, BookingCancellation, NewBooking, NewOffer};
+use axum::extract::State;
+use axum::http::StatusCode;
+use proto::code::Refusal;
+use proto::record::command::{Idempotency, TripStep};
+use proto::record::rides::booking::{Need, Terms};
+use proto::record::{self, Key};
+use proto::rpc::{
+    CancelBooking, CreateBooking, GetBooking, GetDriver, OfferTo, OperatorStep, RiderStep,
+};
+use proto::{BookingId, Code, RiderId};
+use std::slice;
+
+/// Books a ride and starts the search for a driver.
+///
+/// Without a valid quote, the answer is `PRICE_CHANGED` while prices have surge, or if they have
+/// changed since the quote. It has a new `quote`. Show its price, and book with it under a new
+/// `Idempotency-Key`.
+#[utoipa::path(
+    post,
+    path = "/v1/bookings",
+    tag = "bookings",
+    params(openapi::ByRider, openapi::Keyed),
+    request_body = NewBooking,
+    responses((status = 201, description = "The booking", body = Booking), openapi::Book),
+)]
+pub(crate) async fn create(
+    State(app): State<App>,
+    call: RequestContext,
+    sent: JsonBody<NewBooking>,
+) -> Reply {
+    let rider = call.rider()?;
+    let idempotency = call.idempotency(&sent);
+    let mut wish = validate::wish(sent.value)?;
+    app.documents.ready()?;
+    app.router.may_book(rider, idempotency)?;
+    let tier = quotes::tier(&app, &call, Some(rider)).await?;
+    let agreed = terms(&app, rider, tier, &mut wish).await;
+    let details = wish.details;
+    let way = (details.pickup.point, details.destination.point);
+    // The partition stores the code of a refusal, so that a repeated request gets its first answer.
+    // It does not store `RETRY`, because the city can open again, or come back to this region.
+    let is_temporary =
+        |problem: &Problem| matches!(problem.refusal.code, Code::WrongRegion | Code::CityClosed);
+    let terms = agreed
+        .as_ref()
+        .cloned()
+        .map_err(|problem| if is_temporary(problem) { Code::Retry } else { problem.refusal.code });
+    let ask = CreateBooking { rider, details, terms, idempotency };
+    let served = app.router.book(ask, call.context()).await;
+    show(StatusCode::CREATED, served, views::booking).map_err(|problem| match agreed {
+        // The partition has no earlier answer, and maybe does not even know the rider.
+        Err(own)
+            if is_temporary(&own)
+                && matches!(problem.refusal.code, Code::Retry | Code::RiderNotFound) =>
+        {
+            own
+        }
+        Err(own) if own.refusal.code == problem.refusal.code => {
+            Problem { served: problem.served, ..own }
+        }
+        // A repeated request gets its first answer, although surge has ended since.
+        Ok(terms) if problem.refusal.code == Code::PriceChanged => {
+            let quote = Some(quotes::new_quote(&app, rider, &terms, way));
+            Problem { quote, ..problem }
+        }
+        Ok(_) | Err(_) => problem,
+    })
+}
+
+/// Returns a booking.
+///
+/// Bookings of any age can be read.
+#[utoipa::path(
+    get,
+    path = "/v1/bookings/{id}",
+    tag = "bookings",
+    params(("id" = BookingId, Path), Freshness, openapi::ByEither),
+    responses(
+        (status = 200, description = "The booking, or the driver's open offer", body = BookingOrOffer),
+        openapi::ReadBooking,
+    ),
+)]
+pub(crate) async fn booking(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(booking): Id<BookingId>,
+    QueryParams(freshness): QueryParams<Freshness>,
+) -> Reply {
+    let read = (Key::Booking(booking), GetBooking { booking });
+    let may = |booking: &record::Booking| {
+        let asked = booking.offers.iter().map(|(offer, _)| offer.driver);
+        call.acts_as().concerns(booking.rider, asked)
+    };
+    let (mut served, old) = stale::find(&app, &call, freshness, read, may).await;
+    if served.result.as_ref().is_ok_and(|booking| booking.state.is_over()) {
+        eligibility::not_banned(&app, &call).await?;
+    }
+    if let Ok(booking) = &mut served.result {
+        charges::mark_paid(&app, &call, slice::from_mut(booking)).await;
+    }
+    let now = app.clock.wall();
+    let mut served = served.and_then(|booking| privacy::booking(&call, booking, now));
+    if let Ok(Shown::Offer(made)) = &mut served.result {
+        let (offer, _) = &mut **made;
+        // Only the driver's leader has the time left.
+        let ask = GetDriver { driver: offer.driver };
+        let driver = app.router.served(ask, call.context()).await.result.ok();
+        let held = driver.as_ref().and_then(|driver| driver.commitment(offer.id));
+        offer.ttl_ms = held.map_or(offer.ttl_ms, |held| held.offer().ttl_ms);
+    }
+    stale::tell(served, old, |shown| match shown {
+        Shown::Booking(booking) => {
+            BookingOrOffer::Booking(Box::new(views::booking_for(call.acts_as(), *booking)))
+        }
+        Shown::Offer(made) => {
+            let (offer, booking) = &*made;
+            let mut offer = views::offer(offer);
+            fares::set_ride(&mut offer, booking);
+            BookingOrOffer::Offer(Box::new(offer))
+        }
+    })
+}
+
+/// Timeout of a cancellation, in milliseconds. It covers a commit, and then the messages to the
+/// drivers with offers.
+const CANCEL_WITHIN_MS: u32 = 2_600;
+
+/// Cancels a booking, in any state before its ride has started.
+///
+/// Without a driver, this is free of charge. After the reply, no driver is shown an offer for it.
+/// With a driver, it cancels the trip, as `POST /v1/trips/{id}/cancel` does. That may cost a fee:
+/// `GET /v1/policies/cancellation-fee?trip_id=` tells it before.
+///
+/// Staff use their own token and do not send `X-User-ID`. Then the rider gets no strike.
+#[utoipa::path(
+    post,
+    path = "/v1/bookings/{id}/cancel",
+    operation_id = "cancel_booking",
+    tag = "bookings",
+    params(("id" = BookingId, Path), openapi::ByRider, openapi::Keyed),
+    request_body = BookingCancellation,
+    responses((status = 200, description = "The booking", body = Booking), openapi::CancelBooking),
+)]
+pub(crate) async fn cancel(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(booking): Id<BookingId>,
+    sent: JsonBody<BookingCancellation>,
+) -> Reply {
+    let rider = match call.rider() {
+        Ok(rider) => Some(rider),
+        Err(_) if call.driver().is_err() && call.identity().operates().is_ok() => None,
+        // Other callers get the error that the rider is missing.
+        Err(missing) => return Err(missing),
+    };
+    let idempotency = call.idempotency(&sent);
+    let reason = validate::own_reason(sent.value.reason)?;
+    let context = call.context().within_ms(CANCEL_WITHIN_MS);
+    let ask = CancelBooking { booking, rider, reason: reason.clone(), idempotency };
+    let served = app.router.served(ask, context).await;
+    if !served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BookingAssigned) {
+        return show(StatusCode::OK, served, views::booking);
+    }
+    // The first refusal is stored under the client's key, so a repeat also gets here. The step has
+    // a key of its own, and its repeat gets the first result.
+    let read = || app.router.served(GetBooking { booking }, context);
+    let trip = read().await.value()?.trip.ok_or_else(|| Refusal::from(Code::Retry))?;
+    let step = TripStep::Cancel { reason };
+    let idempotency = idempotency.map(|asked| Idempotency { key: asked.key ^ 2, ..asked });
+    let cancelled = match rider {
+        Some(rider) => {
+            app.router.served(RiderStep { trip, rider, step, idempotency }, context).await
+        }
+        None => app.router.served(OperatorStep { trip, step, idempotency }, context).await,
+    };
+    match cancelled.value() {
+        Ok(_) => show(StatusCode::OK, read().await, views::booking),
+        // The driver or the rider was faster.
+        Err(problem)
+            if matches!(problem.refusal.code, Code::TripCancelled | Code::TripAlreadyCompleted) =>
+        {
+            let is_over = read().await.value()?.state.is_over();
+            let changed = "the booking has another driver now; cancel it again with a new key";
+            Err(match is_over {
+                true => Refusal::from(Code::BookingEnded).into(),
+                false => Refusal::new(Code::BookingAssigned, changed).into(),
+            })
+        }
+        Err(problem) => Err(problem),
+    }
+}
+
+/// Timeout of an operator's offer, in milliseconds. It covers the claim, two commits, and the
+/// messages between them.
+const OFFER_WITHIN_MS: u32 = 2_600;
+
+/// Offers a booking to a driver of your choice.
+///
+/// For operators. The driver may be too far away for the search, and need not be next in a queue.
+/// The search continues, and the first driver who accepts gets the booking. A booking can be
+/// offered to a driver only once.
+#[utoipa::path(
+    post,
+    path = "/v1/bookings/{id}/offers",
+    operation_id = "offer_booking",
+    tag = "bookings",
+    params(("id" = BookingId, Path), openapi::Keyed),
+    request_body = NewOffer,
+    responses(
+        (status = 201, description = "The booking, with the new offer", body = Booking),
+        openapi::OfferBooking,
+    ),
+)]
+pub(crate) async fn offer(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(booking): Id<BookingId>,
+    sent: JsonBody<NewOffer>,
+) -> Reply {
+    call.identity().operates()?;
+    let idempotency = call.idempotency(&sent);
+    let ask = OfferTo { booking, driver: sent.value.driver_id, idempotency };
+    let context = call.context().within_ms(OFFER_WITHIN_MS);
+    let view = |booking| views::booking_for(call.identity(), booking);
+    show(StatusCode::CREATED, app.router.served(ask, context).await, view)
+}
+
+/// Returns the terms of a new booking, or why it is refused. If the price has changed, the problem
+/// has a new quote. A wish that names no payment method gets the usual one.
+pub(crate) async fn terms(
+    app: &App,
+    rider: RiderId,
+    tier: u8,
+    wish: &mut Wish,
+) -> Result<Terms, Problem> {
+    let from = wish.details.pickup.point;
+    let to = wish.details.destination.point;
+    let book = app.documents.current().policy.load_full();
+    let drive = app.eta.drive(&book, from, to);
+    let city = open_city(app, &book, (from, to), drive)?;
+    let now = app.clock.wall();
+    let need = Need { city, ..wish.need };
+    let policy = book.for_subject(&book.subject(&need, from, tier, now));
+    let need = Need { also: policy.also_vehicles, ..need };
+    let (payment_method, payment) =
+        policy.payment(&wish.details.payment_method).ok_or_else(|| {
+            let allowed = policy.payment_methods.join(", ");
+            Problem::bad("payment_method", format!("this ride can be paid with {allowed}"))
+        })?;
+    wish.details.payment_method = payment_method;
+    let current = Terms { tier, payment, ..price(app, &book, &policy, need, (from, drive)).await };
+    if app.faults.make(Fault::QuoteIgnored) {
+        return Ok(current);
+    }
+    let held = wish.quote.as_deref().and_then(|text| app.quotes.open(text));
+    let is_valid = held.as_ref().is_some_and(|held| held.covers(rider, &need, from, to, now));
+    match agreed(held.as_ref(), is_valid, &current.quote) {
+        Ok((tariff, surge_bp)) => {
+            let quote =
+                actors::pricing::fare::quote(tariff, surge_bp, drive.road_m, drive.seconds());
+            Ok(Terms { quote, ..current })
+        }
+        Err(code) => {
+            let quote = Some(new_quote(app, rider, &current, (from, to)));
+            Err(Problem { quote, ..Refusal::from(code).into() })
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! What a record does not have itself: the ride of an offer, and costs and addresses of past rides.
+
+use crate::App;
+use crate::http::stale;
+use actors::runtime::deps::Context;
+use api::{Offer, PastTrip};
+use proto::TripId;
+use proto::record::pricing::fare::Quote;
+use proto::record::{Booking, Key, Place};
+use proto::rpc::{GetBills, GetBooking, GetTrip};
+use std::collections::BTreeMap;
+
+/// How long an offer waits for another node, in milliseconds: half of the time that a push to a
+/// driver's phone has.
+const OFFER_WAITS_MS: u32 = 250;
+
+/// Adds to an offer what its driver decides by: money, length and addresses of the ride.
+pub(crate) fn set_ride(offer: &mut Offer, booking: &Booking) {
+    let Quote { tariff, surge_bp, distance_m, duration_s, total_minor } = booking.quote;
+    let (distance_mm, moving_ms) = (u64::from(distance_m) * 1_000, u64::from(duration_s) * 1_000);
+    let fare = actors::pricing::fare::fare(&tariff, surge_bp, distance_mm, moving_ms, 0);
+    offer.estimated_fare_minor = Some(total_minor);
+    offer.estimated_driver_minor = Some(fare.subtotal_minor - fare.platform_minor);
+    offer.currency = Some(tariff.currency.to_string());
+    offer.ride_distance_m = Some(distance_m);
+    offer.ride_duration_sec = Some(duration_s);
+    offer.payment_method = Some(booking.payment_method.clone());
+    offer.pickup_address = address(&booking.pickup);
+    offer.destination_address = address(&booking.destination);
+}
+
+fn address(place: &Place) -> Option<String> {
+    Some(place.address.clone()).filter(|address| !address.is_empty())
+}
+
+/// Does the same with the booking of the offer. The offer stays as it is if the booking can't be
+/// read in time.
+pub(crate) async fn add_ride(app: &App, context: Context, offer: &mut Offer) {
+    let id = offer.booking_id;
+    // These fields never change, so an old copy of the booking has the right ones.
+    let mut booking = stale::at_hand::<Booking>(app, Key::Booking(id));
+    if booking.is_none() {
+        let context = context.within_ms(OFFER_WAITS_MS);
+        booking = app.router.served(GetBooking { booking: id }, context).await.result.ok();
+    }
+    if let Some(booking) = booking {
+        set_ride(offer, &booking);
+    }
+}
+
+/// Adds the addresses to a trip in a driver's history, if the trip can be read now.
+pub(crate) async fn add_addresses(app: &App, context: Context, past: &mut PastTrip) {
+    if let Ok(trip) = app.router.served(GetTrip { trip: past.trip_id }, context).await.result {
+        past.pickup_address = address(&trip.pickup);
+        past.destination_address = address(&trip.destination);
+    }
+}
+
+/// Returns what a rider pays for the trips of their ended bookings, in minor units of the bookings'
+/// currencies. Returns nothing if the trips can't be read now.
+pub(crate) async fn totals(
+    app: &App,
+    context: Context,
+    bookings: &[Booking],
+) -> BTreeMap<TripId, u64> {
+    let ended = bookings.iter().filter(|booking| booking.state.is_over());
+    let trips: Vec<TripId> = ended.filter_map(|booking| booking.trip).collect();
+    let Some(first) = trips.first() else { return BTreeMap::new() };
+    let ask = GetBills { slot: first.slot(), trips };
+    app.router.served(ask, context).await.result.unwrap_or_default().into_iter().collect()
+}

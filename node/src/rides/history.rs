@@ -1,0 +1,118 @@
+//! History in pages: a rider's bookings and a driver's trips, newest first.
+//!
+//! A cursor names the last entry of its page. The next page begins after that entry, at any node,
+//! and whatever was added meanwhile. Clients return it unchanged.
+
+use crate::App;
+use crate::auth::Identity;
+use crate::http::extractors::{Id, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::paging::PageIn;
+use crate::http::response::{Reply, show};
+use crate::payments::charges;
+use crate::people::eligibility;
+use crate::rides::fares;
+use crate::rides::privacy::{self, Reader};
+use crate::rides::views::{booking_for, past_trip};
+use api::{BookingsPage, TripsPage};
+use axum::extract::State;
+use axum::http::StatusCode;
+use futures_util::future::join_all;
+use proto::record::Booking;
+use proto::record::rides::trip::PastTrip;
+use proto::rpc::{DriverTrips, RiderBookings};
+use proto::{BookingId, DriverId, RiderId, TripId, WallMs};
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+/// Lists a rider's bookings, newest first.
+///
+/// `total_minor` is what a ride has cost. `GET /v1/trips/{id}/receipt` has the lines of its fare.
+#[utoipa::path(
+    get,
+    path = "/v1/riders/{id}/bookings",
+    tag = "riders",
+    params(("id" = RiderId, Path), PageIn, openapi::ByRider),
+    responses((status = 200, description = "A page", body = BookingsPage), openapi::RiderBookings),
+)]
+pub(crate) async fn bookings(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    QueryParams(page): QueryParams<PageIn>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    eligibility::not_banned(&app, &call).await?;
+    let before = page.cursor::<BookingId>()?;
+    let max = page.limit()?;
+    let ask = RiderBookings { rider, before, max };
+    let mut served = app.router.served(ask, call.context()).await;
+    let mut totals = BTreeMap::new();
+    if let Ok(found) = &mut served.result {
+        charges::mark_paid(&app, &call, found).await;
+        totals = fares::totals(&app, call.context(), found).await;
+    }
+    let view = |booking: Booking| {
+        let total_minor = booking.trip.and_then(|trip| totals.get(&trip).copied());
+        api::Booking { total_minor, ..booking_for(call.acts_as(), booking) }
+    };
+    show(StatusCode::OK, served, |found: Vec<Booking>| {
+        // A page that is not full is the last one.
+        let last = found.last().filter(|_| found.len() == usize::from(max));
+        BookingsPage {
+            next_cursor: last.map(|booking| booking.id.to_string()),
+            bookings: found.into_iter().map(view).collect(),
+        }
+    })
+}
+
+/// The last entry of a page of trips: its end and its id.
+struct DrivenBefore(WallMs, TripId);
+
+impl FromStr for DrivenBefore {
+    type Err = &'static str;
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let wrong = "must be the next_cursor of a page";
+        let (at, trip) = text.split_once('.').ok_or(wrong)?;
+        let at = at.parse().map_err(|_| wrong)?;
+        Ok(Self(WallMs(at), trip.parse().map_err(|_| wrong)?))
+    }
+}
+
+/// Lists the trips that a driver has ended, newest first.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}/bookings",
+    tag = "drivers",
+    params(("id" = DriverId, Path), PageIn, openapi::ByDriver),
+    responses((status = 200, description = "A page", body = TripsPage), openapi::DriverBookings),
+)]
+pub(crate) async fn driven(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    QueryParams(page): QueryParams<PageIn>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    eligibility::not_banned(&app, &call).await?;
+    let before = page.cursor::<DrivenBefore>()?;
+    let max = page.limit()?;
+    let before = before.map(|DrivenBefore(at, trip)| (at, trip));
+    let ask = DriverTrips { driver, before, max };
+    let is_driver = call.acts_as() == Identity::Driver(driver);
+    let reader = if is_driver { Reader::Driver } else { Reader::Office };
+    let now = app.clock.wall();
+    let view = |driven| past_trip(privacy::driven(reader, driven, now));
+    let mut served =
+        app.router.served(ask, call.context()).await.and_then(|found: Vec<PastTrip>| {
+            let last = found.last().filter(|_| found.len() == usize::from(max));
+            Ok(TripsPage {
+                next_cursor: last.map(|driven| format!("{}.{}", driven.at.0, driven.trip)),
+                bookings: found.into_iter().map(view).collect(),
+            })
+        });
+    let trips = served.result.iter_mut().flat_map(|page| &mut page.bookings);
+    let recent = trips.filter(|past| !privacy::is_past(WallMs(past.ended_at_ms), now));
+    join_all(recent.map(|past| fares::add_addresses(&app, call.context(), past))).await;
+    show(StatusCode::OK, served, |page| page)
+}

@@ -1,0 +1,262 @@
+//! The first screen of riders' apps in one request.
+//!
+//! All parts are found at the same time. Each has a deadline, so a partition without a leader
+//! delays the answer only a little, and hides only the parts that need it.
+
+use crate::App;
+use crate::documents::flags;
+use crate::http::extractors::{QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::{Problem, title};
+use crate::http::response::Reply;
+use crate::input::place;
+use crate::people;
+use crate::pricing::quotes::{Here, cars_near, is_open, priced, tier_of};
+use crate::rides::views;
+use actors::geo::{Drive, distance_m};
+use actors::policy::RideOrder;
+use actors::policy::rulebook::Rulebook;
+use actors::policy::rules::Subject;
+use actors::rides::rider;
+use actors::runtime::deps::Context;
+use api::{City, Launch, LaunchFlags, RideType, TripToRate};
+use axum::Json;
+use axum::extract::State;
+use axum::http::{HeaderMap, header};
+use axum::response::IntoResponse;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared, join_all};
+use proto::code::{Code, Refusal};
+use proto::record::people::party::is_banned;
+use proto::record::pricing::fare::ONE_BP;
+use proto::record::rides::booking::{Need, Terms};
+use proto::record::rides::rider::LastTrip;
+use proto::record::{CityId, Place, Rider, VehicleType};
+use proto::rpc::{GetBooking, GetRider, RiderBookings};
+use proto::{Point, RiderId};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The time for reading a record, in milliseconds.
+const READ_WITHIN_MS: u32 = 250;
+/// The time for a part, which may read two records. The whole answer takes 400 ms at most.
+const PART_WITHIN: Duration = Duration::from_millis(350);
+/// The number of earlier bookings whose places are shown.
+const BOOKINGS: u16 = 10;
+/// How far such a place may be away, in metres.
+const PLACES_WITHIN_M: u32 = 5_000;
+/// Places that are nearer to each other than this are shown once, in metres.
+const SAME_PLACE_M: u32 = 100;
+
+/// The rider's record. Several parts wait for it.
+type Record<'a> = Shared<BoxFuture<'a, Result<Rider, Refusal>>>;
+
+/// Returns what an app shows first: city, ride types, cars, places, flags, and the rider's state.
+///
+/// Each part is either `ok` or a `problem`. The answer takes at most 400 ms.
+#[utoipa::path(
+    get,
+    path = "/v1/launch",
+    tag = "apps",
+    params(Here, openapi::ByRider),
+    responses((status = 200, description = "The parts", body = Launch), openapi::Launch),
+)]
+pub(crate) async fn launch(
+    State(app): State<App>,
+    call: RequestContext,
+    headers: HeaderMap,
+    QueryParams(here): QueryParams<Here>,
+) -> Reply {
+    let id = call.rider()?;
+    let here = place::point("lat, lng", here.lat, here.lng)?;
+    let now = app.clock.wall();
+    let book = app.documents.current().policy.load_full();
+    let city = book.cities().at(here);
+    let context = call.context().within_ms(READ_WITHIN_MS);
+    let record = async { app.router.served(GetRider { rider: id }, context).await.result };
+    let record: Record<'_> = record.boxed().shared();
+    let (rider, current, places, rides, cars) = tokio::join!(
+        part(record.clone()),
+        part(current(&app, record.clone(), context)),
+        part(places(&app, record.clone(), id, context, here)),
+        part(rides(&app, &book, record.clone(), city, here)),
+        part(cars(&app, city, here)),
+    );
+
+    let languages = headers.get(header::ACCEPT_LANGUAGE);
+    let told = |refusal: Refusal| {
+        let title = title(&app, languages, refusal.code);
+        Box::new(Problem::from(refusal).body(context.trace, title))
+    };
+    let known = rider.as_ref();
+    // Without the record, flags are those of a rider without a tier.
+    let tier = known.map_or(0, |rider| rider.tier);
+    let subject = Subject { tier, pickup: Some(here), ..book.subject_at(city, now) };
+    let payment = book.for_subject(&subject).usual_payment();
+    let can_book =
+        known.map(|rider| people::views::eligibility(rider::can_book(rider, payment, now)));
+    let city = city.map(|city| about(&book, city)).ok_or(Refusal::from(Code::NotServed));
+    Ok(Json(Launch {
+        city: city.map_err(told).into(),
+        can_book: can_book.map_err(|refusal| told(refusal.clone())).into(),
+        current: current.map_err(told).into(),
+        to_rate: known.map(to_rate).map_err(|refusal| told(refusal.clone())).into(),
+        rides: rides.map_err(told).into(),
+        cars: cars.map_err(told).into(),
+        places: places.map_err(told).into(),
+        flags: LaunchFlags::Ok(flags::all(book.flags(), &subject, Some(id.to_raw()))),
+    })
+    .into_response())
+}
+
+/// Limits the time for a part.
+fn part<'a, T: 'a>(
+    part: impl Future<Output = Result<T, Refusal>> + Send + 'a,
+) -> BoxFuture<'a, Result<T, Refusal>> {
+    Box::pin(async move {
+        let late = |_| Err(Refusal::new(Code::Retry, "this part was not ready in time"));
+        timeout(PART_WITHIN, part).await.unwrap_or_else(late)
+    })
+}
+
+fn about(book: &Rulebook, id: CityId) -> City {
+    let about = book.cities().about(id);
+    let currency = about.and_then(|about| about.currency).unwrap_or(book.tariff.currency);
+    City {
+        city_id: id.0,
+        name: about.map_or_else(String::new, |about| about.name.to_owned()),
+        currency: currency.to_string(),
+        decimals: currency.decimals(),
+        languages: about.map_or_else(Vec::new, |about| about.languages.to_vec()),
+    }
+}
+
+fn to_rate(rider: &Rider) -> Option<TripToRate> {
+    let LastTrip { trip, driver, rated_by_rider, .. } = rider.last_trip?;
+    (!rated_by_rider).then_some(TripToRate { trip_id: trip, driver_id: driver })
+}
+
+/// Returns the rider's booking that has not ended yet.
+async fn current(
+    app: &App,
+    record: Record<'_>,
+    context: Context,
+) -> Result<Option<Box<api::Booking>>, Refusal> {
+    let Some(booking) = record.await?.active else { return Ok(None) };
+    let booking = app.router.served(GetBooking { booking }, context).await.result?;
+    Ok(Some(Box::new(views::booking(booking))))
+}
+
+/// Returns the places of the rider's last bookings near this point.
+async fn places(
+    app: &App,
+    record: Record<'_>,
+    rider: RiderId,
+    context: Context,
+    here: Point,
+) -> Result<Vec<api::Place>, Refusal> {
+    let ask = RiderBookings { rider, before: None, max: BOOKINGS };
+    let (record, found) = tokio::join!(record, app.router.served(ask, context));
+    if is_banned(record?.ban.as_ref(), app.clock.wall()) {
+        let why = "a banned party sees only receipts of past rides";
+        return Err(Refusal::new(Code::Forbidden, why));
+    }
+    let ends = found.result?.into_iter().flat_map(|booking| [booking.destination, booking.pickup]);
+    Ok(near(here, ends).into_iter().map(views::place).collect())
+}
+
+/// Returns the places near a point in their order, each once.
+fn near(here: Point, all: impl Iterator<Item = Place>) -> Vec<Place> {
+    let mut places: Vec<Place> = Vec::new();
+    for place in all.filter(|place| distance_m(here, place.point) <= PLACES_WITHIN_M) {
+        let is_same = |known: &Place| distance_m(known.point, place.point) <= SAME_PLACE_M;
+        if !places.iter().any(is_same) {
+            places.push(place);
+        }
+    }
+    places
+}
+
+/// Returns the ride types in the order of the policy.
+async fn rides(
+    app: &App,
+    book: &Rulebook,
+    record: Record<'_>,
+    city: Option<CityId>,
+    here: Point,
+) -> Result<Vec<RideType>, Refusal> {
+    let city = city.ok_or(Code::NotServed)?;
+    is_open(app, city)?;
+    // Without rules for tiers, the prices do not wait for the rider's record.
+    let tier = if book.reads_tiers() { tier_of(record.await)? } else { 0 };
+    let need = |kind| Need { city, ..Need::seat(kind) };
+    let search = VehicleType::ALL.map(|kind| ride(app, book, need(kind), here, tier));
+    let mut rides = join_all(search).await;
+    let now = app.clock.wall();
+    let subject = Subject { tier, pickup: Some(here), ..book.subject_at(Some(city), now) };
+    match book.for_subject(&subject).ride_order {
+        RideOrder::Cheapest => rides.sort_by_key(|ride| ride.from_minor),
+        RideOrder::Soonest => rides.sort_by_key(|ride| ride.pickup_s.unwrap_or(u32::MAX)),
+    }
+    Ok(rides)
+}
+
+async fn ride(app: &App, book: &Rulebook, need: Need, here: Point, tier: u8) -> RideType {
+    let policy = book.for_subject(&book.subject(&need, here, tier, app.clock.wall()));
+    let need = Need { also: policy.also_vehicles, ..need };
+    // The price of no distance is the lowest price.
+    let nowhere = Drive { ms: 0, road_m: 0 };
+    let (Terms { quote, .. }, pickup_s) = priced(app, book, &policy, need, (here, nowhere)).await;
+    RideType {
+        vehicle_type: need.kind,
+        seats: policy.seats,
+        from_minor: quote.total_minor,
+        surge: f64::from(quote.surge_bp) / f64::from(ONE_BP),
+        pickup_s,
+    }
+}
+
+async fn cars(app: &App, city: Option<CityId>, here: Point) -> Result<Vec<api::Car>, Refusal> {
+    Ok(cars_near(app, city.ok_or(Code::NotServed)?, here).await)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::record::Profile;
+    use proto::{DriverId, TripId, WallMs};
+
+    #[test]
+    fn places_are_near_and_shown_once() {
+        let here = Point::from_degrees(40.75, -73.98).unwrap();
+        let at = |lat: f64, address: &str| Place {
+            point: Point::from_degrees(lat, -73.98).unwrap(),
+            address: address.to_owned(),
+        };
+        let all =
+            [at(40.76, "home"), at(40.80, "6 km away"), at(40.7605, "door"), at(40.74, "work")];
+        let shown = near(here, all.into_iter());
+        let names: Vec<&str> = shown.iter().map(|place| place.address.as_str()).collect();
+        assert_eq!(names, ["home", "work"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_part_has_a_deadline() {
+        let silent = part(std::future::pending::<Result<(), Refusal>>()).await;
+        assert_eq!(silent.map_err(|refusal| refusal.code), Err(Code::Retry));
+    }
+
+    #[test]
+    fn a_trip_is_to_rate_until_its_rider_has_rated_it() {
+        let id = RiderId::from_raw(7);
+        let mut rider = rider::newcomer(id, None, "ada".to_owned(), Profile::default());
+        assert_eq!(to_rate(&rider), None);
+        let trip = TripId::mint(id.slot(), WallMs(1), 1);
+        let driver = DriverId::from_raw(8);
+        for rated_by_rider in [false, true] {
+            let last = LastTrip { trip, driver, rated_by_rider, rated_by_driver: true };
+            rider.last_trip = Some(last);
+            assert_eq!(to_rate(&rider).is_some(), !rated_by_rider);
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! What rider and driver may see of each other. During a ride and for half an hour after it, they
+//! can call each other, for example about a bag on the back seat. Then phone numbers are hidden, and
+//! staff pass on messages. After a day, the driver sees only approximate places.
+
+use crate::auth::Identity;
+use crate::http::extractors::RequestContext;
+use proto::code::{Code, Refusal};
+use proto::record::rides::trip::PastTrip;
+use proto::record::{Booking, Offer, OfferState, Place, Trip};
+use proto::{DriverId, Point, RiderId, WallMs};
+
+/// How long after a ride both sides see phone numbers, in milliseconds.
+const CONTACT_MS: u64 = 30 * 60 * 1_000;
+/// How long after a ride its driver sees addresses and exact places, in milliseconds.
+const PLACES_MS: u64 = 24 * 60 * 60 * 1_000;
+/// After that time, places are rounded to this many 1e-7 degrees: 0.01 degrees, about a kilometre.
+const ROUGH_E7: i32 = 100_000;
+
+/// The role in which a caller reads data of a ride.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reader {
+    /// The rider of this ride.
+    Rider,
+    /// The driver of this ride.
+    Driver,
+    /// A gateway or an operator that names no party.
+    Office,
+}
+
+impl Reader {
+    /// Returns the role of the caller. An earlier check admitted the caller.
+    pub(crate) fn of(call: &RequestContext, rider: RiderId, driver: Option<DriverId>) -> Self {
+        match (call.driver().ok(), call.rider().ok()) {
+            (Some(reader), _) if Some(reader) == driver => Self::Driver,
+            (None, Some(reader)) if reader == rider => Self::Rider,
+            _ => Self::Office,
+        }
+    }
+}
+
+/// Returns true if the ride ended at least [`PLACES_MS`] ago.
+pub(crate) fn is_past(ended_at: WallMs, now: WallMs) -> bool {
+    now.since(ended_at) >= PLACES_MS
+}
+
+/// When a trip ended. `None` if it has not.
+fn ended_at(trip: &Trip) -> Option<WallMs> {
+    trip.transitions.last().filter(|_| trip.state.is_over()).map(|last| last.at)
+}
+
+/// Checks whether the reader may still see the trail of a trip. A driver may for a day after it.
+pub(crate) fn may_see_trail(reader: Reader, trip: &Trip, now: WallMs) -> Result<(), Refusal> {
+    let past = ended_at(trip).is_some_and(|at| is_past(at, now));
+    match reader {
+        Reader::Driver if past => {
+            Err(Refusal::new(Code::Forbidden, "a driver sees the trail for a day after the ride"))
+        }
+        Reader::Driver | Reader::Rider | Reader::Office => Ok(()),
+    }
+}
+
+/// Removes what the reader may not see of a trip.
+pub(crate) fn trip(reader: Reader, mut trip: Trip, now: WallMs) -> Trip {
+    let Some(ended_at) = ended_at(&trip).filter(|at| now.since(*at) >= CONTACT_MS) else {
+        return trip;
+    };
+    match reader {
+        Reader::Office => {}
+        Reader::Rider => trip.driver_card.phone = None,
+        Reader::Driver if !is_past(ended_at, now) => trip.rider_card.phone = None,
+        Reader::Driver => {
+            trip.rider_card.phone = None;
+            trip.pickup = rough_place(&trip.pickup);
+            trip.destination = rough_place(&trip.destination);
+            if let Some(ending) = &mut trip.ending {
+                ending.dropoff = ending.dropoff.map(rough);
+            }
+        }
+    }
+    trip
+}
+
+/// Rounds the places of an ended trip in the driver's history, if the reader may no longer see them
+/// exactly.
+pub(crate) fn driven(reader: Reader, driven: PastTrip, now: WallMs) -> PastTrip {
+    if reader == Reader::Office || !is_past(driven.at, now) {
+        return driven;
+    }
+    let pickup = rough(driven.pickup);
+    let destination = rough(driven.destination);
+    PastTrip { pickup, destination, ..driven }
+}
+
+/// The part of a booking that a caller gets.
+pub(crate) enum Shown {
+    /// The booking, without the details that the caller may not see.
+    Booking(Box<Booking>),
+    /// The open offer of a driver, and the booking that describes its ride.
+    Offer(Box<(Offer, Booking)>),
+}
+
+/// Returns the assigned driver, or the one who accepted the booking as their next ride.
+pub(crate) fn driver_of(booking: &Booking) -> Option<DriverId> {
+    let comes = |state: &OfferState| matches!(state, OfferState::Accepted | OfferState::Promised);
+    booking.offers.iter().find(|(_, state)| comes(state)).map(|(offer, _)| offer.driver)
+}
+
+/// Returns the part of a booking that the caller may see. A driver who only got an offer sees that
+/// offer while it is open.
+pub(crate) fn booking(
+    call: &RequestContext,
+    mut booking: Booking,
+    now: WallMs,
+) -> Result<Shown, Refusal> {
+    let driver = driver_of(&booking);
+    if let Identity::Driver(own) = call.acts_as()
+        && driver != Some(own)
+    {
+        let is_mine = |(offer, state): &(Offer, OfferState)| {
+            offer.driver == own && *state == OfferState::Pending
+        };
+        let mine = booking.offers.iter().cloned().rfind(is_mine);
+        let other = || Refusal::new(Code::Forbidden, "the booking belongs to another driver");
+        return mine.map(|(offer, _)| Shown::Offer(Box::new((offer, booking)))).ok_or_else(other);
+    }
+    if Reader::of(call, booking.rider, driver) == Reader::Driver
+        && booking.state.is_over()
+        && is_past(booking.updated_at, now)
+    {
+        booking.pickup = rough_place(&booking.pickup);
+        booking.destination = rough_place(&booking.destination);
+    }
+    Ok(Shown::Booking(Box::new(booking)))
+}
+
+fn rough_place(place: &Place) -> Place {
+    Place { point: rough(place.point), address: String::new() }
+}
+
+fn rough(point: Point) -> Point {
+    let round = |e7: i32| (e7 + e7.signum() * (ROUGH_E7 / 2)) / ROUGH_E7 * ROUGH_E7;
+    let (lat_e7, lng_e7) = point.to_e7();
+    Point::from_e7(round(lat_e7), round(lng_e7)).unwrap_or(point)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::RegionId;
+    use proto::record::rides::trip::Transition;
+    use proto::record::{Actor, Phone, TripState};
+
+    #[test]
+    fn half_an_hour_after_a_ride_neither_side_sees_the_phone_number_of_the_other() {
+        let mut ended = samples::trip(&samples::nth_offer(1));
+        ended.state = TripState::Completed;
+        ended.transitions.push(Transition {
+            sequence: 1,
+            from: None,
+            to: TripState::Completed,
+            by: Actor::Driver,
+            reason: String::new(),
+            at: WallMs(1),
+            region: RegionId::FIRST,
+        });
+        ended.rider_card.phone = Some(Phone("+49 30 555 0142".to_owned()));
+        ended.driver_card.phone = Some(Phone("+49 30 555 0143".to_owned()));
+        // Whether the reader sees the rider's number, and the driver's.
+        let numbers = |reader, now| {
+            let seen = trip(reader, ended.clone(), WallMs(now));
+            (seen.rider_card.phone.is_some(), seen.driver_card.phone.is_some())
+        };
+        for (reader, later) in [
+            (Reader::Rider, (true, false)),
+            (Reader::Driver, (false, true)),
+            (Reader::Office, (true, true)),
+        ] {
+            assert_eq!(numbers(reader, CONTACT_MS), (true, true), "{reader:?}");
+            assert_eq!(numbers(reader, 1 + CONTACT_MS), later, "{reader:?}");
+        }
+    }
+
+    #[test]
+    fn places_are_rounded_to_a_hundredth_of_a_degree() {
+        let at = |lat, lng| Point::from_degrees(lat, lng).unwrap();
+        assert_eq!(rough(at(40.7512, -73.9881)), at(40.75, -73.99));
+        assert_eq!(rough(at(-33.8651, 179.999)), at(-33.87, 180.0));
+        assert_eq!(rough(at(90.0, -180.0)), at(90.0, -180.0));
+    }
+}

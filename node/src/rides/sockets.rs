@@ -1,0 +1,217 @@
+//! The open sockets of drivers' phones on this node. Each has a driver and a queue of limited
+//! length.
+
+pub(crate) mod session_refresh;
+
+use actors::runtime::deps::Sockets;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use proto::rpc::{Push, Session};
+use proto::{DriverId, NodeId, OfferId, WallMs};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::sync::{mpsc, oneshot};
+
+/// The most messages that wait for one phone. A driver has at most one offer and one trip, each
+/// with a few steps. A phone with this many unread messages has lost its connection, and gets the
+/// current state when it reconnects.
+pub const QUEUE_MAX: usize = 32;
+/// How many ended offers a socket remembers, so that it does not show one of them late.
+const ENDED_MAX: usize = 32;
+
+/// All sockets of this node.
+#[derive(Debug, Default)]
+pub struct SocketRegistry {
+    open: Mutex<BTreeMap<u64, Open>>,
+    last: AtomicU64,
+    dropped: AtomicU64,
+}
+
+/// One open socket, as the registry stores it.
+#[derive(Debug)]
+struct Open {
+    driver: DriverId,
+    session: Session,
+    queue: mpsc::Sender<Waiting>,
+}
+
+/// A waiting message. `written` is notified when the message has been written.
+#[derive(Debug)]
+struct Waiting {
+    push: Push,
+    written: Option<oneshot::Sender<()>>,
+}
+
+/// The messages that wait for one phone. A call for the next message implies that the previous one
+/// was written.
+#[derive(Debug)]
+pub struct Queue {
+    waiting: mpsc::Receiver<Waiting>,
+    /// Notified when the message that was taken last has been written.
+    writing: Option<oneshot::Sender<()>>,
+    ended: VecDeque<OfferId>,
+}
+
+impl Queue {
+    /// Waits for the next message. Returns `None` when there will be no more. Skips an offer whose
+    /// end was already sent. The future may be dropped at its await.
+    pub async fn recv(&mut self) -> Option<Push> {
+        if let Some(written) = self.writing.take() {
+            let _nobody_waits = written.send(());
+        }
+        loop {
+            let Waiting { push, written } = self.waiting.recv().await?;
+            match &push {
+                // The end of this offer arrived first. Dropping `written` also notifies the sender.
+                Push::Offer(offer) if self.ended.contains(&offer.id) => continue,
+                Push::OfferEnded { offer, .. } => {
+                    if self.ended.len() == ENDED_MAX {
+                        self.ended.pop_front();
+                    }
+                    self.ended.push_back(*offer);
+                }
+                Push::Offer(_) | Push::Trip { .. } => {}
+            }
+            self.writing = written;
+            return Some(push);
+        }
+    }
+}
+
+/// One open socket: its session and its queue. Dropping it removes the socket from the registry.
+#[derive(Debug)]
+pub struct Connection {
+    /// The session, by which other nodes address this socket.
+    pub session: Session,
+    /// The messages that wait to be sent.
+    pub queue: Queue,
+    registry: Arc<SocketRegistry>,
+}
+
+impl SocketRegistry {
+    /// Adds a driver's socket, opened at `epoch`. `node` is the id of this node.
+    pub fn open(self: &Arc<Self>, driver: DriverId, node: NodeId, epoch: WallMs) -> Connection {
+        let (sender, waiting) = mpsc::channel(QUEUE_MAX);
+        let queue = Queue { waiting, writing: None, ended: VecDeque::new() };
+        let connection = self.last.fetch_add(1, Ordering::Relaxed) + 1;
+        let session = Session { epoch: epoch.0, node, connection };
+        self.open.lock().insert(connection, Open { driver, session, queue: sender });
+        Connection { session, queue, registry: Arc::clone(self) }
+    }
+    /// Returns the drivers and sessions of all open sockets, in the order of their numbers.
+    pub fn sessions(&self) -> Vec<(DriverId, Session)> {
+        self.open.lock().values().map(|open| (open.driver, open.session)).collect()
+    }
+    /// Returns the number of open sockets.
+    pub fn count(&self) -> usize {
+        self.open.lock().len()
+    }
+    /// Ends the queues of all sockets, so that each is closed with a reason.
+    pub fn close(&self) {
+        self.open.lock().clear();
+    }
+    /// Returns how many messages found no socket or a full queue.
+    pub fn dropped(&self) -> u64 {
+        self.dropped.load(Ordering::Relaxed)
+    }
+}
+
+impl SocketRegistry {
+    fn queue(&self, session: Session, waiting: Waiting) -> bool {
+        let table = self.open.lock();
+        // The sender may address a socket that this node had before its last restart.
+        let open = table.get(&session.connection).filter(|open| open.session == session);
+        let sent = open.is_some_and(|open| open.queue.try_send(waiting).is_ok());
+        drop(table);
+        if !sent {
+            self.dropped.fetch_add(1, Ordering::Relaxed);
+        }
+        sent
+    }
+}
+
+impl Sockets for SocketRegistry {
+    fn push(&self, session: Session, push: Push) -> bool {
+        self.queue(session, Waiting { push, written: None })
+    }
+
+    fn has(&self, session: Session) -> bool {
+        self.open.lock().get(&session.connection).is_some_and(|open| open.session == session)
+    }
+
+    fn show(&self, session: Session, push: Push) -> BoxFuture<'static, bool> {
+        let (written, shown) = oneshot::channel();
+        let queued = self.queue(session, Waiting { push, written: Some(written) });
+        // A socket that closes in the meantime also ends the wait, because it shows nothing more.
+        Box::pin(async move {
+            let _closed = shown.await;
+            queued
+        })
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.registry.open.lock().remove(&self.session.connection);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use proto::record::TripState;
+    use proto::{Slot, TripId};
+
+    fn push() -> Push {
+        Push::Trip { trip: TripId::mint(Slot(1), WallMs(1), 1), state: TripState::Arrived }
+    }
+
+    #[test]
+    fn a_push_to_a_closed_socket_or_a_full_queue_says_so() {
+        let registry = Arc::new(SocketRegistry::default());
+        let connection = registry.open(DriverId::from_raw(7), NodeId(1), WallMs(5));
+        let session = connection.session;
+        let before = Session { epoch: session.epoch - 1, ..session };
+        assert!(!registry.push(before, push()), "a session from before the restart");
+        assert!(registry.has(session) && !registry.has(before));
+        assert_eq!(registry.sessions(), [(DriverId::from_raw(7), connection.session)]);
+        for _ in 0..QUEUE_MAX {
+            assert!(registry.push(session, push()));
+        }
+        assert!(!registry.push(session, push()));
+        assert_eq!((registry.count(), registry.dropped()), (1, 2));
+        drop(connection);
+        assert_eq!(registry.count(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_message_is_shown_once_the_one_after_it_is_asked_for() {
+        let registry = Arc::new(SocketRegistry::default());
+        let mut connection = registry.open(DriverId::from_raw(7), NodeId(1), WallMs(5));
+        let mut shown = registry.show(connection.session, push());
+        assert_eq!((&mut shown).now_or_never(), None, "it waits");
+        assert_eq!(connection.queue.recv().await, Some(push()));
+        assert_eq!((&mut shown).now_or_never(), None, "it is being written");
+        assert_eq!(connection.queue.recv().now_or_never(), None);
+        assert_eq!(shown.now_or_never(), Some(true));
+
+        let unwritten = registry.show(connection.session, push());
+        let session = connection.session;
+        drop(connection);
+        assert_eq!(unwritten.now_or_never(), Some(true), "a closed socket shows no more messages");
+        assert_eq!(registry.show(session, push()).now_or_never(), Some(false));
+    }
+
+    #[tokio::test]
+    async fn a_node_that_stops_ends_each_queue_after_what_waits_in_it() {
+        let registry = Arc::new(SocketRegistry::default());
+        let mut connection = registry.open(DriverId::from_raw(7), NodeId(1), WallMs(5));
+        assert!(registry.push(connection.session, push()));
+        registry.close();
+        assert!(!registry.push(connection.session, push()));
+        assert_eq!(connection.queue.recv().await, Some(push()));
+        assert_eq!(connection.queue.recv().await, None);
+    }
+}

@@ -1,0 +1,93 @@
+//! The state machines in the API document. The table of trips is generated from the state machine
+//! itself.
+
+use crate::rides::views::trip_status;
+use actors::rides::trip;
+use proto::record::TripState;
+use proto::record::command::TripStep;
+use proto::record::rides::trip::Ending;
+use utoipa::Modify;
+
+/// The states of bookings and offers, as text. They have no table, because dispatch makes most of
+/// their changes.
+const OTHERS: &str = "\n\n**States of a booking:**\n\n\
+    * `PENDING`: dispatch is searching for a driver.\n\
+    * `PROMISED`: a driver has accepted it as their next ride. `driver_id` names the driver, who \
+    still has another rider aboard. It becomes `ASSIGNED` when that ride ends, or `PENDING` again \
+    if the driver does not come in time. The policy must allow next rides.\n\
+    * `ASSIGNED`: it has a driver and a trip.\n\
+    * `COMPLETED`: the trip is completed.\n\
+    * `PAID`: the rider has paid.\n\
+    * `REQUEST_EXPIRED`: no driver was found in time.\n\
+    * `CANCELLED`: cancelled before the trip was started. If the driver cancelled, `replaced_by` \
+    names the booking that continues the search.\n\n\
+    While the driver is on the way to the pickup, dispatch may assign a better driver, if the \
+    policy allows it. `driver_id` and `trip_id` then change. The earlier trip is `CANCELLED` by \
+    `SYSTEM` with the reason `REASSIGNED`.\n\n\
+    **States of an offer:**\n\n\
+    * `PENDING`: the driver has not answered yet.\n\
+    * `ACCEPTED`: the driver accepted it.\n\
+    * `DECLINED`: the driver declined it, or was no longer available.\n\
+    * `EXPIRED`: the driver did not answer in time.\n\
+    * `CANCELLED`: the booking was assigned to another driver or cancelled first.\n\
+    * `REASSIGNED`: it was accepted, and then the booking changed to a better driver.\n\
+    * `PROMISED`: the driver accepted it as their next ride. It becomes `ACCEPTED` when the \
+    current ride ends, or `LAPSED`.\n\
+    * `LAPSED`: it was accepted as a next ride, which did not take place.\n\n\
+    Only `PENDING`, `PROMISED` and `ACCEPTED` can change later.\n\n\
+    **States of a trip.** Each cell shows the new state after a step, or the code with which the \
+    step is refused:\n\n";
+
+/// Adds the states to the introduction of the document.
+pub(crate) struct States;
+
+impl Modify for States {
+    fn modify(&self, api: &mut utoipa::openapi::OpenApi) {
+        let description = api.info.description.get_or_insert_default();
+        description.push_str(OTHERS);
+        description.push_str(&trips());
+    }
+}
+
+/// Returns the name of a trip's state in JSON.
+fn word(state: TripState) -> String {
+    let word = serde_json::to_value(trip_status(state)).unwrap_or_default();
+    word.as_str().unwrap_or_default().to_owned()
+}
+
+/// Returns the table of trip states and steps, in Markdown.
+fn trips() -> String {
+    let steps = [
+        ("arrive", TripStep::Arrive),
+        ("start", TripStep::Start { pin: None }),
+        ("pause", TripStep::Pause),
+        ("resume", TripStep::Resume),
+        ("end", TripStep::End(Ending::default())),
+        ("cancel", TripStep::Cancel { reason: String::new() }),
+    ];
+    let names: Vec<&str> = steps.iter().map(|(name, _)| *name).collect();
+    let mut table = format!("| from \\ step | {} |\n|{}\n", names.join(" | "), "---|".repeat(7));
+    for state in TripState::ALL {
+        let cell = |(_, step): &(&str, TripStep)| match trip::next(state, step) {
+            Ok(to) => format!("**{}**", word(to)),
+            Err(code) => code.to_string(),
+        };
+        let cells: Vec<String> = steps.iter().map(cell).collect();
+        table += &format!("| `{}` | {} |\n", word(state), cells.join(" | "));
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_has_a_row_for_each_state_and_says_what_the_machine_does() {
+        let table = trips();
+        assert_eq!(table.lines().count(), 2 + TripState::ALL.len());
+        let row = "| `PAUSED` | TRIP_ALREADY_STARTED | TRIP_ALREADY_STARTED | TRIP_ALREADY_PAUSED | \
+                   **IN_PROGRESS** | **COMPLETED** | CANNOT_CANCEL_IN_PROGRESS |";
+        assert!(table.contains(row), "{table}");
+    }
+}

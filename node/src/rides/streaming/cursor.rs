@@ -1,0 +1,150 @@
+//! The cursors from which streams continue, as text. Clients return them unchanged.
+//!
+//! A cursor begins with the region of its log, because a position means nothing in another log. So
+//! a client that has changed the region gets the current state.
+
+use crate::rides::streams::{Job, Place};
+use proto::rpc::Mark;
+use proto::{RegionId, WallMs};
+use std::fmt;
+use std::str::FromStr;
+
+/// How long a driver's cursor is valid, in milliseconds. The log keeps events for a day, and an
+/// older position may be before its first event.
+const GOOD_MS: u64 = 20 * 60 * 60 * 1_000;
+
+/// A position in the log of a booking's partition. In region 1, it is `1-12.0` for one event of a
+/// command, or `1-12` for all of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Cursor {
+    region: u16,
+    mark: Mark,
+}
+
+impl Cursor {
+    pub(crate) const fn new(region: RegionId, mark: Mark) -> Self {
+        Self { region: region.get(), mark }
+    }
+
+    /// Returns the position, if it belongs to the log of this region.
+    pub(crate) fn here(self, own: RegionId) -> Option<Mark> {
+        (self.region == own.get()).then_some(self.mark)
+    }
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { region, mark: Mark { index, n } } = self;
+        if *n == u32::MAX {
+            write!(f, "{region}-{index}")
+        } else {
+            write!(f, "{region}-{index}.{n}")
+        }
+    }
+}
+
+impl FromStr for Cursor {
+    type Err = std::num::ParseIntError;
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        // No region has the number 0.
+        let (region, place) = match text.split_once('-') {
+            Some((region, place)) => (region.parse()?, place),
+            None => (0, text),
+        };
+        let (index, n) = match place.split_once('.') {
+            Some((index, n)) => (index, n.parse()?),
+            None => (place, u32::MAX),
+        };
+        Ok(Self { region, mark: Mark { index: index.parse()?, n } })
+    }
+}
+
+/// The text of a missing part.
+const NONE: &str = "-";
+
+fn part(part: Option<impl fmt::Display>) -> String {
+    part.map_or_else(|| NONE.to_owned(), |part| part.to_string())
+}
+
+/// Writes a driver's position as text, with the current time.
+pub(crate) fn of_driver(own: RegionId, now: WallMs, place: &Place) -> String {
+    let Place { mark: Mark { index, n }, job, ahead } = place;
+    let offer = job.map(|job| job.offer);
+    let booking = job.map(|job| job.booking);
+    let told = job.and_then(|job| job.told);
+    let job = [part(offer), part(booking), part(told)].join(".");
+    format!("{own}-{index}.{n}.{}.{job}.{}", now.0, part(*ahead))
+}
+
+/// Parses a driver's position. `None` if the text is malformed, too old or from another region.
+pub(crate) fn driver_after(own: RegionId, now: WallMs, text: &str) -> Option<Place> {
+    fn part<T: FromStr>(text: &str) -> Option<Option<T>> {
+        if text == NONE { Some(None) } else { text.parse().ok().map(Some) }
+    }
+    let text = text.strip_prefix(&format!("{own}-"))?;
+    let parts: Vec<&str> = text.split('.').collect();
+    let [index, n, at, offer, booking, told, ahead] = parts[..] else { return None };
+    let mark = Mark { index: index.parse().ok()?, n: n.parse().ok()? };
+    let job = match (part(offer)?, part(booking)?, part(told)?) {
+        (Some(offer), Some(booking), told) => Some(Job { offer, booking, told }),
+        (None, None, None) => None,
+        _ => return None,
+    };
+    let good = now.since(WallMs(at.parse().ok()?)) <= GOOD_MS;
+    good.then_some(Place { mark, job, ahead: part(ahead)? })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::{BookingId, OfferId, Slot};
+
+    const OWN: RegionId = RegionId::FIRST;
+
+    fn other() -> RegionId {
+        RegionId::new(2).unwrap()
+    }
+
+    #[test]
+    fn a_cursor_reads_back_and_nonsense_is_none() {
+        for (index, n) in [(0, 0), (12, 3), (7, u32::MAX), (u64::MAX, 1)] {
+            let mark = Mark { index, n };
+            let cursor = Cursor::new(OWN, mark);
+            assert_eq!(cursor.to_string().parse(), Ok(cursor));
+            assert_eq!((cursor.here(OWN), cursor.here(other())), (Some(mark), None));
+        }
+        assert_eq!("12.3".parse::<Cursor>().unwrap().here(OWN), None, "it names no region");
+        for text in ["", "x", "1.", ".1", "1.2.3", "-1", "x-1", "1-", "1-18446744073709551616"] {
+            assert!(text.parse::<Cursor>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_drivers_place_reads_back_until_it_is_too_old_and_nonsense_is_none() {
+        let now = WallMs(GOOD_MS * 3);
+        let mark = Mark { index: 70_000, n: u32::MAX };
+        let offer = OfferId::mint(Slot(7), WallMs(5), 1);
+        let booking = BookingId::mint(Slot(7), WallMs(5), 2);
+        let job = |told| Some(Job { offer, booking, told });
+        for (job, ahead) in [(None, None), (job(None), Some(offer)), (job(Some(208)), None)] {
+            let place = Place { mark, job, ahead };
+            let text = of_driver(OWN, now, &place);
+            let after = |now| driver_after(OWN, now, &text);
+            assert_eq!(after(now), Some(place), "{text}");
+            assert_eq!(after(now.plus_ms(GOOD_MS)), Some(place));
+            assert_eq!(after(now.plus_ms(GOOD_MS + 1)), None, "too old");
+            assert_eq!(after(WallMs(0)), Some(place), "from a clock that is ahead");
+            assert_eq!(driver_after(other(), now, &text), None, "it is a place in another log");
+            for cut in 0..text.len() - 1 {
+                let cut = &text[..cut];
+                let last = text.len() - 1;
+                assert!(driver_after(OWN, now, cut).is_none() || cut.len() >= last, "{cut}");
+            }
+        }
+        for text in
+            ["", "x", "12.0", "1.2.3.-.-.-", "1.2.3.-.-.4.-", "1.2.3.-.-.-.x", "-1.2.3.-.-.-.-"]
+        {
+            assert_eq!(driver_after(OWN, WallMs(5), &format!("{OWN}-{text}")), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Converts the events of a driver to the messages to their app.
+
+use super::cursor;
+use crate::people::views::actor;
+use crate::rides::streams::{DriverEvent, Told, Why};
+use crate::rides::views::{offer, trip_status};
+use api::{DriverMessage, OfferEndReason};
+use proto::{DriverId, NodeId, RegionId, WallMs};
+
+const fn offer_end_reason(why: Why) -> OfferEndReason {
+    match why {
+        Why::Filled => OfferEndReason::FilledByAnotherDriver,
+        Why::Expired => OfferEndReason::Expired,
+        Why::Declined => OfferEndReason::Declined,
+        Why::Cancelled => OfferEndReason::Cancelled,
+        Why::Withdrawn => OfferEndReason::Withdrawn,
+    }
+}
+
+/// Converts an event for a driver to the message that `node` in the region `own` sends at `now`.
+pub(crate) fn message(
+    now: WallMs,
+    (own, node): (RegionId, NodeId),
+    driver_id: DriverId,
+    told: Told,
+) -> DriverMessage {
+    let cursor = told.place.map(|place| cursor::of_driver(own, now, &place));
+    match told.news {
+        DriverEvent::Hello { afresh } => DriverMessage::Hello { driver_id, node, afresh, cursor },
+        DriverEvent::Offer(made) => DriverMessage::Offer { offer: Box::new(offer(&made)), cursor },
+        DriverEvent::Next { offer: made, accepted } => {
+            DriverMessage::NextOffer { offer: Box::new(offer(&made)), accepted, cursor }
+        }
+        DriverEvent::OfferEnded { offer: offer_id, booking: booking_id, why } => {
+            let reason = offer_end_reason(why);
+            DriverMessage::OfferEnded { offer_id, booking_id, reason, cursor }
+        }
+        DriverEvent::Trip { trip, booking, step } => DriverMessage::Trip {
+            trip_id: trip,
+            booking_id: booking,
+            sequence: step.sequence,
+            from: step.from.map(trip_status),
+            status: trip_status(step.to),
+            by: actor(step.by),
+            reason: step.reason,
+            at_ms: step.at.0,
+            cursor,
+        },
+        DriverEvent::OffDuty => DriverMessage::OffDuty { cursor },
+        DriverEvent::Still => DriverMessage::Cursor { cursor },
+    }
+}

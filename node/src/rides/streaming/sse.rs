@@ -1,0 +1,331 @@
+//! The rider's stream of server-sent events, on any node: changes of the booking and its trip, and
+//! the driver's position.
+//!
+//! The `id` of an event is a position in the log of the booking's partition, which all nodes share.
+//! A client that reconnects, to any node, sends it as `Last-Event-ID` or `?cursor=`. It then gets
+//! each later event once. Without an id, or with one beyond the log or of another region, the
+//! stream begins with the current state.
+//!
+//! The log keeps events for a day. A client that returns later misses the older ones. The newest
+//! event has the complete state.
+
+use crate::App;
+use crate::http::extractors::{Id, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use crate::http::sse::{BEAT_EVERY, between, json, over};
+use crate::people::eligibility;
+use crate::people::views::actor;
+use crate::rides::privacy::{self, Reader};
+use crate::rides::streaming::cursor::Cursor;
+use crate::rides::streams::{Down, Records, STREAMS_MAX};
+use crate::rides::views::{self, trip_status};
+use actors::sos::safety::Sign;
+use api::{BookingEvent, DriverPosition, EventName, OfferEnd, SafetyCheck};
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::IntoResponse;
+use axum::response::sse::{Event, KeepAlive, Sse};
+use futures_util::{StreamExt, stream};
+use proto::code::{Code, Refusal};
+use proto::record::events::event::{EventKind, OfferClose};
+use proto::rpc::{GetBooking, Mark};
+use proto::{BookingId, RegionId, RiderId, WallMs};
+use serde::Deserialize;
+use std::convert::Infallible;
+use std::iter::empty;
+use std::sync::Arc;
+use utoipa::IntoParams;
+
+/// The same for riders, in milliseconds. It is random, because a node can have thousands of them.
+const RIDERS_COME_BACK_MS: (u64, u64) = (250, 1_000);
+
+/// The position after which a stream continues.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Since {
+    /// The `id` of the last event, or the `cursor` of the last message, from any node. The header
+    /// `Last-Event-ID` has precedence.
+    cursor: Option<String>,
+}
+
+impl Since {
+    /// Returns the client's last position, and the name of the field that has it. An empty value
+    /// counts as none: browsers without a previous event send no value or an empty one.
+    pub(crate) fn place(
+        self,
+        headers: &HeaderMap,
+    ) -> Result<Option<(&'static str, String)>, Problem> {
+        let place = match headers.get("last-event-id") {
+            Some(id) => {
+                let field = "header Last-Event-ID";
+                let text = id.to_str().map_err(|_| Problem::bad(field, "is not text"))?;
+                Some((field, text.to_owned()))
+            }
+            None => self.cursor.map(|text| ("cursor", text)),
+        };
+        Ok(place.filter(|(_, text)| !text.is_empty()))
+    }
+}
+
+/// The header with which browsers continue a stream.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Header)]
+#[expect(dead_code, reason = "the field only describes the header, the handler reads it")]
+pub(crate) struct LastEvent {
+    /// The `id` of the last event, or the `cursor` of the last message, that the client received.
+    #[param(rename = "Last-Event-ID")]
+    id: Option<String>,
+}
+
+/// Streams the changes of a booking until it ends, as server-sent events.
+///
+/// | event | meaning |
+/// |---|---|
+/// | `booking` | the booking changed |
+/// | `trip` | its trip changed |
+/// | `position` | the driver's position and driving time, each second on the way |
+/// | `end` | the last event |
+/// | `replaced` | the last event: the driver cancelled, and `booking_id` replaces this booking |
+///
+/// After `replaced`, open the stream of the new booking. The field `what` has the details of a
+/// change:
+///
+/// * `REASSIGNED`: a better driver comes, with the trip `trip_id`. The earlier trip has ended.
+/// * `PROMISED`: a driver comes when their current ride has ended.
+/// * `LOOKS_ON`: that driver does not come, and the search continues.
+/// * `SAFETY_CHECK`: ask the rider whether they are safe, and send their answer to
+///   `/v1/trips/{id}/safety-check`.
+///
+/// The node closes a stream after a minute, or when its token is no longer valid. It also closes a
+/// rider's oldest stream if the rider opens a ninth one at this node. Reconnect to any node with
+/// the last `id`: no event is missed.
+#[utoipa::path(
+    get,
+    path = "/v1/bookings/{id}/stream",
+    tag = "bookings",
+    params(("id" = BookingId, Path), Since, LastEvent, openapi::ByRider),
+    responses(
+        (status = 200, description = "Events", body = BookingEvent, content_type = "text/event-stream"),
+        openapi::FollowBooking,
+    ),
+)]
+pub(crate) async fn follow(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(booking): Id<BookingId>,
+    QueryParams(since): QueryParams<Since>,
+    headers: HeaderMap,
+) -> Reply {
+    let own = app.documents.current().region();
+    let after = match since.place(&headers)? {
+        Some((field, text)) => {
+            let cursor: Cursor = text.parse().map_err(|error| Problem::bad(field, error))?;
+            cursor.here(own)
+        }
+        None => None,
+    };
+    let booking = app.router.served(GetBooking { booking }, call.context()).await.value()?;
+    // Drivers who only got an offer may read the booking, but not the position of its driver.
+    call.acts_as().concerns(booking.rider, empty())?;
+    if booking.state.is_over() {
+        eligibility::not_banned(&app, &call).await?;
+    }
+    let news = app.streams.of_booking(&booking, after).ok_or_else(|| {
+        let detail = format!("all {STREAMS_MAX} streams of this node are in use, try another node");
+        Refusal::new(Code::Overloaded, detail)
+    })?;
+    let come_back = between(RIDERS_COME_BACK_MS, app.mint.random());
+    let hello = Event::default().comment("following").retry(come_back);
+    let clock = Arc::clone(&app.clock);
+    let rider = call.only_rider();
+    let events = stream::unfold((news, clock), move |(mut news, clock)| async move {
+        let told = news.recv().await?;
+        Some((shown(told, own, (rider, clock.wall())), (news, clock)))
+    });
+    let events = stream::iter([hello]).chain(events).map(Ok::<_, Infallible>);
+    let events = events.take_until(Box::pin(over(app, call.asker())));
+    Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(BEAT_EVERY)).into_response())
+}
+
+/// The rider for whom the stream is, if the request names one, and the time.
+type Viewer = (Option<RiderId>, WallMs);
+
+/// Converts an update to a server-sent event.
+fn shown(down: Down, own: RegionId, viewer: Viewer) -> Event {
+    let event = |name: &str, mark: Mark| {
+        Event::default().event(name).id(Cursor::new(own, mark).to_string())
+    };
+    match down {
+        Down::Afresh { mark, now } => {
+            json(event("booking", mark), &event_of(Some(EventName::Snapshot), Some(now), viewer))
+        }
+        Down::End { mark, now } => {
+            json(event("end", mark), &event_of(Some(EventName::End), Some(now), viewer))
+        }
+        Down::Replaced { mark, by, now } => {
+            let told = event_of(Some(EventName::Replaced), Some(now), viewer);
+            let told = BookingEvent { booking_id: Some(by), ..told };
+            json(event("replaced", mark), &told)
+        }
+        Down::Happened { happened: news, now } => {
+            let trip = matches!(news.what, EventKind::TripMoved { .. });
+            let name = if trip { "trip" } else { "booking" };
+            json(event(name, news.mark), &happened(news.at, &news.what, now, viewer))
+        }
+        Down::Position { mark, fix, eta_s, sign } => {
+            let position = DriverPosition {
+                driver_id: fix.driver,
+                lat: fix.point.lat(),
+                lng: fix.point.lng(),
+                seen_at_ms: fix.at.0,
+                eta_sec: eta_s,
+                safety_check: sign.map(safety_check),
+            };
+            json(event("position", mark), &position)
+        }
+    }
+}
+
+const fn safety_check(sign: Sign) -> SafetyCheck {
+    match sign {
+        Sign::NotStarted => SafetyCheck::NotStarted,
+        Sign::Detour => SafetyCheck::Detour,
+        Sign::Late => SafetyCheck::Late,
+        Sign::Stopped => SafetyCheck::Stopped,
+    }
+}
+
+fn event_of(
+    what: Option<EventName>,
+    now: Option<Box<Records>>,
+    (rider, wall): Viewer,
+) -> BookingEvent {
+    let (booking, trip) = now.map(|now| *now).unzip();
+    let shown = |trip| views::trip_for(rider, privacy::trip(Reader::Rider, trip, wall));
+    BookingEvent {
+        what,
+        booking: booking.map(views::booking),
+        trip: trip.flatten().map(shown),
+        ..BookingEvent::default()
+    }
+}
+
+fn happened(
+    at: WallMs,
+    what: &EventKind,
+    now: Option<Box<Records>>,
+    viewer: Viewer,
+) -> BookingEvent {
+    let told = BookingEvent { at_ms: Some(at.0), ..event_of(name(what), now, viewer) };
+    match *what {
+        // The rider does not see the drivers who only got an offer.
+        EventKind::OfferMade { offer, .. } => BookingEvent { offer_id: Some(offer), ..told },
+        EventKind::BookingAssigned { driver, trip }
+        | EventKind::BookingReassigned { driver, trip } => {
+            BookingEvent { driver_id: Some(driver), trip_id: Some(trip), ..told }
+        }
+        EventKind::BookingPromised { driver, offer }
+        | EventKind::PromiseEnded { driver, offer } => {
+            BookingEvent { driver_id: Some(driver), offer_id: Some(offer), ..told }
+        }
+        EventKind::BookingCancelled { by } => BookingEvent { by: Some(actor(by)), ..told },
+        EventKind::TripMoved { from, to, by } => BookingEvent {
+            from: from.map(trip_status),
+            to: Some(trip_status(to)),
+            by: Some(actor(by)),
+            ..told
+        },
+        EventKind::BookingReplaced { by } => BookingEvent { booking_id: Some(by), ..told },
+        EventKind::OfferClosed { offer, why, .. } => {
+            BookingEvent { offer_id: Some(offer), reason: Some(offer_close(why)), ..told }
+        }
+        EventKind::SafetyCheck { sign } => {
+            BookingEvent { safety_check: Some(safety_check(sign)), ..told }
+        }
+        EventKind::Registered
+        | EventKind::Standing(_)
+        | EventKind::OfferEnded { .. }
+        | EventKind::OfferPut { .. }
+        | EventKind::NextPut { .. }
+        | EventKind::NextEnded { .. }
+        | EventKind::BookingCreated
+        | EventKind::BookingExpired
+        | EventKind::PaymentChanged { .. }
+        | EventKind::PaymentCorrected { .. }
+        | EventKind::PaymentRefunded { .. }
+        | EventKind::SearchWidened { .. }
+        | EventKind::BookingCompleted => told,
+    }
+}
+
+const fn offer_close(why: OfferClose) -> OfferEnd {
+    match why {
+        OfferClose::Expired => OfferEnd::Expired,
+        OfferClose::Declined | OfferClose::NotHeld | OfferClose::Lapsed => OfferEnd::Declined,
+        OfferClose::Assigned | OfferClose::Cancelled => OfferEnd::Taken,
+    }
+}
+
+/// Returns the name of an event. `None` for the events of riders, drivers and payments, which no
+/// stream of a booking has.
+const fn name(what: &EventKind) -> Option<EventName> {
+    Some(match what {
+        EventKind::BookingCreated => EventName::Created,
+        EventKind::OfferMade { .. } => EventName::OfferMade,
+        EventKind::OfferClosed { .. } => EventName::OfferEnded,
+        EventKind::BookingAssigned { .. } => EventName::Assigned,
+        EventKind::BookingCancelled { .. } => EventName::Cancelled,
+        EventKind::BookingExpired => EventName::Expired,
+        EventKind::BookingCompleted => EventName::Completed,
+        EventKind::TripMoved { .. } => EventName::Moved,
+        EventKind::BookingReplaced { .. } => EventName::ReplacedBy,
+        EventKind::BookingReassigned { .. } => EventName::Reassigned,
+        EventKind::BookingPromised { .. } => EventName::Promised,
+        EventKind::PromiseEnded { .. } => EventName::LooksOn,
+        EventKind::SearchWidened { .. } => EventName::SearchWidened,
+        EventKind::SafetyCheck { .. } => EventName::SafetyCheck,
+        EventKind::Registered
+        | EventKind::Standing(_)
+        | EventKind::OfferPut { .. }
+        | EventKind::OfferEnded { .. }
+        | EventKind::NextPut { .. }
+        | EventKind::NextEnded { .. }
+        | EventKind::PaymentChanged { .. }
+        | EventKind::PaymentCorrected { .. }
+        | EventKind::PaymentRefunded { .. } => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::server::SILENCE_MAX;
+    use crate::http::sse::LASTS_MS;
+    use proto::record::people::party::Pin;
+    use proto::record::rides::trip::StartCode;
+    use proto::record::{BookingState, Trip};
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn only_the_riders_own_stream_has_the_code_that_starts_the_trip() {
+        let booking = samples::booking(BookingState::Open);
+        let code = Some(StartCode { pin: Pin(42), wrong: 0 });
+        let trip = Trip { code, ..samples::trip(&samples::nth_offer(1)) };
+        let code_for = |rider| {
+            let now = Box::new((booking.clone(), Some(trip.clone())));
+            event_of(Some(EventName::Snapshot), Some(now), (rider, WallMs(1))).trip.unwrap().otp
+        };
+        assert_eq!(code_for(Some(trip.rider)), Some("0042".to_owned()));
+        assert_eq!(code_for(None), None, "for an operator");
+    }
+
+    #[test]
+    fn streams_that_opened_together_end_in_different_seconds() {
+        let seconds: BTreeSet<u64> =
+            (0..=10_000).map(|random| between(LASTS_MS, random).as_secs()).collect();
+        assert_eq!(seconds, (60..=70).collect());
+        assert!(between(LASTS_MS, 10_000) < SILENCE_MAX);
+    }
+}

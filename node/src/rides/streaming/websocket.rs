@@ -1,0 +1,433 @@
+//! The WebSocket of drivers' apps, on any node. Apps send positions, and receive offers and changes
+//! of their trip.
+//!
+//! When a socket opens, the node registers it with the driver's partition (`RegisterSession`), so
+//! that offers are pushed to this node. [`crate::rides::sockets::session_refresh`] then repeats the
+//! registration. [`crate::rides::streams`] reads the log of the partition, and decides which messages are
+//! sent and in which order. So an event arrives even if its push was lost. An app that reconnects
+//! with its last `cursor`, to any node, gets the messages that it missed.
+
+mod binary;
+
+use super::cursor;
+use crate::App;
+use crate::http::extractors::{Id, QueryParams, RequestContext};
+use crate::http::identity::Asker;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use crate::http::server::SILENCE_MAX;
+use crate::http::{openapi, subprotocol};
+use crate::input::place::{Checked, ping};
+use crate::input::position;
+use crate::regions::redirect;
+use crate::rides::fares;
+use crate::rides::sockets::Connection;
+use crate::rides::streaming::driver_events::message;
+use crate::rides::streaming::sse::{LastEvent, Since};
+use crate::rides::streams::{DriverStreamHandle, SOCKETS_MAX, Told};
+use actors::runtime::deps::Context;
+use api::{AppMessage, DriverMessage};
+use axum::extract::State;
+use axum::extract::ws::rejection::WebSocketUpgradeRejection;
+use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
+use axum::http::HeaderMap;
+use axum::response::IntoResponse;
+use binary::{Answer, Unfit, made};
+use proto::code::{Code, Refusal};
+use proto::edge::Refused;
+use proto::record::CityId;
+use proto::rpc::RegisterSession;
+use proto::{DriverId, MonoMs, WallMs};
+use std::time::Duration;
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio_tungstenite::tungstenite;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
+
+/// The largest message from an app, in bytes: a batch of a hundred positions. One with all fields
+/// and digits has 166 bytes, and perhaps further fields, which the node ignores.
+const MESSAGE_MAX: usize = 32 << 10;
+/// The size of a socket's read buffer, in bytes: some twenty positions. The default of the
+/// library, 128 KiB, needs half a gigabyte for 4,000 phones.
+const READ_BUFFER: usize = 4 << 10;
+/// How often the node pings the phone and checks its token.
+const BEAT_EVERY: Duration = Duration::from_secs(5);
+/// The number of these checks after which the app gets a new cursor: 30 seconds. An app in a
+/// browser does not see pings, and notices a lost connection by the lack of this message. An app
+/// that reconnects does not need a long part of the log.
+const BEATS_A_CURSOR: u32 = 6;
+/// Timeout for writing a message to the connection. A phone that takes longer is gone, or needs a
+/// new connection.
+const SEND_WITHIN: Duration = Duration::from_secs(5);
+/// How long a phone may take to read why its socket was closed.
+const LINGER: Duration = Duration::from_secs(2);
+/// After this many bad messages in a row, the socket is closed, because the client is broken.
+const BAD_MAX: u32 = 16;
+
+/// Why the node closes a socket.
+enum End {
+    /// The connection is lost or too slow.
+    Gone,
+    /// The phone closed the socket.
+    Left,
+    /// The node closes it, with this code and reason.
+    Closed(u16, String),
+    /// The same after bytes that are not a message. The rest of the data cannot be read.
+    Unreadable(u16, String),
+}
+
+impl End {
+    /// Returns how a socket ends after an error of its next read.
+    fn after(error: axum::Error) -> Self {
+        use tungstenite::Error::{Capacity, Protocol, Utf8};
+        let Ok(error) = error.into_inner().downcast::<tungstenite::Error>() else {
+            return Self::Gone;
+        };
+        let lost = ProtocolError::ResetWithoutClosingHandshake;
+        let code = if matches!(&*error, Protocol(what) if *what != lost) {
+            close_code::PROTOCOL
+        } else if matches!(&*error, Utf8(_)) {
+            close_code::INVALID
+        } else if matches!(&*error, Capacity(_)) {
+            close_code::SIZE
+        } else {
+            return Self::Gone;
+        };
+        Self::Unreadable(code, error.to_string())
+    }
+}
+
+/// Opens the WebSocket of a driver's app.
+///
+/// **Messages from the app** are JSON texts: `{"type":"ping","lat":..,"lng":..,"ts":..}` with one
+/// position, or `{"type":"pings","pings":[..]}` with up to a hundred. A driver may send 20
+/// positions a second, and 400 at once.
+///
+/// A binary message is one PINGS frame of the edge protocol, which `proto::edge` describes byte by
+/// byte. It has up to a hundred positions of 28 bytes, all of this driver, and the same limits
+/// apply. The reply is a binary message too: a PINGED frame as soon as searches find the positions,
+/// or a REFUSED frame. The node reads the next message after that. If the message is not a frame,
+/// the reply is an `error`.
+///
+/// **Messages to the app** are JSON texts with a `type`. Each event is sent once, in order:
+///
+/// * `hello`: the first message, with `driver_id`, `node` and `afresh`. `afresh` is true if the
+///   stream begins with the current state, and not with the missed events.
+/// * `offer`: an offer to answer, sent at once. It has the fields of `GET /v1/drivers/{id}/offers`.
+/// * `next_offer`: an offer for the next ride. It has the fields of `offer`, and `accepted`.
+/// * `offer_ended`: an offer can no longer be answered. The app may not have received it before. It
+///   has `offer_id`, `booking_id` and `reason`: `FILLED_BY_ANOTHER_DRIVER`, `EXPIRED`, `DECLINED`,
+///   `CANCELLED` or `WITHDRAWN`.
+/// * `trip`: a step of the trip, made by any party. It has `trip_id`, `booking_id`, `sequence`
+///   (from 1), `from`, `status`, `by`, `reason` and `at_ms`.
+/// * `off_duty`: the driver is offline, so the app can stop sending positions. Reasons are three
+///   minutes without a position, a ban, or the end of the verification. It also follows a `hello`
+///   with `afresh`. An app that has just put the driver online ignores it.
+/// * `cursor`: a new cursor, sent every 30 seconds. If no message comes for a minute, the
+///   connection is lost. Open another one.
+/// * `error`: a message, or some of its positions, was refused. It has `code` and `detail`.
+///
+/// Most messages have a `cursor`. To reconnect, send the last one to any node, as `?cursor=` or
+/// `Last-Event-ID`. The app then gets all missed messages in order. The stream begins with the
+/// current state if the cursor is missing, unknown or older than 20 hours.
+///
+/// A browser cannot send `Authorization` here. A web app offers two subprotocols instead: `hansom`,
+/// and `hansom.token.` with the token behind it. The node answers `hansom`.
+///
+/// The node closes the socket with 1008 when the token expires, or after 16 bad messages in a row.
+/// It closes it with 1013 if the app reads too slowly, or completes no message for 75 s. A reply to
+/// a ping is a message too. The code is also 1013 if another region takes over the city of a free
+/// driver. A new socket is then refused with `WRONG_REGION`. If a driver opens a ninth socket at
+/// this node, the oldest is closed with 1013. The code is 1001 if the node stops, 1009 after a
+/// message of more than 32 KiB, and 1002 or 1007 after bytes that are not a WebSocket message or
+/// not UTF-8.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}/stream",
+    tag = "drivers",
+    params(("id" = DriverId, Path), Since, LastEvent, openapi::ByDriver),
+    responses((status = 101, description = "The socket is open"), openapi::Stream),
+)]
+pub(crate) async fn open(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+    QueryParams(since): QueryParams<Since>,
+    headers: HeaderMap,
+    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    let upgrade = upgrade.map_err(|error| Problem::bad("WebSocket", error.body_text()))?;
+    let place = since.place(&headers)?;
+    let own = app.documents.current().region();
+    let after = place.and_then(|(_, text)| cursor::driver_after(own, app.clock.wall(), &text));
+    let context = call.context();
+    let mut city = None;
+    redirect::serves_driver(&app, context, driver, &mut city).await?;
+    let connection = app.sockets.open(driver, app.node, app.clock.wall());
+    let session = connection.session;
+    // An unknown driver is refused before the upgrade, so that the client can read the problem. If
+    // the driver's partition is down, the socket opens anyway, and is registered when the partition
+    // is back.
+    let registered = app.router.served(RegisterSession { driver, session }, context).await;
+    if let Err(problem) = registered.value()
+        && !problem.refusal.code.retryable()
+    {
+        return Err(problem);
+    }
+    // The stream opens after the registration. If the rider cancels while the log is read, the end
+    // of the offer is then pushed to this node.
+    let line = app.streams.of_driver(driver, after).ok_or_else(|| {
+        let detail = format!("all {SOCKETS_MAX} sockets of this node are in use, try another node");
+        Refusal::new(Code::Overloaded, detail)
+    })?;
+    let asker = call.asker();
+    let heard = app.clock.mono();
+    let held = Held { app, driver, city, context, connection, line, asker, bad: 0, heard };
+    let response = upgrade
+        .protocols([subprotocol::NAME])
+        .read_buffer_size(READ_BUFFER)
+        .max_message_size(MESSAGE_MAX)
+        .max_frame_size(MESSAGE_MAX)
+        .on_upgrade(move |socket| held.talk(socket));
+    Ok(response.into_response())
+}
+
+/// An open socket.
+struct Held {
+    app: App,
+    driver: DriverId,
+    /// The driver's city. `None` until another region may serve it.
+    city: Option<CityId>,
+    context: Context,
+    connection: Connection,
+    line: DriverStreamHandle,
+    /// The caller with the token that opened it.
+    asker: Asker,
+    bad: u32,
+    /// When the last message was complete.
+    heard: MonoMs,
+}
+
+impl Held {
+    async fn talk(mut self, mut socket: WebSocket) {
+        let ended = self.converse(&mut socket).await;
+        // This removes the registration, so that later pushes go to another socket of the driver,
+        // or to none.
+        drop(self);
+        match ended {
+            Err(End::Closed(code, reason)) => close(&mut socket, code, reason).await,
+            Err(End::Unreadable(code, reason)) => {
+                close(&mut socket, code, reason).await;
+                sleep(LINGER).await;
+                return;
+            }
+            // The reply to the phone's close frame is sent with the next read.
+            Err(End::Left) => {}
+            Ok(()) | Err(End::Gone) => return,
+        }
+        // A connection that is closed with unread data is reset. The reset would arrive before the
+        // reason.
+        let rest = async { while let Some(Ok(_)) = socket.recv().await {} };
+        let _ = timeout(LINGER, rest).await;
+    }
+
+    async fn converse(&mut self, socket: &mut WebSocket) -> Result<(), End> {
+        let mut every = interval(BEAT_EVERY);
+        every.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        every.tick().await; // the first tick is immediate
+        let mut beats = 0;
+        // The reply to the last frame. The next message is read after it is sent.
+        let mut answer: Option<Answer> = None;
+        loop {
+            tokio::select! {
+                message = socket.recv(), if answer.is_none() => match message {
+                    Some(Ok(message)) => answer = self.hear(socket, message).await?,
+                    Some(Err(error)) => return Err(End::after(error)),
+                    None => return Err(End::Gone),
+                },
+                frame = made(&mut answer) => {
+                    answer = None;
+                    send(socket, Message::binary(frame)).await?;
+                }
+                told = self.line.news.recv() => match told {
+                    Some(told) => self.show(socket, told).await?,
+                    None => {
+                        let detail = "reconnect with the last cursor".to_owned();
+                        return Err(End::Closed(close_code::AGAIN, detail));
+                    }
+                },
+                push = self.connection.queue.recv() => match push {
+                    Some(push) => {
+                        self.line.pushed(push);
+                        // The sender of the push gets its reply when the next push is received. By
+                        // then, the messages of this one must be written.
+                        while let Ok(told) = self.line.news.try_recv() {
+                            self.show(socket, told).await?;
+                        }
+                    }
+                    None => {
+                        let detail = "this node stops, reconnect to another one".to_owned();
+                        return Err(End::Closed(close_code::AWAY, detail));
+                    }
+                },
+                _ = every.tick() => {
+                    beats += 1;
+                    self.beat(socket, beats).await?;
+                }
+            }
+        }
+    }
+
+    async fn beat(&mut self, socket: &mut WebSocket, beats: u32) -> Result<(), End> {
+        if let Err(refusal) = self.asker.check(&self.app) {
+            return Err(End::Closed(close_code::POLICY, refusal.detail));
+        }
+        let Self { app, driver, city, context, .. } = self;
+        if let Err(refusal) = redirect::serves_driver(app, *context, *driver, city).await {
+            return Err(End::Closed(close_code::AGAIN, refusal.detail));
+        }
+        // A message that never ends keeps the connection busy, so only this check closes it.
+        if u128::from(self.app.clock.mono().since(self.heard)) >= SILENCE_MAX.as_millis() {
+            let detail = "no message for too long, reconnect with the last cursor".to_owned();
+            return Err(End::Closed(close_code::AGAIN, detail));
+        }
+        if beats.is_multiple_of(BEATS_A_CURSOR) {
+            self.line.still();
+        }
+        let beat = socket.send(Message::Ping(Default::default()));
+        timeout(SEND_WITHIN, beat).await.map_err(|_| End::Gone)?.map_err(|_| End::Gone)
+    }
+
+    async fn show(&self, socket: &mut WebSocket, told: Told) -> Result<(), End> {
+        let now = self.app.clock.wall();
+        let from = (self.app.documents.current().region(), self.app.node);
+        let mut message = message(now, from, self.driver, told);
+        if let DriverMessage::Offer { offer, .. } | DriverMessage::NextOffer { offer, .. } =
+            &mut message
+        {
+            fares::add_ride(&self.app, self.context, offer).await;
+        }
+        say(socket, &message).await
+    }
+
+    /// Handles a message. Returns the reply if it takes a while.
+    async fn hear(
+        &mut self,
+        socket: &mut WebSocket,
+        message: Message,
+    ) -> Result<Option<Answer>, End> {
+        let now = self.app.clock.wall();
+        self.heard = self.app.clock.mono();
+        let taken: Result<Option<Answer>, Unfit> = match message {
+            Message::Text(text) => match self.take(&text, now) {
+                // The other positions of the message were stored, so it does not count as a bad
+                // message.
+                Ok(Some(refusal)) => {
+                    tell(socket, None, &refusal).await?;
+                    Ok(None)
+                }
+                Ok(None) => Ok(None),
+                Err(refusal) => Err((None, refusal)),
+            },
+            Message::Binary(frame) => self.take_frame(&frame, now).map(Some),
+            Message::Ping(_) | Message::Pong(_) => {
+                // The WebSocket library answers pings, which costs as much as a position.
+                let admitted = self.app.rates.admit_pings(self.driver, 1);
+                let too_many = |refusal: Refusal| End::Closed(close_code::POLICY, refusal.detail);
+                return admitted.map(|()| None).map_err(too_many);
+            }
+            Message::Close(_) => return Err(End::Left),
+        };
+        match taken {
+            Ok(answer) => {
+                self.bad = 0;
+                Ok(answer)
+            }
+            Err((number, refusal)) => {
+                self.bad += 1;
+                tell(socket, number, &refusal).await?;
+                if self.bad >= BAD_MAX {
+                    let detail = "too many bad messages".to_owned();
+                    return Err(End::Closed(close_code::POLICY, detail));
+                }
+                Ok(None)
+            }
+        }
+    }
+
+    /// Takes the positions of a message. Returns the first reason if some were refused, and fails
+    /// if all were.
+    fn take(&self, text: &str, now: WallMs) -> Result<Option<Refusal>, Refusal> {
+        let message: AppMessage = serde_json::from_str(text)
+            .map_err(|error| Refusal::new(Code::BadRequest, error.to_string()))?;
+        let fixes = match message {
+            AppMessage::Ping(fix) => vec![fix],
+            AppMessage::Pings { pings } => pings,
+        };
+        self.app.rates.admit_pings(self.driver, fixes.len())?;
+        let checked = Checked::of(fixes.iter().map(|fix| ping(fix, self.driver)));
+        let mut checked = checked.map_err(|problem| problem.refusal)?;
+        position::not_ahead(now, &mut checked.pings);
+        checked.pings.into_iter().for_each(|ping| self.app.pings.take(ping));
+        Ok(checked.first.map(|problem| problem.refusal))
+    }
+}
+
+/// Sends the reason why a message was refused. A frame is answered with a frame.
+async fn tell(socket: &mut WebSocket, number: Option<u32>, refusal: &Refusal) -> Result<(), End> {
+    match number {
+        None => {
+            let code = refusal.code.as_str().to_owned();
+            let detail = refusal.detail.clone();
+            say(socket, &DriverMessage::Error { code, detail }).await
+        }
+        Some(number) => {
+            let mut frame = Vec::new();
+            Refused::of(refusal).put(number, &mut frame);
+            send(socket, Message::binary(frame)).await
+        }
+    }
+}
+
+async fn close(socket: &mut WebSocket, code: u16, reason: String) {
+    let frame = CloseFrame { code, reason: reason.into() };
+    let _ = timeout(SEND_WITHIN, socket.send(Message::Close(Some(frame)))).await;
+}
+
+async fn say(socket: &mut WebSocket, message: &DriverMessage) -> Result<(), End> {
+    let text = serde_json::to_string(message).map_err(|_| End::Gone)?;
+    send(socket, Message::text(text)).await
+}
+
+async fn send(socket: &mut WebSocket, message: Message) -> Result<(), End> {
+    match timeout(SEND_WITHIN, socket.send(message)).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(_)) | Err(_) => Err(End::Gone),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use api::Fix;
+
+    #[test]
+    fn an_app_that_sees_no_pings_gets_a_message_every_half_minute() {
+        assert!(BEAT_EVERY * BEATS_A_CURSOR <= Duration::from_secs(30));
+    }
+
+    #[test]
+    fn a_hundred_positions_with_all_digits_fit_a_message() {
+        let fix = Fix {
+            lat: -33.86882012345678,
+            lng: -151.20929012345678,
+            speed_kmh: Some(43.56000137329102),
+            heading_deg: Some(271.1234436035156),
+            accuracy_m: Some(12.345999717712402),
+            ts: 1_797_877_123_000,
+        };
+        let batch = AppMessage::Pings { pings: vec![fix; 100] };
+        let bytes = serde_json::to_string(&batch).unwrap().len();
+        assert!(bytes <= MESSAGE_MAX, "{bytes} bytes");
+    }
+}

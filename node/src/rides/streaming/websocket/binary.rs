@@ -1,0 +1,57 @@
+//! Binary messages of drivers' apps: frames of positions, as edge gateways send them.
+
+use super::Held;
+use crate::auth::Identity;
+use crate::positions::frames;
+use futures_util::future::BoxFuture;
+use proto::WallMs;
+use proto::code::{Code, Refusal};
+use proto::edge::{Frame, Pinged};
+use proto::record::positions::cell::Ping;
+use std::future::pending;
+
+/// A future that returns the bytes of the reply frame.
+pub(super) type Answer = BoxFuture<'static, Vec<u8>>;
+
+/// Why a message was refused, and the number of its frame if it was one.
+pub(super) type Unfit = (Option<u32>, Refusal);
+
+impl Held {
+    /// Checks a frame of positions. The returned future applies them and makes the reply.
+    pub(super) fn take_frame(&self, message: &[u8], now: WallMs) -> Result<Answer, Unfit> {
+        let none = |why: String| (None, Refusal::new(Code::BadRequest, why));
+        let frame = Frame::first(message)
+            .map_err(|bad| none(bad.to_string()))?
+            .filter(|frame| frame.size() == message.len())
+            .ok_or_else(|| none("a binary message must be exactly one frame".to_owned()))?;
+        let number = frame.number;
+        let (pings, bad) = self.read(&frame, now).map_err(|refusal| (Some(number), refusal))?;
+        let app = self.app.clone();
+        Ok(Box::pin(async move {
+            let mut counts = app.pings.apply(&pings).await;
+            counts.refused += bad;
+            let mut answer = Vec::new();
+            Pinged(counts).put(number, &mut answer);
+            answer
+        }))
+    }
+
+    /// Returns the positions of a frame, and the number of unusable ones.
+    fn read(&self, frame: &Frame<'_>, now: WallMs) -> Result<(Vec<Ping>, u32), Refusal> {
+        let count = frame.pings().map_err(frames::refusal)?.len();
+        frames::may_say(Identity::Driver(self.driver), frame)?;
+        self.app.rates.admit_pings(self.driver, count)?;
+        let mut pings = Vec::new();
+        let bad = frames::decode(frame, now, &mut pings)?;
+        self.app.metrics.ping("refused", bad.into());
+        Ok((pings, bad))
+    }
+}
+
+/// Waits for the reply. Without one, it waits forever.
+pub(super) async fn made(answer: &mut Option<Answer>) -> Vec<u8> {
+    match answer {
+        Some(making) => making.await,
+        None => pending().await,
+    }
+}

@@ -1,0 +1,333 @@
+//! The streams of riders and drivers that are open on this node, and the tasks that send events to
+//! them.
+//!
+//! A few times a second, each node that leads partitions of the followed bookings and drivers gets
+//! one message for all of them. It contains the last event that was sent on each stream, and the
+//! answer contains the newer ones. No other state exists: a client that reconnects to another node
+//! sends its last position in the log, and the stream continues there.
+//!
+//! Streams that can't wait are polled at once: new ones, and those for which a push announced an
+//! event. Once a second, the owners of the cells are asked for the drivers' positions.
+
+mod booking;
+mod driver;
+mod table;
+
+use crate::router::NodeRouter;
+use actors::policy::rulebook::Rulebook;
+use actors::runtime::deps::Context;
+use actors::runtime::matching::eta::Eta;
+use actors::runtime::positions::locate::Directory;
+use arc_swap::ArcSwap;
+use booking::BookingStream;
+pub(crate) use booking::{Down, Records};
+use driver::DriverStream;
+pub(crate) use driver::{DriverEvent, Job, Place, Told, Why};
+use futures_util::future::join_all;
+use membership::Membership;
+use parking_lot::Mutex;
+use proto::record::Booking;
+use proto::rpc::{Ask, Follow, Following, LastPosition, Mark, Push};
+use proto::{DriverId, NodeId, Point};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use table::{StreamId, StreamState, Table};
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{MissedTickBehavior, interval};
+
+/// The most streams of riders. Each has a booking and its trip in memory, 20 KB at most and usually
+/// 2 KB, and a connection. 4,096 are a city's current rides at one of several nodes.
+pub(crate) const STREAMS_MAX: usize = 4_096;
+/// The most streams of drivers, half a KB each. This equals the default limit of connections.
+pub(crate) const SOCKETS_MAX: usize = 16_384;
+/// How often the leaders are polled for events of bookings.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How often the leaders are polled for events of drivers. Pushes trigger earlier polls.
+const DRIVERS_LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Positions are sent in every fourth interval: once a second.
+const LOOKS_A_FIX: u32 = 4;
+/// The most questions in one message. A leader accepts no more.
+const BATCH_MAX: usize = 256;
+/// How long a node may take to answer, in milliseconds. The other streams wait for it.
+const WITHIN_MS: u32 = 500;
+
+/// How many driving times are estimated before other tasks run. With roads, one takes up to about
+/// 0.1 ms, so this many take 3 ms.
+const ESTIMATES_AT_ONCE: usize = 32;
+
+/// A driver, and the place to which they are heading.
+type Way = (DriverId, Point);
+
+/// What the streams need from the node.
+pub(crate) struct StreamDeps {
+    pub(crate) router: Arc<NodeRouter>,
+    pub(crate) membership: Membership,
+    pub(crate) policy: Arc<ArcSwap<Rulebook>>,
+    pub(crate) eta: Arc<dyn Eta>,
+}
+
+/// The streams of one kind of client.
+struct Kind<S: StreamState> {
+    table: Mutex<Table<S>>,
+    /// Notified when a stream must be polled at once.
+    hurried: Notify,
+}
+
+impl<S: StreamState> Kind<S> {
+    fn new(max: usize) -> Self {
+        Self { table: Mutex::new(Table::new(max)), hurried: Notify::new() }
+    }
+
+    fn open(&self, story: S) -> Option<(StreamId, mpsc::Receiver<S::Down>)> {
+        let opened = self.table.lock().open(story);
+        self.hurried.notify_one();
+        opened
+    }
+}
+
+/// All streams of this node.
+pub struct Streams {
+    means: StreamDeps,
+    riders: Kind<BookingStream>,
+    drivers: Kind<DriverStream>,
+}
+
+impl fmt::Debug for Streams {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (riders, drivers) = self.counts();
+        let mut shown = f.debug_struct("Streams");
+        shown.field("riders", &riders).field("drivers", &drivers).finish_non_exhaustive()
+    }
+}
+
+/// A handle on a driver's stream. Dropping it closes the stream.
+pub(crate) struct DriverStreamHandle {
+    id: StreamId,
+    streams: Arc<Streams>,
+    /// The events to send, in order. The channel ends if the driver's phone reads too slowly, or if
+    /// the driver has too many streams.
+    pub(crate) news: mpsc::Receiver<Told>,
+}
+
+impl DriverStreamHandle {
+    /// Handles a message that was pushed to the driver's phone. Sends its event now, or polls the
+    /// driver's log at once.
+    pub(crate) fn pushed(&self, push: Push) {
+        let drivers = &self.streams.drivers;
+        let mut table = drivers.table.lock();
+        table.tell(self.id, |shift| shift.pushed(push));
+        table.hurry(self.id);
+        drop(table);
+        drivers.hurried.notify_one();
+    }
+
+    /// Sends the current position in the log, if no event is waiting.
+    pub(crate) fn still(&self) {
+        let say = |shift: &mut DriverStream| shift.still().into_iter().collect();
+        self.streams.drivers.table.lock().tell(self.id, say);
+    }
+}
+
+impl Streams {
+    pub(crate) fn new(means: StreamDeps) -> Arc<Self> {
+        let riders = Kind::new(STREAMS_MAX);
+        let drivers = Kind::new(SOCKETS_MAX);
+        Arc::new(Self { means, riders, drivers })
+    }
+
+    /// Opens a stream of the events of a booking after a mark in the log. Without a mark, it begins
+    /// with the current state. Returns `None` if there are too many streams. If the rider has too
+    /// many, their oldest is closed.
+    pub(crate) fn of_booking(
+        &self,
+        booking: &Booking,
+        after: Option<Mark>,
+    ) -> Option<mpsc::Receiver<Down>> {
+        Some(self.riders.open(BookingStream::new(booking, after))?.1)
+    }
+
+    /// Opens a stream of the events of a driver, under the same rules.
+    pub(crate) fn of_driver(
+        self: &Arc<Self>,
+        driver: DriverId,
+        after: Option<Place>,
+    ) -> Option<DriverStreamHandle> {
+        let (id, news) = self.drivers.open(DriverStream::new(driver, after))?;
+        Some(DriverStreamHandle { id, streams: Arc::clone(self), news })
+    }
+
+    /// Returns the numbers of open streams of riders and of drivers.
+    pub(crate) fn counts(&self) -> (usize, usize) {
+        (self.riders.table.lock().count(), self.drivers.table.lock().count())
+    }
+
+    /// Sends events to the streams until dropped.
+    pub(crate) async fn run(self: Arc<Self>) {
+        tokio::join!(
+            self.look(&self.riders, LOOK_EVERY),
+            self.look(&self.drivers, DRIVERS_LOOK_EVERY),
+            self.look_hurried(&self.riders),
+            self.look_hurried(&self.drivers),
+            self.show_positions(),
+        );
+    }
+
+    /// Polls for all streams of a kind, in each interval.
+    async fn look<S: StreamState>(&self, kind: &Kind<S>, every: Duration) {
+        let mut every = interval(every);
+        every.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        for turn in 0.. {
+            every.tick().await;
+            self.tell_news(kind, Some(turn)).await;
+        }
+    }
+
+    /// Polls at once for streams that can't wait. Both loops may send the same question at the same
+    /// time. A stream ignores the second answer.
+    async fn look_hurried<S: StreamState>(&self, kind: &Kind<S>) {
+        loop {
+            kind.hurried.notified().await;
+            self.tell_news(kind, None).await;
+        }
+    }
+
+    async fn show_positions(&self) {
+        let mut every = interval(LOOK_EVERY * LOOKS_A_FIX);
+        every.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            every.tick().await;
+            self.tell_positions().await;
+        }
+    }
+
+    /// Polls the leaders for new events and sends these to the streams. While a partition has no
+    /// leader, its streams wait. Without a turn, only streams that can't wait are polled.
+    async fn tell_news<S: StreamState>(&self, kind: &Kind<S>, turn: Option<u64>) {
+        let Some(partitions) = self.means.router.partitions() else { return };
+        let questions = kind.table.lock().questions(turn);
+        let mut by_leader: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+        for (id, question) in questions {
+            if let Some(leader) = partitions.leader(question.of.slot()) {
+                by_leader.entry(leader).or_default().push((id, question));
+            }
+        }
+        let asks = by_leader.into_iter().flat_map(|(node, questions)| {
+            let batches: Vec<_> = questions.chunks(BATCH_MAX).map(<[_]>::to_vec).collect();
+            batches.into_iter().map(move |batch| self.ask_news(kind, node, batch))
+        });
+        join_all(asks).await;
+    }
+
+    async fn ask_news<S: StreamState>(
+        &self,
+        kind: &Kind<S>,
+        node: NodeId,
+        batch: Vec<(StreamId, Following)>,
+    ) {
+        let follows = batch.iter().map(|(_, question)| *question).collect();
+        let Some(answers) = self.ask(Follow { node, follows }).await else { return };
+        let mut table = kind.table.lock();
+        let mut due = false;
+        for ((id, question), answer) in batch.iter().zip(answers) {
+            if let Some(answer) = answer {
+                due |= table.apply_events(*id, question, answer);
+            }
+        }
+        drop(table);
+        if due {
+            kind.hurried.notify_one();
+        }
+    }
+
+    /// Gets the positions of drivers who are on their way, and sends them to the riders.
+    async fn tell_positions(&self) {
+        let ways: BTreeSet<Way> =
+            self.riders.table.lock().stories().filter_map(BookingStream::way).collect();
+        if ways.is_empty() {
+            return;
+        }
+        let fixes = self.fixes(ways.iter().map(|(driver, _)| *driver).collect()).await;
+        let estimates = estimates(ways, &fixes, |from, to| self.eta_s(from, to)).await;
+        self.riders.table.lock().tell_all(|story| {
+            let (fix, eta_s) = estimates.get(&story.way()?)?;
+            story.position(*fix, *eta_s)
+        });
+    }
+
+    /// Returns the last position of a driver, if it is at most a minute old.
+    pub(crate) async fn fix(&self, driver: DriverId) -> Option<LastPosition> {
+        self.fixes(BTreeSet::from([driver])).await.remove(&driver)
+    }
+
+    /// Returns the estimated duration of a drive, in seconds, rounded up.
+    pub(crate) fn eta_s(&self, from: Point, to: Point) -> u32 {
+        let StreamDeps { eta, policy, .. } = &self.means;
+        let ms = eta.to_one(&policy.load(), &[from], to)[0];
+        u32::try_from(ms.div_ceil(1_000)).unwrap_or(u32::MAX)
+    }
+
+    async fn fixes(&self, drivers: BTreeSet<DriverId>) -> BTreeMap<DriverId, LastPosition> {
+        let StreamDeps { router, membership, .. } = &self.means;
+        let Some(partitions) = router.partitions() else { return BTreeMap::new() };
+        let router = &**router;
+        let context = self.context();
+        Directory { partitions, membership, router, context }.locate(drivers).await
+    }
+
+    async fn ask<A: Ask>(&self, ask: A) -> Option<A::Answer> {
+        // If a node does not answer, the next poll repeats the question, perhaps to a new leader.
+        self.means.router.served(ask, self.context()).await.result.ok()
+    }
+
+    fn context(&self) -> Context {
+        self.means.router.own_context(WITHIN_MS)
+    }
+}
+
+/// Returns the position of each driver, and the estimated time to their place in seconds. The lock
+/// of the table must be free meanwhile: a thousand rides take up to 0.1 s.
+async fn estimates(
+    ways: BTreeSet<Way>,
+    fixes: &BTreeMap<DriverId, LastPosition>,
+    eta_s: impl Fn(Point, Point) -> u32,
+) -> BTreeMap<Way, (LastPosition, u32)> {
+    let mut estimates = BTreeMap::new();
+    for (driver, to) in ways {
+        let Some(fix) = fixes.get(&driver) else { continue };
+        estimates.insert((driver, to), (*fix, eta_s(fix.point, to)));
+        if estimates.len().is_multiple_of(ESTIMATES_AT_ONCE) {
+            tokio::task::yield_now().await;
+        }
+    }
+    estimates
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use proto::WallMs;
+    use std::cell::Cell;
+    use std::pin::pin;
+
+    #[tokio::test]
+    async fn other_tasks_run_while_the_driving_times_of_many_rides_are_estimated() {
+        const RIDES: usize = 3 * ESTIMATES_AT_ONCE + 1;
+        let point = Point::from_degrees(40.75, -73.98).unwrap();
+        let fix = |driver| LastPosition { driver, point, at: WallMs(1), accuracy_m: 0 };
+        let drivers = || (1..).take(RIDES).map(DriverId::from_raw);
+        let ways = drivers().map(|driver| (driver, point)).collect();
+        let fixes = drivers().map(|driver| (driver, fix(driver))).collect();
+        let estimated = Cell::new(0);
+        let eta_s = |_, _| {
+            estimated.update(|times| times + 1);
+            60
+        };
+        let mut all = pin!(estimates(ways, &fixes, eta_s));
+        assert_eq!(all.as_mut().now_or_never(), None);
+        assert_eq!(estimated.get(), ESTIMATES_AT_ONCE);
+        assert_eq!(all.await.len(), RIDES);
+    }
+}

@@ -1,0 +1,94 @@
+//! The events that a driver's stream sends, and the position from which a stream on another node
+//! continues.
+
+use proto::record::rides::trip::Transition;
+use proto::record::{Booking, BookingState, Offer, OfferState};
+use proto::rpc::Mark;
+use proto::{BookingId, OfferId, TripId};
+
+/// The driver's current offer, or the trip that came from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Job {
+    pub(crate) offer: OfferId,
+    pub(crate) booking: BookingId,
+    /// The number of sent steps of the trip; `None` until the driver accepts the offer.
+    pub(crate) told: Option<u32>,
+}
+
+/// How far the events were sent. A stream on another node continues from here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Place {
+    /// The position in the driver's own log.
+    pub(crate) mark: Mark,
+    /// The driver's offer or trip at that position.
+    pub(crate) job: Option<Job>,
+    /// An offer after that position that was already sent.
+    pub(crate) ahead: Option<OfferId>,
+}
+
+/// Why an offer can no longer be answered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Why {
+    /// Another driver has the booking.
+    Filled,
+    /// The time to answer ran out.
+    Expired,
+    /// The driver declined the offer or went off duty.
+    Declined,
+    /// The booking was cancelled.
+    Cancelled,
+    /// The driver had accepted the booking as their next ride, and it no longer waits for them.
+    Withdrawn,
+}
+
+/// An event for the driver.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum DriverEvent {
+    /// The stream begins: with the current state, or where the last one ended.
+    Hello { afresh: bool },
+    /// An offer to answer.
+    Offer(Box<Offer>),
+    /// An offer of a next ride, to answer. `accepted` is true if the driver accepted it before the
+    /// stream began.
+    Next { offer: Box<Offer>, accepted: bool },
+    /// An offer that ended without a trip.
+    OfferEnded { offer: OfferId, booking: BookingId, why: Why },
+    /// The trip took a step.
+    Trip { trip: TripId, booking: BookingId, step: Transition },
+    /// The driver is off duty.
+    OffDuty,
+    /// Nothing happened.
+    Still,
+}
+
+/// An event, and the position from which to continue after it. There is none while the initial
+/// state was sent only in part.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Told {
+    pub(crate) news: DriverEvent,
+    pub(crate) place: Option<Place>,
+}
+
+/// Returns why a booking ended an offer; `None` if it has not.
+pub(super) fn why(booking: &Booking, offer: OfferId) -> Option<Why> {
+    let found = booking.offers.iter().find(|(made, _)| made.id == offer);
+    match found.map(|(_, state)| *state) {
+        Some(OfferState::Pending) => return None,
+        Some(OfferState::Expired) => return Some(Why::Expired),
+        Some(OfferState::Declined) => return Some(Why::Declined),
+        Some(OfferState::Promised) => return None,
+        Some(
+            OfferState::Accepted
+            | OfferState::Cancelled
+            | OfferState::Reassigned { .. }
+            | OfferState::Lapsed { .. },
+        )
+        | None => {}
+    }
+    let filled = booking.offers.iter().any(|(_, state)| *state == OfferState::Accepted);
+    Some(match (filled, booking.state == BookingState::Expired) {
+        (true, _) => Why::Filled,
+        (false, true) => Why::Expired,
+        (false, false) => Why::Cancelled,
+    })
+}

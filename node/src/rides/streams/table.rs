@@ -1,0 +1,300 @@
+//! The table of open streams: the client of each, its next questions, and the messages that wait
+//! for its reader.
+
+use proto::rpc::{Followed, Following};
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use tokio::sync::mpsc;
+
+/// The most messages that wait for one reader: all events of a booking with 64 offers that were
+/// made and ended, and of a trip. A slower reader is disconnected, and continues from its last
+/// position after it reconnects.
+pub(super) const QUEUE_MAX: usize = 256;
+/// The most streams of one rider or driver on one node. A phone that reconnects often leaves
+/// connections behind that look alive for a minute. Beyond this limit, the oldest one is closed.
+pub(super) const EACH_MAX: usize = 8;
+
+/// An idle stream is polled once in this many turns. That finds events whose push was lost: a
+/// driver has fifteen seconds to answer an offer, and four turns take two.
+const REST_TURNS: u64 = 4;
+
+/// The state of a stream, as a plain value.
+pub(super) trait StreamState {
+    /// A message of the stream.
+    type Down;
+    /// Returns a number for the client of the stream. It is unique within a table.
+    fn whose(&self) -> u64;
+    /// Returns the questions for the leaders, a few at most.
+    fn questions(&self) -> Vec<Following>;
+    /// Returns true if every expected event will also be pushed. Then the leaders are polled less
+    /// often.
+    fn rests(&self) -> bool {
+        false
+    }
+    /// Handles an answer, which may come late or twice. Returns the messages to send, and how the
+    /// stream continues.
+    fn apply_events(&mut self, question: &Following, answer: Followed) -> (Vec<Self::Down>, Next);
+}
+
+/// How a stream continues.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Next {
+    /// It is polled again in its next turn.
+    Wait,
+    /// It has more questions and is polled at once.
+    Hurry,
+    /// All events were sent.
+    End,
+}
+
+/// The number of a stream's client, and the stream's own number. Newer streams have greater ones.
+pub(super) type StreamId = (u64, u64);
+
+struct Open<S: StreamState> {
+    story: S,
+    queue: mpsc::Sender<S::Down>,
+}
+
+/// The open streams. Thousands of phones reconnect at once after a node dies, so neither opening a
+/// stream nor polling it at once passes over the streams of all other clients.
+pub(super) struct Table<S: StreamState> {
+    streams: BTreeMap<StreamId, Open<S>>,
+    /// The streams to poll at once. Some may have been closed since.
+    due: BTreeSet<StreamId>,
+    last: u64,
+    max: usize,
+}
+
+impl<S: StreamState> Table<S> {
+    /// Creates a table for at most `max` streams.
+    pub(super) const fn new(max: usize) -> Self {
+        Self { streams: BTreeMap::new(), due: BTreeSet::new(), last: 0, max }
+    }
+
+    /// Opens a stream, which is polled at once. Returns `None` if there are too many. Dropping the
+    /// receiver closes the stream.
+    pub(super) fn open(&mut self, story: S) -> Option<(StreamId, mpsc::Receiver<S::Down>)> {
+        let whose = story.whose();
+        let same_owner = self.streams.range((whose, 0)..=(whose, u64::MAX));
+        let living = same_owner.filter(|(_, open)| !open.queue.is_closed());
+        let living: Vec<StreamId> = living.map(|(id, _)| *id).collect();
+        if living.len() >= EACH_MAX {
+            self.streams.remove(&living[0]);
+        }
+        if self.streams.len() >= self.max {
+            self.sweep();
+        }
+        if self.streams.len() >= self.max {
+            return None;
+        }
+        let (queue, news) = mpsc::channel(QUEUE_MAX);
+        self.last += 1;
+        let id = (whose, self.last);
+        self.streams.insert(id, Open { story, queue });
+        self.due.insert(id);
+        Some((id, news))
+    }
+
+    /// Returns the number of open streams.
+    pub(super) fn count(&mut self) -> usize {
+        self.sweep();
+        self.streams.len()
+    }
+
+    /// Removes streams whose receiver was dropped.
+    fn sweep(&mut self) {
+        self.streams.retain(|_, open| !open.queue.is_closed());
+    }
+
+    /// Returns the next questions. In a turn, these are the questions of all streams except most of
+    /// the idle ones. Without a turn, they are those of streams that can't wait.
+    pub(super) fn questions(&mut self, turn: Option<u64>) -> Vec<(StreamId, Following)> {
+        let due = mem::take(&mut self.due);
+        let asked: Vec<_> = if let Some(turn) = turn {
+            self.sweep();
+            let has_turn = |id: &StreamId, story: &S| {
+                !story.rests() || (id.1 + turn).is_multiple_of(REST_TURNS) || due.contains(id)
+            };
+            self.streams.iter().filter(|(id, open)| has_turn(id, &open.story)).collect()
+        } else {
+            let open = due.iter().filter_map(|id| self.streams.get_key_value(id));
+            open.filter(|(_, open)| !open.queue.is_closed()).collect()
+        };
+        let mut questions = Vec::new();
+        for (id, open) in asked {
+            questions.extend(open.story.questions().into_iter().map(|asked| (*id, asked)));
+        }
+        questions
+    }
+
+    /// Marks a stream to be polled at once.
+    pub(super) fn hurry(&mut self, id: StreamId) {
+        self.due.insert(id);
+    }
+
+    /// Passes an answer to its stream. Returns true if the stream must be polled again at once.
+    pub(super) fn apply_events(
+        &mut self,
+        id: StreamId,
+        question: &Following,
+        answer: Followed,
+    ) -> bool {
+        let Some(open) = self.streams.get_mut(&id) else { return false };
+        let (downs, next) = open.story.apply_events(question, answer);
+        if next == Next::Hurry {
+            self.hurry(id);
+        }
+        self.send(id, downs);
+        if next == Next::End {
+            self.streams.remove(&id);
+        }
+        next == Next::Hurry
+    }
+
+    /// Sends each stream the message that `say` returns for it, if any.
+    pub(super) fn tell_all(&mut self, say: impl Fn(&S) -> Option<S::Down>) {
+        self.streams.retain(|_, open| {
+            say(&open.story).is_none_or(|down| open.queue.try_send(down).is_ok())
+        });
+    }
+
+    /// Sends one stream the messages that `say` returns.
+    pub(super) fn tell(&mut self, id: StreamId, say: impl FnOnce(&mut S) -> Vec<S::Down>) {
+        if let Some(open) = self.streams.get_mut(&id) {
+            let downs = say(&mut open.story);
+            self.send(id, downs);
+        }
+    }
+
+    /// Sends messages to a stream. A reader that is too slow is disconnected.
+    fn send(&mut self, id: StreamId, downs: Vec<S::Down>) {
+        if let Some(open) = self.streams.get(&id)
+            && !downs.into_iter().all(|down| open.queue.try_send(down).is_ok())
+        {
+            self.streams.remove(&id);
+        }
+    }
+
+    /// Returns the states of all streams.
+    pub(super) fn stories(&self) -> impl Iterator<Item = &S> {
+        self.streams.values().map(|open| &open.story)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::DriverId;
+    use proto::rpc::{Followee, Mark};
+    use std::cell::Cell;
+    use std::rc::Rc;
+
+    /// A stream that sends the index of each answer.
+    struct Echo(u64);
+
+    impl StreamState for Echo {
+        type Down = u64;
+        fn whose(&self) -> u64 {
+            self.0
+        }
+        fn questions(&self) -> Vec<Following> {
+            vec![question()]
+        }
+        fn apply_events(&mut self, _: &Following, answer: Followed) -> (Vec<u64>, Next) {
+            (vec![answer.upto.index], Next::Wait)
+        }
+    }
+
+    fn question() -> Following {
+        Following { of: Followee::Driver(DriverId::from_raw(1)), after: None, confirm: true }
+    }
+
+    fn answer(index: u64) -> Followed {
+        let upto = Mark { index, n: 0 };
+        let events = Vec::new();
+        Followed { upto, afresh: false, more: false, events, now: None }
+    }
+
+    #[test]
+    fn a_reader_that_is_too_far_behind_is_cut_off_after_what_waits_for_it() {
+        let mut table = Table::new(1);
+        let (number, mut waiting) = table.open(Echo(1)).unwrap();
+        for index in 0..=QUEUE_MAX as u64 {
+            assert_eq!(table.count(), 1, "cut off before {index}");
+            table.apply_events(number, &question(), answer(index));
+        }
+        assert_eq!(table.count(), 0);
+        let mut told = 0;
+        while waiting.try_recv().is_ok() {
+            told += 1;
+        }
+        assert_eq!(told, QUEUE_MAX);
+        assert!(waiting.is_closed());
+    }
+
+    #[test]
+    fn a_party_has_so_many_streams_and_the_newest_wins() {
+        let mut table = Table::new(EACH_MAX + 1);
+        let (_, other) = table.open(Echo(2)).unwrap();
+        let mut same_owner: Vec<_> =
+            (0..EACH_MAX).map(|_| table.open(Echo(1)).unwrap().1).collect();
+        assert!(table.open(Echo(3)).is_none(), "the table is full");
+        same_owner.push(table.open(Echo(1)).unwrap().1);
+        let closed: Vec<bool> = same_owner.iter().map(mpsc::Receiver::is_closed).collect();
+        assert_eq!(closed.iter().filter(|closed| **closed).count(), 1);
+        assert!(closed[0] && !other.is_closed());
+        drop(other);
+        assert!(table.open(Echo(3)).is_some(), "a closed stream makes room");
+    }
+
+    #[test]
+    fn a_stream_is_due_when_it_opens_and_when_somebody_hurries_it() {
+        let mut table = Table::new(2);
+        let (number, news) = table.open(Echo(1)).unwrap();
+        assert_eq!(table.questions(None).len(), 1);
+        assert_eq!(table.questions(None).len(), 0);
+        assert_eq!(table.questions(Some(0)).len(), 1);
+        table.hurry(number);
+        assert_eq!(table.questions(None).len(), 1);
+        table.hurry(number);
+        drop(news);
+        assert_eq!(table.questions(None).len(), 0, "the stream is closed");
+    }
+
+    #[test]
+    fn closed_streams_of_a_party_do_not_cost_it_a_living_one() {
+        let mut table = Table::new(2 * EACH_MAX);
+        let (_, oldest) = table.open(Echo(1)).unwrap();
+        for _ in 0..EACH_MAX {
+            drop(table.open(Echo(1)).unwrap());
+        }
+        assert!(!oldest.is_closed());
+    }
+
+    /// A stream that counts how often the table reads whose it is.
+    struct Watched(u64, Rc<Cell<usize>>);
+
+    impl StreamState for Watched {
+        type Down = ();
+        fn whose(&self) -> u64 {
+            self.1.update(|reads| reads + 1);
+            self.0
+        }
+        fn questions(&self) -> Vec<Following> {
+            Vec::new()
+        }
+        fn apply_events(&mut self, _: &Following, _: Followed) -> (Vec<()>, Next) {
+            (Vec::new(), Next::Wait)
+        }
+    }
+
+    #[test]
+    fn thousands_of_phones_that_reconnect_at_once_do_not_pass_over_each_others_streams() {
+        const PHONES: usize = 2_000;
+        let reads = Rc::new(Cell::new(0));
+        let mut table = Table::new(PHONES);
+        let open = |phone| table.open(Watched(phone, Rc::clone(&reads))).unwrap();
+        let _news: Vec<_> = (1..).take(PHONES).map(open).collect();
+        assert_eq!(reads.get(), PHONES);
+    }
+}

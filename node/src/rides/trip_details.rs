@@ -1,0 +1,289 @@
+//! Trips during and after the ride: the active trip, its positions, its trail and its receipt.
+
+use crate::App;
+use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::paging::PageIn;
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::http::stale::{self, Freshness};
+use crate::payments::charges;
+use crate::people::eligibility;
+use crate::regions::redirect;
+use crate::rides::privacy::{self, Reader};
+use crate::rides::validate::{Recorded, recorded};
+use crate::rides::views::{self, trip_at, trip_for, trip_paid, trip_status};
+use crate::router::Served;
+use actors::payments::payment::awaits_cash;
+use actors::pricing::{fare, meter};
+use axum::extract::State;
+use axum::http::StatusCode;
+use proto::code::Refusal;
+use proto::record::people::party::Party;
+use proto::record::rides::driver::Commitment;
+use proto::record::rides::trail::{TrailPiece, TrailPoint};
+use proto::record::{BookingState, Key, Offer, OfferState, Trip};
+use proto::rpc::{AddTrail, GetBooking, GetDriver, GetRider, GetTrip, LastPosition, ReadTrail};
+use proto::{Code, DriverId, OfferId, TripId, WallMs};
+
+macro_rules! locate {
+    ($($name:ident $method:ident $doc:literal;)*) => {
+        $(#[doc = $doc]
+        ///
+        /// Upload the positions recorded since the last reply, the oldest first, also after an hour
+        /// without a connection. Up to 128 positions may be out of order, and repeated ones count
+        /// once. The reply comes within about two seconds, when the positions are durable. The
+        /// newest position also updates the driver's place on the map.
+        #[utoipa::path(
+            $method,
+            path = "/v1/trips/{id}/location",
+            tag = "trips",
+            params(("id" = TripId, Path), openapi::ByDriver),
+            request_body = api::TrailUpload,
+            responses((status = 202, description = "The result", body = api::TrailReceived), openapi::Trail),
+        )]
+        pub(crate) async fn $name(
+            State(app): State<App>,
+            call: RequestContext,
+            Id(trip): Id<TripId>,
+            sent: JsonBody<api::TrailUpload>,
+        ) -> Reply {
+            add_trail(&app, &call, trip, &sent.value).await
+        })*
+    };
+}
+
+locate! {
+    locate post "Uploads positions that were recorded during a trip.";
+    relocate patch "Does the same as `POST`.";
+}
+
+async fn add_trail(
+    app: &App,
+    call: &RequestContext,
+    trip: TripId,
+    sent: &api::TrailUpload,
+) -> Reply {
+    let driver = call.driver()?;
+    let Recorded { points, current } = recorded(sent, driver, app.clock.wall())?;
+    let ask = AddTrail { trip, driver, piece: TrailPiece::pack(&points) };
+    let context = call.context().within_ms(TRAIL_WITHIN_MS);
+    let served = app.router.served(ask, context).await;
+    if let Some(current) = current
+        && matches!(&served.result, Ok(trip) if !trip.state.is_over())
+    {
+        app.pings.take(current);
+    }
+    show(StatusCode::ACCEPTED, served, |trip: Trip| {
+        let started_at = if trip.state.is_over() { None } else { fare::started_at(&trip) };
+        let now = app.clock.wall();
+        let counted =
+            |point: &&TrailPoint| started_at.is_some_and(|at| meter::belongs(point, at, now));
+        let processed = points.iter().filter(counted).count();
+        api::TrailReceived { processed, trip_status: trip_status(trip.state) }
+    })
+}
+
+/// Timeout of an upload, in milliseconds. Its positions wait up to a second for others.
+const TRAIL_WITHIN_MS: u32 = 2_500;
+
+/// The highest number of pieces in a page. With a thousand points each, they fit into a frame.
+const PIECES_MAX: u16 = 20;
+
+/// Returns the trail of a trip, the latest uploads first.
+#[utoipa::path(
+    get,
+    path = "/v1/trips/{id}/trail",
+    tag = "trips",
+    params(("id" = TripId, Path), PageIn, openapi::ByEither),
+    responses((status = 200, description = "A page", body = api::Trail), openapi::ReadTrail),
+)]
+pub(crate) async fn trail(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(trip): Id<TripId>,
+    QueryParams(page): QueryParams<PageIn>,
+) -> Reply {
+    let before = page.cursor::<u64>()?.map(WallMs);
+    let max = page.limit()?.min(PIECES_MAX);
+    let read = app.router.served(GetTrip { trip }, call.context()).await.and_then(|trip| {
+        let reader = Reader::of(&call, trip.rider, Some(trip.driver));
+        privacy::may_see_trail(reader, &trip, app.clock.wall())?;
+        call.acts_as().concerns(trip.rider, [trip.driver].into_iter())?;
+        Ok(trip)
+    });
+    if read.value()?.state.is_over() {
+        eligibility::not_banned(&app, &call).await?;
+    }
+    let ask = ReadTrail { trip, before, max };
+    let served = app.router.served(ask, call.context()).await;
+    show(StatusCode::OK, served, |pieces: Vec<_>| views::trail(&pieces, max))
+}
+
+/// Returns the receipt of a trip that has ended.
+#[utoipa::path(
+    get,
+    path = "/v1/trips/{id}/receipt",
+    tag = "trips",
+    params(("id" = TripId, Path), openapi::ByEither),
+    responses((status = 200, description = "The receipt", body = api::Receipt), openapi::Receipt),
+)]
+pub(crate) async fn receipt(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(trip): Id<TripId>,
+) -> Reply {
+    let served = app.router.served(GetTrip { trip }, call.context()).await;
+    let for_rider = call.rider().is_ok();
+    let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
+    let served = served.and_then(|trip| {
+        call.acts_as().concerns(trip.rider, [trip.driver].into_iter())?;
+        redirect::has_receipt(&app, &trip)?;
+        let trip = seen(&app, &call, trip);
+        Ok(views::receipt(trip, for_rider, paid).ok_or(Code::TripNotOver)?)
+    });
+    show(StatusCode::OK, served, |receipt| receipt)
+}
+
+/// Returns a trip.
+///
+/// Trips of any age can be read. Until the trip ends, the reply has the driver's position and the
+/// estimated driving time from there to the pickup or the destination.
+#[utoipa::path(
+    get,
+    path = "/v1/trips/{id}",
+    tag = "trips",
+    params(("id" = TripId, Path), Freshness, openapi::ByEither),
+    responses((status = 200, description = "The trip", body = api::Trip), openapi::ReadTrip),
+)]
+pub(crate) async fn trip(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(trip): Id<TripId>,
+    QueryParams(freshness): QueryParams<Freshness>,
+) -> Reply {
+    let read = (Key::Trip(trip), GetTrip { trip });
+    let may = |trip: &Trip| call.acts_as().concerns(trip.rider, [trip.driver].into_iter());
+    let (served, old) = stale::find(&app, &call, freshness, read, may).await;
+    if served.result.as_ref().is_ok_and(|trip| trip.state.is_over()) {
+        eligibility::not_banned(&app, &call).await?;
+    }
+    let at = on_its_way(&app, &served).await;
+    let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
+    let view = |trip| {
+        let trip = trip_for(call.only_rider(), seen(&app, &call, trip));
+        trip_paid(paid, trip_at(at, trip))
+    };
+    stale::tell(served, old, view)
+}
+
+/// Removes what the caller may not see of a trip.
+fn seen(app: &App, call: &RequestContext, trip: Trip) -> Trip {
+    let reader = Reader::of(call, trip.rider, Some(trip.driver));
+    privacy::trip(reader, trip, app.clock.wall())
+}
+
+/// Returns the driver's last position, and the estimated driving time from there to the pickup or
+/// the destination, in seconds. `None` if the trip has ended, or without a recent position.
+async fn on_its_way(app: &App, served: &Served<Trip>) -> Option<(LastPosition, u32)> {
+    let trip = served.result.as_ref().ok()?;
+    let to = trip.heading()?;
+    let fix = app.streams.fix(trip.driver).await?;
+    Some((fix, app.streams.eta_s(fix.point, to)))
+}
+
+/// Returns the trip that a rider or driver is on.
+///
+/// A driver is on it until they have reported the cash.
+#[utoipa::path(
+    get,
+    path = "/v1/trips/active",
+    tag = "trips",
+    params(openapi::ByEither),
+    responses((status = 200, description = "The trip", body = api::Trip), openapi::ActiveTrip),
+)]
+pub(crate) async fn active(State(app): State<App>, call: RequestContext) -> Reply {
+    let trip = match call.party()? {
+        Party::Driver(driver) => accepted(&app, &call, driver).await?,
+        Party::Rider(rider) => {
+            let rider = app.router.served(GetRider { rider }, call.context()).await;
+            let booking = rider.and_then(|rider| needed(rider.active)).value()?;
+            let booking = app.router.served(GetBooking { booking }, call.context()).await;
+            booking.and_then(|booking| needed(booking.trip)).value()?
+        }
+    };
+    let served = app.router.served(GetTrip { trip }, call.context()).await;
+    let is_active = |trip: &Trip| !trip.state.is_over() || awaits_cash(trip);
+    let served = served.and_then(|trip| needed(Some(trip).filter(is_active)));
+    let at = on_its_way(&app, &served).await;
+    // A trip whose cash nobody reports stays the driver's active one for ever.
+    let view = |trip| trip_at(at, trip_for(call.only_rider(), seen(&app, &call, trip)));
+    show(StatusCode::OK, served, view)
+}
+
+/// Returns the trip of the offer that a driver has accepted. Their record names the trip a moment
+/// later than the booking does.
+async fn accepted(app: &App, call: &RequestContext, driver: DriverId) -> Result<TripId, Problem> {
+    let driver = app.router.served(GetDriver { driver }, call.context()).await;
+    let accepted = driver.and_then(|driver| match driver.current {
+        Some(Commitment::Accepted { offer, trip, .. }) => Ok((offer, trip)),
+        Some(Commitment::Offered { .. }) | None => Err(Code::NoActiveTrip.into()),
+    });
+    let (Offer { id, booking, .. }, trip) = accepted.value()?;
+    if let Some(trip) = trip {
+        return Ok(trip);
+    }
+    let booking = app.router.served(GetBooking { booking }, call.context()).await;
+    let decided = booking.and_then(|booking| {
+        let made = booking.offers.iter().find(|(offer, _)| offer.id == id);
+        decided(&booking.state, id, made.map(|(_, state)| *state))
+    });
+    decided.value()
+}
+
+/// Returns the trip that a booking has made of an accepted offer. Refused with `RETRY` while the
+/// booking has not decided.
+fn decided(
+    booking: &BookingState,
+    accepted: OfferId,
+    made: Option<OfferState>,
+) -> Result<TripId, Refusal> {
+    if let BookingState::Assigned { offer, trip, .. } = booking
+        && *offer == accepted
+    {
+        return Ok(*trip);
+    }
+    let is_open = matches!(made, Some(OfferState::Pending | OfferState::Promised));
+    Err(match is_open {
+        true => Refusal::new(Code::Retry, "the booking has not confirmed the driver yet"),
+        false => Code::NoActiveTrip.into(),
+    })
+}
+
+/// Refuses a missing part of an active trip with `NO_ACTIVE_TRIP`.
+fn needed<T>(part: Option<T>) -> Result<T, Refusal> {
+    part.ok_or(Code::NoActiveTrip.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::Slot;
+
+    #[test]
+    fn an_accepted_offer_is_a_trip_as_soon_as_its_booking_says_so() {
+        let offer = |n| OfferId::mint(Slot(7), WallMs(1), n);
+        let trip = TripId::mint(Slot(7), WallMs(1), 1);
+        let assigned =
+            |offer| BookingState::Assigned { offer, driver: DriverId::from_raw(1), trip };
+        for (booking, made, result) in [
+            (BookingState::Offering, Some(OfferState::Pending), Err(Code::Retry)),
+            (assigned(offer(1)), Some(OfferState::Accepted), Ok(trip)),
+            (assigned(offer(2)), Some(OfferState::Cancelled), Err(Code::NoActiveTrip)),
+            (BookingState::Open, None, Err(Code::NoActiveTrip)),
+        ] {
+            let found = decided(&booking, offer(1), made).map_err(|refusal| refusal.code);
+            assert_eq!(found, result, "{booking:?}");
+        }
+    }
+}

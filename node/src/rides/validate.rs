@@ -1,0 +1,230 @@
+//! Validates requests about bookings and trips, and converts them to records.
+
+use crate::http::problem::Problem;
+use crate::input::place::{Checked, Spot, place};
+use crate::input::position;
+use crate::input::position::MILLISECONDS_FROM;
+use crate::input::ride::need;
+use crate::input::text::{self, reason};
+use crate::people::views::actor;
+use actors::rides::trip::OWN_REASONS;
+use api::{LatLng, RecordedPosition, TrailUpload, TripCancellation, TripEnd, TripStart};
+use proto::code::Refusal;
+use proto::record::payments::METHODS;
+use proto::record::people::party::Pin;
+use proto::record::positions::cell::Ping;
+use proto::record::rides::booking::{BookingDetails, Need};
+use proto::record::rides::trail::{PIECE_MAX, TrailPoint};
+use proto::record::rides::trip::Ending;
+use proto::record::{Actor, VehicleType};
+use proto::units::Point;
+use proto::{Code, DriverId, WallMs};
+
+/// Checks a place that may be unknown. 0,0 means unknown.
+fn spot(field: &str, at: Option<LatLng>) -> Result<Option<Point>, Problem> {
+    let point = at.map(|at| at.point().map_err(|_| Problem::off_the_globe(field))).transpose()?;
+    Ok(point.filter(|point| point.to_e7() != (0, 0)))
+}
+
+/// Returns the code with which a trip is started.
+pub(crate) fn pin(start: TripStart) -> Result<Option<Pin>, Problem> {
+    spot("location", start.location)?;
+    let Some(otp) = start.otp else { return Ok(None) };
+    // Text that is no code is refused like a wrong code, but does not count as a try.
+    text::pin(&otp).map(Some).map_err(|_| Refusal::from(Code::InvalidOtp).into())
+}
+
+/// Checks what the driver reports at the end of a trip.
+pub(crate) fn ending(end: TripEnd) -> Result<Ending, Problem> {
+    Ok(Ending {
+        dropoff: spot("dropoff", end.dropoff)?,
+        odometer_m: end.odometer_km.map(odometer_m).transpose()?,
+        duration_s: end.actual_duration_sec,
+    })
+}
+
+/// Converts the odometer value to metres.
+fn odometer_m(km: f64) -> Result<u32, Problem> {
+    if !(0.0..=4_000_000.0).contains(&km) {
+        return Err(Problem::bad("odometer_km", "must be 0 to 4000000"));
+    }
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the range 0 to 4e9 was checked above"
+    )]
+    let metres = (km * 1_000.0).round() as u32;
+    Ok(metres)
+}
+
+/// Returns the reason of a cancellation. Fails if the body names another party than `by`.
+///
+/// The cluster sends no notice for its own reasons, such as `SETTLED`. If a party gives one of
+/// them, it becomes lower-case, so that the notice is still sent.
+pub(crate) fn cancel_reason(cancellation: TripCancellation, by: Actor) -> Result<String, Problem> {
+    spot("location", cancellation.location)?;
+    if cancellation.cancelled_by.is_some_and(|named| named != actor(by)) {
+        return Err(Problem::bad("cancelled_by", "must be the party that sends the request"));
+    }
+    own_reason(cancellation.reason)
+}
+
+/// Normalises the reason that a party gives for a cancellation.
+pub(crate) fn own_reason(given: Option<String>) -> Result<String, Problem> {
+    let reason = reason(given)?;
+    Ok(if OWN_REASONS.contains(&reason.as_str()) { reason.to_lowercase() } else { reason })
+}
+
+/// If the newest position is older than this, in milliseconds, the phone was offline. The position
+/// then does not show where the vehicle is now.
+const CURRENT_MS: u64 = 60_000;
+
+/// The usable positions of an upload.
+pub(crate) struct Recorded {
+    /// In order of time.
+    pub(crate) points: Vec<TrailPoint>,
+    /// The current position of the vehicle. `None` if the newest position is too old.
+    pub(crate) current: Option<Ping>,
+}
+
+/// Checks each position of an upload. Fails if none is usable.
+pub(crate) fn recorded(
+    upload: &TrailUpload,
+    driver: DriverId,
+    now: WallMs,
+) -> Result<Recorded, Problem> {
+    if upload.locations.len() > PIECE_MAX {
+        let detail = format!("{} positions, the limit is {PIECE_MAX}", upload.locations.len());
+        return Err(Refusal::new(Code::TooLarge, detail).into());
+    }
+    if upload.sent_at_ms.is_some_and(|sent| sent < MILLISECONDS_FROM) {
+        return Err(Problem::bad("sent_at_ms", position::Unusable::Seconds));
+    }
+    let checked = Checked::of(upload.locations.iter().map(|it| {
+        let RecordedPosition { lat, lng, accuracy_m, speed_kmh, bearing, recorded_at_ms } = *it;
+        let heading_deg = bearing;
+        let at = recorded_at_ms;
+        let at_field = "recorded_at_ms";
+        Spot { lat, lng, speed_kmh, heading_deg, accuracy_m, at, at_field }.check(driver)
+    }))?;
+    let mut pings = checked.pings;
+    // How far the phone's clock is behind or ahead of this node's clock.
+    let (behind_ms, ahead_ms) = upload
+        .sent_at_ms
+        .map_or((0, 0), |sent| (now.0.saturating_sub(sent), sent.saturating_sub(now.0)));
+    for ping in &mut pings {
+        ping.at = WallMs(ping.at.0.saturating_add(behind_ms).saturating_sub(ahead_ms));
+    }
+    pings.sort_by_key(|ping| ping.at);
+    let mut newest = [*pings.last().ok_or_else(|| Problem::bad("locations", "is empty"))?];
+    position::not_ahead(now, &mut newest);
+    // If the phone's clock is behind, live positions have its time. With a corrected time, this one
+    // would seem newer than those that follow.
+    let as_live = |ping: Ping| Ping { at: WallMs(ping.at.0.saturating_sub(behind_ms)), ..ping };
+    let current = newest.into_iter().find(|newest| now.since(newest.at) <= CURRENT_MS).map(as_live);
+    let recorded = |ping: &Ping| TrailPoint {
+        point: ping.point,
+        recorded_at: ping.at,
+        accuracy_m: ping.accuracy_m,
+    };
+    Ok(Recorded { points: pings.iter().map(recorded).collect(), current })
+}
+
+/// The checked values of a new booking.
+pub(crate) struct Wish {
+    /// Its payment method is empty if the booking names none.
+    pub(crate) details: BookingDetails,
+    /// The city is not known yet.
+    pub(crate) need: Need,
+    pub(crate) quote: Option<String>,
+}
+
+/// Checks a new booking.
+pub(crate) fn wish(new: api::NewBooking) -> Result<Wish, Problem> {
+    Ok(Wish {
+        details: BookingDetails {
+            pickup: place("pickup", new.pickup)?,
+            destination: place("destination", new.destination)?,
+            payment_method: payment_method(new.payment_method.as_deref().unwrap_or_default())?,
+        },
+        need: need(new.vehicle_type.unwrap_or(VehicleType::Sedan), new.seats, &new.capabilities)?,
+        quote: new.quote,
+    })
+}
+
+/// Checks a payment method. It stays empty if the booking names none.
+pub(crate) fn payment_method(given: &str) -> Result<String, Problem> {
+    if given.is_empty() {
+        return Ok(String::new());
+    }
+    let known = METHODS.iter().find(|known| known.eq_ignore_ascii_case(given));
+    known.map(|known| (*known).to_owned()).ok_or_else(|| {
+        // The detail does not repeat the text, because it may be a card number.
+        Problem::bad("payment_method", format!("must be one of {}", METHODS.join(", ")))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: WallMs = WallMs(1_700_000_000_000);
+
+    fn recorded(ages_ms: &[u64], lat: f64) -> Result<Recorded, Problem> {
+        let location = |age_ms: &u64| RecordedPosition {
+            lat,
+            lng: 2.0,
+            accuracy_m: None,
+            speed_kmh: Some(-1.0),
+            bearing: Some(-1.0),
+            recorded_at_ms: NOW.0 - age_ms,
+        };
+        let locations = ages_ms.iter().map(location).collect();
+        let upload = TrailUpload { locations, sent_at_ms: None };
+        super::recorded(&upload, DriverId::from_raw(1), NOW)
+    }
+
+    #[test]
+    fn an_upload_from_the_past_does_not_say_where_the_car_is() {
+        let recorded = |ages_ms: &[u64]| recorded(ages_ms, 1.0).unwrap();
+        assert_eq!(recorded(&[5_000, 1_000]).current.map(|ping| ping.at.0), Some(NOW.0 - 1_000));
+        let old = recorded(&[700_000, 600_000]);
+        assert_eq!((old.points.len(), old.current), (2, None));
+    }
+
+    #[test]
+    fn the_current_position_has_the_phones_time_also_if_that_is_minutes_behind() {
+        let location = RecordedPosition {
+            lat: 1.0,
+            lng: 2.0,
+            accuracy_m: None,
+            speed_kmh: None,
+            bearing: None,
+            recorded_at_ms: NOW.0 - 301_000,
+        };
+        let sent_at_ms = Some(NOW.0 - 300_000);
+        let upload = TrailUpload { locations: vec![location], sent_at_ms };
+        let recorded = super::recorded(&upload, DriverId::from_raw(1), NOW).unwrap();
+        assert_eq!(recorded.points[0].recorded_at.0, NOW.0 - 1_000);
+        assert_eq!(recorded.current.map(|ping| ping.at.0), Some(NOW.0 - 301_000));
+    }
+
+    #[test]
+    fn a_party_cannot_give_a_reason_of_the_cluster() {
+        let given = |text: &str| {
+            let reason = Some(text.to_owned());
+            let cancellation = TripCancellation { reason, ..TripCancellation::default() };
+            cancel_reason(cancellation, Actor::Driver).unwrap()
+        };
+        assert_eq!([given("SETTLED"), given(" REASSIGNED\n")], ["settled", "reassigned"]);
+        assert_eq!(given("NO_SHOW"), "NO_SHOW");
+    }
+
+    #[test]
+    fn a_place_of_a_step_that_is_0_0_is_unknown() {
+        let spot = |lat, lng| spot("location", Some(LatLng { lat, lng }));
+        assert_eq!(spot(0.0, 0.0).unwrap(), None);
+        assert!(spot(0.0, 1.0).unwrap().is_some() && spot(91.0, 0.0).is_err());
+        assert!(recorded(&[1], 91.0).is_err() && recorded(&[1], 0.0).is_ok());
+    }
+}

@@ -1,0 +1,146 @@
+//! Converts the offers and attempts of a booking, and the explanation of its searches.
+
+use crate::auth::Identity;
+use actors::rides::booking::attempts::offers as offers_of;
+use proto::record::matching::explain::{Asked, Considered, Dropped, Explanation, Fate, Searched};
+use proto::record::{Attempt, AttemptError, AttemptStatus, Booking, Offer, OfferState};
+
+/// Lists all offers of a booking, as `asker` may see them.
+pub(crate) fn offers(booking: &Booking, asker: Identity) -> Vec<api::BookingOffer> {
+    let made = |(offer, state): &(Offer, OfferState)| {
+        let comes = matches!(
+            state,
+            OfferState::Accepted | OfferState::Reassigned { .. } | OfferState::Promised
+        );
+        let named = comes || asker == Identity::Driver(offer.driver) || asker.acts_for_others();
+        api::BookingOffer {
+            offer_id: offer.id,
+            driver_id: named.then_some(offer.driver),
+            attempt: offer.attempt,
+            rank: offer.rank,
+            status: offer_status(*state),
+            distance_m: offer.distance_m,
+            eta_sec: offer.eta_s,
+            score: offer.cost_ms,
+            created_at_ms: offer.created_at.0,
+            expires_at_ms: offer.created_at.plus_ms(offer.ttl_ms.into()).0,
+        }
+    };
+    booking.offers.iter().map(made).collect()
+}
+
+const fn offer_status(state: OfferState) -> api::OfferStatus {
+    match state {
+        OfferState::Pending => api::OfferStatus::Pending,
+        OfferState::Accepted => api::OfferStatus::Accepted,
+        OfferState::Declined => api::OfferStatus::Declined,
+        OfferState::Expired => api::OfferStatus::Expired,
+        OfferState::Cancelled => api::OfferStatus::Cancelled,
+        OfferState::Reassigned { .. } => api::OfferStatus::Reassigned,
+        OfferState::Promised => api::OfferStatus::Promised,
+        OfferState::Lapsed { .. } => api::OfferStatus::Lapsed,
+    }
+}
+
+/// Lists all attempts of a booking, oldest first.
+pub(crate) fn attempts(booking: &Booking) -> Vec<api::Attempt> {
+    booking.attempts.iter().map(|of| attempt(booking, of)).collect()
+}
+
+fn attempt(booking: &Booking, attempt: &Attempt) -> api::Attempt {
+    let count = |wanted: Option<OfferState>| {
+        let offers = offers_of(booking, attempt);
+        offers.filter(|(_, state)| wanted.is_none_or(|wanted| wanted == *state)).count()
+    };
+    api::Attempt {
+        attempt_number: attempt.number,
+        search_radius_m: attempt.radius_m,
+        candidates_found: attempt.candidates_found,
+        offers_created: count(None),
+        offers_pending: count(Some(OfferState::Pending)),
+        offers_declined: count(Some(OfferState::Declined)),
+        status: match attempt.status {
+            AttemptStatus::Searching => api::AttemptStatus::Searching,
+            AttemptStatus::OffersSent => api::AttemptStatus::OffersSent,
+            AttemptStatus::Expired => api::AttemptStatus::Expired,
+            AttemptStatus::Cancelled => api::AttemptStatus::Cancelled,
+            AttemptStatus::Assigned => api::AttemptStatus::Assigned,
+        },
+        started_at_ms: attempt.started_at.0,
+        completed_at_ms: attempt.ended_at.map(|at| at.0),
+        error_code: attempt.error.map(attempt_error),
+        node: attempt.node,
+        term: attempt.term,
+    }
+}
+
+pub(crate) const fn attempt_error(error: AttemptError) -> api::AttemptError {
+    match error {
+        AttemptError::NobodyFound => api::AttemptError::NobodyFound,
+        AttemptError::NobodyAccepted => api::AttemptError::NobodyAccepted,
+        AttemptError::LeaderChanged => api::AttemptError::LeaderChanged,
+    }
+}
+
+fn searched_node(asked: Asked) -> api::SearchedNode {
+    let Asked { node, ring_keys, hops, found } = asked;
+    let cells = ring_keys.into_iter().map(|key| format!("{key:x}")).collect();
+    api::SearchedNode { node, cells, hops, candidates: found }
+}
+
+fn considered_driver(considered: Considered) -> api::ConsideredDriver {
+    let Considered { driver, rank, distance_m, eta_s, cost_ms, woken, fate, offer } = considered;
+    let claim = match fate {
+        Fate::NotAsked => api::ClaimResult::NotAsked,
+        Fate::Asked => api::ClaimResult::Asked,
+        Fate::Granted => api::ClaimResult::Granted,
+        Fate::Lost(_) => api::ClaimResult::Lost,
+        Fate::Busy(_) => api::ClaimResult::Busy,
+        Fate::Silent => api::ClaimResult::Silent,
+    };
+    let other = match fate {
+        Fate::Lost(other) | Fate::Busy(other) => other,
+        Fate::NotAsked | Fate::Asked | Fate::Granted | Fate::Silent => None,
+    };
+    api::ConsideredDriver {
+        driver_id: driver,
+        rank,
+        distance_m,
+        eta_sec: eta_s,
+        cost_ms,
+        woken,
+        claim,
+        other_booking_id: other,
+        offer_id: offer,
+    }
+}
+
+fn dropped_driver(dropped: Dropped) -> api::DroppedDriver {
+    let Dropped { driver, filter, distance_m } = dropped;
+    api::DroppedDriver { driver_id: driver, filter: filter.as_str().to_owned(), distance_m }
+}
+
+fn search(searched: Searched) -> api::Search {
+    api::Search {
+        attempt_number: searched.attempt,
+        search_radius_m: searched.radius_m,
+        age_ms: searched.age_ms,
+        waiting: searched.waiting,
+        partial: searched.partial,
+        asked: searched.asked.into_iter().map(searched_node).collect(),
+        considered: searched.considered.into_iter().map(considered_driver).collect(),
+        dropped: searched.dropped.into_iter().map(dropped_driver).collect(),
+        more_dropped: searched.more_dropped,
+    }
+}
+
+/// Converts what one node stored about the searches of one term.
+pub(crate) fn search_log(story: Explanation) -> api::SearchLog {
+    api::SearchLog {
+        node: story.node,
+        term: story.term,
+        under_way: story.under_way,
+        searches_forgotten: story.forgotten,
+        searches: story.searches.into_iter().map(search).collect(),
+    }
+}

@@ -1,0 +1,248 @@
+//! Converts trips, receipts and trails.
+
+use super::place;
+use crate::people::views::{actor, vehicle};
+use crate::pricing::views::fare_lines;
+use actors::payments::payment::is_charged;
+use proto::record::payments::Method;
+use proto::record::pricing::fare::{Bill, Measure};
+use proto::record::rides::trail::{TrailPiece, TrailPoint};
+use proto::record::rides::trip::{DriverCard, PastTrip, Transition};
+use proto::record::{Phone, Trip, TripState};
+use proto::rpc::LastPosition;
+use proto::{PaymentId, RiderId, WallMs};
+
+pub(crate) const fn trip_status(state: TripState) -> api::TripStatus {
+    match state {
+        TripState::Assigned => api::TripStatus::DriverAssigned,
+        TripState::Arrived => api::TripStatus::DriverArrived,
+        TripState::InProgress => api::TripStatus::InProgress,
+        TripState::Paused => api::TripStatus::Paused,
+        TripState::Completed => api::TripStatus::Completed,
+        TripState::Cancelled => api::TripStatus::Cancelled,
+    }
+}
+
+fn transition(transition: Transition) -> api::Transition {
+    let Transition { sequence, from, to, by, reason, at, region } = transition;
+    api::Transition {
+        sequence,
+        from: from.map(trip_status),
+        to: trip_status(to),
+        by: actor(by),
+        reason,
+        at_ms: at.0,
+        region: region.get(),
+    }
+}
+
+/// Shows a trip as `rider` may see it. Without a rider, the start code is left out.
+pub(crate) fn trip_for(rider: Option<RiderId>, of: Trip) -> api::Trip {
+    let otp = of.code.filter(|_| {
+        let waits = matches!(of.state, TripState::Assigned | TripState::Arrived);
+        waits && rider == Some(of.rider)
+    });
+    api::Trip { otp: otp.map(|code| code.pin.to_string()), ..trip(of) }
+}
+
+/// Adds the driver's position and the estimated driving time from there, in seconds.
+pub(crate) fn trip_at(at: Option<(LastPosition, u32)>, trip: api::Trip) -> api::Trip {
+    let eta_sec = at.map(|(_, eta_s)| eta_s);
+    let current_location =
+        at.map(|(fix, _)| api::LastPosition { at: fix.point.into(), at_ms: fix.at.0 });
+    api::Trip { current_location, eta_sec, ..trip }
+}
+
+/// Adds the current status of the payment, if it is known.
+pub(crate) fn trip_paid(paid: Option<(api::PaymentStatus, u64)>, trip: api::Trip) -> api::Trip {
+    api::Trip { payment_status: paid.map(|(status, _)| status).or(trip.payment_status), ..trip }
+}
+
+/// Returns the payment of a trip that has just ended, with its status. There is no payment if the
+/// trip cost nothing, if others collect the fare, or if the driver still does.
+fn payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentId>) {
+    if trip.bill.map_or(0, |bill| bill.total_minor()) == 0 {
+        return (api::PaymentStatus::NothingToPay, None);
+    }
+    let status = match (is_charged(trip), trip.method == Method::CashPaid) {
+        (false, _) => return (api::PaymentStatus::Pending, None),
+        (true, true) => api::PaymentStatus::Paid,
+        (true, false) => api::PaymentStatus::Processing,
+    };
+    (status, Some(PaymentId::of(trip.id)))
+}
+
+/// Returns how the rider pays. `None` if the cluster has no part in it.
+fn payment_method(method: Method) -> Option<String> {
+    let name = match method {
+        Method::External => return None,
+        Method::Card => "CARD",
+        Method::Cash | Method::CashPaid | Method::CashNotPaid => "CASH",
+    };
+    Some(name.to_owned())
+}
+
+/// Shows a trip without its start code and the driver's position.
+pub(crate) fn trip(trip: Trip) -> api::Trip {
+    let DriverCard { name, phone, vehicle: car } = trip.driver_card.clone();
+    let summary = trip.bill.as_ref().and_then(summary);
+    let fare = fare(&trip);
+    let called_off = trip.state == TripState::Cancelled;
+    let (payment_status, payment_id) = payment(&trip);
+    api::Trip {
+        trip_id: trip.id,
+        booking_id: trip.booking,
+        rider_id: trip.rider,
+        driver_id: trip.driver,
+        status: trip_status(trip.state),
+        rider: api::RiderCard {
+            rider_id: trip.rider,
+            name: trip.rider_card.name,
+            phone: trip.rider_card.phone.map(|Phone(number)| number),
+            quiet_ride: trip.rider_card.quiet_ride,
+        },
+        driver: api::DriverCard {
+            driver_id: trip.driver,
+            name,
+            phone: phone.map(|Phone(number)| number),
+            vehicle: vehicle(car),
+        },
+        otp_required: trip.code.is_some(),
+        otp: None,
+        estimated_fare_minor: trip.quote.total_minor,
+        estimated_distance_m: trip.quote.distance_m,
+        estimated_duration_sec: trip.quote.duration_s,
+        currency: trip.quote.tariff.currency.to_string(),
+        current_location: None,
+        eta_sec: None,
+        distance_m: actors::pricing::fare::metres(
+            actors::pricing::meter::so_far(&trip.meter, trip.top_speed_kmh)
+                .max(trip.live.settled_mm),
+        ),
+        odometer_km: trip.ending.and_then(|it| it.odometer_m).map(km),
+        dropoff: trip.ending.and_then(|it| it.dropoff).map(Into::into),
+        trip_summary: summary,
+        fare,
+        cancellation_fee_minor: called_off.then(|| trip.bill.map_or(0, |bill| bill.total_minor())),
+        payment_method: payment_method(trip.method),
+        payment_status: trip.bill.map(|_| payment_status),
+        payment_id,
+        replaced_by: trip.replaced_by,
+        pickup: place(trip.pickup),
+        destination: place(trip.destination),
+        transitions: trip.transitions.into_iter().map(transition).collect(),
+    }
+}
+
+fn km(metres: u32) -> f64 {
+    f64::from(metres) / 1_000.0
+}
+
+fn fare(trip: &Trip) -> Option<api::Fare> {
+    let Some(Bill::Ride { fare, .. }) = trip.bill else { return None };
+    Some(fare_lines(&fare, trip.quote.surge_bp, trip.quote.tariff.currency))
+}
+
+fn summary(bill: &Bill) -> Option<api::TripSummary> {
+    let Bill::Ride { distance_m, measure, moving_ms, paused_ms, odometer_doubted, doubt, .. } =
+        *bill
+    else {
+        return None;
+    };
+    let seconds = u32::try_from(moving_ms / 1_000).ok().filter(|seconds| *seconds > 0);
+    Some(api::TripSummary {
+        distance_km: km(distance_m),
+        distance_by: match measure {
+            Measure::Trail => api::DistanceSource::Trail,
+            Measure::Quote => api::DistanceSource::Quote,
+        },
+        duration_sec: moving_ms / 1_000,
+        paused_sec: paused_ms / 1_000,
+        avg_speed_kmh: seconds.map(|seconds| f64::from(distance_m) * 3.6 / f64::from(seconds)),
+        odometer_doubted,
+        for_review: doubt.is_some(),
+        doubt: doubt.map(crate::payments::views::doubt),
+    })
+}
+
+/// Returns the receipt of a trip. `None` if the trip has not ended. `paid` is the current status of
+/// its payment and what was refunded of it, if that is known.
+pub(crate) fn receipt(
+    trip: Trip,
+    for_rider: bool,
+    paid: Option<(api::PaymentStatus, u64)>,
+) -> Option<api::Receipt> {
+    if !trip.state.is_over() {
+        return None;
+    }
+    let ended_at_ms = trip.transitions.last()?.at.0;
+    let platform = trip.bill.map(|bill| match bill {
+        Bill::Ride { fare, .. } => fare.platform_minor,
+        Bill::Cancellation { .. } => 0,
+    });
+    let total_minor = trip.bill.map_or(0, |bill| bill.total_minor());
+    let (payment_status, payment_id) = payment(&trip);
+    let (payment_status, refunded_minor) = paid.unwrap_or((payment_status, 0));
+    Some(api::Receipt {
+        trip_id: trip.id,
+        booking_id: trip.booking,
+        status: trip_status(trip.state),
+        started_at_ms: actors::pricing::fare::started_at(&trip).map(|at| at.0),
+        ended_at_ms,
+        trip_summary: trip.bill.as_ref().and_then(summary),
+        fare: fare(&trip),
+        cancellation_fee_minor: (trip.state == TripState::Cancelled).then_some(total_minor),
+        total_minor,
+        refunded_minor,
+        platform_fee_minor: platform.filter(|_| !for_rider),
+        driver_minor: trip.bill.map(|bill| bill.driver_minor()).filter(|_| !for_rider),
+        currency: trip.quote.tariff.currency.to_string(),
+        payment_method: payment_method(trip.method),
+        payment_status,
+        payment_id,
+        rider: trip.rider_card.name,
+        driver: trip.driver_card.name,
+        plate: trip.driver_card.vehicle.plate,
+        pickup: place(trip.pickup),
+        destination: place(trip.destination),
+    })
+}
+
+pub(crate) fn past_trip(driven: PastTrip) -> api::PastTrip {
+    let PastTrip { trip, booking, ended, pickup, destination, at, earned } = driven;
+    api::PastTrip {
+        booking_id: booking,
+        trip_id: trip,
+        status: trip_status(ended),
+        pickup: pickup.into(),
+        destination: destination.into(),
+        pickup_address: None,
+        destination_address: None,
+        ended_at_ms: at.0,
+        cash_paid: earned.and_then(|earned| match earned.method {
+            Method::CashPaid => Some(true),
+            Method::CashNotPaid => Some(false),
+            Method::External | Method::Card | Method::Cash => None,
+        }),
+        total_minor: earned.map(|earned| earned.total_minor),
+        driver_minor: earned.map(|earned| earned.driver_minor),
+        payment_method: earned.and_then(|earned| payment_method(earned.method)),
+        currency: earned.map(|earned| earned.currency.to_string()),
+    }
+}
+
+/// Makes a page of a trail from `pieces`, newest first. A page with `max` pieces has a next one.
+pub(crate) fn trail(pieces: &[(WallMs, TrailPiece)], max: u16) -> api::Trail {
+    let mut points: Vec<TrailPoint> = pieces.iter().flat_map(|(_, piece)| piece.points()).collect();
+    points.sort_by_key(|point| point.recorded_at);
+    let last = pieces.last().filter(|_| pieces.len() == usize::from(max));
+    let view = |at: TrailPoint| api::TrailPoint {
+        at: at.point.into(),
+        accuracy_m: at.accuracy_m,
+        recorded_at_ms: at.recorded_at.0,
+    };
+    api::Trail {
+        points: points.into_iter().map(view).collect(),
+        next_cursor: last.map(|(at, _)| at.0.to_string()),
+    }
+}

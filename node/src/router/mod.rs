@@ -1,0 +1,344 @@
+//! Finds the owner of a request. The request is served here, forwarded to the owner, or refused
+//! with a hint.
+//!
+//! Any node accepts any request. The owner of durable state is the leader of its slot's group. The
+//! owner of a cell follows from the hash ring. The owner of a socket is the node that holds it. A
+//! request is forwarded at most twice. A node that only relays it reads the envelope's header and
+//! not the payload.
+
+mod attached;
+mod bookings;
+mod decide;
+mod detour;
+mod frames;
+mod services;
+
+pub use decide::{Decision, Owner, decide};
+pub use services::{Actors, Service, Services};
+
+use crate::peer::pool::Pool;
+use crate::peer::service::Serve;
+use crate::telemetry::metrics::{AskLabels, HopsLabels, Metrics, OutcomeLabels, outcome};
+use actors::runtime::deps::{Context, Router};
+use actors::runtime::{NearbyQuery, NearbyResult};
+use bookings::OverloadedNodes;
+use futures_util::future::BoxFuture;
+use ledger::Partitions;
+use membership::Membership;
+use parking_lot::Mutex;
+use proto::code::{Code, Refusal};
+use proto::envelope::{Envelope, HOPS_MAX, Reply, Route, Subject, VERSION, decode_answer};
+use proto::record::command::{Command, Entity, Idempotency};
+use proto::rpc::{Ask, Request, Submit};
+use proto::units::Clock;
+use proto::{MonoMs, NodeId, codec};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// The longest time that a request may wait for its answer, in milliseconds, whatever its sender
+/// requests.
+pub const DEADLINE_MAX_MS: u32 = 10_000;
+/// The time for the answer to a forward, in milliseconds. The next node waits this much less, so
+/// that its refusal arrives before the sender gives up.
+const HOP_MS: u32 = 1;
+/// After this many milliseconds without a request, a node is unreachable for the others. Each live
+/// node compares its incidents every 2 s.
+const UNREACHED_MS: u64 = 10_000;
+
+/// The router of a node. It refuses all requests with NOT_READY until it knows the partitions, and
+/// requests that this node owns until the actors have started.
+#[derive(Debug)]
+pub struct NodeRouter {
+    me: NodeId,
+    membership: Membership,
+    pool: Arc<Pool>,
+    clock: Arc<dyn Clock>,
+    metrics: Arc<Metrics>,
+    partitions: OnceLock<Partitions>,
+    services: Services,
+    overloaded: Mutex<OverloadedNodes>,
+    /// When another node last sent a request, or this node was last seen to be alone.
+    reached_at: AtomicU64,
+}
+
+/// An answer, the node that gave it, and the number of forwards.
+#[derive(Debug)]
+pub struct Served<T> {
+    /// The answer or the refusal.
+    pub result: Result<T, Refusal>,
+    /// The node that served or refused the request.
+    pub by: NodeId,
+    /// The number of forwards.
+    pub hops: u8,
+}
+
+impl<T> Served<T> {
+    /// Applies `then` to the answer. A refusal stays as it is.
+    pub(crate) fn and_then<U>(self, then: impl FnOnce(T) -> Result<U, Refusal>) -> Served<U> {
+        let Self { result, by, hops } = self;
+        Served { result: result.and_then(then), by, hops }
+    }
+}
+
+impl NodeRouter {
+    /// Creates a router without partitions and actors.
+    pub fn new(
+        membership: Membership,
+        pool: Arc<Pool>,
+        clock: Arc<dyn Clock>,
+        metrics: Arc<Metrics>,
+    ) -> Arc<Self> {
+        let me = membership.view().me();
+        let reached_at = AtomicU64::new(clock.mono().0);
+        Arc::new(Self {
+            me,
+            membership,
+            pool,
+            clock,
+            metrics,
+            partitions: OnceLock::new(),
+            services: Services::new(me),
+            overloaded: Mutex::default(),
+            reached_at,
+        })
+    }
+    /// Sets the partitions. Only the first call has an effect.
+    pub fn place(&self, partitions: Partitions) {
+        let _ = self.partitions.set(partitions);
+    }
+    /// Returns the partitions; `None` until they are known.
+    pub fn partitions(&self) -> Option<&Partitions> {
+        self.partitions.get()
+    }
+    /// Returns the services that get the requests which this node owns.
+    pub const fn services(&self) -> &Services {
+        &self.services
+    }
+
+    /// Returns true if the partitions are known and the actors have started.
+    pub fn serves(&self) -> bool {
+        self.partitions.get().is_some() && self.services.actors.get().is_ok()
+    }
+    /// Returns false if live nodes send nothing to this one, as if a firewall blocked its port for
+    /// them. They may still have its gossip.
+    pub(crate) fn is_reached(&self) -> bool {
+        let now = self.clock.mono();
+        if self.membership.view().members().len() == 1 {
+            // The first request of a new member takes a moment.
+            self.reached_at.store(now.0, Ordering::Relaxed);
+        }
+        now.since(MonoMs(self.reached_at.load(Ordering::Relaxed))) <= UNREACHED_MS
+    }
+    /// Returns the drivers near a place, from all owners of its cells.
+    pub async fn nearby(&self, wanted: NearbyQuery) -> Result<NearbyResult, Refusal> {
+        Ok(self.services.actors.get()?.nearby(wanted).await)
+    }
+
+    /// Sends a request to its owner. Returns the typed answer, the node that gave it, and the
+    /// number of forwards.
+    pub async fn served<A: Ask>(&self, ask: A, context: Context) -> Served<A::Answer> {
+        self.answer(ask.wrap(), context).await.and_then(|bytes| decode_answer(&bytes))
+    }
+
+    /// Has a command applied by the partition of its subject. Returns the record that it has changed.
+    pub async fn submit<T: TryFrom<Entity, Error = Refusal>>(
+        &self,
+        command: Command,
+        idempotency: Option<Idempotency>,
+        context: Context,
+    ) -> Served<T> {
+        let request = Submit { command: Box::new(command), idempotency };
+        self.served(request, context).await.and_then(T::try_from)
+    }
+
+    /// Returns the context of a request that no client causes.
+    pub(crate) fn own_context(&self, deadline_ms: u32) -> Context {
+        Context { trace: self.pool.new_trace(), subject: Subject::Node(self.me), deadline_ms }
+    }
+
+    /// Returns the owner of a route, as far as this node knows.
+    pub fn owner(&self, route: Route) -> Owner {
+        let view = self.membership.view();
+        let id = match route {
+            Route::Slot(slot) => match self.partitions.get().map(|all| all.leader(slot)) {
+                Some(None) => return Owner::Nobody,
+                known => known.flatten(),
+            },
+            Route::Cell(key) => view.cell_owner(key),
+            Route::Node(node) => Some(node),
+        };
+        match id {
+            None => Owner::Unknown,
+            Some(id) if id == self.me => Owner::Me,
+            Some(id) => Owner::Other { id, at: view.member(id).map(|member| member.peer) },
+        }
+    }
+
+    async fn answer(&self, request: Request, context: Context) -> Served<Vec<u8>> {
+        let context = context.within_ms(context.deadline_ms.min(DEADLINE_MAX_MS));
+        let route = request.route();
+        match decide(0, self.owner(route)) {
+            Decision::Local => {
+                Served { result: self.serve_here(request, context, 0).await, by: self.me, hops: 0 }
+            }
+            Decision::Forward { to, at } => {
+                let payload = codec::encode(&request).into();
+                let Context { trace, subject, deadline_ms } = context;
+                match Envelope::seal(route, subject, trace, deadline_ms, payload) {
+                    Ok(envelope) => {
+                        let reply = self.forward(to, at, envelope).await;
+                        let by = reply.served_by;
+                        let hops = reply.hops;
+                        Served { result: reply.open().map(|bytes| bytes.to_vec()), by, hops }
+                    }
+                    Err(refusal) => Served { result: Err(refusal), by: self.me, hops: 0 },
+                }
+            }
+            Decision::Refuse(refusal) => {
+                self.count_refusal(&refusal);
+                Served { result: Err(refusal), by: self.me, hops: 0 }
+            }
+        }
+    }
+
+    /// Serves, forwards or refuses a request of a peer.
+    async fn relay(&self, envelope: Envelope) -> Reply {
+        let arrived = self.clock.mono();
+        self.reached_at.store(arrived.0, Ordering::Relaxed);
+        let hops = envelope.hops;
+        if let Err(refusal) = check_header(self.me, &envelope) {
+            self.count_refusal(&refusal);
+            return Reply::seal(self.me, hops, Err(refusal));
+        }
+        match decide(hops, self.owner(envelope.route)) {
+            Decision::Local => {
+                let result = self.open_and_serve(&envelope).await;
+                Reply::seal(self.me, hops, result.map(Into::into))
+            }
+            Decision::Forward { to, at } => {
+                let spent = self.clock.mono().since(arrived);
+                let spent = u32::try_from(spent).unwrap_or(u32::MAX).saturating_add(HOP_MS);
+                let deadline_ms = envelope.deadline_ms.min(DEADLINE_MAX_MS).saturating_sub(spent);
+                self.forward(to, at, Envelope { deadline_ms, ..envelope }).await
+            }
+            Decision::Refuse(refusal) => {
+                self.count_refusal(&refusal);
+                Reply::seal(self.me, hops, Err(refusal))
+            }
+        }
+    }
+
+    async fn open_and_serve(&self, envelope: &Envelope) -> Result<Vec<u8>, Refusal> {
+        let request: Request = codec::decode(envelope.open()?)
+            .map_err(|error| Refusal::new(Code::BadPeer, format!("bad request: {error}")))?;
+        let context = Context {
+            trace: envelope.trace,
+            subject: envelope.subject,
+            deadline_ms: envelope.deadline_ms.min(DEADLINE_MAX_MS),
+        };
+        self.serve_here(request, context, envelope.hops).await
+    }
+
+    async fn forward(&self, to: NodeId, at: std::net::SocketAddr, envelope: Envelope) -> Reply {
+        let hops = envelope.hops + 1;
+        let route = envelope.route;
+        let reply = self.call(to, at, Envelope { hops, ..envelope }).await;
+        let reply = reply.unwrap_or_else(|refusal| Reply::seal(self.me, hops - 1, Err(refusal)));
+        // If the receiver forwarded the request again, the next one goes directly to the node that
+        // answered.
+        if let (Route::Slot(slot), Some(partitions)) = (route, self.partitions.get()) {
+            match &reply.result {
+                // An overloaded leader still leads.
+                Err(refusal) if refusal.code == Code::Overloaded => {}
+                Err(refusal) if refusal.code.retryable() => partitions.heard(slot, None),
+                Ok(_) | Err(_) if reply.served_by != to => {
+                    partitions.heard(slot, Some(reply.served_by));
+                }
+                Ok(_) | Err(_) => {}
+            }
+        }
+        let labels = OutcomeLabels { outcome: outcome(&reply.result) };
+        self.metrics.forwards.get_or_create(&labels).inc();
+        reply
+    }
+
+    /// Serves a request here, until its deadline at most.
+    async fn serve_here(
+        &self,
+        request: Request,
+        context: Context,
+        hops: u8,
+    ) -> Result<Vec<u8>, Refusal> {
+        let ask = request.name();
+        // These are always sent directly, and would hide how often requests are forwarded.
+        let is_direct = matches!(request, Request::Ledger(_) | Request::Sos(_));
+        let result = in_time(context, self.services.serve(request, context)).await;
+        let labels = AskLabels { ask, outcome: outcome(&result) };
+        self.metrics.asks.get_or_create(&labels).inc();
+        if !is_direct {
+            self.metrics.hops.get_or_create(&HopsLabels { hops }).inc();
+        }
+        result
+    }
+
+    fn count_refusal(&self, refusal: &Refusal) {
+        let labels = OutcomeLabels { outcome: refusal.code.as_str() };
+        self.metrics.refusals.get_or_create(&labels).inc();
+    }
+}
+
+/// Waits for the answer until the deadline.
+async fn in_time(
+    context: Context,
+    serving: impl Future<Output = Result<Vec<u8>, Refusal>>,
+) -> Result<Vec<u8>, Refusal> {
+    let within = Duration::from_millis(context.deadline_ms.into());
+    let served = tokio::time::timeout(within, serving).await;
+    served.unwrap_or_else(|_| {
+        Err(Refusal::new(Code::Retry, "not served in time; the request may still take effect"))
+    })
+}
+
+/// Checks what a relay needs of an envelope. The owner checks the payload. A request for one
+/// specific node is never relayed, because its sender knows the node's address.
+fn check_header(me: NodeId, envelope: &Envelope) -> Result<(), Refusal> {
+    if envelope.version != VERSION || envelope.hops > HOPS_MAX {
+        let version = envelope.version;
+        let hops = envelope.hops;
+        let detail = format!(
+            "envelope version {version} after {hops} hops; this node accepts version {VERSION} \
+             after at most {HOPS_MAX}"
+        );
+        return Err(Refusal::new(Code::BadPeer, detail));
+    }
+    if let Route::Node(node) = envelope.route
+        && node != me
+    {
+        return Err(Refusal::new(
+            Code::BadPeer,
+            format!("the request is for {node}, this is {me}"),
+        ));
+    }
+    Ok(())
+}
+
+impl Router for NodeRouter {
+    fn send(
+        &self,
+        request: Request,
+        context: Context,
+    ) -> ledger::BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+        Box::pin(async move { self.answer(request, context).await.result })
+    }
+}
+
+impl Serve for NodeRouter {
+    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply> {
+        tracing::debug!(
+            trace_id = format_args!("{:032x}", envelope.trace),
+            "a peer sends a request"
+        );
+        Box::pin(self.relay(envelope))
+    }
+}

@@ -1,0 +1,211 @@
+//! The endpoints of the emergency service. They have a listener of their own, which accepts
+//! requests before the ledger is open. The listener for all clients serves them too.
+//!
+//! * `phone`: what phones send. `support`: what agents see and do. `stream`: changes as events.
+
+mod phone;
+mod stream;
+mod support;
+
+pub(crate) use phone::SosRates;
+
+use crate::auth::{BadToken, Held, Identity, Job, KeyMark, Verifier};
+use crate::config::WebOrigin;
+use crate::http::extractors::{parse, query};
+use crate::http::identity::{bearer, prove};
+use crate::http::problem::Problem;
+use crate::http::{cors, foreign, guard, no_such_method, no_such_path};
+use crate::random::SeededRandom;
+use crate::sos::Sos;
+use axum::Router;
+use axum::extract::{FromRequestParts, Request, State};
+use axum::http::request::Parts;
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use futures_util::StreamExt;
+use proto::code::{Code, Refusal};
+use proto::units::Clock;
+use proto::{IncidentId, WallMs};
+use serde::de::DeserializeOwned;
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+/// The most connections of phones and support: 40 for each incident of the load target.
+pub(crate) const CONNECTIONS_MAX: usize = 4_096;
+/// The longest body that is read. The rest is ignored.
+const BODY_MAX: usize = 64 << 10;
+/// Timeout of a request, including its body.
+const REQUEST_WITHIN: Duration = Duration::from_secs(10);
+/// The name of agents without one.
+const NOBODY: &str = "support";
+
+/// The shared state of the handlers. It exists before the rest of the node.
+#[derive(Clone)]
+pub(crate) struct SosApp(Arc<SosParts>);
+
+/// The contents of a [`SosApp`].
+pub(crate) struct SosParts {
+    pub(crate) sos: Arc<Sos>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) mint: Arc<SeededRandom>,
+    /// Verifies tokens. `None` if the node trusts the identity headers.
+    pub(crate) verifier: Option<Arc<Verifier>>,
+    /// True if the node trusts them because only programs on this machine reach it.
+    pub(crate) local_only: bool,
+    pub(crate) web_origins: Vec<WebOrigin>,
+    /// The proxies that may name the address of a client.
+    pub(crate) proxies: Vec<ipnet::IpNet>,
+    pub(crate) rates: SosRates,
+}
+
+impl SosApp {
+    pub(crate) fn new(parts: SosParts) -> Self {
+        Self(Arc::new(parts))
+    }
+}
+
+impl Deref for SosApp {
+    type Target = SosParts;
+    fn deref(&self) -> &SosParts {
+        &self.0
+    }
+}
+
+impl fmt::Debug for SosApp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SosApp").field("node", &self.sos.node()).finish_non_exhaustive()
+    }
+}
+
+/// Returns the endpoints, with their part of the API document.
+pub(crate) fn routes() -> OpenApiRouter<SosApp> {
+    OpenApiRouter::new()
+        .routes(routes!(phone::settings))
+        .routes(routes!(stream::follow))
+        .routes(routes!(support::list))
+        .routes(routes!(phone::raise, support::incident))
+        .routes(routes!(support::trail))
+        .routes(routes!(support::acknowledge))
+        .routes(routes!(support::note))
+        .routes(routes!(support::finish))
+        .routes(routes!(support::close))
+        .routes(routes!(support::close_anonymous))
+}
+
+/// Returns the router of the listener for emergencies.
+pub(crate) fn listener(app: SosApp) -> Router {
+    let (router, _) = routes().split_for_parts();
+    guarded(router.fallback(no_such_path), app)
+}
+
+/// Adds the state of the endpoints, and the work that is common to all requests.
+pub(crate) fn guarded(router: Router<SosApp>, app: SosApp) -> Router {
+    let web_origins = app.web_origins.clone();
+    let router = router
+        .method_not_allowed_fallback(no_such_method)
+        .with_state(app.clone())
+        .layer(from_fn_with_state(app, around));
+    if web_origins.is_empty() { router } else { router.layer(cors::layer(&web_origins)) }
+}
+
+/// Does the work that is common to all requests of that listener: it refuses those of foreign
+/// pages, and writes errors.
+async fn around(State(app): State<SosApp>, request: Request, next: Next) -> Response {
+    let trace = app.mint.random_u128();
+    let mut response = match foreign::check(&request, &app.web_origins, app.local_only) {
+        Ok(()) => timeout(REQUEST_WITHIN, next.run(request)).await.unwrap_or_else(|_| {
+            let detail = "the request timed out, but may still take effect";
+            Problem::from(Refusal::new(Code::Retry, detail)).into_response()
+        }),
+        Err(why) => Problem::from(Refusal::new(Code::Forbidden, why)).into_response(),
+    };
+    if let Some(problem) = response.extensions_mut().remove::<Problem>() {
+        response = problem.write(&response, trace, None);
+    }
+    guard::mark_answered(&mut response, app.sos.node(), trace);
+    response
+}
+
+/// The incident in the path. Any text names one, because an emergency is never refused.
+pub(crate) struct InPath(IncidentId);
+
+impl FromRequestParts<SosApp> for InPath {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, _: &SosApp) -> Result<Self, Problem> {
+        let text = parts.uri.path().split('/').nth(3).unwrap_or_default();
+        Ok(Self(IncidentId::of_text(text)))
+    }
+}
+
+/// Reads the beginning of a body. If the connection breaks, nobody gets the answer.
+pub(crate) async fn body(request: Request) -> Vec<u8> {
+    let mut parts = request.into_body().into_data_stream();
+    let mut body = Vec::new();
+    while let Some(Ok(part)) = parts.next().await {
+        let room = BODY_MAX - body.len();
+        body.extend_from_slice(&part[..part.len().min(room)]);
+        if part.len() > room {
+            break;
+        }
+    }
+    body
+}
+
+/// Reads a body of an agent.
+async fn json<T: DeserializeOwned>(request: Request) -> Result<T, Problem> {
+    parse(&body(request).await)
+}
+
+/// A person of the support team, or an operator.
+pub(crate) struct Agent {
+    /// The subject of the token.
+    name: Arc<str>,
+    token: Option<(WallMs, KeyMark)>,
+}
+
+impl Agent {
+    /// Returns true if the token is still valid. Streams ask every few seconds.
+    fn is_valid(&self, app: &SosApp) -> bool {
+        self.token.is_none_or(|(until, key)| {
+            let has_key = app.verifier.as_ref().is_none_or(|verifier| verifier.has(key));
+            has_key && app.clock.wall() <= until
+        })
+    }
+}
+
+impl FromRequestParts<SosApp> for Agent {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, app: &SosApp) -> Result<Self, Problem> {
+        let Some(verifier) = &app.verifier else {
+            prove(&parts.extensions, Identity::Believed);
+            return Ok(Self { name: NOBODY.into(), token: None });
+        };
+        let unknown =
+            |why: BadToken| Problem::from(Refusal::new(Code::Unauthenticated, why.to_string()));
+        let token = bearer(&parts.headers).ok_or_else(|| unknown(BadToken::Missing))?;
+        let held = verifier.identify_or_read(token).await.map_err(unknown)?;
+        let Held { identity, operator, until, key } = held;
+        prove(&parts.extensions, identity);
+        match identity {
+            Identity::Staff(Job::Support | Job::Dispatcher)
+            | Identity::Operator
+            | Identity::Believed => {
+                let name = operator.unwrap_or_else(|| NOBODY.into());
+                Ok(Self { name, token: Some((until, key)) })
+            }
+            Identity::Rider(_)
+            | Identity::Driver(_)
+            | Identity::Gateway
+            | Identity::Service
+            | Identity::Staff(Job::Accountant) => {
+                let why = "only support, dispatchers and operators may see emergencies";
+                Err(Refusal::new(Code::Forbidden, why).into())
+            }
+        }
+    }
+}

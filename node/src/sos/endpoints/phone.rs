@@ -1,0 +1,134 @@
+//! What phones need and send in an emergency.
+
+use super::{InPath, SosApp, bearer, body, prove};
+use crate::auth::Identity;
+use crate::http::openapi;
+use crate::http::response::Reply;
+use crate::net::connections::{Place, Source};
+use crate::sos::{Origin, Sender, SosCaller};
+use api::{SosReceipt, SosSettings, SosUpload};
+use axum::Json;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::IntoResponse;
+use connectors::limiter::Limiter;
+use governor::Quota;
+use proto::record::people::party::Party;
+use proto::units::Clock;
+use std::net::Ipv4Addr;
+use std::num::NonZeroU32;
+use std::str::FromStr;
+use std::sync::Arc;
+
+/// The requests a second of one token, or of one address without tokens. A phone sends two.
+const PER_SECOND: NonZeroU32 = NonZeroU32::new(32).expect("it is not zero");
+/// The same at once, as after a tunnel.
+const AT_ONCE: NonZeroU32 = NonZeroU32::new(256).expect("it is not zero");
+const TOO_MANY: &str = "too many requests from this sender; call the emergency number yourself";
+
+/// How often senders may come. Reading a request can take milliseconds, so one sender could
+/// otherwise keep the threads of the service busy.
+pub(crate) struct SosRates {
+    parties: Limiter<Party>,
+    addresses: Limiter<Source>,
+}
+
+impl SosRates {
+    pub(crate) fn new(clock: &Arc<dyn Clock>) -> Self {
+        let quota = Quota::per_second(PER_SECOND).allow_burst(AT_ONCE);
+        Self { parties: Limiter::new(quota, clock), addresses: Limiter::new(quota, clock) }
+    }
+}
+
+/// Returns what an app needs before an emergency.
+///
+/// Read it at each start of the app, and keep it: in an emergency, there may be no answer.
+#[utoipa::path(
+    get,
+    path = "/v1/sos/settings",
+    operation_id = "sos_settings",
+    tag = "emergencies",
+    security(()),
+    responses((status = 200, description = "The settings", body = SosSettings), openapi::Operations),
+)]
+pub(crate) async fn settings(State(app): State<SosApp>) -> Reply {
+    Ok(Json(app.sos.settings()).into_response())
+}
+
+/// Reports an emergency, and the positions of the caller until support closes it.
+///
+/// The phone draws the id at random: 128 bits as `sos_` and 26 digits, or as a UUID. It numbers and
+/// keeps each entry. The app also dials the emergency number itself. The token of a rider or driver
+/// counts for a week after it has expired, and the cluster adds their name, trip, car and emergency
+/// contacts from its records. Without a valid token, an agent decides whom to inform. Send the token
+/// with every request: once it has named the caller, requests without it change nothing.
+///
+/// Send the first entry to one of the `listeners` in the settings. After 300 ms without an answer,
+/// send it to the next one as well. Then send two positions a second, and what an answer lists as
+/// `missing`. If an answer has fewer than 2 `copies`, send the next request to another listener.
+#[utoipa::path(
+    post,
+    path = "/v1/sos/{id}",
+    operation_id = "raise_emergency",
+    tag = "emergencies",
+    params(("id" = String, Path, description = "The incident"), openapi::ByEither),
+    request_body = SosUpload,
+    responses(
+        (status = 200, description = "The incident was known", body = SosReceipt),
+        (status = 201, description = "The incident is new", body = SosReceipt),
+        openapi::Operations,
+    ),
+)]
+pub(crate) async fn raise(
+    State(app): State<SosApp>,
+    InPath(incident): InPath,
+    request: Request,
+) -> Reply {
+    let headers = request.headers();
+    let identity = identity(&app, headers);
+    let caller = identity.and_then(|identity| caller(identity, headers));
+    let place = request.extensions().get::<Arc<Place>>();
+    let peer = place.map_or(Ipv4Addr::UNSPECIFIED.into(), |place| place.peer);
+    let forwarded = headers.get_all("x-forwarded-for").iter().filter_map(|list| list.to_str().ok());
+    let address = Source::behind(peer, forwarded, &app.proxies);
+    match identity.filter(|_| caller.is_some()) {
+        Some(identity) => {
+            prove(request.extensions(), identity);
+            identity
+                .party()
+                .map_or(Ok(()), |party| app.rates.parties.admit_one(&party, TOO_MANY))?;
+        }
+        None => app.rates.addresses.admit_one(&address, TOO_MANY)?,
+    }
+    let body = body(request).await;
+    let sender = Sender { caller, origin: Origin::Address(address) };
+    let (is_new, receipt) = app.sos.upload(incident, &body, sender).await?;
+    let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
+    Ok((status, Json(receipt)).into_response())
+}
+
+/// Returns the holder of the token of a request. `None` without one that counts in an emergency.
+fn identity(app: &SosApp, headers: &HeaderMap) -> Option<Identity> {
+    match &app.verifier {
+        Some(verifier) => verifier.identify_in_emergency(bearer(headers)?),
+        None => Some(Identity::Believed),
+    }
+}
+
+/// Returns who is behind a phone. `None` if the token is not one that raises emergencies.
+fn caller(identity: Identity, headers: &HeaderMap) -> Option<SosCaller> {
+    let party = match identity {
+        Identity::Rider(_) | Identity::Driver(_) => identity.party(),
+        // Staff must not write in a caller's name. What they raise, they can confirm as agents.
+        Identity::Service | Identity::Staff(_) => return None,
+        Identity::Believed | Identity::Gateway | Identity::Operator => {
+            let rider = || named(headers, "x-user-id").map(Party::Rider);
+            named(headers, "x-driver-id").map(Party::Driver).or_else(rider)
+        }
+    };
+    Some(SosCaller { party })
+}
+
+fn named<T: FromStr>(headers: &HeaderMap, name: &str) -> Option<T> {
+    headers.get(name)?.to_str().ok()?.trim().parse().ok()
+}

@@ -1,0 +1,268 @@
+//! What the support team sees and does about emergencies. Each node answers from its own disk, so
+//! its answer may lack what another node has accepted in the last two seconds.
+
+use super::{Agent, InPath, SosApp, json, query};
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::Reply;
+use crate::sos::ListPlace;
+use actors::sos::incident;
+use api::{
+    AnonymousClosed, AnonymousClosing, Incident, IncidentClosing, IncidentDetails, IncidentList,
+    IncidentNote, IncidentState, IncidentTrail, NewIncidentNote,
+};
+use axum::Json;
+use axum::extract::{Path, Request, State};
+use axum::http::{StatusCode, Uri};
+use axum::response::IntoResponse;
+use proto::{IncidentId, WallMs};
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+/// The default and the highest number of incidents in a page.
+const PAGE: usize = 100;
+const PAGE_MAX: usize = 500;
+/// An agent has not seen incidents that are younger than this, in seconds.
+const SEEN_WITHIN_S: u32 = 10;
+/// The positions in a page.
+const TRAIL_PAGE: usize = 1_000;
+
+/// The requested incidents.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ListIn {
+    /// Only incidents in this state. By default all that are not closed.
+    state: Option<IncidentState>,
+    /// The `next_cursor` of the previous page. The first page needs none.
+    cursor: Option<String>,
+    /// Incidents in the page; 100 by default.
+    #[param(minimum = 1, maximum = 500)]
+    limit: Option<usize>,
+}
+
+/// Returns emergencies, the newest first.
+///
+/// For support and operators. Until they are closed, those of callers with a valid token come
+/// before all others.
+#[utoipa::path(
+    get,
+    path = "/v1/sos",
+    operation_id = "incidents",
+    tag = "emergencies",
+    params(ListIn),
+    responses((status = 200, description = "The incidents", body = IncidentList), openapi::Operations),
+)]
+pub(crate) async fn list(State(app): State<SosApp>, _: Agent, uri: Uri) -> Reply {
+    let ListIn { state, cursor, limit } = query(&uri)?;
+    let state = match state {
+        Some(IncidentState::Open) => Some(incident::State::Open),
+        Some(IncidentState::Acknowledged) => Some(incident::State::Acknowledged),
+        Some(IncidentState::Closed) => Some(incident::State::Closed),
+        Some(IncidentState::Unknown) => {
+            return Err(Problem::bad("state", "must be OPEN, ACKNOWLEDGED or CLOSED"));
+        }
+        None => None,
+    };
+    let max = limit.unwrap_or(PAGE);
+    if !(1..=PAGE_MAX).contains(&max) {
+        return Err(Problem::bad("limit", format!("must be 1 to {PAGE_MAX}")));
+    }
+    let after = cursor.as_deref().map(place).transpose()?;
+    let (incidents, next) = app.sos.list(state, after, max);
+    let next_cursor =
+        next.map(|(is_first, at, id)| format!("{}.{}.{id}", u8::from(is_first), at.0));
+    Ok(Json(IncidentList { incidents, next_cursor }).into_response())
+}
+
+fn place(cursor: &str) -> Result<ListPlace, Problem> {
+    let read = || {
+        let (group, rest) = cursor.split_once('.')?;
+        let (at, id) = rest.split_once('.')?;
+        let is_first = match group {
+            "0" => false,
+            "1" => true,
+            _ => return None,
+        };
+        Some((is_first, WallMs(at.parse().ok()?), id.parse::<IncidentId>().ok()?))
+    };
+    read().ok_or_else(|| Problem::bad("cursor", "must be the next_cursor of a page"))
+}
+
+/// Returns an emergency: its state, the caller, notes, messages and decisions.
+///
+/// For support and operators.
+#[utoipa::path(
+    get,
+    path = "/v1/sos/{id}",
+    operation_id = "incident",
+    tag = "emergencies",
+    params(("id" = IncidentId, Path)),
+    responses((status = 200, description = "The incident", body = IncidentDetails), openapi::ReadIncident),
+)]
+pub(crate) async fn incident(
+    State(app): State<SosApp>,
+    _: Agent,
+    InPath(incident): InPath,
+) -> Reply {
+    Ok(Json(app.sos.details(incident).await?).into_response())
+}
+
+/// The requested positions.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct TrailIn {
+    /// The `next_cursor` of the previous page. The first page needs none.
+    cursor: Option<String>,
+}
+
+/// Returns where the caller was, in the order in which the phone recorded it.
+///
+/// For support and operators.
+#[utoipa::path(
+    get,
+    path = "/v1/sos/{id}/trail",
+    operation_id = "incident_trail",
+    tag = "emergencies",
+    params(("id" = IncidentId, Path), TrailIn),
+    responses((status = 200, description = "Positions", body = IncidentTrail), openapi::ReadIncident),
+)]
+pub(crate) async fn trail(
+    State(app): State<SosApp>,
+    _: Agent,
+    InPath(incident): InPath,
+    uri: Uri,
+) -> Reply {
+    let TrailIn { cursor } = query(&uri)?;
+    let first = cursor.map_or(Ok(0), |cursor| cursor.parse());
+    let first = first.map_err(|_| Problem::bad("cursor", "must be the next_cursor of a page"))?;
+    let (points, next) = app.sos.trail(incident, first, TRAIL_PAGE).await?;
+    let next_cursor = next.map(|next| next.to_string());
+    Ok(Json(IncidentTrail { points, next_cursor }).into_response())
+}
+
+/// Takes over an emergency. The cluster informs no further people of the support team.
+///
+/// For support and operators.
+#[utoipa::path(
+    post,
+    path = "/v1/sos/{id}/acknowledge",
+    operation_id = "acknowledge_incident",
+    tag = "emergencies",
+    params(("id" = IncidentId, Path)),
+    responses((status = 201, description = "The incident", body = Incident), openapi::ReadIncident),
+)]
+pub(crate) async fn acknowledge(
+    State(app): State<SosApp>,
+    agent: Agent,
+    InPath(incident): InPath,
+) -> Reply {
+    let incident = app.sos.acknowledge(incident, &agent.name).await?;
+    Ok((StatusCode::CREATED, Json(incident)).into_response())
+}
+
+/// Adds a text to an emergency. If the answer is lost, the text may be there twice.
+///
+/// For support and operators.
+#[utoipa::path(
+    post,
+    path = "/v1/sos/{id}/notes",
+    operation_id = "note_incident",
+    tag = "emergencies",
+    params(("id" = IncidentId, Path)),
+    request_body = NewIncidentNote,
+    responses((status = 201, description = "The note", body = IncidentNote), openapi::ReadIncident),
+)]
+pub(crate) async fn note(
+    State(app): State<SosApp>,
+    agent: Agent,
+    InPath(incident): InPath,
+    request: Request,
+) -> Reply {
+    let NewIncidentNote { text } = json(request).await?;
+    if text.trim().is_empty() {
+        return Err(Problem::bad("text", "must not be empty"));
+    }
+    let note = app.sos.note(incident, &agent.name, &text).await?;
+    Ok((StatusCode::CREATED, Json(note)).into_response())
+}
+
+/// Marks a task of an emergency as done.
+///
+/// For support and operators. The tasks are calls that an agent must make. 1: check a caller
+/// without a valid token. 2: find a caller whose phone is silent. 3: call the emergency number,
+/// because no dispatch centre has confirmed. A task that does not wait any more stays as it is.
+#[utoipa::path(
+    post,
+    path = "/v1/sos/{id}/tasks/{task}",
+    operation_id = "finish_incident_task",
+    tag = "emergencies",
+    params(
+        ("id" = IncidentId, Path),
+        ("task" = u8, Path, minimum = 1, maximum = 3, description = "The number of the task"),
+    ),
+    responses((status = 201, description = "The incident", body = Incident), openapi::ReadIncident),
+)]
+pub(crate) async fn finish(
+    State(app): State<SosApp>,
+    agent: Agent,
+    InPath(incident): InPath,
+    Path((_, task)): Path<(String, String)>,
+) -> Reply {
+    let task = task.parse().ok().filter(|task| (1..=3).contains(task));
+    let task = task.ok_or_else(|| Problem::bad("task in the path", "must be 1, 2 or 3"))?;
+    let incident = app.sos.finish(incident, &agent.name, task).await?;
+    Ok((StatusCode::CREATED, Json(incident)).into_response())
+}
+
+/// Closes an emergency.
+///
+/// For support and operators. `taps` is the number of taps that the agent has seen. If the caller
+/// has pressed the button again since, the incident stays open. A tap after the closing opens it
+/// again.
+#[utoipa::path(
+    post,
+    path = "/v1/sos/{id}/close",
+    operation_id = "close_incident",
+    tag = "emergencies",
+    params(("id" = IncidentId, Path)),
+    request_body = IncidentClosing,
+    responses((status = 201, description = "The incident", body = Incident), openapi::CloseIncident),
+)]
+pub(crate) async fn close(
+    State(app): State<SosApp>,
+    agent: Agent,
+    InPath(incident): InPath,
+    request: Request,
+) -> Reply {
+    let IncidentClosing { taps, reason } = json(request).await?;
+    if taps == 0 {
+        return Err(Problem::bad("taps", "must be 1 or more"));
+    }
+    let reason = reason.unwrap_or_default();
+    let incident = app.sos.close(incident, &agent.name, taps, &reason).await?;
+    Ok((StatusCode::CREATED, Json(incident)).into_response())
+}
+
+/// Closes all anonymous emergencies that no agent has taken over.
+///
+/// For support and operators, after a stranger has raised many. Take over those that may be real
+/// before. Emergencies with a valid token stay open, and so do the cluster's own alarms.
+#[utoipa::path(
+    post,
+    path = "/v1/sos/anonymous/close",
+    operation_id = "close_anonymous_incidents",
+    tag = "emergencies",
+    request_body = AnonymousClosing,
+    responses((status = 200, description = "The result", body = AnonymousClosed), openapi::Operations),
+)]
+pub(crate) async fn close_anonymous(
+    State(app): State<SosApp>,
+    agent: Agent,
+    request: Request,
+) -> Reply {
+    let AnonymousClosing { reason, older_than_s } = json(request).await?;
+    let older_than_ms = u64::from(older_than_s.unwrap_or(SEEN_WITHIN_S)) * 1_000;
+    let closed = app.sos.close_anonymous(&agent.name, &reason, older_than_ms).await;
+    tracing::info!(by = &*agent.name, closed, "an agent has closed the anonymous emergencies");
+    Ok(Json(AnonymousClosed { closed }).into_response())
+}

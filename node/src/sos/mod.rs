@@ -1,0 +1,721 @@
+//! The emergency service. Any node accepts an emergency alone, also before its ledger is open. It
+//! then informs the dispatch centre, support and the caller's contacts.
+//!
+//! An incident is a set of immutable entries, and nodes merge their sets by union. So it needs no
+//! quorum, and no ride decision may read it: two nodes can know different entries for some seconds.
+//!
+//! * `intake`: what phones send. `alarm`: riders who were asked whether they are safe. `store`:
+//!   entries on disk. `table`: their summaries in memory.
+//! * `copies`: entries on other nodes. `deliver`: messages and voice tasks. `centre`: the adapter
+//!   for dispatch centres.
+//! * `settings`: the file of `--sos-settings`. `views`, `texts`: what people and systems get.
+//! * `records`: what the cluster knows of a caller. `retention`: when closed incidents leave.
+//!
+//! The endpoints are in `http::sos`.
+//!
+//! # Not done
+//! * No location document for dispatch centres: they get the position once, with each message.
+
+mod alarm;
+mod deliver;
+pub(crate) mod endpoints;
+mod intake;
+mod lenient;
+mod records;
+mod replication;
+mod retention;
+pub(crate) mod safety;
+mod settings;
+mod store;
+mod table;
+mod texts;
+mod views;
+
+use crate::http::Routes;
+pub(crate) use settings::BadSosSettings;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::documents::Documents;
+use crate::net::connections::Source;
+use crate::peer::pool::Pool;
+use crate::random::SeededRandom;
+use crate::telemetry::metrics::Metrics;
+use actors::runtime::deps::{RandomSource as _, Router};
+use actors::seeded_bugs::Faults;
+use actors::sos::incident::{self, State};
+use arc_swap::ArcSwap;
+use connectors::notifications::{Channel, Channels, Service};
+use deliver::Attempts;
+use futures_util::stream::{self, StreamExt as _};
+use ledger::replicated::Journal;
+use ledger::{Store, StoreError, TaskMonitor, restarted};
+use membership::Membership;
+use parking_lot::Mutex;
+use proto::code::{Code, Refusal};
+use proto::record::notifications::Private;
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{
+    Action, Caller, DETAIL_MAX, Delivery, DeliveryOutcome, Entry, EntryKind, Incident, Numbers,
+    PHONE, TEXT_MAX, UNVERIFIED, cut,
+};
+use proto::units::Clock;
+use proto::{IncidentId, MonoMs, NodeId, Point, WallMs};
+use replication::{Copies, Peers};
+use roads::Roads;
+use settings::Settings;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+use store::{Held, IncidentStore};
+use texts::Facts;
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, broadcast};
+use views::Context;
+
+/// Changes that may wait for a slow reader of the stream for support.
+const CHANGES_MAX: usize = 256;
+/// A stream begins with what was closed in this time, in milliseconds. Its reader may have missed
+/// the closing, because streams end each minute, and with their node.
+const JUST_CLOSED_MS: u64 = 300_000;
+/// The most numbers of missing entries in an answer to a phone, as many as its next request has.
+const MISSING_MAX: usize = 120;
+
+/// How many anonymous incidents are closed at the same time. They share the syncs of the disk.
+const CLOSED_AT_ONCE: usize = 64;
+
+/// A caller with a valid token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SosCaller {
+    /// The rider or driver. `None` if a gateway has named nobody.
+    pub(crate) party: Option<Party>,
+}
+
+/// Who sends entries, as the limits see them.
+#[derive(Debug, Clone)]
+pub(crate) struct Sender {
+    /// `None` without a valid token.
+    pub(crate) caller: Option<SosCaller>,
+    pub(crate) origin: Origin,
+}
+
+/// Where entries come from.
+#[derive(Debug, Clone)]
+pub(crate) enum Origin {
+    /// A request from this address.
+    Address(Source),
+    /// An alarm of the cluster itself, with the records of its rider. No limit refuses it.
+    Cluster(Box<Caller>),
+}
+
+/// The place after which a list of incidents continues: whether the last one stands before those of
+/// callers without a token, when it was raised, and its id.
+pub(crate) type ListPlace = (bool, WallMs, IncidentId);
+
+/// What the service needs.
+pub(crate) struct SosDeps {
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) mint: Arc<SeededRandom>,
+    pub(crate) metrics: Arc<Metrics>,
+    /// The file of `--sos-settings`.
+    pub(crate) settings: Option<PathBuf>,
+    /// Sends SMS and mails.
+    pub(crate) channels: Arc<Channels>,
+    /// Takes all messages in a simulation.
+    pub(crate) simulated: Option<Arc<dyn Channel>>,
+    pub(crate) monitor: TaskMonitor,
+    pub(crate) faults: Faults,
+}
+
+/// The emergency service of a node.
+pub(crate) struct Sos {
+    /// Set once the node has read or got its id.
+    node: OnceLock<NodeId>,
+    store: IncidentStore,
+    file: Option<PathBuf>,
+    settings: ArcSwap<Settings>,
+    /// Set once the node has its place in the cluster.
+    peers: OnceLock<Peers>,
+    /// Set once the node has loaded the streets.
+    roads: OnceLock<Arc<Roads>>,
+    /// The way to the partitions, and the operator's texts. Set once the node serves clients.
+    records: OnceLock<Weak<dyn Router>>,
+    documents: OnceLock<Documents>,
+    /// When this node reads the records of an incident next. `None` while it reads them.
+    lookups: Mutex<BTreeMap<IncidentId, Option<MonoMs>>>,
+    /// Sends SMS and mails.
+    channels: Arc<Channels>,
+    /// Takes all messages in a simulation, also those to dispatch centres.
+    simulated: Option<Arc<dyn Channel>>,
+    changes: broadcast::Sender<IncidentId>,
+    /// Wakes `deliver`.
+    wake: Notify,
+    attempts: Mutex<Attempts>,
+    /// The incidents of riders who did not answer, as far as this node has reported them.
+    unanswered: Mutex<BTreeSet<IncidentId>>,
+    metrics: Arc<Metrics>,
+    clock: Arc<dyn Clock>,
+    faults: Faults,
+    threads: Handle,
+}
+
+impl fmt::Debug for Sos {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sos").field("node", &self.node).finish_non_exhaustive()
+    }
+}
+
+/// Reads the summaries of a store, to start the service with them.
+pub(crate) fn load(store: &impl Store) -> Result<Vec<(IncidentId, Incident)>, StoreError> {
+    store::load(store)
+}
+
+impl Sos {
+    /// Starts the service on its threads, with the incidents of its store. Fails if the settings
+    /// are not valid.
+    pub(crate) fn start(
+        deps: SosDeps,
+        threads: &Handle,
+        journal: Journal,
+        stored: Vec<(IncidentId, Incident)>,
+    ) -> Result<Arc<Self>, BadSosSettings> {
+        let SosDeps { clock, mint, metrics, settings: file, channels, simulated, monitor, faults } =
+            deps;
+        let settings = file.as_deref().map(settings::read).transpose()?.unwrap_or_default();
+        let _threads = threads.enter();
+        let source = mint.random();
+        let store =
+            IncidentStore::start(journal, stored, source, Arc::clone(&clock), &monitor, faults);
+        let sos = Arc::new(Self {
+            node: OnceLock::new(),
+            store,
+            file,
+            settings: ArcSwap::from_pointee(settings),
+            peers: OnceLock::new(),
+            roads: OnceLock::new(),
+            records: OnceLock::new(),
+            documents: OnceLock::new(),
+            lookups: Mutex::default(),
+            channels,
+            simulated,
+            changes: broadcast::Sender::new(CHANGES_MAX),
+            wake: Notify::new(),
+            attempts: Mutex::default(),
+            unanswered: Mutex::default(),
+            metrics,
+            clock,
+            faults,
+            threads: threads.clone(),
+        });
+        let service = Arc::downgrade(&sos);
+        tokio::spawn(restarted("emergencies", move || deliver::run(Weak::clone(&service))));
+        let service = Arc::downgrade(&sos);
+        tokio::spawn(restarted("old emergencies", move || retention::run(Weak::clone(&service))));
+        sos.warn_of_unreached();
+        Ok(sos)
+    }
+
+    /// Returns the id of this node. It is [`NodeId::NONE`] until the node knows it, because the
+    /// service starts first.
+    pub(crate) fn node(&self) -> NodeId {
+        self.node.get().copied().unwrap_or(NodeId::NONE)
+    }
+
+    pub(crate) fn set_node(&self, node: NodeId) {
+        let _set_before = self.node.set(node);
+    }
+
+    /// Connects the service to those of the other nodes.
+    pub(crate) fn attach_peers(self: &Arc<Self>, membership: &Membership, pool: Arc<Pool>) {
+        let peers = Peers::new(self.node(), membership.clone(), pool);
+        if self.peers.set(peers).is_ok() {
+            let service = Arc::downgrade(self);
+            let views = membership.watch();
+            let follow = move || Peers::follow(Weak::clone(&service), views.clone());
+            self.threads.spawn(restarted("members for emergencies", follow));
+        }
+    }
+
+    /// Gives the service the streets, for addresses.
+    pub(crate) fn attach_roads(&self, roads: Arc<Roads>) {
+        let _ = self.roads.set(roads); // it has them already
+    }
+
+    /// Gives the service the operator's texts, for messages to emergency contacts.
+    pub(crate) fn attach_documents(&self, documents: Documents) {
+        let _attached_before = self.documents.set(documents);
+    }
+
+    /// Reads the settings again. Returns false if there is no file. After an error, the old ones
+    /// stay.
+    pub(crate) fn reload(&self) -> Result<bool, BadSosSettings> {
+        let Some(file) = &self.file else { return Ok(false) };
+        self.settings.store(Arc::new(settings::read(file)?));
+        self.wake.notify_one();
+        Ok(true)
+    }
+
+    /// Logs the people of the support team whom this node cannot inform. Otherwise the first
+    /// emergency would show it.
+    pub(crate) fn warn_of_unreached(&self) {
+        let settings = self.settings.load();
+        let people = settings.unreached(|service| self.has(service));
+        if !people.is_empty() {
+            tracing::error!(
+                ?people,
+                "no emergency reaches these people, because --channels has no SMS or mail for them"
+            );
+        }
+    }
+
+    /// Returns once the disk of the incidents has failed.
+    pub(crate) async fn failed(&self) {
+        self.store.failed().await;
+    }
+
+    /// Writes what is queued, and closes the store.
+    pub(crate) async fn stop(&self) {
+        self.store.stop().await;
+    }
+
+    fn peers(&self) -> Option<&Peers> {
+        self.peers.get()
+    }
+
+    /// Returns the live members. A node that knows no others is alone.
+    fn live(&self) -> Vec<NodeId> {
+        self.peers().map_or_else(|| vec![self.node()], Peers::live)
+    }
+
+    /// Returns true if the node can send messages by this service.
+    fn has(&self, service: Service) -> bool {
+        self.simulated.is_some() || self.channels.has(service)
+    }
+
+    /// Tells streams and `deliver` about changes.
+    fn changed(&self, entries: &[Entry]) {
+        for incident in replication::incidents(entries) {
+            let _ = self.changes.send(incident); // nobody follows
+        }
+        if entries.iter().any(|entry| !matches!(entry.kind, EntryKind::Position(_))) {
+            self.wake.notify_one();
+        }
+    }
+
+    /// Adds entries of other nodes. Returns how many are new.
+    async fn merge(&self, entries: &[Entry], held: Held) -> Result<usize, Refusal> {
+        let new = self.store.merge(entries, held).await?;
+        if new > 0 {
+            self.changed(entries);
+        }
+        Ok(new)
+    }
+
+    /// Adds entries of this node to an incident, and sends them to the others. Returns once a disk
+    /// has them.
+    async fn write(
+        &self,
+        id: IncidentId,
+        decide: impl FnOnce(&Incident) -> Result<Vec<EntryKind>, Refusal>,
+    ) -> Result<Vec<Entry>, Refusal> {
+        self.seen(id)?;
+        let copies = Copies::new();
+        let entries = self.store.write(id, decide, copies.holder()).await?;
+        self.changed(&entries);
+        let shared: Arc<[Entry]> = entries.clone().into();
+        let members = self.peers().map_or(0, |peers| peers.send(&shared, Some(&copies)));
+        match copies.wait(members).await {
+            0 => Err(Refusal::new(Code::Retry, "no disk has confirmed it in time; look again")),
+            _ => Ok(entries),
+        }
+    }
+}
+
+/// Returns true if a sender is not the one whom a token has named for an incident. A gateway that
+/// names nobody is trusted.
+fn is_other(incident: &Incident, sender: Option<SosCaller>) -> bool {
+    match sender {
+        None => incident.verified,
+        Some(SosCaller { party }) => party.zip(incident.party).is_some_and(|(one, own)| one != own),
+    }
+}
+
+/// Requests of phones.
+impl Sos {
+    /// Returns what apps need before an emergency.
+    pub(crate) fn settings(&self) -> api::SosSettings {
+        self.settings.load().app.clone()
+    }
+
+    /// Accepts a request of a phone. Returns the answer, and whether the incident is new.
+    ///
+    /// Once a token has named the caller, the incident is theirs. Entries of other senders are kept
+    /// apart and replace nothing, and these senders do not learn where the caller is.
+    pub(crate) async fn upload(
+        &self,
+        id: IncidentId,
+        body: &[u8],
+        sender: Sender,
+    ) -> Result<(bool, api::SosReceipt), Refusal> {
+        let began_us = self.clock.precise_us();
+        let id = self.redirected(id, body, sender.caller);
+        let (state, is_other) = {
+            let table = self.store.table();
+            let known = table.get(id).map(|known| &known.incident);
+            (known.map(incident::state), known.is_some_and(|it| is_other(it, sender.caller)))
+        };
+        if state.is_none() {
+            // A flood is refused before its bodies are parsed.
+            self.store.admit(&sender)?;
+        }
+        let mut entries = intake::entries(id, body, self.clock.wall(), state);
+        if is_other {
+            entries = entries.into_iter().map(intake::unverified).collect();
+        }
+        let source = if is_other { UNVERIFIED } else { PHONE };
+        let sent =
+            entries.iter().filter(|entry| entry.key.source == source).map(|it| it.key.n).max();
+        let held = self.take(id, entries, sender).await?;
+        let took = Duration::from_micros(self.clock.precise_us().saturating_sub(began_us));
+        self.metrics.sos.answer_seconds.observe(took.as_secs_f64());
+        Ok((state.is_none(), self.receipt(id, (source, sent), held)))
+    }
+
+    /// Returns the incident that a request is about. A closed incident is opened again only by its
+    /// caller. The tap of another sender begins one of its own, whose id has all bits inverted, so
+    /// that an agent checks it first.
+    fn redirected(&self, id: IncidentId, body: &[u8], sender: Option<SosCaller>) -> IncidentId {
+        let own = IncidentId::from_raw(!id.to_raw());
+        let has_begun = {
+            let table = self.store.table();
+            if !table.get(id).is_some_and(|it| !it.is_open() && is_other(&it.incident, sender)) {
+                return id;
+            }
+            table.get(own).is_some()
+        };
+        let has_tap = || {
+            let entries =
+                intake::entries(id, body, self.clock.wall(), Some(incident::State::Closed));
+            entries.iter().any(|entry| matches!(entry.kind, EntryKind::Raised(_)))
+        };
+        if has_begun || has_tap() { own } else { id }
+    }
+
+    /// Stores entries of a phone, and sends them to the other nodes. Returns how many disks have
+    /// them.
+    async fn take(
+        &self,
+        id: IncidentId,
+        entries: Vec<Entry>,
+        sender: Sender,
+    ) -> Result<u32, Refusal> {
+        let copies = Copies::new();
+        let entries = self.store.accept(id, entries, sender, copies.holder()).await?;
+        self.changed(&entries);
+        let members = self.peers().map_or(0, |peers| peers.send(&entries.into(), Some(&copies)));
+        Ok(copies.wait(members).await)
+    }
+
+    /// Returns the answer to a phone. `sent` is the highest number in its request, of this source.
+    fn receipt(
+        &self,
+        id: IncidentId,
+        (source, sent): (u64, Option<u32>),
+        copies: u32,
+    ) -> api::SosReceipt {
+        let incident = self.summary(id).unwrap_or_default();
+        let none = Numbers::default();
+        let known = incident.known.get(&source).unwrap_or(&none);
+        let is_own = source == PHONE;
+        let last = known.last().max(sent).filter(|_| is_own && !store::is_full(&incident));
+        let missing = last.map(|last| known.missing(last, MISSING_MAX));
+        api::SosReceipt {
+            incident_id: id,
+            state: views::state(incident::state(&incident)),
+            copies,
+            missing: missing.unwrap_or_default(),
+            address: incident.fix.filter(|_| is_own).map(|fix| self.address(fix.value.point)),
+        }
+    }
+
+    fn summary(&self, id: IncidentId) -> Option<Incident> {
+        self.store.table().get(id).map(|known| known.incident.clone())
+    }
+
+    /// Returns an incident that people may still see.
+    fn seen(&self, id: IncidentId) -> Result<Incident, Code> {
+        self.summary(id).filter(|incident| !self.has_left(incident)).ok_or(Code::IncidentNotFound)
+    }
+
+    /// Returns the address of a place. Without streets, it is the plus code.
+    fn address(&self, at: Point) -> api::IncidentAddress {
+        let plus_code = proto::plus_code::plus_code(at);
+        let found = self.roads.get().and_then(|roads| roads.address(at));
+        let (street, between) = found.map(|it| (it.street, it.between)).unzip();
+        api::IncidentAddress { street, between: between.unwrap_or_default(), plus_code }
+    }
+}
+
+/// Requests of support.
+impl Sos {
+    /// Returns the row of an incident.
+    fn row(&self, id: IncidentId, incident: &Incident) -> api::Incident {
+        let settings = self.settings.load();
+        let agent_dial = &settings.agent_dial;
+        views::row(id, incident, &Context { address: &|at| self.address(at), agent_dial })
+    }
+
+    /// Returns the details of an incident. `events` are its entries without positions.
+    fn shown(
+        &self,
+        id: IncidentId,
+        incident: &Incident,
+        events: Vec<Entry>,
+    ) -> api::IncidentDetails {
+        let settings = self.settings.load();
+        let agent_dial = &settings.agent_dial;
+        let context = Context { address: &|at| self.address(at), agent_dial };
+        views::details(id, incident, events, &context)
+    }
+
+    /// Returns the text of a message.
+    fn text(&self, id: IncidentId, incident: &Incident, action: Action) -> String {
+        let address = incident.fix.as_ref().map(|fix| self.address(fix.value.point));
+        let place = incident.fix.as_ref().map(|fix| fix.value.point).zip(address.as_ref());
+        let settings = self.settings.load();
+        let facts = Facts::new(incident, place, &settings.agent_dial);
+        let text = match action {
+            Action::InformContact => {
+                let current = self.documents.get().map(Documents::current);
+                let book = current.as_ref().map(|current| current.policy.load_full());
+                let city = book.as_ref().zip(place).and_then(|(book, (at, _))| {
+                    book.cities().about(book.cities().at(at)?)?.languages.first()
+                });
+                let texts = current.map(|current| current.texts()).unwrap_or_default();
+                facts.for_contact(&texts, city.map(String::as_str))
+            }
+            Action::InformCentre
+            | Action::InformSupport
+            | Action::CheckCaller
+            | Action::FindCaller
+            | Action::CallCentre => {
+                let anonymous =
+                    incident::is_anonymous(incident).then(|| self.store.table().anonymous());
+                facts.for_support(id, anonymous.unwrap_or(0).saturating_sub(1))
+            }
+        };
+        cut(&text, connectors::notifications::TEXT_MAX).to_owned()
+    }
+
+    /// Returns the row of an incident that has changed. `None` if it is not known.
+    pub(crate) fn incident(&self, id: IncidentId) -> Option<api::Incident> {
+        self.seen(id).ok().map(|incident| self.row(id, &incident))
+    }
+
+    /// Returns incidents, the newest first, and the place of the next page. Without `state`, they
+    /// are those that are not closed. Until they are closed, those of callers with a valid token
+    /// come before all others, because a stranger can fill a page with emergencies.
+    pub(crate) fn list(
+        &self,
+        state: Option<State>,
+        after: Option<ListPlace>,
+        max: usize,
+    ) -> (Vec<api::Incident>, Option<ListPlace>) {
+        let mut found: Vec<(Reverse<ListPlace>, Incident)> = Vec::new();
+        {
+            let table = self.store.table();
+            let is_wanted = |known: &table::Known| match state {
+                Some(state) => {
+                    incident::state(&known.incident) == state && !self.has_left(&known.incident)
+                }
+                None => true,
+            };
+            let place = |id, incident: &Incident| {
+                let is_first = !incident::is_anonymous(incident) && state != Some(State::Closed);
+                Reverse((is_first, incident.raised_at.unwrap_or_default(), id))
+            };
+            let is_closed = state == Some(State::Closed);
+            let open = (!is_closed).then(|| table.open()).into_iter().flatten();
+            let closed = is_closed.then(|| table.iter()).into_iter().flatten();
+            let wanted = open.chain(closed).filter(|(_, known)| is_wanted(known));
+            let mut places: Vec<_> = wanted.map(|(id, known)| place(id, &known.incident)).collect();
+            places.retain(|place| after.is_none_or(|after| *place > Reverse(after)));
+            places.sort_unstable();
+            for place in places.into_iter().take(max + 1) {
+                let known = table.get(place.0.2);
+                found.extend(known.map(|known| (place, known.incident.clone())));
+            }
+        }
+        let has_more = found.len() > max;
+        found.truncate(max);
+        let next = found.last().filter(|_| has_more).map(|(Reverse(place), _)| *place);
+        let rows = found.iter().map(|(Reverse((.., id)), incident)| self.row(*id, incident));
+        (rows.collect(), next)
+    }
+
+    /// Returns the incidents that were closed a moment ago.
+    pub(crate) fn just_closed(&self) -> Vec<api::Incident> {
+        let now = self.clock.wall();
+        let is_wanted = |known: &table::Known| {
+            !known.is_open() && now.since(known.incident.closed.at) < JUST_CLOSED_MS
+        };
+        let found: Vec<(IncidentId, Incident)> = {
+            let table = self.store.table();
+            let wanted = table.iter().filter(|(_, known)| is_wanted(known));
+            wanted.map(|(id, known)| (id, known.incident.clone())).collect()
+        };
+        found.iter().map(|(id, incident)| self.row(*id, incident)).collect()
+    }
+
+    /// Returns all that support sees of an incident.
+    pub(crate) async fn details(&self, id: IncidentId) -> Result<api::IncidentDetails, Refusal> {
+        let events = self.store.events(id).await?;
+        let incident = self.seen(id)?;
+        Ok(self.shown(id, &incident, events))
+    }
+
+    /// Returns positions of an incident from a number on, and the number of the next page.
+    pub(crate) async fn trail(
+        &self,
+        id: IncidentId,
+        first: u32,
+        max: usize,
+    ) -> Result<(Vec<api::IncidentPoint>, Option<u32>), Refusal> {
+        self.seen(id)?;
+        let (entries, next) = self.store.trail(id, first, max).await?;
+        Ok((entries.iter().filter_map(views::point).collect(), next))
+    }
+
+    /// Returns the changes of all incidents from now on.
+    pub(crate) fn watch(&self) -> broadcast::Receiver<IncidentId> {
+        self.changes.subscribe()
+    }
+
+    /// Adds a decision of an agent, and returns the row after it.
+    async fn decided(
+        &self,
+        id: IncidentId,
+        decide: impl FnOnce(&Incident) -> Result<Vec<EntryKind>, Refusal>,
+    ) -> Result<api::Incident, Refusal> {
+        self.write(id, decide).await?;
+        self.incident(id).ok_or_else(|| Code::IncidentNotFound.into())
+    }
+
+    /// Takes over an incident.
+    pub(crate) async fn acknowledge(
+        &self,
+        id: IncidentId,
+        agent: &str,
+    ) -> Result<api::Incident, Refusal> {
+        let agent = agent.to_owned();
+        let decide = |incident: &Incident| {
+            Ok(vec![EntryKind::Acknowledged { agent, taps: incident::taps(incident) }])
+        };
+        self.decided(id, decide).await
+    }
+
+    /// Adds a text of an agent.
+    pub(crate) async fn note(
+        &self,
+        id: IncidentId,
+        agent: &str,
+        text: &str,
+    ) -> Result<api::IncidentNote, Refusal> {
+        let text = cut(text, TEXT_MAX).to_owned();
+        let note = EntryKind::Note { agent: Some(agent.to_owned()), text: Private(text.clone()) };
+        let entries = self.write(id, |_| Ok(vec![note])).await?;
+        let at_ms = entries.first().map_or(0, |entry| entry.at.0);
+        Ok(api::IncidentNote { at_ms, agent: Some(agent.to_owned()), text })
+    }
+
+    /// Marks a voice task as done. A task that does not wait any more stays as it is.
+    pub(crate) async fn finish(
+        &self,
+        id: IncidentId,
+        agent: &str,
+        task: u8,
+    ) -> Result<api::Incident, Refusal> {
+        let node = self.node();
+        let detail = agent.to_owned();
+        let decide = |incident: &Incident| {
+            let tasks = incident::tasks(incident);
+            let waiting = tasks.iter().find(|(action, _)| action.task() == Some(task));
+            let done = waiting.map(|(action, progress)| Delivery {
+                node,
+                action: *action,
+                recipient: String::new(),
+                turn: progress.turn,
+                outcome: DeliveryOutcome::Confirmed,
+                detail,
+            });
+            Ok(done.map(EntryKind::Delivery).into_iter().collect())
+        };
+        self.decided(id, decide).await
+    }
+
+    /// Closes the anonymous incidents that nobody has taken over, and that this node has known for
+    /// `older_than_ms`. Returns how many.
+    pub(crate) async fn close_anonymous(
+        &self,
+        agent: &str,
+        reason: &str,
+        older_than_ms: u64,
+    ) -> u32 {
+        let is_meant =
+            |it: &Incident| incident::is_anonymous(it) && incident::state(it) == State::Open;
+        let now = self.clock.mono();
+        let meant: Vec<IncidentId> = {
+            let table = self.store.table();
+            let old =
+                table.open().filter(|(_, known)| known.seen.ages(now).open_ms >= older_than_ms);
+            old.filter(|(_, known)| is_meant(&known.incident)).map(|(id, _)| id).collect()
+        };
+        let close = |id| {
+            self.write(id, |incident| {
+                let (agent, reason) = (agent.to_owned(), cut(reason, DETAIL_MAX).to_owned());
+                let closed = EntryKind::Closed { agent, reason, taps: incident::taps(incident) };
+                // A token may have come meanwhile.
+                is_meant(incident)
+                    .then(|| vec![closed])
+                    .ok_or_else(|| Code::IncidentRaisedAgain.into())
+            })
+        };
+        let results = stream::iter(meant).map(close).buffer_unordered(CLOSED_AT_ONCE);
+        results.fold(0, async |closed, result| closed + u32::from(result.is_ok())).await
+    }
+
+    /// Closes an incident if the agent has seen all of its taps.
+    pub(crate) async fn close(
+        &self,
+        id: IncidentId,
+        agent: &str,
+        taps: u32,
+        reason: &str,
+    ) -> Result<api::Incident, Refusal> {
+        let agent = agent.to_owned();
+        let reason = cut(reason, DETAIL_MAX).to_owned();
+        let is_blind = self.faults.make(actors::seeded_bugs::Fault::SosCloseIgnoresTaps);
+        let decide = |incident: &Incident| {
+            let known = incident::taps(incident);
+            if taps < known && !is_blind {
+                return Err(Code::IncidentRaisedAgain.into());
+            }
+            if taps > known {
+                let detail = "this node does not know all taps yet; nothing was changed";
+                return Err(Refusal::new(Code::Retry, detail));
+            }
+            let taps = if is_blind { known } else { taps };
+            Ok(vec![EntryKind::Closed { agent, reason, taps }])
+        };
+        self.decided(id, decide).await
+    }
+}
+
+/// Returns the endpoints of this feature.
+pub(crate) fn routes() -> Routes {
+    let served = OpenApiRouter::new().routes(routes!(safety::answer));
+    Routes { served, ..Routes::default() }
+}

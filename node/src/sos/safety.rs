@@ -1,0 +1,43 @@
+//! The answers of riders whom the app asks whether they are safe.
+
+use crate::App;
+use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::openapi;
+use crate::http::response::{Reply, show};
+use api::{SafetyAnswer, SafetyOutcome};
+use axum::extract::State;
+use axum::http::StatusCode;
+use proto::TripId;
+use proto::rpc::AnswerSafetyCheck;
+
+/// Timeout of an answer, in milliseconds: the cluster looks for the car and stores an incident.
+const WITHIN_MS: u32 = 2_000;
+
+/// Takes the answer of a rider whom the app has asked whether they are safe.
+///
+/// The stream of the booking and a push tell the app to ask (`SAFETY_CHECK`). If the rider is not
+/// safe, an emergency begins as after a press of the emergency button. The app then sends positions
+/// to `/v1/sos/{incident_id}`. Without an answer, support finds out whether the rider needs help.
+/// The driver learns nothing of all this.
+#[utoipa::path(
+    post,
+    path = "/v1/trips/{id}/safety-check",
+    operation_id = "answer_safety_check",
+    tag = "trips",
+    params(("id" = TripId, Path), openapi::ByRider),
+    request_body = SafetyAnswer,
+    responses(
+        (status = 200, description = "What follows", body = SafetyOutcome),
+        openapi::AnswerSafetyCheck,
+    ),
+)]
+pub(crate) async fn answer(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(trip): Id<TripId>,
+    sent: JsonBody<SafetyAnswer>,
+) -> Reply {
+    let ask = AnswerSafetyCheck { trip, rider: call.rider()?, safe: sent.value.safe };
+    let served = app.router.served(ask, call.context().within_ms(WITHIN_MS)).await;
+    show(StatusCode::OK, served, |incident_id| SafetyOutcome { incident_id })
+}

@@ -1,0 +1,285 @@
+//! The start and stop of a node. The start opens the data directory, loads the stored state, joins
+//! the cluster, starts the actors and opens the listeners. Missing files, taken ports and invalid
+//! settings fail here, before the first request.
+//!
+//! Killing the process is a safe way to stop it: whatever was acknowledged is on disk already. An
+//! orderly stop only saves the other nodes the time to detect the failure and to elect new leaders.
+
+mod build;
+mod deps;
+mod emergency;
+pub(crate) mod error;
+mod join;
+pub(crate) mod listeners;
+mod metrics;
+pub(crate) mod openapi;
+pub(crate) mod parts;
+pub mod routes;
+mod start;
+pub(crate) mod starting;
+mod stores;
+
+pub use build::Build;
+pub use deps::{NodeDeps, Storage};
+pub use error::StartError;
+pub use join::{PriorityThreads, threads};
+
+use super::print;
+use crate::config::log::LogFormat;
+use crate::config::{Args, Config, ConfigError};
+use crate::startup::emergency::Emergency;
+use crate::startup::parts::NodeParts;
+use crate::telemetry::log;
+use crate::telemetry::metrics::Metrics;
+use ledger::Replicated;
+use membership::Membership;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::net::SocketAddr;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+/// How long a stop waits for the disk of the emergency service. A sync takes milliseconds.
+const EMERGENCIES_WITHIN: Duration = Duration::from_secs(2);
+
+/// How long a stop waits until other nodes lead the partitions of this one.
+const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
+
+/// Open files besides those of clients: 4,096 phones at `--sos`, 256 gateways, 320 connections of
+/// peers, and the stores.
+const OTHER_FILES: u64 = 6_000;
+
+/// A running node. Dropping it closes its listeners and stops its actors, but gossip continues
+/// until the async runtime ends. A simulation crashes a node by dropping that runtime.
+pub struct Node {
+    http: SocketAddr,
+    edge: Option<SocketAddr>,
+    peer: SocketAddr,
+    emergency: Emergency,
+    tasks: JoinSet<()>,
+    failures: mpsc::Receiver<StartError>,
+    /// Dropped last, because the others run on its threads.
+    parts: Arc<NodeParts>,
+}
+
+impl std::fmt::Debug for Node {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Node").field("http", &self.http).field("peer", &self.peer).finish()
+    }
+}
+
+impl Node {
+    /// Starts a node. When this returns, it is a member of a cluster, and its own partitions are
+    /// loaded. An empty node may wait for its seeds for any time. `/readyz` reports meanwhile what
+    /// it waits for, and afterwards whether it serves requests.
+    pub async fn start(config: Config, seams: NodeDeps) -> Result<Self, StartError> {
+        start::start(config, seams, Build::this(), None).await
+    }
+    /// Returns the address for clients.
+    pub const fn http(&self) -> SocketAddr {
+        self.http
+    }
+    /// Returns the address for emergencies.
+    pub const fn sos(&self) -> SocketAddr {
+        self.emergency.at
+    }
+    /// Returns the address for edge gateways; `None` if there is no such listener.
+    pub const fn edge(&self) -> Option<SocketAddr> {
+        self.edge
+    }
+    /// Returns the address for peers.
+    pub const fn peer(&self) -> SocketAddr {
+        self.peer
+    }
+    /// Returns the ledger. A simulation reads the leaders from it, to aim faults at them.
+    pub fn ledger(&self) -> &Replicated {
+        &self.parts.ledger
+    }
+    /// Returns the metrics. A simulation counts requests for the live map with them.
+    pub fn metrics(&self) -> &Arc<Metrics> {
+        &self.parts.metrics
+    }
+    /// Returns the membership as this node knows it.
+    pub fn membership(&self) -> &Membership {
+        &self.parts.membership
+    }
+    /// Waits for a failure after the start, and returns it.
+    pub async fn failed(&mut self) -> StartError {
+        match self.failures.recv().await {
+            Some(error) => error,
+            None => std::future::pending().await,
+        }
+    }
+    /// Prepares a planned stop: reports that this node is not ready, and hands its partitions over to
+    /// other leaders, for at most 5 s. It serves clients meanwhile.
+    pub async fn resign(&self) {
+        if timeout(HAND_OVER_WITHIN, self.parts.ledger.resign()).await.is_err() {
+            tracing::warn!("some partitions were not handed over, and will elect their leaders");
+        }
+    }
+    /// Closes the listeners, leaves the cluster and closes the store.
+    pub async fn stop(mut self) {
+        self.tasks.shutdown().await;
+        // The phones get their close frames while the node leaves the cluster.
+        self.parts.sockets.close();
+        // If the disk hangs, the others must take over all the same. Until this node leaves, it
+        // keeps the lead of its partitions, but no longer serves them.
+        let _hangs = timeout(EMERGENCIES_WITHIN, self.emergency.stop()).await;
+        self.parts.router.services().detach();
+        self.parts.pool.close();
+        self.parts.membership.stop().await;
+        if let Some(runtime) = self.parts.runtime.get() {
+            runtime.stop();
+        }
+        self.parts.ledger.stop().await;
+        self.parts.stories.close();
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.parts.router.services().detach();
+        self.parts.pool.close();
+        if let Some(runtime) = self.parts.runtime.get() {
+            runtime.stop();
+        }
+    }
+}
+
+/// `hansom node`: runs a node until SIGTERM or Ctrl-C. Returns 0 after such a stop, 1 if the node
+/// could not run, and 2 if its configuration is not valid, or does not fit its cluster.
+pub async fn run(args: Args) -> ExitCode {
+    run_as(args, Build::this()).await
+}
+
+/// Does what [`run`] does, with another build. Tests of upgrades use it.
+pub async fn run_as(args: Args, build: Build) -> ExitCode {
+    // Without a handler, SIGHUP ends the process. One that comes during the start is kept.
+    let hangups = signal(SignalKind::hangup());
+    let only_print = args.print_config;
+    let log_format = args.log_format;
+    let complain = |sentence: &str, status: u8| {
+        match log_format {
+            LogFormat::Text => print::talk(sentence),
+            LogFormat::Json => log::log_as_json(sentence),
+        }
+        ExitCode::from(status)
+    };
+    let config = match args.into_config() {
+        Ok(config) => config,
+        Err(error) => return complain(&format!("hansom node: {error}"), 2),
+    };
+    if only_print {
+        let lines = config.to_string();
+        return print::finish("hansom node", Ok::<_, ConfigError>(lines.trim_end()));
+    }
+    if let Err(error) = log::start(&config.log, config.log_format) {
+        return complain(&format!("hansom node: {error}"), 1);
+    }
+    raise_file_limit(config.limits.connections_max);
+    let hangups = hangups.inspect_err(|error| {
+        tracing::warn!(%error, "cannot handle SIGHUP; new keys and settings need a restart");
+    });
+    match serve(config, build, hangups.ok()).await {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => complain(&format!("hansom node: {}", chain(&error)), error.status()),
+    }
+}
+
+/// Raises the limit of open files to its maximum. Many systems allow 1,024 by default. If clients
+/// use all of them, the stores cannot open their next file, and the node stops.
+fn raise_file_limit(clients_max: usize) {
+    let Rlimit { current: _, maximum } = getrlimit(Resource::Nofile);
+    let _as_before = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let needed = clients_max as u64 + OTHER_FILES;
+    if limit < needed {
+        tracing::warn!(
+            limit,
+            needed,
+            "many clients could stop this node: raise the limit of open files (LimitNOFILE), or \
+             lower --connections-max"
+        );
+    }
+}
+
+async fn serve(config: Config, build: Build, hangups: Option<Signal>) -> Result<(), StartError> {
+    let mut seams = NodeDeps::real()?;
+    if !config.peer.ip().is_unspecified() {
+        seams.net = Arc::new(crate::net::TcpFrom(config.peer));
+    }
+    let mut stop = Box::pin(told_to_stop());
+    let mut node = tokio::select! {
+        biased;
+        () = &mut stop => {
+            tracing::info!("stopping before the start has ended");
+            return Ok(());
+        }
+        started = Box::pin(start::start(config, seams, build, hangups)) => started?,
+    };
+    tokio::select! {
+        error = node.failed() => Err(error),
+        () = stop => {
+            tracing::info!("stopping");
+            node.resign().await;
+            node.stop().await;
+            Ok(())
+        }
+    }
+}
+
+/// Waits for SIGTERM or an interrupt from the keyboard.
+pub async fn told_to_stop() {
+    let mut terminate = match signal(SignalKind::terminate()) {
+        Ok(terminate) => terminate,
+        Err(error) => {
+            tracing::warn!(%error, "cannot handle SIGTERM; stop the process with SIGKILL");
+            return std::future::pending().await;
+        }
+    };
+    tokio::select! {
+        _ = terminate.recv() => {}
+        _ = tokio::signal::ctrl_c() => {}
+    }
+}
+
+/// Returns an error and its causes in one line. Some errors name their cause themselves.
+fn chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(error) = cause {
+        let reason = error.to_string();
+        if !text.ends_with(&reason) {
+            text = format!("{text}: {reason}");
+        }
+        cause = error.source();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::matching::eta::EtaError;
+    use roads::FileError;
+
+    #[test]
+    fn a_node_may_open_as_many_files_as_the_system_permits() {
+        raise_file_limit(0);
+        let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+        assert_eq!(current, maximum);
+    }
+
+    #[test]
+    fn a_cause_is_told_once() {
+        let source = std::io::Error::other("it is a folder");
+        let error = EtaError::from(FileError::Io { path: "city.roads".into(), source });
+        assert_eq!(chain(&StartError::from(error)), "--roads: city.roads: it is a folder");
+        let threads = StartError::PriorityThreads(std::io::Error::other("too many"));
+        assert_eq!(chain(&threads), "cannot start threads: too many");
+    }
+}

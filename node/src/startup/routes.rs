@@ -1,0 +1,102 @@
+//! Joins the routes of all features, and puts the middleware around them.
+
+use super::openapi::{Api, Messages};
+use crate::admin::{console, operations};
+use crate::events::topics::EventTypes;
+use crate::http::openapi::formats;
+use crate::http::{Routes, cors, foreign, guard, identity, no_such_method, no_such_path};
+use crate::regions::redirect;
+use crate::{
+    App, admin, backup, documents, events, matching, notifications, payments, people, positions,
+    pricing, regions, rides, sos,
+};
+use axum::Router;
+use axum::extract::State;
+use axum::middleware::{from_fn, from_fn_with_state};
+use axum::routing::get;
+use std::sync::Arc;
+use utoipa::OpenApi;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_swagger_ui::SwaggerUi;
+
+fn routes() -> Routes {
+    let features = [
+        admin::routes(),
+        backup::routes(),
+        documents::routes(),
+        events::routes(),
+        matching::routes(),
+        notifications::routes(),
+        payments::routes(),
+        people::routes(),
+        positions::routes(),
+        pricing::routes(),
+        regions::routes(),
+        rides::routes(),
+        sos::routes(),
+    ];
+    features.into_iter().fold(Routes::default(), Routes::merge)
+}
+
+/// Returns the router with all endpoints and their middleware.
+pub(crate) fn endpoints(app: App) -> Router {
+    let identified = || from_fn_with_state(app.clone(), identity::identified);
+    let document = document();
+    let queries = Arc::new(guard::KnownQueries::of(&document));
+    let known = || from_fn_with_state(Arc::clone(&queries), guard::known_query);
+    let Routes { served, operated, signed, open } = routes();
+    let (served, _) = served
+        .layer(known())
+        .layer(from_fn_with_state(app.clone(), redirect::redirect))
+        .layer(from_fn_with_state(app.clone(), guard::admitted))
+        .layer(from_fn_with_state(app.clone(), guard::serves))
+        .layer(identified())
+        .split_for_parts();
+    let (operated, _) = operated
+        .layer(known())
+        .layer(from_fn_with_state(app.clone(), guard::admitted))
+        .layer(identified())
+        .split_for_parts();
+    let (signed, _) = signed
+        .layer(from_fn_with_state(app.clone(), guard::admitted))
+        .layer(from_fn_with_state(app.clone(), guard::serves))
+        .split_for_parts();
+    let (open, _) = open.split_for_parts();
+    // They authenticate on their own. They have their own limits too, so that no overload refuses them.
+    let (emergencies, _) = sos::endpoints::routes().split_for_parts();
+    let web_origins = app.web_origins.clone();
+    let router = Router::new()
+        .merge(served)
+        .merge(operated)
+        .merge(signed)
+        .merge(open)
+        .merge(emergencies.with_state(app.emergencies.clone()))
+        .merge(console::routes(app.verifier.is_some()))
+        .merge(SwaggerUi::new("/docs").url("/v1/openapi.json", document))
+        .fallback(no_such_path)
+        .method_not_allowed_fallback(no_such_method)
+        .layer(from_fn(guard::named))
+        .with_state(app.clone())
+        .layer(from_fn_with_state(app.clone(), foreign::refuse))
+        .layer(from_fn_with_state(app, guard::around));
+    // This is the outermost layer, because `guard` replaces the headers of errors.
+    if web_origins.is_empty() { router } else { router.layer(cors::layer(&web_origins)) }
+}
+
+/// Returns the OpenAPI document.
+pub fn document() -> utoipa::openapi::OpenApi {
+    let Routes { served, operated, signed, open } = routes();
+    let parts = [served, operated, signed, open].map(OpenApiRouter::into_openapi);
+    let whole = Api::openapi().merge_from(Messages::openapi());
+    let whole = whole.merge_from(sos::endpoints::routes().into_openapi());
+    let whole = whole.merge_from(EventTypes::openapi());
+    let mut api = parts.into_iter().fold(whole, |api, part| api.merge_from(part));
+    formats::complete(&mut api);
+    api
+}
+
+/// Returns a router with `/metrics` only, for an address that only scrapers reach.
+pub(crate) fn metrics_only(app: App) -> Router {
+    let exposed = async |State(app): State<App>| operations::exposed(&app);
+    Router::new().route("/metrics", get(exposed)).with_state(app)
+}

@@ -1,0 +1,460 @@
+//! All metrics of the process, each declared once. Names are `hansom_<noun>`, and then the unit or
+//! `_total`. Labels come from closed sets (codes, request names, route templates), never from ids.
+//!
+//! `docs/monitoring/metrics.md` lists all of them, and a test compares it. `apps` counts requests
+//! by version of the app, and `process` has the metrics that every program has. `sos` has those of
+//! the emergency service, and `backup` those of the copies of trips on phones.
+
+pub mod apps;
+pub mod backup;
+pub mod process;
+pub mod regions;
+pub mod sos;
+
+use actors::runtime::counters::{CounterRow, Counters};
+use apps::AppRequests;
+use backup::BackupMetrics;
+use process::ProcessMetrics;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::{Metric, Registry};
+use proto::record::positions::cell::PingCounts;
+use regions::RegionMetrics;
+use sos::SosMetrics;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The buckets of request durations, in seconds: from a local read to a timeout. The clock counts
+/// milliseconds.
+const SECONDS: [f64; 11] = [0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
+/// The buckets of the time that riders wait for a driver's acceptance, in seconds. Bookings expire
+/// after a minute by default.
+const WAITS_S: [f64; 10] = [1.0, 2.5, 5.0, 7.5, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0];
+
+/// The buckets of the time without a leader after a failure, in seconds. It is usually about one,
+/// and an alert fires above three.
+const TAKEOVERS_S: [f64; 9] = [0.25, 0.5, 0.75, 1.0, 1.5, 2.0, 3.0, 5.0, 10.0];
+
+/// The labels of an HTTP request and its answer.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct HttpLabels {
+    /// The method, or `other`.
+    pub method: &'static str,
+    /// The route template, or `none`.
+    pub path: String,
+    /// The status.
+    pub status: u16,
+}
+
+/// The label of a route.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct PathLabels {
+    /// The route template, or `none`.
+    pub path: String,
+}
+
+/// The labels of a request between nodes and its answer.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct AskLabels {
+    /// The request's name.
+    pub ask: &'static str,
+    /// `OK` or the code of the refusal.
+    pub outcome: &'static str,
+}
+
+/// The label of an outcome.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct OutcomeLabels {
+    /// `OK` or the code of the refusal.
+    pub outcome: &'static str,
+}
+
+/// The label of the number of forwards of a request.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct HopsLabels {
+    /// 0, 1 or 2.
+    pub hops: u8,
+}
+
+/// The labels of a frame to another node's ledger.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct FrameLabels {
+    /// `consensus` or `snapshots`.
+    pub lane: &'static str,
+    /// `OK`, the code of the refusal, or `GIVEN_UP` if the ledger stopped waiting.
+    pub outcome: &'static str,
+}
+
+/// The label of the result of a ping or a datagram.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct FateLabels {
+    /// For a ping: `applied`, `stale` or `refused` by the owner, or `lost` with a failed request.
+    /// For a datagram of gossip, see `GossipCounts`.
+    pub fate: &'static str,
+}
+
+/// The label of a kind.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct KindLabels {
+    /// The kind.
+    pub kind: &'static str,
+}
+
+/// The labels of a notice to a rider or driver.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct NoticeLabels {
+    /// The service, or `none` if the notice was lost before it had a recipient.
+    pub channel: &'static str,
+    /// `sent`, `failed`, `late` if it was no longer valid, or `dropped` if too many were under way.
+    pub outcome: &'static str,
+}
+
+/// The label of a sink.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct SinkLabel {
+    /// The name in the file of `--sinks`.
+    pub sink: String,
+}
+
+/// The labels of messages to a sink.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct SinkLabels {
+    /// The name in the file of `--sinks`.
+    pub sink: String,
+    /// `acknowledged`, `failed`, `dead_letter` or `lost`.
+    pub outcome: &'static str,
+}
+
+/// The label of a stage of a dispatch.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct StageLabels {
+    /// `create`, `search`, `claim`, `record`, `hold` or `push`.
+    pub stage: &'static str,
+}
+
+/// All metrics.
+#[derive(Debug)]
+pub struct Metrics {
+    registry: Registry,
+    /// What every program reports about its process.
+    pub process: ProcessMetrics,
+    /// The drills with other regions.
+    pub regions: RegionMetrics,
+    /// Requests by version of the app.
+    pub apps: AppRequests,
+    /// The emergency service.
+    pub sos: SosMetrics,
+    /// The copies of trips on phones.
+    pub backup: BackupMetrics,
+    /// The durations of the stages of dispatches.
+    pub stage_seconds: Family<StageLabels, Histogram>,
+    /// From when the cluster has a booking and a free driver, until the first offer was written to
+    /// the driver's socket.
+    pub decision_seconds: Histogram,
+    /// From the creation of a booking until it has a driver.
+    pub acceptance_seconds: Histogram,
+    /// Spans that did not reach the collector.
+    pub spans_lost: Counter,
+    /// Free space on the disk of the data directory, for this user.
+    pub disk_free_bytes: Gauge,
+    /// Size of that disk.
+    pub disk_size_bytes: Gauge,
+    /// Partitions of the cluster, including group 0. 0 until they are known.
+    pub partitions: Gauge,
+    /// HTTP requests by method, route and status.
+    pub http_requests: Family<HttpLabels, Counter>,
+    /// The sum of `http_requests`, for the live map.
+    pub requests: AtomicU64,
+    /// The durations of HTTP requests, by route.
+    pub http_seconds: Family<PathLabels, Histogram>,
+    /// Requests served by this node's own actors.
+    pub asks: Family<AskLabels, Counter>,
+    /// The same requests, by number of forwards.
+    pub hops: Family<HopsLabels, Counter>,
+    /// Requests forwarded to another node.
+    pub forwards: Family<OutcomeLabels, Counter>,
+    /// Forwards that reached their owner through a third node, because the direct link was down.
+    pub detours: Counter,
+    /// Requests that this node refused to route.
+    pub refusals: Family<OutcomeLabels, Counter>,
+    /// Frames sent to other nodes' ledgers. Those served here are among [`Self::asks`].
+    pub ledger_frames: Family<FrameLabels, Counter>,
+    /// Pings by result.
+    pub pings: Family<FateLabels, Counter>,
+    /// Frames of edge gateways: answered `pings` and `near`, and those that were `refused`.
+    pub edge_frames: Family<KindLabels, Counter>,
+    /// Connections to the port for edge gateways, by outcome: accepted (`OK`), refused with a code,
+    /// disconnected before HELLO (`GONE`), or dropped for a newer connection because HELLO was late
+    /// (`GAVE_WAY`).
+    pub edge_hellos: Family<OutcomeLabels, Counter>,
+    /// Open connections of authenticated edge gateways.
+    pub edge_connections: Gauge,
+    /// Split cells, whose children have their own owners.
+    pub split_cells: Gauge,
+    /// Explanations that were dropped because their queue was full.
+    pub stories_dropped: Counter,
+    /// Pushes that found no socket or a full queue.
+    pub pushes_dropped: Counter,
+    /// Notices to riders and drivers.
+    pub notices: Family<NoticeLabels, Counter>,
+    /// Gossip datagrams by result.
+    pub gossip_datagrams: Family<FateLabels, Counter>,
+    /// Writes to the write-ahead log, and its syncs.
+    pub journal_writes: Counter,
+    /// See `journal_writes`.
+    pub journal_syncs: Counter,
+    /// Commands committed by the partitions that this node leads.
+    pub ledger_commands: Counter,
+    /// Linearizable reads of those partitions.
+    pub ledger_reads: Counter,
+    /// Partitions that this node leads, including group 0.
+    pub partitions_led: Gauge,
+    /// How long a partition had no leader when this node returned its leadership.
+    pub leadership_return_seconds: Histogram,
+    /// How long a partition had no leader before this node took it over after a failure.
+    pub takeover_seconds: Histogram,
+    /// Open WebSockets.
+    pub sockets: Gauge,
+    /// Streams of riders and of drivers.
+    pub streams: Family<KindLabels, Gauge>,
+    /// Peers with a live connection.
+    pub peers_connected: Gauge,
+    /// Live members, including this one.
+    pub members_live: Gauge,
+    pub foreign_nodes: Gauge,
+    pub partitions_under_replicated: Gauge,
+    /// 1 if new clients should use this node, as `/readyz` reports.
+    pub ready: Gauge,
+    /// How far the wall clock is ahead of the other nodes, in seconds; negative if it is behind.
+    pub clock_offset_seconds: Gauge<f64, AtomicU64>,
+    /// Drivers in the queues of queue zones that this node leads.
+    pub queued_drivers: Gauge,
+    /// How long ready work waits on this node.
+    pub lag_seconds: Gauge<f64, AtomicU64>,
+    /// How long ago the keys of clients' tokens were read from their URL, in seconds; 0 if they
+    /// have none.
+    pub token_keys_age_seconds: Gauge,
+    /// How long the oldest payment has no result, in seconds; 0 if all have one.
+    pub payments_open_seconds: Gauge,
+    /// 1 if calls to a payment service are stopped, because it fails.
+    pub provider_breaker: Gauge,
+    /// How long the oldest event has waited that a sink lacks.
+    pub sink_lag_seconds: Family<SinkLabel, Gauge<f64, AtomicU64>>,
+    /// Messages to sinks by result. `failed` counts deliveries, and `lost` counts gaps.
+    pub sink_messages: Family<SinkLabels, Counter>,
+    /// Events that a partition keeps longer than a day, because a sink lacks them.
+    pub events_held_bytes: Gauge,
+    /// Actors by kind.
+    pub shells: Family<KindLabels, Gauge>,
+    /// The counters of the actor runtime, by name. The runtime counts by itself, so its values are
+    /// copied here. Their table is in `actors/src/runtime/counters.rs`.
+    pub runtime: BTreeMap<&'static str, Counter>,
+}
+
+/// Returns the name of an outcome.
+pub fn outcome<T>(result: &Result<T, proto::code::Refusal>) -> &'static str {
+    match result {
+        Ok(_) => "OK",
+        Err(refusal) => refusal.code.as_str(),
+    }
+}
+
+/// Registers a metric, and returns it.
+fn add<M: Metric + Clone>(r: &mut Registry, name: &str, help: &str, metric: M) -> M {
+    r.register(name, help, metric.clone());
+    metric
+}
+
+/// Creates and registers a metric.
+fn new<M: Metric + Clone + Default>(r: &mut Registry, name: &str, help: &str) -> M {
+    add(r, name, help, M::default())
+}
+
+impl Default for Metrics {
+    /// Creates all metrics in the order of their text. The encoder appends `_total` to counters.
+    #[expect(clippy::too_many_lines, reason = "a table of all metrics")]
+    fn default() -> Self {
+        let seconds = || Histogram::new(SECONDS);
+        let by_label = seconds as fn() -> Histogram;
+        let mut registry = Registry::default();
+        let process = ProcessMetrics::default();
+        process.register(&mut registry);
+        let r = registry.sub_registry_with_prefix("hansom");
+        let regions = RegionMetrics::default();
+        regions.register(r);
+        let apps = AppRequests::default();
+        apps.register(r);
+        let sos = SosMetrics::default();
+        sos.register(r);
+        let backup = BackupMetrics::default();
+        backup.register(r);
+        Self {
+            process,
+            regions,
+            apps,
+            sos,
+            backup,
+            stage_seconds: add(
+                r,
+                "dispatch_stage_seconds",
+                "Durations of the stages of dispatches",
+                Family::new_with_constructor(by_label),
+            ),
+            decision_seconds: add(
+                r,
+                "dispatch_decision_seconds",
+                "From a booking and a free driver to the first offer on the phone",
+                seconds(),
+            ),
+            acceptance_seconds: add(
+                r,
+                "dispatch_acceptance_seconds",
+                "From the creation of a booking until it has a driver",
+                Histogram::new(WAITS_S),
+            ),
+            spans_lost: new(r, "spans_lost", "Spans that did not reach the collector"),
+            disk_free_bytes: new(r, "disk_free_bytes", "Free space for the data directory"),
+            disk_size_bytes: new(r, "disk_size_bytes", "Size of the disk of the data directory"),
+            partitions: new(r, "partitions", "Partitions of the cluster, including group 0"),
+            http_requests: new(r, "http_requests", "HTTP requests"),
+            requests: AtomicU64::default(),
+            http_seconds: add(
+                r,
+                "http_request_duration_seconds",
+                "Time to answer",
+                Family::new_with_constructor(by_label),
+            ),
+            asks: new(r, "asks", "Requests served by this node's actors"),
+            hops: new(r, "asks_by_hops", "Served requests by number of forwards"),
+            forwards: new(r, "forwards", "Requests forwarded to another node"),
+            detours: new(r, "detours", "Forwards through a third node"),
+            refusals: new(r, "routing_refusals", "Requests not routed"),
+            ledger_frames: new(r, "ledger_frames", "Frames to others' ledgers"),
+            pings: new(r, "pings", "Pings by result"),
+            edge_frames: new(r, "edge_frames", "Frames of edge gateways by kind"),
+            edge_hellos: new(r, "edge_hellos", "Connections of edge gateways by outcome"),
+            edge_connections: new(r, "edge_connections", "Open connections of edge gateways"),
+            split_cells: new(r, "split_cells", "Cells whose children have their own owners"),
+            stories_dropped: new(r, "stories_dropped", "Explanations dropped by a full queue"),
+            pushes_dropped: new(r, "pushes_dropped", "Pushes without socket or room"),
+            notices: new(r, "notices", "Notices to riders and drivers"),
+            gossip_datagrams: new(r, "gossip_datagrams", "Gossip datagrams by result"),
+            journal_writes: new(r, "journal_writes", "Appends and votes made durable"),
+            journal_syncs: new(r, "journal_syncs", "Syncs of the write-ahead log"),
+            ledger_commands: new(r, "ledger_commands", "Commands committed by partitions led here"),
+            ledger_reads: new(r, "ledger_reads", "Linearizable reads of partitions led here"),
+            partitions_led: new(r, "partitions_led", "Partitions led, including group 0"),
+            leadership_return_seconds: add(
+                r,
+                "leadership_return_seconds",
+                "From handing over to the next leader",
+                seconds(),
+            ),
+            takeover_seconds: add(
+                r,
+                "takeover_seconds",
+                "From the old leader's last sign to the new leader",
+                Histogram::new(TAKEOVERS_S),
+            ),
+            sockets: new(r, "sockets_open", "Open WebSockets"),
+            streams: new(r, "streams_open", "Open streams by kind of client"),
+            peers_connected: new(r, "peers_connected", "Peers with a connection"),
+            members_live: new(r, "members_live", "Live members"),
+            foreign_nodes: new(
+                r,
+                "foreign_nodes",
+                "Nodes of other clusters that call this node, or are among its seeds",
+            ),
+            partitions_under_replicated: new(
+                r,
+                "partitions_under_replicated",
+                "Partitions led here with fewer voters than --replicas; 0 in a cluster of one node",
+            ),
+            ready: new(
+                r,
+                "ready_bool",
+                "1 if new clients should use this node, as /readyz reports",
+            ),
+            clock_offset_seconds: new(
+                r,
+                "clock_offset_seconds",
+                "How far the clock is ahead of the other nodes",
+            ),
+            shells: new(r, "shells", "Actors by kind"),
+            sink_lag_seconds: new(
+                r,
+                "sink_lag_seconds",
+                "Age of the oldest event that a sink lacks",
+            ),
+            sink_messages: new(r, "sink_messages", "Messages to sinks by result"),
+            events_held_bytes: new(r, "events_held_bytes", "Events kept over a day for a sink"),
+            queued_drivers: new(r, "queued_drivers", "Drivers in the queues kept here"),
+            lag_seconds: new(r, "lag_seconds", "Mean time that ready work waits"),
+            token_keys_age_seconds: new(
+                r,
+                "token_keys_age_seconds",
+                "Since the token keys were read from their URL",
+            ),
+            payments_open_seconds: new(
+                r,
+                "payments_open_seconds",
+                "Age of the oldest payment without a result",
+            ),
+            provider_breaker: new(r, "provider_breaker_bool", "1 if a payment service fails"),
+            runtime: Counters::default()
+                .rows()
+                .into_iter()
+                .map(|CounterRow { name, help, .. }| (name, new(r, name, help)))
+                .collect(),
+            registry,
+        }
+    }
+}
+
+impl Metrics {
+    /// Counts the answer to a batch of pings.
+    pub fn count_pings(&self, counts: PingCounts) {
+        let PingCounts { applied, stale, refused, lost } = counts;
+        let fates = [("applied", applied), ("stale", stale), ("refused", refused), ("lost", lost)];
+        for (fate, n) in fates {
+            self.ping(fate, u64::from(n));
+        }
+    }
+    /// Counts `n` pings with the same result.
+    pub fn ping(&self, fate: &'static str, n: u64) {
+        if n > 0 {
+            self.pings.get_or_create(&FateLabels { fate }).inc_by(n);
+        }
+    }
+    /// Counts a notice. See [`NoticeLabels`].
+    pub fn notice(&self, channel: &'static str, outcome: &'static str) {
+        self.notices.get_or_create(&NoticeLabels { channel, outcome }).inc();
+    }
+    /// Copies the current values of the actor runtime's counters.
+    pub fn set_counters(&self, counters: &Counters) {
+        for CounterRow { name, value, .. } in counters.rows() {
+            if let Some(counter) = self.runtime.get(name) {
+                counter.inner().store(value, Ordering::Relaxed);
+            }
+        }
+    }
+    /// Returns all metrics in the text format of Prometheus.
+    pub fn text(&self) -> String {
+        let mut text = String::new();
+        match prometheus_client::encoding::text::encode(&mut text, &self.registry) {
+            Ok(()) => text,
+            Err(error) => format!("# not encoded: {error}\n"),
+        }
+    }
+}
+
+/// Converts a count to the value of a gauge.
+pub fn gauge(count: impl TryInto<i64>) -> i64 {
+    count.try_into().unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,204 @@
+//! Measures the stages of dispatches: a histogram for all of them, and spans for the sampled ones.
+//!
+//! The trace id of a dispatch is the booking's id. The id of a span is a hash, so each node can
+//! compute the id of the span that contains its own. No request between nodes carries one.
+
+use crate::telemetry::metrics::{Metrics, StageLabels};
+use crate::telemetry::traces::otlp::{KeyValue, Span};
+use crate::telemetry::traces::{Traces, span};
+use actors::runtime::stages::{Part, Stage, Stages};
+use proto::BookingId;
+use proto::slot::frozen_hash;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Receives the stages from the actors.
+pub(crate) struct DispatchStages {
+    metrics: Arc<Metrics>,
+    traces: Option<Arc<Traces>>,
+}
+
+impl DispatchStages {
+    pub(crate) const fn new(metrics: Arc<Metrics>, traces: Option<Arc<Traces>>) -> Self {
+        Self { metrics, traces }
+    }
+}
+
+impl Stages for DispatchStages {
+    fn ended(&self, stage: Stage) {
+        let Stage { booking, part, began_us, ended_us, .. } = stage;
+        if has_histogram(part) {
+            let took = Duration::from_micros(ended_us.saturating_sub(began_us));
+            let labels = StageLabels { stage: name(part) };
+            self.metrics.stage_seconds.get_or_create(&labels).observe(took.as_secs_f64());
+        }
+        if let Some(traces) = &self.traces
+            && traces.samples(booking.to_raw())
+        {
+            traces.send(span_of(stage));
+        }
+    }
+
+    fn decided(&self, took_ms: u64) {
+        self.metrics.decision_seconds.observe(Duration::from_millis(took_ms).as_secs_f64());
+    }
+
+    fn assigned(&self, took_ms: u64) {
+        self.metrics.acceptance_seconds.observe(Duration::from_millis(took_ms).as_secs_f64());
+    }
+}
+
+const fn name(part: Part) -> &'static str {
+    match part {
+        Part::Dispatch => "dispatch",
+        Part::Create => "create",
+        Part::Search { .. } => "search",
+        Part::Owner { .. } => "search.owner",
+        Part::Cells { .. } => "search.cells",
+        Part::Estimate { .. } => "search.estimate",
+        Part::Claim(_) => "claim",
+        Part::Record(_) => "record",
+        Part::Hold(_) => "hold",
+        Part::Push(_) => "push",
+    }
+}
+
+/// Returns true for the stages that have a time budget.
+const fn has_histogram(part: Part) -> bool {
+    match part {
+        Part::Create
+        | Part::Search { .. }
+        | Part::Claim(_)
+        | Part::Record(_)
+        | Part::Hold(_)
+        | Part::Push(_) => true,
+        Part::Dispatch | Part::Owner { .. } | Part::Cells { .. } | Part::Estimate { .. } => false,
+    }
+}
+
+/// Returns the part that contains this one. `None` for the whole dispatch.
+const fn parent(part: Part) -> Option<Part> {
+    match part {
+        Part::Dispatch => None,
+        Part::Owner { age_ms, .. } | Part::Estimate { age_ms } => Some(Part::Search { age_ms }),
+        Part::Cells { age_ms, node } => Some(Part::Owner { age_ms, node }),
+        Part::Create
+        | Part::Search { .. }
+        | Part::Claim(_)
+        | Part::Record(_)
+        | Part::Hold(_)
+        | Part::Push(_) => Some(Part::Dispatch),
+    }
+}
+
+/// Returns the id of a span. `began_us` tells repeated parts apart, such as two claims on a driver.
+/// Other nodes do not know it, so it does not count for parts that contain others.
+fn id(booking: BookingId, part: Part, began_us: u64) -> u64 {
+    let (number, asked) = match part {
+        Part::Dispatch => (0, 0),
+        Part::Search { age_ms } => (age_ms.into(), 0),
+        Part::Owner { age_ms, node } => (age_ms.into(), node.0),
+        Part::Create | Part::Estimate { .. } => (began_us, 0),
+        Part::Cells { node, .. } => (began_us, node.0),
+        Part::Claim(driver) | Part::Record(driver) | Part::Hold(driver) | Part::Push(driver) => {
+            (began_us, driver.to_raw())
+        }
+    };
+    let booking = booking.to_raw().to_be_bytes();
+    let bytes = [&booking[..], name(part).as_bytes(), &number.to_be_bytes(), &asked.to_be_bytes()];
+    frozen_hash(&bytes.concat()).max(1) // 0 means no span
+}
+
+fn span_of(stage: Stage) -> Span {
+    let Stage { booking, part, began_us, ended_us, outcome } = stage;
+    let trace = booking.to_raw();
+    let times = (began_us, ended_us);
+    let mut span = span(trace, id(booking, part, began_us), name(part).to_owned(), times);
+    if let Some(parent) = parent(part) {
+        span.parent_span_id = id(booking, parent, began_us).to_be_bytes().into();
+    }
+    span.attributes.push(KeyValue::text("hansom.outcome", outcome));
+    match part {
+        Part::Dispatch => {
+            span.attributes.push(KeyValue::text("hansom.booking_id", booking.to_string()));
+        }
+        Part::Search { age_ms } => {
+            span.attributes.push(KeyValue::number("hansom.age_ms", age_ms));
+        }
+        Part::Owner { node, .. } | Part::Cells { node, .. } => {
+            span.attributes.push(KeyValue::text("hansom.owner", node.to_string()));
+        }
+        Part::Claim(driver) | Part::Record(driver) | Part::Hold(driver) | Part::Push(driver) => {
+            span.attributes.push(KeyValue::text("hansom.driver_id", driver.to_string()));
+        }
+        Part::Create | Part::Estimate { .. } => {}
+    }
+    span
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::{DriverId, NodeId, Slot, WallMs};
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn the_spans_of_all_nodes_form_one_tree() {
+        let booking = BookingId::mint(Slot(3), WallMs(1_700_000_000_000), 7);
+        let age_ms = 12;
+        let node = NodeId(2);
+        let driver = DriverId::from_raw(9);
+        let parts = [
+            Part::Dispatch,
+            Part::Create,
+            Part::Search { age_ms },
+            Part::Owner { age_ms, node },
+            Part::Cells { age_ms, node },
+            Part::Estimate { age_ms },
+            Part::Claim(driver),
+            Part::Claim(driver),
+            Part::Record(driver),
+            Part::Hold(driver),
+            Part::Push(driver),
+        ];
+        // Each node has a clock of its own, so no id may depend on the time of another span.
+        let spans: Vec<Span> = (1..)
+            .zip(parts)
+            .map(|(n, part)| {
+                let outcome = "OK";
+                span_of(Stage { booking, part, began_us: n * 1_000, ended_us: n * 2_000, outcome })
+            })
+            .collect();
+        let ids: BTreeSet<&[u8]> = spans.iter().map(|span| &*span.span_id).collect();
+        assert_eq!(ids.len(), spans.len(), "two claims are two spans");
+        for span in &spans {
+            assert_eq!(*span.trace_id, booking.to_raw().to_be_bytes());
+            let whole = span.name == "dispatch";
+            assert!(whole != ids.contains(&*span.parent_span_id), "{span:?}");
+            assert_eq!(whole, span.parent_span_id.is_empty());
+        }
+        let mut claims = spans.iter().filter(|span| span.name == "claim");
+        assert!(claims.all(|span| span.parent_span_id == spans[0].span_id));
+    }
+
+    #[test]
+    fn stages_with_a_budget_have_a_histogram() {
+        let metrics = Arc::new(Metrics::default());
+        let stages = DispatchStages::new(Arc::clone(&metrics), None);
+        let booking = BookingId::mint(Slot(3), WallMs(1_700_000_000_000), 7);
+        let ended = |part| {
+            stages.ended(Stage { booking, part, began_us: 0, ended_us: 40_000, outcome: "OK" });
+        };
+        ended(Part::Search { age_ms: 1 });
+        ended(Part::Estimate { age_ms: 1 });
+        stages.decided(700);
+        let text = metrics.text();
+        for line in [
+            "hansom_dispatch_stage_seconds_sum{stage=\"search\"} 0.04",
+            "hansom_dispatch_decision_seconds_sum 0.7",
+        ] {
+            assert!(text.lines().any(|it| it == line), "no `{line}` in\n{text}");
+        }
+        assert!(!text.contains("estimate"), "{text}");
+    }
+}

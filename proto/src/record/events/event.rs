@@ -1,0 +1,199 @@
+//! Events: changes of entities, in the order of each partition's log. Streams, audit and
+//! notifications read nothing else.
+
+use crate::ids::{BookingId, DriverId, EventId, OfferId, TripId};
+use crate::record::payments::PaymentState;
+use crate::record::rides::booking::Offer;
+use crate::record::rides::driver::{DriverStatus, OfferEnd};
+use crate::record::rides::trip::TripState;
+use crate::record::sos::safety::Sign;
+use crate::record::{Actor, AttemptError, Key};
+use crate::slot::GroupId;
+use serde::{Deserialize, Serialize};
+
+/// A position in a partition's event log. The default is before the first event.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Mark {
+    /// The log index of a command.
+    pub index: u64,
+    /// The number of the event within the command.
+    pub n: u32,
+}
+
+impl Mark {
+    /// Returns the id of the event at this position of a partition.
+    pub const fn id(self, partition: GroupId) -> EventId {
+        EventId { partition, index: self.index, n: self.n }
+    }
+}
+
+impl From<EventId> for Mark {
+    fn from(EventId { index, n, .. }: EventId) -> Self {
+        Self { index, n }
+    }
+}
+
+/// A change of an entity.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Event {
+    /// The entity.
+    pub subject: Key,
+    /// The change.
+    pub what: EventKind,
+}
+
+/// The kinds of events.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventKind {
+    /// A party was registered.
+    Registered,
+    /// A driver's availability changed.
+    Standing(DriverStatus),
+    /// A booking was created.
+    BookingCreated,
+    /// An offer was made.
+    OfferMade {
+        offer: OfferId,
+        /// The driver who received it.
+        driver: DriverId,
+        /// The attempt that it belongs to.
+        attempt: u16,
+        /// The search radius of the attempt, in metres. 0 for an offer to a better driver.
+        radius_m: u32,
+        /// The candidates that the attempt had found. 0 for an offer to a better driver.
+        candidates: u16,
+    },
+    /// An offer ended without a trip.
+    OfferEnded {
+        offer: OfferId,
+        /// How the offer ended.
+        how: OfferEnd,
+    },
+    /// A booking got its driver.
+    BookingAssigned {
+        /// The driver whose offer was accepted.
+        driver: DriverId,
+        trip: TripId,
+    },
+    /// A booking was cancelled.
+    BookingCancelled {
+        /// The party that cancelled it.
+        by: Actor,
+    },
+    /// The search ended without a driver.
+    BookingExpired,
+    /// The booking's trip is completed.
+    BookingCompleted,
+    /// A trip changed its state.
+    TripMoved {
+        /// The state before. `None` for a new trip.
+        from: Option<TripState>,
+        /// The state after.
+        to: TripState,
+        /// The party that changed the state.
+        by: Actor,
+    },
+    /// Another booking replaces this one.
+    BookingReplaced {
+        /// The new booking.
+        by: BookingId,
+    },
+    /// A driver received an offer.
+    OfferPut {
+        /// The full offer, because the driver's phone may have to show it after it has ended.
+        offer: Box<Offer>,
+    },
+    /// A booking changed to a better driver before the pickup.
+    BookingReassigned {
+        /// The new driver.
+        driver: DriverId,
+        /// The new trip.
+        trip: TripId,
+    },
+    /// A driver received an offer for a ride after the current one.
+    NextPut {
+        /// The full offer.
+        offer: Box<Offer>,
+    },
+    /// An offer for a next ride ended before the current ride did.
+    NextEnded {
+        offer: OfferId,
+        /// The offer's booking.
+        booking: BookingId,
+        /// How the offer ended.
+        how: OfferEnd,
+    },
+    /// A booking has a driver who comes after their current ride.
+    BookingPromised {
+        driver: DriverId,
+        /// The accepted offer.
+        offer: OfferId,
+    },
+    /// The promised driver does not come, and the search continues.
+    PromiseEnded {
+        driver: DriverId,
+        /// The offer that was promised.
+        offer: OfferId,
+    },
+    /// A payment was opened or has another state.
+    PaymentChanged {
+        /// The new state.
+        state: PaymentState,
+    },
+    /// The provider has confirmed a refund.
+    PaymentRefunded {
+        /// The number of the refund, from 1.
+        number: u16,
+        /// Its amount, in minor units.
+        minor: u64,
+        /// The sum of all refunds of the payment, in minor units.
+        refunded_minor: u64,
+    },
+    /// A booking ended an offer that has not become a trip. Each offer of a booking either becomes
+    /// a trip or has one such event.
+    OfferClosed {
+        offer: OfferId,
+        /// The driver who had it.
+        driver: DriverId,
+        /// Why it ended.
+        why: OfferClose,
+    },
+    /// The search for a driver has a larger radius.
+    SearchWidened {
+        /// The number of the new attempt.
+        attempt: u16,
+        /// Its radius, in metres.
+        radius_m: u32,
+        /// Why the attempt before found no driver.
+        why: AttemptError,
+    },
+    /// The app asks the rider of a trip whether they are safe.
+    SafetyCheck {
+        /// Why.
+        sign: Sign,
+    },
+    /// The provider has other refunds or disputes of a payment than the cluster had.
+    PaymentCorrected {
+        /// The sum of all refunds of the payment now, in minor units.
+        refunded_minor: u64,
+        /// The sum of its open and lost disputes now, in minor units.
+        disputed_minor: u64,
+    },
+}
+
+/// Why an offer ended without a trip.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OfferClose {
+    /// The driver declined it.
+    Declined,
+    /// The driver was busy and never saw it.
+    NotHeld,
+    /// Its time ran out, or that of the booking.
+    Expired,
+    /// The booking has another driver.
+    Assigned,
+    /// The booking was cancelled.
+    Cancelled,
+    /// The driver was to come after their current ride, and does not come.
+    Lapsed,
+}

@@ -1,0 +1,349 @@
+//! Payments by card and in cash, refunds, and accounts. Amounts are in minor units of their
+//! currency.
+
+use super::pricing::fare::{Currency, Doubt};
+use crate::ids::{DriverId, PaymentId, RiderId, TripId};
+use crate::units::WallMs;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The payment methods that a booking can name, as clients see them.
+pub const METHODS: [&str; 3] = ["CASH", "CARD", "EXTERNAL"];
+/// The most unpaid payments of a rider. A rider with this many cannot book.
+pub const UNPAID_MAX: usize = 8;
+/// The most held earnings of a driver: 13 KB, and about two weeks of rides.
+pub const HOLDS_MAX: usize = 256;
+/// The longest reference of a provider, in bytes.
+pub const REFERENCE_MAX: usize = 64;
+
+/// Returns true if a text can be the reference of a provider. References are parts of URLs.
+pub fn is_reference(text: &str) -> bool {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
+    (1..=REFERENCE_MAX).contains(&text.len()) && text.bytes().all(plain)
+}
+
+/// Who collects the fare.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Method {
+    /// Others do, outside this cluster. A bill then opens no payment.
+    #[default]
+    External,
+    /// The cluster does, from the rider's saved card.
+    Card,
+    /// The driver does, in cash. They have not reported yet whether the rider has paid.
+    Cash,
+    /// The driver has collected it, in cash.
+    CashPaid,
+    /// The cluster does, because the rider did not pay the driver in cash.
+    CashNotPaid,
+}
+
+/// How a new booking is paid, and which unpaid payments prevent it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PaymentTerms {
+    /// Who collects the fare.
+    pub method: Method,
+    /// How long a payment whose result is unknown does not prevent bookings, in milliseconds.
+    pub grace_ms: u64,
+}
+
+/// A saved card. Only the provider knows its number.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Card {
+    /// The name of the provider in the settings of the nodes.
+    pub provider: String,
+    /// The provider's reference of the rider.
+    pub customer: String,
+    /// The provider's reference of the card.
+    pub method: String,
+    /// The brand, such as `visa`.
+    pub brand: String,
+    /// The last four digits.
+    pub last4: String,
+}
+
+/// Why an attempt to charge a card failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Failure {
+    /// The rider had no saved card.
+    CardMissing,
+    /// The card was declined.
+    CardDeclined,
+    /// The bank wants the payer to confirm the payment in the app.
+    AuthenticationRequired,
+    /// The provider refused the request.
+    ProviderRefused,
+    /// The rider did not pay the driver in cash.
+    CashNotPaid,
+}
+
+/// The state of a payment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PaymentState {
+    /// The card is being charged. The result is not known yet.
+    Processing,
+    /// The last attempt failed. The rider can pay again.
+    Failed(Failure),
+    /// The card was charged, or the driver got cash. A payment in cash has no card.
+    Paid,
+    /// The platform no longer asks for the amount.
+    WrittenOff,
+}
+
+impl PaymentState {
+    /// Returns true if the payment never changes again.
+    pub const fn is_settled(self) -> bool {
+        matches!(self, Self::Paid | Self::WrittenOff)
+    }
+}
+
+/// A payment as stored, in the partition of its payer. A settled payment is in the archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Payment {
+    pub id: PaymentId,
+    /// The rider who pays.
+    pub payer: RiderId,
+    /// The driver whose earnings wait for this payment.
+    pub payee: DriverId,
+    /// The total of the bill, tax included.
+    pub total_minor: u64,
+    pub currency: Currency,
+    /// The card of the current attempt. `None` if the rider had none.
+    pub card: Option<Card>,
+    /// The provider's reference of the payment intent, which creates at most one charge.
+    pub intent: Option<String>,
+    /// The number of the current attempt, from 1.
+    pub attempt: u16,
+    pub state: PaymentState,
+    /// When the trip ended.
+    pub opened_at: WallMs,
+    /// When the current attempt began.
+    pub tried_at: WallMs,
+    /// When the payment was paid or written off.
+    pub settled_at: Option<WallMs>,
+}
+
+/// An unpaid payment, as its payer's record has it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unpaid {
+    pub payment: PaymentId,
+    /// When the trip ended.
+    pub opened_at: WallMs,
+    /// Whether an attempt has failed.
+    pub failed: bool,
+}
+
+/// The result of an attempt to charge a card.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Charge {
+    /// The card was charged, in whichever attempt.
+    Paid,
+    /// An attempt failed.
+    Failed {
+        /// The number of the attempt.
+        attempt: u16,
+        why: Failure,
+    },
+}
+
+/// The state of a refund.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RefundState {
+    /// The provider has not confirmed it yet.
+    Processing,
+    /// The provider has confirmed it.
+    Refunded,
+    /// The provider has refused it.
+    Refused,
+}
+
+/// What has gone back to the payer of a paid payment, in their partition: refunds and disputes. At
+/// most one refund is under way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refunds {
+    pub payment: PaymentId,
+    /// When it was paid.
+    pub paid_at: WallMs,
+    /// The amount that was paid.
+    pub paid_minor: u64,
+    pub currency: Currency,
+    /// The sum of the confirmed refunds.
+    pub refunded_minor: u64,
+    /// What the payer's bank has taken back in disputes.
+    pub disputed_minor: u64,
+    /// The number of the last refund, from 1. It is 0 if the cluster has made none.
+    pub number: u16,
+    /// The amount of the last refund.
+    pub minor: u64,
+    /// The state of the last refund.
+    pub state: RefundState,
+}
+
+/// What has gone back to a payer according to the provider, also without the cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Returned {
+    /// The sum of the refunds that have succeeded, and have not failed since.
+    pub refunded_minor: u64,
+    /// The sum of the disputes that are open or lost.
+    pub disputed_minor: u64,
+}
+
+/// The earnings of one trip, while the driver can't be paid them. They move to the driver's balance
+/// when the fare is collected and there is no doubt, or when staff release them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hold {
+    pub trip: TripId,
+    /// The driver's part of the fare.
+    pub minor: u64,
+    pub currency: Currency,
+    /// Whether the rider has paid.
+    pub is_collected: bool,
+    /// Why staff must decide, even after the rider has paid.
+    pub doubt: Option<Doubt>,
+    /// When the driver was released from the trip.
+    pub since: WallMs,
+}
+
+/// An account. Each posting debits one and credits another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Account {
+    /// What riders owe.
+    Receivable,
+    /// What drivers have earned, on its way to their partitions.
+    Transfers,
+    /// The platform's share.
+    Revenue,
+    /// Taxes.
+    Tax,
+    /// What drivers can be paid out.
+    Drivers,
+    /// What the providers have collected.
+    Provider,
+    /// What riders never paid, and what their banks took back.
+    Losses,
+    /// Refunds, and adjustments of drivers' balances.
+    Corrections,
+    /// What drivers have received.
+    Payouts,
+    /// What drivers have earned, and can't be paid yet.
+    Held,
+}
+
+impl Account {
+    /// Returns the name, as clients see it.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Receivable => "receivable",
+            Self::Transfers => "transfers",
+            Self::Revenue => "revenue",
+            Self::Tax => "tax",
+            Self::Drivers => "drivers",
+            Self::Provider => "provider",
+            Self::Losses => "losses",
+            Self::Corrections => "corrections",
+            Self::Payouts => "payouts",
+            Self::Held => "held",
+        }
+    }
+}
+
+/// The accounts of one slot, or of a partition: debits less credits, by account and currency. The
+/// sums of a currency are 0 together.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Books {
+    pub sums: BTreeMap<(Account, Currency), i64>,
+}
+
+/// What an adjustment of a driver's balance is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AdjustmentKind {
+    /// The platform owes the driver more.
+    Credit,
+    /// The platform owes the driver less.
+    Debit,
+    /// The driver has received money.
+    Payout,
+    /// The platform has received money from the driver.
+    Deposit,
+    /// Held earnings have moved to the balance.
+    Release,
+    /// Held earnings are never paid.
+    Withhold,
+}
+
+/// An amount that staff post for a driver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Adjustment {
+    /// What it is.
+    pub kind: AdjustmentKind,
+    /// The amount.
+    pub minor: u64,
+    pub currency: Currency,
+}
+
+/// What staff decide about a driver's money.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BalanceChange {
+    /// Posts a credit, debit, payout or deposit.
+    Post {
+        /// The amount and its kind.
+        adjustment: Adjustment,
+        /// Whether a payout may be more than the balance.
+        force: bool,
+    },
+    /// Moves the held earnings of this trip to the balance.
+    Release(TripId),
+    /// Drops the held earnings of this trip.
+    Withhold(TripId),
+}
+
+/// Who has made an adjustment, and why.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Signature {
+    /// The subject of their token.
+    pub by: String,
+    /// Their reason; may be empty.
+    pub reason: String,
+}
+
+/// An adjustment in the history of its driver, in the archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PastAdjustment {
+    /// Its number among those of the driver, from 1.
+    pub number: u32,
+    /// When it was made.
+    pub at: WallMs,
+    /// The amount and its kind.
+    pub adjustment: Adjustment,
+    /// The trip, if the adjustment decided about held earnings.
+    pub trip: Option<TripId>,
+    /// Who made it, and why.
+    pub signature: Signature,
+}
+
+/// Rides of one day, in one currency.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DayTotal {
+    /// The number of the day among those that were requested, from 0.
+    pub day: u16,
+    pub currency: Currency,
+    /// The number of rides and cancellations with a bill.
+    pub rides: u32,
+    /// What the rider paid or the driver earned.
+    pub minor: u64,
+    /// What the rider got back for these rides; 0 for a driver.
+    pub refunded_minor: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reference_cannot_lead_to_another_url() {
+        assert!(is_reference("pi_3MtwBwLkdIwHu7ix28a3tqPa"));
+        for wrong in ["", "a/b", "..", "a?b", "a b", "é", &"x".repeat(REFERENCE_MAX + 1)] {
+            assert!(!is_reference(wrong), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Data about cells that nodes send each other: positions, searches and waiting demand. None of it
+//! is durable.
+
+use crate::ids::{BookingId, DriverId};
+use crate::record::rides::booking::Need;
+use crate::record::rides::driver::DriverStatus;
+use crate::units::{Point, WallMs};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// A driver's position at one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ping {
+    pub driver: DriverId,
+    /// The position.
+    pub point: Point,
+    /// Direction in degrees clockwise from north, 0 to 359.
+    pub heading_deg: u16,
+    /// Speed in centimetres a second.
+    pub speed_cms: u16,
+    /// The radius of uncertainty, in metres.
+    pub accuracy_m: u16,
+    /// When the phone measured the position. The newest wins.
+    pub at: WallMs,
+}
+
+/// What happened to a ping.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum PingFate {
+    /// The ping was applied. A search that begins now finds it.
+    Applied = 0,
+    /// The ping is older than the known position, or a repetition.
+    Stale = 1,
+    /// The ping was rejected: there is no room, or its values are invalid.
+    Refused = 2,
+    /// The owner of the ping's cell did not answer. The ping may have been applied.
+    Lost = 3,
+}
+
+/// The results of pings, in the order they were sent, one byte each.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct PingFates(Bytes);
+
+impl PingFates {
+    /// Packs the results.
+    pub fn of(fates: &[PingFate]) -> Self {
+        Self(fates.iter().map(|fate| *fate as u8).collect())
+    }
+    /// Returns the results in order. An unknown number counts as [`PingFate::Lost`].
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = PingFate> + '_ {
+        self.0.iter().map(|fate| match fate {
+            0 => PingFate::Applied,
+            1 => PingFate::Stale,
+            2 => PingFate::Refused,
+            _ => PingFate::Lost,
+        })
+    }
+}
+
+/// The number of pings in a batch for each result.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PingCounts {
+    pub applied: u32,
+    /// Pings older than the known position, and repetitions.
+    pub stale: u32,
+    /// Rejected pings: there is no room, or their values are invalid.
+    pub refused: u32,
+    /// Pings whose cell owner did not answer.
+    pub lost: u32,
+}
+
+impl PingCounts {
+    /// Counts one more result.
+    pub const fn count(&mut self, fate: PingFate) {
+        match fate {
+            PingFate::Applied => self.applied += 1,
+            PingFate::Stale => self.stale += 1,
+            PingFate::Refused => self.refused += 1,
+            PingFate::Lost => self.lost += 1,
+        }
+    }
+}
+
+impl FromIterator<PingFate> for PingCounts {
+    fn from_iter<I: IntoIterator<Item = PingFate>>(fates: I) -> Self {
+        let mut counts = Self::default();
+        fates.into_iter().for_each(|fate| counts.count(fate));
+        counts
+    }
+}
+
+/// A booking that waits for a driver, as posted on a demand board.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Demand {
+    pub booking: BookingId,
+    /// Where the rider waits.
+    pub pickup: Point,
+    /// What the booking requires.
+    pub need: Need,
+    /// How long the booking has waited, in milliseconds.
+    pub age_ms: u32,
+    /// Drivers who become free within this distance are reported to the booking, in metres.
+    pub radius_m: u32,
+    /// The booking's priority over others that want the same driver, in milliseconds of pickup
+    /// time.
+    pub priority_ms: i64,
+}
+
+/// The bookings that were made lately in some cells, and those of them that still wait. Their ratio
+/// shows how scarce cars are, in a city of any size.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Crowd {
+    /// Number of bookings that were made lately.
+    pub recent: u32,
+    /// Number of those that wait for a driver.
+    pub waiting: u32,
+}
+
+impl Crowd {
+    /// Returns the sum with the bookings of other cells.
+    #[must_use]
+    pub const fn plus(self, other: Self) -> Self {
+        Self {
+            recent: self.recent.saturating_add(other.recent),
+            waiting: self.waiting.saturating_add(other.waiting),
+        }
+    }
+}
+
+/// Which drivers a search returns. The first two have the bytes of the flag that this type
+/// replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Seek {
+    /// All drivers.
+    All,
+    /// Drivers who can be matched now.
+    Free,
+    /// Drivers on the way to a pickup, as far as known: committed, with no rider on board.
+    Fetching,
+}
+
+impl Seek {
+    /// Returns [`Seek::Free`] if `only` is true, else [`Seek::All`].
+    pub const fn free_only(only: bool) -> Self {
+        if only { Self::Free } else { Self::All }
+    }
+}
+
+/// A driver found by a search.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Candidate {
+    pub driver: DriverId,
+    /// The last known position.
+    pub point: Point,
+    /// When the phone measured the position.
+    pub at: WallMs,
+    /// The straight-line distance from the centre of the search, in metres.
+    pub distance_m: u32,
+    /// Whether the driver can be matched.
+    pub status: DriverStatus,
+    /// The version of the driver's record that `status` comes from.
+    pub version: u64,
+    /// How many of the driver's capabilities the search does not need; 0 if it stated no need.
+    pub spare: u8,
+    /// When the driver began to wait for a ride. Valid only if they have none.
+    pub idle_since: WallMs,
+}
+
+/// A driver with a rider on board who is close to the end of that ride.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ending {
+    /// The driver and their current position. The distance is measured from the end of the ride.
+    pub car: Candidate,
+    /// Where the ride ends.
+    pub ends: Point,
+    /// The straight-line distance to the end of the ride, in metres.
+    pub left_m: u32,
+}
+
+impl Ending {
+    /// Returns the distance from the driver via the end of the ride to the centre of the search, in
+    /// straight-line metres.
+    pub fn way_m(&self) -> u32 {
+        self.left_m.saturating_add(self.car.distance_m)
+    }
+}

@@ -1,0 +1,4 @@
+//! Tariffs, quotes, bills and surge tables.
+
+pub mod fare;
+pub mod surge;

@@ -1,0 +1,43 @@
+//! The surge table of a city: riders, cars and surge by r7 cell and vehicle type.
+
+use crate::record::{CityId, VehicleType};
+use serde::{Deserialize, Serialize};
+
+/// The most rows of a table. A full table takes some 80 KB.
+pub const ROWS_MAX: usize = 4_096;
+
+/// The surge table of a city in one minute.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Market {
+    pub city: CityId,
+    /// The minute in which the table applies, in minutes since 1970-01-01 UTC.
+    pub minute: u64,
+    /// The rows in order of vehicle type and area, each pair once, at most [`ROWS_MAX`].
+    pub rows: Vec<MarketRow>,
+}
+
+/// Riders and cars of one vehicle type in an area, and the surge there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MarketRow {
+    pub kind: VehicleType,
+    /// The r7 cell.
+    pub area: u64,
+    /// Riders who booked here in the last five minutes, each once.
+    pub asked: u32,
+    /// Those of them who got a driver.
+    pub found: u32,
+    /// Free drivers, and drivers who went off duty here in the last five minutes.
+    pub free: u32,
+    /// The level that the next table continues from, in basis points.
+    pub level_bp: u32,
+    /// The surge that riders are shown, in basis points.
+    pub surge_bp: u32,
+}
+
+impl Market {
+    /// Returns the row of an area. `None` if the table has no such row.
+    pub fn row(&self, kind: VehicleType, area: u64) -> Option<&MarketRow> {
+        let found = self.rows.binary_search_by_key(&(kind, area), |row| (row.kind, row.area));
+        self.rows.get(found.ok()?)
+    }
+}

@@ -1,0 +1,250 @@
+//! A booking and the offers made for it.
+
+use crate::ids::{BookingId, DriverId, OfferId, RiderId, TripId};
+use crate::record::payments::{Card, Method, PaymentTerms};
+use crate::record::people::vehicle::{Capabilities, VehicleTypes};
+use crate::record::pricing::fare::Quote;
+use crate::record::{Actor, Attempt, CityId, Place, VehicleType};
+use crate::units::{Point, WallMs};
+use serde::{Deserialize, Serialize};
+
+/// The most offers of one booking. A booking that needs more expires.
+pub const OFFERS_MAX: usize = 64;
+
+/// What a booking requires of a vehicle.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Need {
+    /// The city. Only its own drivers serve it.
+    pub city: CityId,
+    /// The requested vehicle type, whose price the rider pays.
+    pub kind: VehicleType,
+    /// Other types that may serve the booking too.
+    pub also: VehicleTypes,
+    /// The required capabilities.
+    pub capabilities: Capabilities,
+    /// Seats needed, 1 or more.
+    pub seats: u8,
+}
+
+impl Need {
+    /// Returns the need for one seat in a vehicle of this type, in city 1.
+    pub fn seat(kind: VehicleType) -> Self {
+        let also = VehicleTypes::default();
+        Self { city: CityId(1), kind, also, capabilities: Capabilities::default(), seats: 1 }
+    }
+}
+
+/// What a rider asks for, as the node that received it has validated it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BookingDetails {
+    pub pickup: Place,
+    pub destination: Place,
+    /// How the rider pays, as the client named it.
+    pub payment_method: String,
+}
+
+/// What the node that receives a booking has found out about it: city, price and limits. It reads
+/// the configuration for that, which the partition of the booking does not have.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Terms {
+    /// What the booking requires of a vehicle.
+    pub need: Need,
+    /// The price.
+    pub quote: Quote,
+    /// The rider's tier.
+    pub tier: u8,
+    /// How the booking is paid.
+    pub payment: PaymentTerms,
+}
+
+/// An offer of a booking to one driver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    pub id: OfferId,
+    pub booking: BookingId,
+    /// The driver who receives the offer.
+    pub driver: DriverId,
+    /// The attempt (search radius step) it belongs to, from 1.
+    pub attempt: u16,
+    /// The driver's rank among the attempt's candidates, from 1, which is the best. 0 if an
+    /// operator chose the driver.
+    pub rank: u16,
+    /// The straight-line distance from the driver to the pickup, in metres.
+    pub distance_m: u32,
+    /// The driving time from the driver to the pickup, in seconds.
+    pub eta_s: u32,
+    /// The cost that the matcher sorted by, in milliseconds; less is better.
+    pub cost_ms: i64,
+    /// Where the rider waits.
+    pub pickup: Point,
+    /// Where the rider goes.
+    pub destination: Point,
+    /// When the offer was made.
+    pub created_at: WallMs,
+    /// How long the driver has to answer, in milliseconds, from when the offer reaches their
+    /// record. In an open offer that the driver's leader sends, this is the time left.
+    pub ttl_ms: u32,
+    /// How long the driver's phone shows the offer, in milliseconds; less than `ttl_ms`.
+    pub shown_ms: u32,
+}
+
+/// The state of an offer for its booking.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OfferState {
+    /// The driver has not answered yet.
+    Pending,
+    /// The offer became the trip.
+    Accepted,
+    /// The driver declined, or the offer could not reach them.
+    Declined,
+    /// The offer's time ran out.
+    Expired,
+    /// The booking was filled or cancelled first.
+    Cancelled,
+    /// The offer became a trip, but before the pickup the booking changed to a better driver.
+    Reassigned {
+        /// The trip that the booking gave up.
+        trip: TripId,
+    },
+    /// The driver comes after their current ride.
+    Promised,
+    /// The driver was promised but did not come. The booking continued without them or was
+    /// cancelled.
+    Lapsed {
+        /// How long the booking had waited for the driver, in milliseconds.
+        waited_ms: u32,
+    },
+}
+
+/// The state of a booking.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BookingState {
+    /// The search for a driver is running; no offer is pending.
+    Open,
+    /// At least one offer is pending.
+    Offering,
+    /// The booking has a driver.
+    Assigned {
+        /// The accepted offer.
+        offer: OfferId,
+        driver: DriverId,
+        trip: TripId,
+    },
+    /// The booking ended before a trip was completed.
+    Cancelled {
+        /// The party that cancelled.
+        by: Actor,
+        /// The reason, in the client's words.
+        reason: String,
+    },
+    /// No driver was found in time.
+    Expired,
+    /// The trip is completed.
+    Completed,
+    /// The trip is paid.
+    Paid,
+    /// A driver with a rider on board comes next. The trip starts only after their current ride.
+    Promised {
+        /// The accepted offer.
+        offer: OfferId,
+        driver: DriverId,
+        /// When the driver was promised.
+        since: WallMs,
+    },
+}
+
+impl BookingState {
+    /// Returns true if the search for a driver is running.
+    pub const fn is_searching(&self) -> bool {
+        matches!(self, Self::Open | Self::Offering)
+    }
+
+    /// Returns true if the booking has ended.
+    pub const fn is_over(&self) -> bool {
+        match self {
+            Self::Open | Self::Offering | Self::Assigned { .. } | Self::Promised { .. } => false,
+            Self::Cancelled { .. } | Self::Expired | Self::Completed | Self::Paid => true,
+        }
+    }
+}
+
+/// A booking as stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Booking {
+    pub id: BookingId,
+    pub rider: RiderId,
+    pub pickup: Place,
+    pub destination: Place,
+    /// What it needs.
+    pub need: Need,
+    /// How the rider pays, as the client named it.
+    pub payment_method: String,
+    /// Who collects the fare.
+    pub method: Method,
+    /// The rider's [`tier`](crate::record::Rider::tier) when they booked, for the rules of the policy.
+    pub tier: u8,
+    /// The current state.
+    pub state: BookingState,
+    /// The current attempt, from 1; 0 before the first. Never decreases.
+    pub attempt: u16,
+    /// All offers made, oldest first, at most [`OFFERS_MAX`]; a driver appears once.
+    pub offers: Vec<(Offer, OfferState)>,
+    /// The current or last trip. `None` if there was none yet.
+    pub trip: Option<TripId>,
+    /// When the booking was created.
+    pub created_at: WallMs,
+    /// When the booking last changed.
+    pub updated_at: WallMs,
+    /// The quoted price.
+    pub quote: Quote,
+    /// The booking that this one replaces, because its driver cancelled.
+    pub replaces: Option<BookingId>,
+    /// The booking that replaces this one.
+    pub replaced_by: Option<BookingId>,
+    /// How many bookings this one replaces, one after the other.
+    pub replacements: u8,
+    /// Drivers who get no offer, because they cancelled.
+    pub passed_over: Vec<DriverId>,
+    /// The attempts, oldest first, at most [`ATTEMPTS_MAX`](super::attempt::ATTEMPTS_MAX).
+    pub attempts: Vec<Attempt>,
+    /// The card that the rider had saved when they booked. It is charged even if they remove or
+    /// replace it during the ride.
+    pub card: Option<Card>,
+}
+
+impl Booking {
+    /// Creates a booking whose search has not begun.
+    pub fn new(
+        id: BookingId,
+        rider: RiderId,
+        details: BookingDetails,
+        terms: Terms,
+        at: WallMs,
+    ) -> Self {
+        let BookingDetails { pickup, destination, payment_method } = details;
+        let Terms { need, quote, tier, payment } = terms;
+        Self {
+            id,
+            rider,
+            pickup,
+            destination,
+            need,
+            payment_method,
+            method: payment.method,
+            tier,
+            state: BookingState::Open,
+            attempt: 0,
+            offers: Vec::new(),
+            trip: None,
+            created_at: at,
+            updated_at: at,
+            quote,
+            replaces: None,
+            replaced_by: None,
+            replacements: 0,
+            passed_over: Vec::new(),
+            attempts: Vec::new(),
+            card: None,
+        }
+    }
+}

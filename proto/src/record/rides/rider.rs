@@ -1,0 +1,61 @@
+//! A rider.
+
+use crate::ids::{BookingId, DriverId, RiderId, TripId};
+use crate::record::payments::{Card, Unpaid};
+use crate::record::people::party::{Ban, Profile, Rating};
+use serde::{Deserialize, Serialize};
+
+/// A rider as stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rider {
+    /// The rider's id. If there is an `external_id`, it is the hash of that.
+    pub id: RiderId,
+    /// The operator's own key for this person, unique in the cluster.
+    pub external_id: Option<String>,
+    /// The name that drivers see. Several riders may have the same.
+    pub name: String,
+    /// The active booking, from its creation to the end of its trip. There is at most one.
+    pub active: Option<BookingId>,
+    /// The rider's phone number, code, language and wishes.
+    pub profile: Profile,
+    /// A temporary ban from new bookings.
+    pub ban: Option<Ban>,
+    /// A level from 0 to 9 that operators set, for the rules of the policy.
+    pub tier: u8,
+    /// The ratings by drivers.
+    pub rating: Rating,
+    /// Cancellations that have not been made up for by completed trips.
+    pub strikes: u8,
+    /// The last completed trip. Both sides can rate it until the next one is completed.
+    pub last_trip: Option<LastTrip>,
+    /// A rating that the driver's partition has not acknowledged yet.
+    pub owed: Option<OwedRating>,
+    /// The saved card.
+    pub card: Option<Card>,
+    /// The unpaid payments, oldest first, at most [`UNPAID_MAX`](crate::record::payments::UNPAID_MAX).
+    pub unpaid: Vec<Unpaid>,
+    /// An outbox: the trips that the rider has paid by card, and whose drivers' partitions have not
+    /// acknowledged that yet. An entry stays for a moment, or as long as that partition is down.
+    pub collected: Vec<(TripId, DriverId)>,
+}
+
+/// A rider's last completed trip, and who has rated it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastTrip {
+    pub trip: TripId,
+    pub driver: DriverId,
+    /// Whether the rider has rated the driver.
+    pub rated_by_rider: bool,
+    /// Whether the driver has rated the rider.
+    pub rated_by_driver: bool,
+}
+
+/// A rating on its way to the driver's partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwedRating {
+    /// The rated trip.
+    pub trip: TripId,
+    pub driver: DriverId,
+    /// 1 to 5 stars.
+    pub stars: u8,
+}

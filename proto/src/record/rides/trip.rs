@@ -1,0 +1,207 @@
+//! A trip, from assignment to its end.
+
+use super::trail::Meter;
+use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
+use crate::record::payments::Method;
+use crate::record::people::party::{Phone, Pin};
+use crate::record::people::vehicle::Vehicle;
+use crate::record::pricing::fare::{Bill, Currency, Doubt, Quote};
+use crate::record::{Actor, Place};
+use crate::units::{Point, WallMs};
+use serde::{Deserialize, Serialize};
+
+/// The state of a trip.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum TripState {
+    /// The driver is on the way to the pickup.
+    Assigned,
+    /// The driver waits at the pickup.
+    Arrived,
+    /// The rider is on board.
+    InProgress,
+    /// The trip is paused for a stop.
+    Paused,
+    /// The trip has ended as planned.
+    Completed,
+    /// The trip was cancelled before it was started.
+    Cancelled,
+}
+
+impl TripState {
+    /// All states.
+    pub const ALL: [Self; 6] = [
+        Self::Assigned,
+        Self::Arrived,
+        Self::InProgress,
+        Self::Paused,
+        Self::Completed,
+        Self::Cancelled,
+    ];
+    /// Returns true if the trip is completed or cancelled.
+    pub const fn is_over(self) -> bool {
+        matches!(self, Self::Completed | Self::Cancelled)
+    }
+}
+
+/// One change of a trip's state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Transition {
+    /// The number of the change, from 1, without gaps.
+    pub sequence: u32,
+    /// The state before. `None` for the first change.
+    pub from: Option<TripState>,
+    /// The state after.
+    pub to: TripState,
+    /// The party that changed the state.
+    pub by: Actor,
+    /// The reason; may be empty.
+    pub reason: String,
+    /// When the state changed.
+    pub at: WallMs,
+    /// The region that changed it.
+    pub region: RegionId,
+}
+
+/// A past trip in the history of its driver, stored in the driver's partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PastTrip {
+    pub trip: TripId,
+    /// The booking it served.
+    pub booking: BookingId,
+    /// The final state.
+    pub ended: TripState,
+    pub pickup: Point,
+    pub destination: Point,
+    /// When the driver was released from the trip, by the clock of the driver's partition.
+    pub at: WallMs,
+    /// What the trip cost and earned. `None` if it cost nothing.
+    pub earned: Option<Earned>,
+}
+
+/// What a trip costs its rider and earns its driver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Earned {
+    /// The currency of both amounts.
+    pub currency: Currency,
+    /// What the rider pays, tax included.
+    pub total_minor: u64,
+    /// What the driver receives.
+    pub driver_minor: u64,
+    /// Who collects the fare. If it is the cluster, the driver's part is held until the rider has
+    /// paid. If the driver got cash, their balance falls by what belongs to others.
+    pub method: Method,
+    /// Why the driver's part also waits for staff, if it does.
+    pub doubt: Option<Doubt>,
+}
+
+/// How a trip ended, as sent to its driver's partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ended {
+    pub trip: TripId,
+    /// The final state.
+    pub state: TripState,
+    /// What the trip cost and earned. `None` if it cost nothing.
+    pub earned: Option<Earned>,
+}
+
+/// How many wrong codes a driver may enter. After that, the code no longer starts the trip.
+pub const TRIES_MAX: u8 = 5;
+
+/// The code that the rider gives the driver at the pickup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartCode {
+    /// The digits.
+    pub pin: Pin,
+    /// Wrong entries so far, at most [`TRIES_MAX`].
+    pub wrong: u8,
+}
+
+/// The driver and their vehicle, as they were when the driver accepted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DriverCard {
+    pub name: String,
+    /// The driver's phone number.
+    pub phone: Option<Phone>,
+    pub vehicle: Vehicle,
+}
+
+/// The rider, as they were when a driver was found. All but the name follows later changes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RiderCard {
+    pub name: String,
+    /// The rider's phone number.
+    pub phone: Option<Phone>,
+    /// Whether the rider wants a ride without conversation.
+    pub quiet_ride: bool,
+}
+
+/// A trip as stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trip {
+    pub id: TripId,
+    /// The booking it serves.
+    pub booking: BookingId,
+    /// The offer it came from.
+    pub offer: OfferId,
+    pub rider: RiderId,
+    pub driver: DriverId,
+    pub pickup: Place,
+    pub destination: Place,
+    /// The current state.
+    pub state: TripState,
+    /// All state changes, oldest first. The guard on pauses bounds their number.
+    pub transitions: Vec<Transition>,
+    /// Whether the trip is over but its driver is not yet released. The partition's leader must
+    /// then release them.
+    pub release_due: bool,
+    /// The driver's details, for the rider.
+    pub driver_card: DriverCard,
+    /// The rider's details, for the driver.
+    pub rider_card: RiderCard,
+    /// The code that the driver must enter to start the trip. `None` if the policy requires none.
+    pub code: Option<StartCode>,
+    /// The quoted price.
+    pub quote: Quote,
+    /// The distance so far, from the positions that the driver's phone recorded and uploaded.
+    pub meter: Meter,
+    /// The distance so far, from the driver's live positions.
+    pub live: Meter,
+    /// What the driver reported at the end.
+    pub ending: Option<Ending>,
+    /// The final price. `None` before the end of the trip, and if it costs nothing.
+    pub bill: Option<Bill>,
+    /// Who collects the fare. If it is the cluster, a bill has opened the trip's payment. For cash,
+    /// the driver's report opens it.
+    pub method: Method,
+    /// The booking that searches for another driver, because this driver cancelled.
+    pub replaced_by: Option<BookingId>,
+    /// The highest mean speed of the ride, in km/h, from the policy at its assignment. With 0, the
+    /// driver's steps are not compared with time and positions.
+    pub top_speed_kmh: u32,
+    /// Whether the car was not at the pickup when its driver said so: at the start of the ride, or
+    /// when the trip was cancelled after the arrival.
+    pub was_away: bool,
+}
+
+/// What the driver reports when they end a trip.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ending {
+    /// Where the rider got out.
+    pub dropoff: Option<Point>,
+    /// The length of the trip by the odometer, in metres.
+    pub odometer_m: Option<u32>,
+    /// The duration of the trip by the driver's clock, in seconds.
+    pub duration_s: Option<u32>,
+}
+
+impl Trip {
+    /// Returns where the driver goes: to the pickup, then to the destination. `None` if the trip is
+    /// over.
+    pub const fn heading(&self) -> Option<Point> {
+        match self.state {
+            TripState::Assigned | TripState::Arrived => Some(self.pickup.point),
+            TripState::InProgress | TripState::Paused => Some(self.destination.point),
+            TripState::Completed | TripState::Cancelled => None,
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! Emergencies, and the signs that a rider may need help.
+
+pub mod incident;
+pub mod safety;

@@ -1,0 +1,677 @@
+//! The remote procedure calls (RPCs) between nodes. One table gives each request its service, its
+//! fields, the type of its response, and its route. So `router.ask(GetTrip { .. })` returns a trip
+//! or a refusal, and the compiler checks that the serving node returns nothing else.
+
+mod responses;
+mod table;
+
+pub use responses::{
+    AcceptReply, AreaCount, AreaSet, AvailabilityReply, ClaimAnswer, DrillCounts, EventPage,
+    Followed, Followee, Following, Found, Happened, HoldAnswer, LastPosition, Mark, Now, OfferNews,
+    PaymentReply, Push, Session, SinkState, Turn,
+};
+
+pub use table::{Ask, Responder};
+
+use crate::code::Code;
+use crate::envelope::Route;
+use crate::ids::{
+    BookingId, DriverId, IncidentId, NodeId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId,
+};
+use crate::record::admin::list::{ListPage, ListQuery};
+use crate::record::admin::map::{MapQuery, MapView};
+use crate::record::backup::{BackupKey, BackupOrders, PhoneState, RideCopy};
+use crate::record::command::{Command, Entity, Idempotency, TripStep};
+use crate::record::matching::explain::Explanation;
+use crate::record::notifications::Reach;
+use crate::record::payments::{Books, DayTotal, PastAdjustment, Refunds};
+use crate::record::people::party::Party;
+use crate::record::people::search::{FoundPeople, SearchText};
+use crate::record::positions::cell::{Candidate, Demand, PingFates, Seek};
+use crate::record::positions::pings::PingBatch;
+use crate::record::pricing::surge::Market;
+use crate::record::rides::booking::{BookingDetails, Need, Terms};
+use crate::record::rides::driver::DriverAvailability;
+use crate::record::rides::trail::TrailPiece;
+use crate::record::rides::trip::{DriverCard, Ended, PastTrip};
+use crate::record::sos::incident::{Numbers, SentEntries};
+use crate::record::{Booking, CityId, Driver, Offer, Queue, Rider, Trip};
+use crate::slot::Slot;
+use crate::units::{Point, WallMs};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+impl Request {
+    /// Returns the name for logs and metrics. A submitted command has its own name.
+    pub fn name(&self) -> &'static str {
+        if let Self::Actors(ActorRequest::Submit(submit)) = self {
+            return submit.command.name();
+        }
+        self.row_name()
+    }
+}
+
+// A new request goes to the end of its service, because peers know a request by its position.
+table::asks! {
+
+/// Requests to the ledger. It serves them before there are partitions, and under overload.
+Ledger(LedgerRequest) {
+    /// Carries a frame of one node's ledger to another's. Returns the other ledger's frame.
+    Consensus {
+        node: NodeId,
+        /// The frame, which only ledgers can read.
+        frame: Bytes,
+    } -> Bytes, |ask| Route::Node(ask.node);
+}
+
+/// Requests to the actors.
+Actors(ActorRequest) {
+    // Commands.
+    /// Proposes a command as it is, and returns the entity that it has changed. This serves each
+    /// command that needs nothing from the leader, such as a new id, and starts no further work.
+    Submit {
+        command: Box<Command>,
+        idempotency: Option<Idempotency>,
+    } -> Entity, |ask| Route::Slot(ask.command.subject().slot());
+
+    // People.
+    /// Reads a rider.
+    GetRider {
+        rider: RiderId,
+    } -> Rider, |ask| Route::Slot(ask.rider.slot());
+    /// Reads a driver.
+    GetDriver {
+        driver: DriverId,
+    } -> Driver, |ask| Route::Slot(ask.driver.slot());
+    /// Searches the riders and drivers of the partitions that the node leads.
+    FindPeople {
+        node: NodeId,
+        /// A phone number, a number plate or a name.
+        text: SearchText,
+    } -> FoundPeople, |ask| Route::Node(ask.node);
+    /// Returns how a party can be reached now.
+    GetReach {
+        /// The rider or driver.
+        party: Party,
+    } -> Reach, |ask| Route::Slot(ask.party.slot());
+    /// Lists live records of one partition.
+    ListRecords {
+        /// Which records.
+        query: ListQuery,
+    } -> ListPage, |ask| Route::Slot(ask.query.slot);
+
+    // Rides: the driver's partition.
+    /// Claims a driver for a booking. If granted, the driver is reserved for a moment; nothing is
+    /// stored.
+    Claim {
+        driver: DriverId,
+        booking: BookingId,
+        /// The cost of this driver for the booking, in milliseconds; less is better.
+        cost_ms: i64,
+        /// The booking's priority over others, in milliseconds.
+        priority_ms: i64,
+        /// Whether other bookings wait nearby, so that claims should be collected.
+        contended: bool,
+        /// Whether the driver has a rider on board, so that the booking would wait for the end of
+        /// that ride.
+        soon: bool,
+    } -> ClaimAnswer, |ask| Route::Slot(ask.driver.slot());
+    /// Stores an offer at a free driver and pushes it to their phone.
+    HoldDriver {
+        /// The offer; names the driver.
+        offer: Offer,
+    } -> HoldAnswer, |ask| Route::Slot(ask.offer.driver.slot());
+    /// Sends a driver on a trip an offer for the next ride.
+    HoldNext {
+        /// The offer; names the driver.
+        offer: Offer,
+    } -> HoldAnswer, |ask| Route::Slot(ask.offer.driver.slot());
+    /// Accepts an offer. Returns the trip, or that it follows the current ride.
+    Accept {
+        driver: DriverId,
+        offer: OfferId,
+        idempotency: Option<Idempotency>,
+    } -> AcceptReply, |ask| Route::Slot(ask.driver.slot());
+    /// Declines an offer.
+    Decline {
+        driver: DriverId,
+        offer: OfferId,
+        idempotency: Option<Idempotency>,
+    } -> Driver, |ask| Route::Slot(ask.driver.slot());
+    /// Frees the driver from this offer only.
+    ReleaseDriver {
+        driver: DriverId,
+        offer: OfferId,
+        /// The trip that came from the offer, and how it ended. `None` if there was no trip.
+        ended: Option<Ended>,
+        /// Whether the driver has cancelled the trip, which counts as a strike.
+        with_strike: bool,
+    } -> (), |ask| Route::Slot(ask.driver.slot());
+    /// Reports that a rider got in with a driver, or that the ride was paused. The report
+    /// may be lost: that costs no ride.
+    SetRiderAboard {
+        driver: DriverId,
+        /// The offer that the ride came from.
+        offer: OfferId,
+        /// Whether the ride is in progress.
+        aboard: bool,
+    } -> (), |ask| Route::Slot(ask.driver.slot());
+    /// Returns the past trips of a driver, newest first.
+    DriverTrips {
+        driver: DriverId,
+        /// Only return trips that ended before this one.
+        before: Option<(WallMs, TripId)>,
+        /// The most trips to return.
+        max: u16,
+    } -> Vec<PastTrip>, |ask| Route::Slot(ask.driver.slot());
+
+    // Rides: the rider's partition.
+    /// Creates a booking and starts the search for a driver.
+    CreateBooking {
+        rider: RiderId,
+        details: BookingDetails,
+        /// City, price and requirements, or why the booking is refused.
+        terms: Result<Terms, Code>,
+        idempotency: Option<Idempotency>,
+    } -> Booking, |ask| Route::Slot(ask.rider.slot());
+    /// Reads a booking.
+    GetBooking {
+        booking: BookingId,
+    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    /// Cancels a booking.
+    CancelBooking {
+        booking: BookingId,
+        /// The rider who cancels. The booking must be theirs. `None` if an operator cancels.
+        rider: Option<RiderId>,
+        reason: String,
+        idempotency: Option<Idempotency>,
+    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    /// Offers a booking to a driver whom an operator has chosen.
+    OfferTo {
+        booking: BookingId,
+        driver: DriverId,
+        idempotency: Option<Idempotency>,
+    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    /// Asks the booking to assign the driver who accepted. A refusal is final and frees the driver.
+    AssignBooking {
+        booking: BookingId,
+        /// The accepted offer.
+        offer: OfferId,
+        /// The driver who accepted.
+        driver: DriverId,
+        /// The driver's details, for the rider.
+        card: DriverCard,
+    } -> Trip, |ask| Route::Slot(ask.booking.slot());
+    /// Asks the booking to wait for a driver who accepted it as their next ride. A refusal
+    /// is final and frees the driver.
+    PromiseBooking {
+        booking: BookingId,
+        /// The accepted offer.
+        offer: OfferId,
+        /// The driver who accepted.
+        driver: DriverId,
+    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    /// Reports that a promised driver does not come; the booking continues its search.
+    /// Refused if the driver already has the trip.
+    EndPromise {
+        booking: BookingId,
+        offer: OfferId,
+    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    /// Asks a booking to give up its driver, who is on the way, for a booking that no other
+    /// driver can reach in time. The booking agrees if another driver arrives not much
+    /// later. No caller waits for the result, and the request may be lost.
+    YieldDriver {
+        booking: BookingId,
+        /// The driver. Nothing happens if the booking has another driver.
+        driver: DriverId,
+    } -> (), |ask| Route::Slot(ask.booking.slot());
+    /// Reports to the booking that an offer ended at the driver.
+    TellBooking {
+        booking: BookingId,
+        offer: OfferId,
+        /// How the offer ended.
+        news: OfferNews,
+    } -> (), |ask| Route::Slot(ask.booking.slot());
+    /// Reads a trip.
+    GetTrip {
+        trip: TripId,
+    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    /// Changes the state of a trip at the driver's request.
+    DriverStep {
+        trip: TripId,
+        driver: DriverId,
+        step: TripStep,
+        idempotency: Option<Idempotency>,
+    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    /// Cancels a trip at the rider's request.
+    RiderStep {
+        trip: TripId,
+        rider: RiderId,
+        step: TripStep,
+        idempotency: Option<Idempotency>,
+    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    /// Changes the state of a trip at an operator's request, without a start code.
+    OperatorStep {
+        trip: TripId,
+        step: TripStep,
+        idempotency: Option<Idempotency>,
+    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    /// Adds points to a trip's trail. Returns the trip, once the points are durable.
+    AddTrail {
+        trip: TripId,
+        /// The driver whose phone recorded the points.
+        driver: DriverId,
+        /// The points.
+        piece: TrailPiece,
+    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    /// Returns a trip's trail, newest piece first.
+    ReadTrail {
+        trip: TripId,
+        /// Only return pieces that arrived before this time.
+        before: Option<WallMs>,
+        /// The most pieces to return.
+        max: u16,
+    } -> Vec<(WallMs, TrailPiece)>, |ask| Route::Slot(ask.trip.slot());
+    /// Rates the other party of a trip.
+    RateTrip {
+        trip: TripId,
+        /// The party that rates the other one.
+        by: Party,
+        /// 1 to 5 stars.
+        stars: u8,
+        idempotency: Option<Idempotency>,
+    } -> (), |ask| Route::Slot(ask.trip.slot());
+    /// Takes the answer of a rider to the question whether they are safe. If they are not,
+    /// begins an incident and returns it.
+    AnswerSafetyCheck {
+        trip: TripId,
+        /// The rider. The trip must be theirs.
+        rider: RiderId,
+        /// False if the rider needs help.
+        safe: bool,
+    } -> Option<IncidentId>, |ask| Route::Slot(ask.trip.slot());
+    /// Returns a rider's bookings, newest first.
+    RiderBookings {
+        rider: RiderId,
+        /// Only return bookings created before this one.
+        before: Option<BookingId>,
+        /// The most bookings to return.
+        max: u16,
+    } -> Vec<Booking>, |ask| Route::Slot(ask.rider.slot());
+
+    // Sockets and streams.
+    /// Registers the socket of a driver. Returns the driver's pending offer, so that a reconnecting
+    /// phone misses nothing.
+    RegisterSession {
+        driver: DriverId,
+        /// The socket.
+        session: Session,
+    } -> Vec<Push>, |ask| Route::Slot(ask.driver.slot());
+    /// Registers all sockets of a node at once. The node repeats this, because sessions are lost
+    /// when the process that stores them stops. Returns the pending offers of these drivers.
+    RefreshSessions {
+        node: NodeId,
+        /// The drivers and their sockets.
+        sessions: Vec<(DriverId, Session)>,
+    } -> Vec<(DriverId, Push)>, |ask| Route::Node(ask.node);
+    /// Sends a message through a socket that the node holds. Returns false if the socket is closed.
+    /// The connection number alone could be another driver's, because a restarted node counts from
+    /// the beginning again.
+    PushDown {
+        /// The socket.
+        session: Session,
+        /// The message.
+        push: Push,
+    } -> bool, |ask| Route::Node(ask.session.node);
+    /// Returns whether a socket is still open.
+    HasSocket {
+        /// The socket.
+        session: Session,
+    } -> bool, |ask| Route::Node(ask.session.node);
+    /// Returns new events of bookings and drivers that clients of the asking node follow. The
+    /// answers are in the order of the questions. An answer is `None` if this node can't give it.
+    Follow {
+        /// The node that leads the partitions.
+        node: NodeId,
+        /// The questions, at most a few hundred.
+        follows: Vec<Following>,
+    } -> Vec<Option<Followed>>, |ask| Route::Node(ask.node);
+
+    // Positions.
+    /// Sends positions to the node that owns their cells.
+    Pings {
+        /// The node that owns the cells, according to the sender's hash ring.
+        node: NodeId,
+        /// The positions, at most a few thousand.
+        pings: PingBatch,
+    } -> PingFates, |ask| Route::Node(ask.node);
+    /// Searches the cells that the node owns for the nearest drivers within a circle.
+    Search {
+        node: NodeId,
+        /// The centre of the circle.
+        center: Point,
+        /// Radius in metres.
+        radius_m: u32,
+        /// What the drivers must be able to do. `None` returns drivers regardless of vehicle and
+        /// capabilities.
+        need: Option<Need>,
+        /// Which drivers are searched for.
+        seek: Seek,
+        /// The most drivers to return.
+        max: u16,
+        /// The maximum age of positions, in milliseconds.
+        fresh_ms: u32,
+        /// Drivers with a rider on board are returned too if their ride ends within this
+        /// straight-line distance, in metres; 0 for none.
+        ending_m: u32,
+        /// The booking that searches. It receives a message when drivers become free.
+        post: Option<Demand>,
+        /// The ring keys of the cells to search, according to the sender's hash ring.
+        ring_keys: Vec<u64>,
+        /// True searches only the node's copies of these cells. False also searches all other cells
+        /// within the circle that the node owns.
+        copies: bool,
+    } -> Found, |ask| Route::Node(ask.node);
+    /// Removes a booking from the demand boards of the node.
+    Withdraw {
+        node: NodeId,
+        booking: BookingId,
+        /// The booking's pickup.
+        pickup: Point,
+        /// The largest search radius of the booking, in metres.
+        radius_m: u32,
+        /// Whether the booking found a driver.
+        found: bool,
+    } -> (), |ask| Route::Node(ask.node);
+    /// Reports a driver who became free near waiting bookings.
+    Wake {
+        /// The node that leads the bookings' partitions.
+        node: NodeId,
+        /// The bookings, each with the driver as a candidate for it.
+        woken: Vec<(BookingId, Candidate)>,
+    } -> (), |ask| Route::Node(ask.node);
+    /// Sends the leader of driver partitions the cells in which drivers were seen. Returns the
+    /// drivers' availability. Drivers are missing in the answer if the node has no replica of their
+    /// partition.
+    GetAvailability {
+        node: NodeId,
+        /// Drivers, the ring keys of their cells, and the phone times of their last pings there.
+        seen: Vec<(DriverId, u64, WallMs)>,
+    } -> AvailabilityReply, |ask| Route::Node(ask.node);
+    /// Sends a driver's changed availability to their cell.
+    UpdateAvailability {
+        /// The ring key of the cell in which the driver was last seen.
+        ring_key: u64,
+        standing: DriverAvailability,
+    } -> (), |ask| Route::Cell(ask.ring_key);
+    /// Removes drivers from cells after they were seen in cells of other ring keys.
+    Moved {
+        /// The node that owns the former cells.
+        node: NodeId,
+        /// The former ring key, the driver, and the phone time of the ping elsewhere. A newer
+        /// position in the cell is kept.
+        moved: Vec<(u64, DriverId, WallMs)>,
+    } -> (), |ask| Route::Node(ask.node);
+    /// Sends changes of another node's cells to a node that keeps copies of them.
+    ReplicateCells {
+        node: NodeId,
+        /// The pings that were applied.
+        pings: PingBatch,
+        /// Changed availability of drivers, with the ring keys of their cells.
+        standings: Vec<(u64, DriverAvailability)>,
+    } -> (), |ask| Route::Node(ask.node);
+    /// Returns the cells in which drivers were last seen, as ring keys, in the order of the
+    /// question.
+    GetDriverCells {
+        /// The node that leads the drivers' partitions.
+        node: NodeId,
+        drivers: Vec<DriverId>,
+    } -> Vec<Option<u64>>, |ask| Route::Node(ask.node);
+    /// Returns the last known positions of drivers. Drivers who are not in the given cell are
+    /// missing in the answer.
+    GetPositions {
+        /// The node that owns the cells.
+        node: NodeId,
+        /// Drivers, and the ring keys of the cells in which they were seen.
+        sought: Vec<(DriverId, u64)>,
+    } -> Vec<LastPosition>, |ask| Route::Node(ask.node);
+    /// Returns supply and demand in some areas, as counted by the node's cells.
+    Areas {
+        node: NodeId,
+        of: AreaSet,
+    } -> Vec<AreaCount>, |ask| Route::Node(ask.node);
+    /// Returns the load of the node's cells since the last request: r8 cells and their weight per
+    /// second. At most 8,192 are returned, the heaviest.
+    Loads {
+        node: NodeId,
+    } -> Vec<(u64, u64)>, |ask| Route::Node(ask.node);
+    /// Returns what a member shows of its own cells, and its figures.
+    GetMapView {
+        /// The member.
+        node: NodeId,
+        /// What to show.
+        query: MapQuery,
+    } -> MapView, |ask| Route::Node(ask.node);
+
+    // Matching.
+    /// Returns the next drivers in a queue zone for a booking with its pickup there.
+    NextInQueue {
+        zone: ZoneId,
+        booking: BookingId,
+        /// The booking's pickup.
+        pickup: Point,
+        /// What the booking requires of a vehicle.
+        need: Need,
+        /// Drivers who were offered the booking before; at most as many as a booking has
+        /// offers.
+        passed_over: Vec<DriverId>,
+        /// The most drivers to return.
+        max: u16,
+    } -> Turn, |ask| Route::Slot(ask.zone.slot());
+    /// Reads the queue of a zone.
+    GetQueue {
+        zone: ZoneId,
+    } -> Queue, |ask| Route::Slot(ask.zone.slot());
+    /// Returns how the node searched for a booking's driver, one explanation per term that it has
+    /// stored.
+    Explain {
+        node: NodeId,
+        booking: BookingId,
+    } -> Vec<Explanation>, |ask| Route::Node(ask.node);
+
+    // Pricing.
+    /// Returns surge tables of a city, newest first.
+    GetMarkets {
+        city: CityId,
+        /// Only return tables of minutes before this one.
+        before: Option<u64>,
+        /// The most tables to return.
+        max: u16,
+    } -> Vec<Market>, |ask| Route::Slot(ask.city.slot());
+    /// Returns what a trip's cancellation by its rider would cost now, in minor units.
+    GetCancellationFee {
+        trip: TripId,
+    } -> u64, |ask| Route::Slot(ask.trip.slot());
+
+    // Payments.
+    /// Reads payments of one rider. Those that do not exist are missing in the answer.
+    GetPayments {
+        /// The slot of the rider.
+        slot: Slot,
+        /// The payments, at most as many as a page has entries.
+        payments: Vec<PaymentId>,
+    } -> Vec<PaymentReply>, |ask| Route::Slot(ask.slot);
+    /// Charges the rider's card again after a failure. Answers after the provider, or after
+    /// 8 seconds.
+    PayAgain {
+        payment: PaymentId,
+        /// The rider. The payment must be theirs.
+        rider: RiderId,
+        idempotency: Option<Idempotency>,
+    } -> PaymentReply, |ask| Route::Slot(ask.payment.slot());
+    /// Asks the provider for the state of a payment.
+    LookUpPayment {
+        payment: PaymentId,
+        /// Whether to read the refunds and disputes of a paid payment too. That takes two more
+        /// requests to the provider.
+        audit: bool,
+    } -> PaymentReply, |ask| Route::Slot(ask.payment.slot());
+    /// Cancels the payment intent and gives up the amount.
+    WriteOff {
+        payment: PaymentId,
+        idempotency: Option<Idempotency>,
+    } -> PaymentReply, |ask| Route::Slot(ask.payment.slot());
+    /// Refunds a payment, or a part of it. Answers after the provider, or after 8 seconds.
+    RefundPayment {
+        payment: PaymentId,
+        /// The amount. `None` refunds all that is left.
+        minor: Option<u64>,
+        idempotency: Option<Idempotency>,
+    } -> Refunds, |ask| Route::Slot(ask.payment.slot());
+    /// Returns the accounts of a partition.
+    GetBooks {
+        /// A slot of the partition.
+        slot: Slot,
+    } -> Books, |ask| Route::Slot(ask.slot);
+    /// Returns what a rider paid or a driver earned on each day.
+    GetTotals {
+        /// The rider or driver.
+        party: Party,
+        /// The beginnings of the days in ascending order, and the end of the last one.
+        days: Vec<WallMs>,
+    } -> Vec<DayTotal>, |ask| Route::Slot(ask.party.slot());
+    /// Returns what a rider pays for some of their trips, in minor units with tax. Trips
+    /// without a bill are missing in the answer.
+    GetBills {
+        /// The slot of the rider.
+        slot: Slot,
+        /// The trips, at most as many as a page has entries.
+        trips: Vec<TripId>,
+    } -> Vec<(TripId, u64)>, |ask| Route::Slot(ask.slot);
+    /// Returns the adjustments of a driver's balance, newest first.
+    DriverAdjustments {
+        driver: DriverId,
+        /// Only return adjustments with a lower number.
+        before: Option<u32>,
+        /// The most adjustments to return.
+        max: u16,
+    } -> Vec<PastAdjustment>, |ask| Route::Slot(ask.driver.slot());
+
+    // Copies of trips on phones.
+    /// The actors' part of [`BackUp`], after the checks that concern other regions.
+    ExchangeCopies {
+        phone: BackUp,
+    } -> BackupOrders, |ask| Route::Slot(ask.phone.driver.slot());
+    /// Returns what the last exchange with a driver's phone said. `None` if the leader of
+    /// the driver's partition has seen none.
+    GetPhone {
+        driver: DriverId,
+    } -> Option<PhoneState>, |ask| Route::Slot(ask.driver.slot());
+    /// Returns the records of a trip that its driver's phone stores.
+    GetRideCopy {
+        trip: TripId,
+    } -> RideCopy, |ask| Route::Slot(ask.trip.slot());
+    /// Takes back a trip, or joins both versions. Returns the trip as it is now.
+    RestoreTrip {
+        /// The copy of the phone.
+        copy: Box<RideCopy>,
+    } -> Trip, |ask| Route::Slot(ask.copy.trip.id.slot());
+    /// Ends a trip that another region has ended. Returns the trip.
+    SettleTrip {
+        /// The trip, and how it ended.
+        ended: Ended,
+        /// The region that ended it.
+        region: RegionId,
+    } -> Trip, |ask| Route::Slot(ask.ended.trip.slot());
+}
+
+/// Requests to the emergency service. It needs neither partitions nor actors.
+Sos(SosRequest) {
+    /// Stores entries of incidents. Returns how many were new, once they are on disk.
+    StoreEntries {
+        node: NodeId,
+        /// The entries, at most 1,000.
+        entries: SentEntries,
+    } -> u32, |ask| Route::Node(ask.node);
+    /// Returns the incidents of a node that may differ from those of the sender, each with
+    /// the hash of its entries.
+    CompareIncidents {
+        node: NodeId,
+        /// A hash for each last byte of incident ids.
+        hashes: Vec<u64>,
+    } -> Vec<(IncidentId, u64)>, |ask| Route::Node(ask.node);
+    /// Returns entries of an incident that the sender lacks, some of them if there are
+    /// many.
+    FetchEntries {
+        node: NodeId,
+        incident: IncidentId,
+        /// The numbers of the entries that the sender has, by source.
+        known: BTreeMap<u64, Numbers>,
+    } -> SentEntries, |ask| Route::Node(ask.node);
+}
+
+/// Requests about the event log and its sinks.
+Events(EventRequest) {
+    /// Reads messages of a partition's event log, oldest first.
+    ReadEvents {
+        /// A slot of the partition.
+        slot: Slot,
+        /// Only return messages after this position.
+        after: Mark,
+        /// Only return messages of this topic.
+        topic: Option<String>,
+        /// The most messages to return.
+        max: u16,
+    } -> EventPage, |ask| Route::Slot(ask.slot);
+    /// Returns how far a sink has received the events of a partition. `None` if there is no
+    /// such sink.
+    GetSink {
+        /// A slot of the partition.
+        slot: Slot,
+        /// The name of the sink.
+        sink: String,
+    } -> Option<SinkState>, |ask| Route::Slot(ask.slot);
+    /// Lets a sink receive the events of a partition again from a time on. Returns false if
+    /// there is no such sink.
+    RewindSink {
+        /// A slot of the partition.
+        slot: Slot,
+        /// The name of the sink.
+        sink: String,
+        at: WallMs,
+    } -> bool, |ask| Route::Slot(ask.slot);
+    /// Forgets how far a sink has received the events of a partition. Returns false if
+    /// there is no such sink.
+    ForgetSink {
+        /// A slot of the partition.
+        slot: Slot,
+        /// The name of the sink.
+        sink: String,
+    } -> bool, |ask| Route::Slot(ask.slot);
+}
+
+/// Requests that depend on other regions.
+Regions(RegionRequest) {
+    /// Compares the copies on a driver's phone with the trips of this region, and takes
+    /// back those that only the phone has.
+    BackUp {
+        driver: DriverId,
+        /// Name and version of the driver's app.
+        app: String,
+        /// The keys of trips under way on the phone, at most
+        /// [`KEYS_MAX`](crate::record::backup::KEYS_MAX).
+        keys: Vec<BackupKey>,
+        /// All sealed values of the trips that the last answer asked for. The list of a
+        /// trip is empty if the phone has none.
+        values: BTreeMap<TripId, Vec<(BackupKey, Vec<u8>)>>,
+    } -> BackupOrders, |ask| Route::Slot(ask.driver.slot());
+    /// Returns what a node has counted in a drill. `None` if it has not finished its part.
+    GetDrill {
+        node: NodeId,
+        /// When the drill began.
+        began_at: WallMs,
+    } -> Option<DrillCounts>, |ask| Route::Node(ask.node);
+}
+
+}

@@ -1,0 +1,354 @@
+//! Answers that are not entities, and the parts of requests.
+
+use crate::ids::{BookingId, DriverId, NodeId, OfferId, TripId};
+use crate::record::events::event::EventKind;
+pub use crate::record::events::event::Mark;
+use crate::record::events::sink::DeadLetter;
+use crate::record::matching::explain::Dropped;
+use crate::record::positions::cell::{Candidate, Crowd, Ending};
+use crate::record::rides::driver::{DriverAvailability, OfferEnd};
+use crate::record::rides::trip::TripState;
+use crate::record::{Booking, CityId, Driver, Offer, Payment, Refunds, Trip, VehicleType};
+use crate::slot::Slot;
+use crate::units::{Point, WallMs};
+use serde::{Deserialize, Serialize};
+
+/// The answer to a claim on a driver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClaimAnswer {
+    /// The driver is reserved for the booking for a moment. The caller must now start the offer.
+    Granted,
+    /// Another booking's claim was better. Contains that booking, if known.
+    Lost(Option<BookingId>),
+    /// The driver is off duty, reserved, or has an offer or trip. Contains the booking responsible,
+    /// if known.
+    Busy(Option<BookingId>),
+}
+
+impl ClaimAnswer {
+    /// Fills in the booking that the driver is busy with, if it is unknown.
+    pub fn or_busy_with(self, booking: Option<BookingId>) -> Self {
+        match self {
+            Self::Busy(known) => Self::Busy(known.or(booking)),
+            Self::Granted | Self::Lost(_) => self,
+        }
+    }
+}
+
+/// The result of accepting an offer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AcceptReply {
+    /// The driver's new trip.
+    Trip(Box<Trip>),
+    /// The trip starts when the driver's current ride has ended.
+    Next { offer: OfferId, booking: BookingId },
+}
+
+/// A payment and what was refunded of it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PaymentReply {
+    pub payment: Payment,
+    /// The refunds, if there are any.
+    pub refunds: Option<Refunds>,
+    /// With this, the payer can confirm the payment in the app. `None` if that is not necessary.
+    pub client_secret: Option<String>,
+}
+
+/// The answer to sending an offer to a driver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HoldAnswer {
+    /// The driver received the offer.
+    Held,
+    /// The driver is off duty or committed to another offer.
+    Busy,
+    /// The offer has already ended for this driver.
+    Gone,
+}
+
+/// Which drivers are next in the queue of a zone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Turn {
+    /// These drivers, in order. For a moment, no other booking receives them.
+    Next(Vec<Candidate>),
+    /// No driver in the queue can serve the booking. Any driver nearby may get it.
+    Nobody,
+    /// The answer is not yet known, because the leader of the queue's partition or of the first
+    /// driver's has just changed.
+    Wait,
+}
+
+/// The availability of drivers.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AvailabilityReply {
+    /// The registered drivers whose partition this node leads.
+    pub standings: Vec<DriverAvailability>,
+    /// Drivers who are not registered.
+    pub unregistered: Vec<DriverId>,
+    /// Drivers whose partition the node only follows. Their availability may be outdated.
+    pub heard: Vec<DriverAvailability>,
+}
+
+/// How an offer ended at the driver, as reported to the booking.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OfferNews {
+    /// The driver declined.
+    Declined,
+    /// The offer's time ran out.
+    Expired,
+}
+
+/// A message to a driver's socket.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Push {
+    /// An offer that the driver can answer.
+    Offer(Offer),
+    /// An offer that can no longer be answered.
+    OfferEnded {
+        offer: OfferId,
+        /// The reason.
+        how: OfferEnd,
+    },
+    /// A trip changed its state.
+    Trip {
+        trip: TripId,
+        /// The new state.
+        state: TripState,
+    },
+}
+
+/// The socket through which a driver is reached. The newest epoch wins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Session {
+    /// When the socket was opened, in milliseconds by its node's wall clock.
+    pub epoch: u64,
+    /// The node that holds it.
+    pub node: NodeId,
+    /// The number of the connection on that node.
+    pub connection: u64,
+}
+
+/// The result of a search on one node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Found {
+    /// Drivers, nearest first.
+    pub candidates: Vec<Candidate>,
+    /// Drivers whose rides end soon, if requested. The shortest way to the pickup comes first.
+    pub ending: Vec<Ending>,
+    /// The number of other bookings that wait in the searched cells.
+    pub waiting: u32,
+    /// Ineligible drivers, if a booking searches; at most
+    /// [`DROPPED_MAX`](crate::record::matching::explain::DROPPED_MAX).
+    pub dropped: Vec<Dropped>,
+    /// The other bookings in the searched cells, if a booking searches.
+    pub crowd: Crowd,
+}
+
+/// The entity whose events are followed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Followee {
+    /// A booking and its trip.
+    Booking {
+        booking: BookingId,
+        /// The trip, if the asking node knows it.
+        trip: Option<TripId>,
+    },
+    Driver(DriverId),
+    /// A trip that its booking has left for a better driver. Its answers always contain the
+    /// records.
+    Former {
+        booking: BookingId,
+        trip: TripId,
+    },
+}
+
+impl Followee {
+    /// Returns the slot whose log contains the events.
+    pub fn slot(self) -> Slot {
+        match self {
+            Self::Booking { booking, .. } | Self::Former { booking, .. } => booking.slot(),
+            Self::Driver(driver) => driver.slot(),
+        }
+    }
+}
+
+/// A request for the new events of one entity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Following {
+    /// The entity.
+    pub of: Followee,
+    /// Return events after this position. `None` starts with the current state.
+    pub after: Option<Mark>,
+    /// Return the records even if there are no new events. The answer then includes everything that
+    /// was acknowledged before the request.
+    pub confirm: bool,
+}
+
+/// An event and its position in the log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Happened {
+    /// The position.
+    pub mark: Mark,
+    /// When it happened.
+    pub at: WallMs,
+    /// The change.
+    pub what: EventKind,
+}
+
+/// The current records of a followed entity.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Now {
+    /// A booking and its trip.
+    Booking(Box<(Booking, Option<Trip>)>),
+    Driver(Box<Driver>),
+}
+
+/// The new events of a followed entity.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Followed {
+    /// The position up to which events are included. The next request names it.
+    pub upto: Mark,
+    /// Whether the answer starts with the current state, because the request named no position in
+    /// this log.
+    pub afresh: bool,
+    /// Whether more events may be available already.
+    pub more: bool,
+    /// The events, oldest first.
+    pub events: Vec<Happened>,
+    /// The records. If `afresh`, they show the state at `upto`. Otherwise they are at least as new
+    /// as the newest event, and a booking's are present only after an event or on request.
+    pub now: Option<Now>,
+}
+
+/// The last known position of a driver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastPosition {
+    pub driver: DriverId,
+    pub point: Point,
+    /// When the phone measured the position.
+    pub at: WallMs,
+    /// The accuracy in metres, in steps of 8 up to 120; 0 if the phone sends none.
+    pub accuracy_m: u16,
+}
+
+/// The areas whose supply and demand a node returns.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AreaSet {
+    /// These r7 cells, at most a few hundred.
+    Cells(Vec<u64>),
+    /// The areas of a city. If there are more than a surge table may have, those with the fewest
+    /// riders are left out.
+    City(CityId),
+}
+
+/// Supply and demand of one vehicle type in an area. All counts are sums, so those of several nodes
+/// can be added.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AreaCount {
+    /// The r7 cell.
+    pub area: u64,
+    pub kind: VehicleType,
+    /// Drivers on duty with a position from the last minute.
+    pub drivers: u32,
+    /// Those of them with an offer or a trip.
+    pub busy: u32,
+    /// The sum of the drivers' acceptance rates, in percent each.
+    pub accepts_pct: u64,
+    /// The sum of the ages of the drivers' last positions, in milliseconds.
+    pub silent_ms: u64,
+    /// Bookings created there within the last five minutes.
+    pub bookings_5m: u32,
+    /// Bookings that wait there for a driver.
+    pub waiting: u32,
+    /// Riders who booked there within the last five minutes, each once.
+    pub asked: u32,
+    /// Those of them who got a driver.
+    pub found: u32,
+    /// Drivers who went off duty there within the last five minutes.
+    pub left: u32,
+    /// Whether a node has counted there for less than five minutes. The counts of the last five
+    /// minutes are then too low.
+    pub is_new: bool,
+}
+
+impl Default for AreaCount {
+    fn default() -> Self {
+        let area = 0;
+        let kind = VehicleType::Sedan;
+        Self {
+            area,
+            kind,
+            drivers: 0,
+            busy: 0,
+            accepts_pct: 0,
+            silent_ms: 0,
+            bookings_5m: 0,
+            waiting: 0,
+            asked: 0,
+            found: 0,
+            left: 0,
+            is_new: false,
+        }
+    }
+}
+
+impl AreaCount {
+    /// Adds the sums of another count.
+    pub const fn add(&mut self, other: &Self) {
+        let Self { drivers, busy, accepts_pct, silent_ms, bookings_5m, waiting, .. } = *other;
+        let Self { asked, found, left, is_new, .. } = *other;
+        self.drivers += drivers;
+        self.busy += busy;
+        self.accepts_pct += accepts_pct;
+        self.silent_ms += silent_ms;
+        self.bookings_5m += bookings_5m;
+        self.waiting += waiting;
+        self.asked += asked;
+        self.found += found;
+        self.left += left;
+        self.is_new |= is_new;
+    }
+}
+
+/// Messages of a partition's event log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventPage {
+    /// The messages in JSON, oldest first.
+    pub messages: Vec<String>,
+    /// The position up to which the log was read. The next request names it.
+    pub upto: Mark,
+    /// The log no longer has the events up to this position. `None` if it had all that the request
+    /// asked for.
+    pub lost_upto: Option<Mark>,
+}
+
+/// How far a sink has received the events of a partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SinkState {
+    /// The sink has everything up to this position.
+    pub position: Mark,
+    /// The age of the oldest event that it may not have, in milliseconds; 0 if it has all.
+    pub lag_ms: u64,
+    /// The last messages that it refused for ever, oldest first.
+    pub dead: Vec<DeadLetter>,
+}
+
+/// What a drill has counted: the copies of trips on drivers' phones, and their restoration in
+/// another region.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DrillCounts {
+    /// The trips under way whose driver's phone was asked.
+    pub trips: u32,
+    /// Those whose copy on the phone was current and readable.
+    pub stored: u32,
+    /// Those that the other region could restore.
+    pub restored: u32,
+}
+
+impl DrillCounts {
+    /// Adds the counts of another node.
+    pub const fn add(&mut self, other: Self) {
+        self.trips = self.trips.saturating_add(other.trips);
+        self.stored = self.stored.saturating_add(other.stored);
+        self.restored = self.restored.saturating_add(other.restored);
+    }
+}

@@ -1,0 +1,260 @@
+//! Builds a network from a source. It reads streets, cuts them at junctions, joins them to a grid
+//! and makes edges of them. Restrictions remove turns. Edges that cannot be reached from everywhere
+//! are dropped. The remaining states are ordered for the hierarchy.
+
+pub(crate) mod component;
+mod forbid;
+mod grid;
+mod rules;
+mod streets;
+mod survey;
+#[cfg(test)]
+mod tests;
+mod turns;
+
+use crate::file::{self, FileError};
+use crate::geometry::number;
+use crate::input::SourceError;
+use crate::map::Map;
+use crate::network::Network;
+use crate::report::{Read, Report};
+use crate::routing::hierarchy::{self, Hierarchy};
+use crate::source::Format;
+use forbid::Sequence;
+use grid::Grid;
+use indicatif::ProgressBar;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use streets::Street;
+use survey::Survey;
+use turns::{Junctions, Prices, Turns};
+
+/// The most nodes, edges or turns that a source may have. Numbers have 32 bits, and memory is
+/// limited.
+const ANYTHING_MAX: usize = 1 << 28;
+
+/// Why a build failed.
+#[derive(Debug, thiserror::Error)]
+pub enum BuildError {
+    /// The source cannot be used.
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    /// The result cannot be written.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// No street leads to the others and back.
+    #[error("the source has no streets that cars can enter and leave again")]
+    Empty,
+    /// The source exceeds a limit of this program.
+    #[error("it has {count} {what}, more than {ANYTHING_MAX}: cut out a smaller area first")]
+    TooLarge {
+        /// The kind of thing that there are too many of.
+        what: &'static str,
+        /// How many of them there are.
+        count: usize,
+    },
+}
+
+/// Input of a build.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    /// One OpenStreetMap file, or two tables in any order.
+    pub sources: Vec<PathBuf>,
+    /// Whether cars drive on the left.
+    pub left_hand: bool,
+}
+
+/// Builds a network. Sets the bar's length, position and message.
+pub(crate) fn network(plan: &Plan, bar: &ProgressBar) -> Result<(Network, Report), BuildError> {
+    let mut read = Read::default();
+    let name = plan.sources.first().and_then(|path| path.file_name()).unwrap_or_default();
+    let source = name.to_string_lossy().into_owned();
+    let mut formats = Vec::new();
+    for path in &plan.sources {
+        formats.push(Format::of(path)?);
+    }
+    let bytes = |path: &PathBuf| path.metadata().map_or(0, |found| found.len());
+    let total: u64 = plan.sources.iter().map(bytes).sum();
+    bar.set_message("reading");
+    let (network, mut report) = match (&formats[..], &plan.sources[..]) {
+        ([format @ (Format::Pbf | Format::Xml)], [path]) => {
+            bar.set_length(total * 2); // it is read twice
+            let survey = Survey::of(path, *format, bar, &mut read)?;
+            bar.set_message("cutting streets");
+            surveyed(&survey, plan.left_hand, read)?
+        }
+        ([Format::Nodes, Format::Edges], [nodes, edges])
+        | ([Format::Edges, Format::Nodes], [edges, nodes]) => {
+            bar.set_length(total);
+            mapped(&Map::read(nodes, edges, bar)?)?
+        }
+        _ => {
+            let given = plan.sources.iter().map(|path| path.display().to_string());
+            let given = format!("given: {}", given.collect::<Vec<_>>().join(" "));
+            return Err(SourceError::Combination { given }.into());
+        }
+    };
+    bar.set_message("finding the order of contraction");
+    let network = ordered(Network { source, ..network });
+    bar.set_message("contracting");
+    report.shortcuts = Hierarchy::of(&network).arcs();
+    Ok((network, report))
+}
+
+/// Builds a network from a map in memory.
+pub(crate) fn network_of(map: &Map) -> Result<Network, BuildError> {
+    let (network, _) = mapped(map)?;
+    Ok(ordered(Network { source: "junctions".into(), ..network }))
+}
+
+fn ordered(mut network: Network) -> Network {
+    network.order = hierarchy::order(&network);
+    network
+}
+
+/// Builds a network and writes it to a file.
+pub fn build(plan: &Plan, to: &Path, bar: &ProgressBar) -> Result<Report, BuildError> {
+    let (network, mut report) = self::network(plan, bar)?;
+    bar.set_message("writing");
+    report.file_bytes = file::save(&network, to)?;
+    Ok(report)
+}
+
+fn bounded(what: &'static str, count: usize) -> Result<(), BuildError> {
+    if count > ANYTHING_MAX { Err(BuildError::TooLarge { what, count }) } else { Ok(()) }
+}
+
+/// Makes a network from the streets of an OpenStreetMap file.
+fn surveyed(
+    survey: &Survey,
+    left_hand: bool,
+    mut read: Read,
+) -> Result<(Network, Report), BuildError> {
+    bounded("nodes", survey.nodes.len())?;
+    let streets = streets::cut(survey, &mut read);
+    let grid = Grid::of(streets, survey.nodes.len());
+    let forbidden = forbid::sequences(survey, &grid, &mut read);
+    let junctions = Junctions {
+        blocked: &|junction| survey.nodes[junction as usize].mark.blocked,
+        gated: &|junction| survey.nodes[junction as usize].mark.gated,
+        signal: &|junction| survey.nodes[junction as usize].mark.signal,
+        about: false,
+    };
+    let prices = if left_hand { Prices::Left } else { Prices::Right };
+    let report = Report { read, ..Report::default() };
+    let (network, report) = finished(&grid, &forbidden, &junctions, prices, report)?;
+    Ok((Network { names: survey.names.clone(), ..network }, report))
+}
+
+/// Makes a network from tables. The two directions between two junctions are one street.
+fn mapped(map: &Map) -> Result<(Network, Report), BuildError> {
+    let junctions = map.junctions();
+    let roads = map.roads();
+    bounded("junctions", junctions.len())?;
+    bounded("roads", roads.len())?;
+    let nodes = junctions.len() as u64;
+    let ways = roads.len() as u64;
+    let read = Read { nodes, ways, streets: ways, ..Read::default() };
+    let mut streets: BTreeMap<[u32; 2], Street> = BTreeMap::new();
+    for road in roads.iter().filter(|road| road.from != road.to) {
+        let (ends, back) = if road.from <= road.to {
+            ([road.from, road.to], false)
+        } else {
+            ([road.to, road.from], true)
+        };
+        let street = streets.entry(ends).or_insert_with(|| Street {
+            ends,
+            line: ends.map(|end| junctions[end as usize]).to_vec(),
+            way: 0,
+            ahead_ms: None,
+            back_ms: None,
+            length_cm: road.metres.saturating_mul(100),
+            own: false,
+            name: 0,
+        });
+        let slot = if back { &mut street.back_ms } else { &mut street.ahead_ms };
+        *slot = Some(slot.map_or(road.ms, |known| known.min(road.ms)));
+    }
+    let grid = Grid::of(streets.into_values().collect(), junctions.len());
+    let none =
+        Junctions { blocked: &|_| false, gated: &|_| false, signal: &|_| false, about: true };
+    let report = Report { read, ..Report::default() };
+    finished(&grid, &BTreeSet::new(), &none, Prices::Free, report)
+}
+
+/// Makes a network from a grid: adds the turns, keeps the largest component, and renumbers
+/// everything.
+fn finished(
+    grid: &Grid,
+    forbidden: &BTreeSet<Sequence>,
+    junctions: &Junctions<'_>,
+    prices: Prices,
+    mut report: Report,
+) -> Result<(Network, Report), BuildError> {
+    let turns = turns::turns(grid, forbidden, junctions, prices);
+    bounded("turns", turns.head.len())?;
+    let within = component::largest(&turns.first_out, &turns.head);
+    let network = kept(grid, &turns, &within);
+    if network.edge_ms.is_empty() || network.head.is_empty() {
+        return Err(BuildError::Empty);
+    }
+    let km = |edges: &mut dyn Iterator<Item = u64>| edges.sum::<u64>() / 100_000;
+    let all =
+        km(&mut (0..number(grid.edges.len())).map(|edge| u64::from(grid.street(edge).length_cm)));
+    report.edge_km = km(&mut (0..network.edges())
+        .map(|edge| u64::from(network.length_cm[network.street_of(edge).0 as usize])));
+    report.edge_km_dropped = all - report.edge_km;
+    report.streets = u64::from(network.streets());
+    report.edges = u64::from(network.edges());
+    report.edges_dropped = grid.edges.len() as u64 - report.edges;
+    report.states = u64::from(network.states());
+    report.turns = network.head.len() as u64;
+    Ok((network, report))
+}
+
+/// Returns the part of a grid whose states are `within`. Drives begin in the first state of an
+/// edge. It is the edge's own state if that one is within, else the first one that is.
+fn kept(grid: &Grid, turns: &Turns, within: &[bool]) -> Network {
+    let mut begins: BTreeMap<u32, u32> = BTreeMap::new();
+    for (state, edge) in turns.edge_of.iter().enumerate().filter(|(state, _)| within[*state]) {
+        begins.entry(*edge).or_insert(number(state));
+    }
+    let firsts: Vec<u32> = begins.values().copied().collect();
+    let further = (0..turns.edge_of.len()).map(number).filter(|state| {
+        within[*state as usize] && begins[&turns.edge_of[*state as usize]] != *state
+    });
+    let states: Vec<u32> = firsts.iter().copied().chain(further).collect();
+    let mut new_state = vec![u32::MAX; turns.edge_of.len()];
+    for (new, old) in states.iter().enumerate() {
+        new_state[*old as usize] = number(new);
+    }
+    let mut network = Network { first_point: vec![0], first_out: vec![0], ..Network::default() };
+    let mut new_street: BTreeMap<u32, u32> = BTreeMap::new();
+    let mut new_edge: BTreeMap<u32, u32> = BTreeMap::new();
+    for edge in begins.keys() {
+        let lane = grid.edge(*edge);
+        let street = *new_street.entry(lane.street).or_insert_with(|| {
+            let street = &grid.streets[lane.street as usize];
+            network.line.extend(&street.line);
+            network.first_point.push(number(network.line.len()));
+            network.length_cm.push(street.length_cm);
+            network.street_name.push(street.name);
+            number(network.length_cm.len() - 1)
+        });
+        new_edge.insert(*edge, number(network.edge_ms.len()));
+        network.edge_street.push(street * 2 + u32::from(lane.back));
+        network.edge_ms.push(lane.ms);
+    }
+    for old in states {
+        let at = old as usize;
+        network.edge_of.push(new_edge[&turns.edge_of[at]]);
+        for turn in turns.first_out[at] as usize..turns.first_out[at + 1] as usize {
+            if within[turns.head[turn] as usize] {
+                network.head.push(new_state[turns.head[turn] as usize]);
+                network.turn_ms.push(turns.turn_ms[turn]);
+            }
+        }
+        network.first_out.push(number(network.head.len()));
+    }
+    network
+}

@@ -1,0 +1,145 @@
+//! `hansom roads`: parses the flags and runs the subcommands.
+
+mod bench;
+mod check;
+mod eta;
+mod eval;
+mod make;
+
+use crate::build::BuildError;
+use crate::file::FileError;
+use crate::roads::{OFF_ROAD_MAX_M, Roads, Settings};
+use crate::routing::index::SnapError;
+use clap::Subcommand;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use proto::Point;
+use proto::units::Clock;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+const EXAMPLES: &str = "\
+Examples:
+  A city from OpenStreetMap, and a drive in it
+    hansom roads build porto_portugal.osm.pbf -o porto.roads
+    hansom roads eta porto.roads 41.1496,-8.6110 41.1621,-8.6220
+
+  A network from two tables, gzipped or not
+    hansom roads build nodes.csv.gz edges.csv.gz -o manhattan.roads
+
+  Check the times, measure the speed, compare with real trips
+    hansom roads check porto.roads
+    hansom roads bench porto.roads
+    hansom roads eval porto.roads --trips trips.csv.gz
+
+  A node that uses these roads
+    hansom node --single --roads porto.roads";
+
+/// Driving times on real streets: build, query, check and measure.
+#[derive(Debug, Subcommand)]
+#[command(after_long_help = EXAMPLES)]
+pub enum Command {
+    /// Build a file of streets from a map.
+    Build(make::Args),
+    /// Print the driving time from one place to another.
+    Eta(eta::Args),
+    /// Compare random drives with Dijkstra's algorithm, to the millisecond.
+    Check(check::Args),
+    /// Measure the speed of queries, and of Dijkstra's algorithm in the same run.
+    Bench(bench::Args),
+    /// Compare estimates with recorded trips, by road and by straight line.
+    Eval(eval::Args),
+}
+
+/// The file of streets and its settings, for every command except `build`.
+#[derive(Debug, clap::Args)]
+struct City {
+    /// A file written by `hansom roads build`.
+    #[arg(value_name = "CITY.roads")]
+    roads: PathBuf,
+    /// Refuse places that are farther than this from any street, in metres.
+    #[arg(long, value_name = "METRES", default_value_t = OFF_ROAD_MAX_M)]
+    off_road_max_m: u32,
+    /// Scale all driving times to this percentage of those in the file. A map has speed limits but
+    /// no traffic; `hansom roads eval` prints the percentage that fits recorded trips.
+    #[arg(long, value_name = "PERCENT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(10..=1_000))]
+    time_pct: u32,
+}
+
+impl City {
+    fn open(&self) -> Result<Roads, Failure> {
+        let Self { off_road_max_m, time_pct, .. } = *self;
+        Ok(Roads::open(&self.roads, &Settings { off_road_max_m, time_pct })?)
+    }
+}
+
+/// Why a command failed.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Build(#[from] BuildError),
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    OffRoad(#[from] SnapError),
+    #[error("cannot write the result: {0}")]
+    Output(#[from] std::io::Error),
+    #[error("cannot write the result: {0}")]
+    Json(#[from] serde_json::Error),
+    #[error("{0}")]
+    Trips(eval::TripsError),
+    #[error("{wrong} of {asked} driving times differ from Dijkstra's algorithm")]
+    Wrong { wrong: u64, asked: u64 },
+}
+
+/// Runs a command. The exit status is 0 on success and 1 on failure.
+pub fn run(command: Command, clock: &dyn Clock) -> ExitCode {
+    let done = match command {
+        Command::Build(args) => make::run(args, clock),
+        Command::Eta(args) => eta::run(&args),
+        Command::Check(args) => check::run(&args, clock),
+        Command::Bench(args) => bench::run(&args, clock),
+        Command::Eval(args) => eval::run(&args),
+    };
+    match done {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => {
+            crate::output::talk(format_args!("hansom roads: {failure}"));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Prints a result, as text or as JSON.
+fn answer<T: serde::Serialize>(
+    json: bool,
+    value: &T,
+    text: impl FnOnce() -> String,
+) -> Result<(), Failure> {
+    let text = if json { serde_json::to_string_pretty(value)? } else { text() };
+    Ok(crate::output::print(&format!("{text}\n"))?)
+}
+
+/// Returns a progress bar on stderr. It is hidden if stderr is not a terminal.
+fn bar(length: u64, template: &str) -> ProgressBar {
+    let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr());
+    // The templates are constants and valid. A bar without style would also work.
+    if let Ok(style) = ProgressStyle::with_template(template) {
+        bar.set_style(style.progress_chars("=> "));
+    }
+    bar.enable_steady_tick(Duration::from_millis(200));
+    bar
+}
+
+/// Parses latitude and longitude in degrees, separated by a comma.
+fn place(text: &str) -> Result<Point, String> {
+    let (lat, lng) = text.split_once(',').ok_or("expected LAT,LNG in degrees")?;
+    let degrees = |text: &str| text.trim().parse::<f64>().map_err(|error| error.to_string());
+    Point::from_degrees(degrees(lat)?, degrees(lng)?).map_err(|error| error.to_string())
+}
+
+/// Returns the value that `percent` of all values do not exceed. `sorted` must be in ascending
+/// order and not empty.
+fn percentile(sorted: &[f64], percent: usize) -> f64 {
+    sorted[(sorted.len() - 1) * percent / 100]
+}

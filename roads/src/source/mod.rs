@@ -1,0 +1,107 @@
+//! Reads maps: OpenStreetMap as PBF or XML, or two tables. The first bytes of a file decide its
+//! format, not its name. (`table` and `map` read the tables.)
+
+pub(crate) mod access;
+pub(crate) mod pbf;
+pub(crate) mod xml;
+
+pub(crate) use crate::input::SourceError;
+use crate::input::open;
+use crate::map::{EDGE_COLUMNS, NODE_COLUMNS};
+use crate::table;
+use indicatif::ProgressBar;
+use proto::Point;
+use std::io::Read;
+use std::path::Path;
+
+/// The format of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Format {
+    Pbf,
+    Xml,
+    /// A table of junctions.
+    Nodes,
+    /// A table of directed roads.
+    Edges,
+}
+
+impl Format {
+    /// Detects the format from the first bytes. Gzipped files are unpacked first.
+    pub(crate) fn of(path: &Path) -> Result<Self, SourceError> {
+        let failed = |source| SourceError::Read { path: path.into(), source };
+        let mut start = Vec::new();
+        let quiet = ProgressBar::hidden();
+        open(path, &quiet)?.take(512).read_to_end(&mut start).map_err(failed)?;
+        let header = String::from_utf8_lossy(&start);
+        // Spreadsheets put a byte order mark before the header, and quotes around its names.
+        let (mut table, _) = table::reader(start.as_slice()).map_err(failed)?;
+        let columns = table.headers().cloned().unwrap_or_default();
+        let has = |wanted: &[&str]| wanted.iter().all(|name| columns.iter().any(|it| it == *name));
+        match () {
+            () if start.windows(9).any(|window| window == b"OSMHeader") => Ok(Self::Pbf),
+            () if header.trim_start_matches('\u{feff}').trim_start().starts_with('<') => {
+                Ok(Self::Xml)
+            }
+            () if has(&NODE_COLUMNS) => Ok(Self::Nodes),
+            () if has(&EDGE_COLUMNS) => Ok(Self::Edges),
+            () => Err(SourceError::Combination { given: format!("{} is neither", path.display()) }),
+        }
+    }
+}
+
+/// The tags of an element. There are few, so they are searched one by one.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Tags<'a>(pub(crate) Vec<(&'a str, &'a str)>);
+
+impl<'a> Tags<'a> {
+    /// Returns the value of a key.
+    pub(crate) fn get(&self, key: &str) -> Option<&'a str> {
+        self.0.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)
+    }
+
+    /// Returns the value of the first of these keys that exists.
+    pub(crate) fn first(&self, keys: &[&str]) -> Option<&'a str> {
+        keys.iter().find_map(|key| self.get(key))
+    }
+}
+
+/// The type of a relation's member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MemberKind {
+    Node,
+    Way,
+    Relation,
+}
+
+/// One member of a relation.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Member<'a> {
+    pub(crate) kind: MemberKind,
+    pub(crate) id: i64,
+    pub(crate) role: &'a str,
+}
+
+/// An element of OpenStreetMap, the same for all file formats. `version` is 0 if the file does not
+/// name it. A deleted element has no tags.
+#[derive(Debug)]
+pub(crate) enum Element<'a> {
+    Node { id: i64, version: u32, at: Point, tags: Tags<'a> },
+    Way { id: i64, version: u32, refs: &'a [i64], tags: Tags<'a> },
+    Relation { id: i64, version: u32, members: &'a [Member<'a>], tags: Tags<'a> },
+}
+
+/// Calls `each` for every element of a file, in the file's order.
+pub(crate) fn read(
+    path: &Path,
+    format: Format,
+    bar: &ProgressBar,
+    each: &mut dyn FnMut(Element<'_>),
+) -> Result<(), SourceError> {
+    match format {
+        Format::Pbf => pbf::read(path, bar, each),
+        Format::Xml => xml::read(path, bar, each),
+        Format::Nodes | Format::Edges => {
+            Err(SourceError::Combination { given: format!("{} is a table", path.display()) })
+        }
+    }
+}

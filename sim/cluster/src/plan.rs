@@ -1,5 +1,0 @@
-//! The faults of a run, as values that follow from its seed.
-
-pub mod fault;
-pub mod mutants;
-pub mod schedule;

@@ -1,0 +1,509 @@
+//! Runs one simulation: from a seed to its outcome.
+
+pub mod adversaries;
+pub mod bootstrap;
+
+use crate::clients::retries::Rules;
+use crate::clients::{City, Evidence, Manners};
+use crate::injector::{Aftermath, FaultInjector};
+use crate::invariants::covered::{self, Done, Happened};
+use crate::invariants::recovered::{self, Served};
+use crate::invariants::takeover::Takeover;
+use crate::invariants::{Broken, regions};
+use crate::plan::fault::Kind;
+use crate::plan::schedule::{Scenario, Schedule};
+use crate::plan::seeded_bugs::UNBOUNDED_RETRIES;
+use crate::world::centre::{SETTINGS, SimulatedCentre};
+use crate::world::libc_overrides;
+use crate::world::links::{CITY, LATENCY};
+use crate::world::nodes::{Cluster, Plan};
+use crate::world::provider::SimulatedProvider;
+use crate::world::sink::SimulatedSink;
+use crate::world::trace::{Detail, Trace};
+use node::clock::SystemClock;
+use parking_lot::Mutex;
+use proto::units::Clock;
+use serde::{Deserialize, Serialize};
+use sim_harness::checker::{self, Violation, judge};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::{Arc, Once, OnceLock};
+use std::time::{Duration, SystemTime};
+use tracing_subscriber::layer::SubscriberExt;
+
+/// Simulated time of one step.
+const TICK: Duration = Duration::from_millis(1);
+/// How long after its planned end a run is aborted.
+const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
+/// Number of log lines in a story.
+const STORY: usize = 120;
+/// Node flags of storms: short timeouts, so that many of them pass within a minute.
+const STORMY: &[&str] = &[
+    "--offer-ttl-ms",
+    "2500",
+    "--offer-shown-ms",
+    "2000",
+    "--booking-ttl-ms",
+    "5000",
+    "--attempt-ms",
+    "2000",
+    "--replace-after-ms",
+    "4000",
+];
+
+/// Node flags that make bookings search often for a better driver, accept small gains, and give up
+/// their current driver.
+const CHANGING: &[&str] = &[
+    "--reassign-max",
+    "2",
+    "--reassign-gain-ms",
+    "1000",
+    "--reassign-left-ms",
+    "1000",
+    "--reassign-rest-ms",
+    "300",
+    "--reassign-every-ms",
+    "200",
+    "--yield-ms",
+    "60000",
+];
+
+/// Node flags for next rides. Drivers cross the city in seconds, so that rides end soon.
+const NEXT: &[&str] =
+    &["--next-within-ms", "2000", "--next-patience-ms", "3000", "--speed-cms", "200000"];
+
+/// Node flags for storms in two regions. The keys are equal in both. Trips take seconds, so phones
+/// back them up 200 times as often as usual.
+const PHONES: &[&str] = &[
+    "--seal-keys",
+    concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/seal_keys.json"),
+    "--backups-per-minute",
+    "1200",
+];
+
+/// Node flags for storms with emergencies.
+const CENTRE: &[&str] = &["--sos-settings", SETTINGS];
+
+/// One run to execute.
+#[derive(Debug, Clone)]
+pub struct Job {
+    /// The seed of the run.
+    pub seed: u64,
+    /// The plan of the run.
+    pub plan: Schedule,
+    /// How riders and drivers behave.
+    pub manners: Manners,
+    /// How much of the log is kept.
+    pub detail: Detail,
+    /// The planted mistake of all nodes, or of all phones.
+    pub plant: Option<String>,
+    /// Who takes part.
+    pub scenario: Scenario,
+}
+
+impl Job {
+    /// A storm.
+    pub fn storm(seed: u64, plan: Schedule, detail: Detail) -> Self {
+        Self { seed, plan, manners: Manners::Stormy, detail, plant: None, scenario: Scenario::City }
+    }
+    /// A rush hour.
+    pub fn rush(seed: u64, plan: Schedule, detail: Detail) -> Self {
+        Self { seed, plan, manners: Manners::Rush, detail, plant: None, scenario: Scenario::City }
+    }
+    /// A run that needs no plan.
+    pub fn of(scenario: Scenario, seed: u64, detail: Detail) -> Self {
+        Self { detail, scenario, ..Self::quiet(seed, Schedule::quiet(seed, None)) }
+    }
+    /// A quiet city with at most one fault.
+    pub fn quiet(seed: u64, plan: Schedule) -> Self {
+        Self {
+            seed,
+            plan,
+            manners: Manners::Quiet,
+            detail: Detail::Story,
+            plant: None,
+            scenario: Scenario::City,
+        }
+    }
+}
+
+/// The results of a run.
+#[derive(Debug)]
+pub struct Run {
+    /// The log of the run.
+    pub trace: Trace,
+    pub plan: Schedule,
+    /// Answers that asked clients for a retry, with their times.
+    pub told_to: Vec<(Duration, String)>,
+    /// The errors with which nodes ended.
+    pub said: Vec<String>,
+    /// Broken laws and figures.
+    pub outcome: Outcome,
+}
+
+/// Broken laws and figures of a run. Worker processes send it as JSON.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Outcome {
+    /// The seed of the run.
+    pub seed: u64,
+    /// Number of nodes that founded the cluster.
+    pub founders: usize,
+    /// The broken laws.
+    pub broken: Vec<Broken>,
+    /// Why the run is no evidence. Empty if it is valid.
+    pub invalid: Vec<String>,
+    /// The result of each fault.
+    pub faults: Vec<Happened>,
+    /// All takeovers.
+    pub takeovers: Vec<Takeover>,
+    /// What riders and drivers achieved.
+    pub done: Done,
+    /// How often two replicas were compared.
+    pub compared: u64,
+    /// Number of machine restarts.
+    pub restarts: usize,
+    /// Unsynced writes that crashes lost.
+    pub forgotten: usize,
+    /// For a rush hour: how many riders were served after the last fault.
+    #[serde(default)]
+    pub served: Option<Served>,
+    /// Time from the end of all faults to rest, in milliseconds.
+    pub rested_ms: Option<u64>,
+    /// Duration in simulated milliseconds.
+    pub took_ms: u64,
+    /// Duration in real milliseconds.
+    pub wall_ms: u64,
+    /// The hash of the trace, and its number of lines.
+    pub trace: (u64, usize),
+}
+
+impl Outcome {
+    /// Whether a law was broken.
+    pub fn is_bad(&self) -> bool {
+        !self.broken.is_empty()
+    }
+}
+
+/// Only one simulation runs at a time. tokio numbers the tasks of a process, and drops them in an
+/// order that depends on the numbers.
+static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+
+/// Runs one job. A panic counts as a broken law.
+pub fn run(job: &Job) -> Run {
+    let _turn = ONE_AT_A_TIME.lock();
+    // The first run in a process creates some state that later runs share, such as ractor's tables
+    // with their hash keys. A run that does not count creates it here, or the first run would
+    // differ from all others. Nodes with a dispatch centre create more of it.
+    static WARM: OnceLock<()> = OnceLock::new();
+    let warm = || Job::quiet(0, Schedule { calls: true, ..Schedule::quiet(0, None) });
+    WARM.get_or_init(|| drop(on_a_fresh_thread(&warm())));
+    let began = SystemClock::new();
+    let mut run = on_a_fresh_thread(job);
+    run.outcome.wall_ms = began.mono().0;
+    run
+}
+
+/// Writes each panic into the trace of its simulation. If the process ends before the trace is
+/// printed, set `DST_LIVE=1` to print everything at once.
+fn hear_panics() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let before = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |info| {
+            if libc_overrides::is_simulated() {
+                tracing::error!(target: "dst", "{info}");
+            }
+            if !libc_overrides::is_simulated() || std::env::var_os("DST_LIVE").is_some() {
+                before(info);
+            }
+        }));
+    });
+}
+
+fn on_a_fresh_thread(job: &Job) -> Run {
+    hear_panics();
+    let trace = Trace::new(job.detail);
+    let kept = trace.clone();
+    let mine = job.clone();
+    let thread = std::thread::spawn(move || simulate(&mine, trace));
+    thread.join().unwrap_or_else(|panic| {
+        let why = panic.downcast_ref::<String>().map(String::as_str);
+        let why = why.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("?");
+        let said = kept.grep(&[" ERROR dst:"]).join("\n");
+        let broken = vec![Broken::new("no panic", format!("{why}\n{said}"))];
+        let seed = job.seed;
+        let founders = job.plan.founders;
+        let trace = kept.sum();
+        let outcome = Outcome { seed, founders, broken, trace, ..Outcome::default() };
+        let told_to = Vec::new();
+        let said = Vec::new();
+        Run { trace: kept, plan: job.plan.clone(), told_to, said, outcome }
+    })
+}
+
+/// The command that replays a seed.
+pub fn replay(seed: u64) -> String {
+    format!("cargo sim --seed {seed}")
+}
+
+impl Run {
+    /// The last lines of the log that matter to a reader: client observations, membership, warnings
+    /// and errors.
+    pub fn story(&self) -> String {
+        let lines = self.trace.grep(&[" ERROR ", " WARN ", " INFO membership", " INFO dst"]);
+        lines[lines.len().saturating_sub(STORY)..].join("\n")
+    }
+
+    /// One line of figures.
+    pub fn summary(&self) -> String {
+        let Outcome { took_ms, wall_ms, trace: (hash, lines), done, faults, .. } = &self.outcome;
+        let happened = faults.iter().filter(|fault| fault.at_ms.is_some()).count();
+        let Done { ok, rejected, retry, bookings, carried, .. } = done;
+        format!(
+            "{took_ms} ms in {wall_ms}, {lines} lines, hash {hash:016x}, {happened} of {} faults, {ok} ok, \
+             {rejected} rejected, {retry} retries, {carried} of {bookings} bookings carried",
+            faults.len()
+        )
+    }
+}
+
+fn simulate(job: &Job, trace: Trace) -> Run {
+    begin(job.seed);
+    let _logs =
+        tracing::subscriber::set_default(tracing_subscriber::registry().with(trace.clone()));
+    let apart = match job.scenario {
+        Scenario::City => None,
+        Scenario::Bootstrap => Some(bootstrap::simulate(job, network(job.seed, Duration::MAX))),
+        Scenario::Adversaries => Some(adversaries::simulate(job, network(job.seed, Duration::MAX))),
+    };
+    if let Some(outcome) = apart {
+        let outcome = Outcome { trace: trace.sum(), ..outcome };
+        let (told_to, said) = Default::default();
+        return Run { trace, plan: job.plan.clone(), told_to, said, outcome };
+    }
+    let plan = Rc::new(job.plan.clone());
+    let mut sim = network(job.seed, plan.end + GIVE_UP_AFTER);
+    let flags = match job.manners {
+        Manners::Quiet => &[],
+        Manners::Stormy | Manners::Rush => STORMY,
+    };
+    let of_phones = job.plant.as_deref() == Some(UNBOUNDED_RETRIES);
+    let planted = job.plant.iter().filter(|_| !of_phones);
+    let planted = planted.flat_map(|name| ["--plant".to_owned(), name.clone()]);
+    let rules = match job.manners {
+        Manners::Rush if of_phones => Rules::ForAMinute,
+        Manners::Rush => Rules::Sound,
+        Manners::Quiet | Manners::Stormy => Rules::ToTheEnd,
+    };
+    let changing = if plan.changes { CHANGING } else { &[] };
+    let next = if plan.nexts { NEXT } else { &[] };
+    let centre = if plan.calls { CENTRE } else { &[] };
+    let phones = if plan.regions > 1 { PHONES } else { &[] };
+    let flags = flags.iter().chain(changing).chain(next).chain(centre).chain(phones);
+    let flags = flags.map(|flag| (*flag).to_owned()).chain(planted).collect();
+    let Schedule { founders, regions, sync_takes, request_takes, .. } = *plan;
+    let provider = plan.pays.then(|| Arc::new(SimulatedProvider::new(job.seed)));
+    let centre = plan.calls.then(|| Arc::new(SimulatedCentre::new(job.seed)));
+    let sink = plan.pays.then(|| Arc::new(SimulatedSink::new(job.seed)));
+    let start = Plan {
+        seed: job.seed,
+        founders,
+        regions,
+        seeds_wait: false,
+        sync_takes,
+        request_takes,
+        flags,
+        provider,
+        centre,
+        sink,
+    };
+    let cluster = Cluster::start(&mut sim, start);
+    let city = City::new(job.seed, Rc::clone(&plan), (job.manners, rules), Rc::clone(&cluster));
+    sim.client(CITY, Rc::clone(&city).live());
+    let mut storm = FaultInjector::new(Rc::clone(&plan));
+    loop {
+        libc_overrides::set_now(sim.elapsed());
+        let over = sim.step().unwrap_or_else(|error| panic!("{error}"));
+        storm.step(&mut sim, &cluster, &city);
+        if over && storm.is_over() {
+            break;
+        }
+    }
+    let took_ms = u64::try_from(sim.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let said = cluster.said().into_iter().map(|(_, said)| said).collect();
+    drop(sim);
+    let outcome = outcome(job, &city, storm.aftermath(), took_ms, &trace);
+    let told_to = city.lines.told_to.borrow().clone();
+    Run { trace, plan: job.plan.clone(), told_to, said, outcome }
+}
+
+fn outcome(job: &Job, city: &City, storm: Aftermath, took_ms: u64, trace: &Trace) -> Outcome {
+    let Evidence { seen, at_end, mut broken, rested } = city.evidence();
+    let Aftermath { faults, broken: unequal, compared, restarts, forgotten } = storm;
+    let mut restored = 0;
+    // In a rush hour, records are not read back.
+    let mut judged = match job.manners {
+        Manners::Rush => Vec::new(),
+        Manners::Quiet | Manners::Stormy if city.has_moved() => {
+            let (found, trips) = regions::judge(&seen, &at_end);
+            restored = trips;
+            found
+        }
+        Manners::Quiet | Manners::Stormy => judge(&seen, &at_end),
+    };
+    // Records have the wall clock times of leaders. After a clock jump of an hour, these do not
+    // show what happened at the same time. The observations of clients still do.
+    if faults.iter().any(|fault| fault.kind == Kind::ClockJump && fault.at_ms.is_some()) {
+        judged.retain(|one| {
+            !matches!(one, Violation::TwoTrips { evidence: checker::Evidence::Records, .. })
+        });
+    }
+    broken.extend(judged.iter().map(|one| Broken::new(one.law(), one.to_string())));
+    broken.extend(unequal);
+    broken.sort_unstable();
+    broken.dedup();
+    let carried = at_end.bookings.values().filter(|b| b.is().is_some_and(|b| b.status.is_served()));
+    let lines = &city.lines;
+    let done = Done {
+        ok: lines.ok.get(),
+        rejected: lines.rejected.get(),
+        retry: lines.asked_again.get(),
+        unsettled: lines.unsettled.borrow().len() as u64,
+        bookings: at_end.bookings.len(),
+        carried: carried.count(),
+        changed: at_end.trips.values().filter(|t| t.is().is_some_and(|t| t.reassigned)).count(),
+        nexts: city.nexts.get(),
+        edits: city.office.edits.get(),
+        chosen: city.office.chosen.get(),
+        checks: city.office.checks.get(),
+        alarms: city.cluster.centre().map_or(0, |centre| centre.alarms().len()),
+        pictures: city.pictures.get(),
+        restored,
+    };
+    let served = (job.manners == Manners::Rush)
+        .then(|| recovered::count(&city.hails.borrow(), job.plan.heal));
+    broken.extend(served.and_then(recovered::judge));
+    let invalid = match job.manners {
+        Manners::Quiet => Vec::new(),
+        Manners::Rush => served.and_then(recovered::invalid).into_iter().collect(),
+        Manners::Stormy => covered::judge(&faults, done),
+    };
+    Outcome {
+        seed: job.seed,
+        founders: job.plan.founders,
+        broken,
+        invalid,
+        faults,
+        takeovers: city.takeovers.borrow().done(),
+        done,
+        compared,
+        restarts,
+        forgotten,
+        served,
+        rested_ms: rested.and_then(|rested| u64::try_from(rested.as_millis()).ok()),
+        took_ms,
+        wall_ms: 0,
+        trace: trace.sum(),
+    }
+}
+
+/// Must run first: code that draws randomness earlier, such as tokio when it creates a runtime,
+/// would keep real randomness.
+fn begin(seed: u64) {
+    libc_overrides::begin(seed);
+    align_task_ids();
+}
+
+/// Creates an empty network that runs for at most this long.
+fn network(seed: u64, longest: Duration) -> turmoil::Sim<'static> {
+    turmoil::Builder::new()
+        .rng_seed(seed)
+        .epoch(SystemTime::UNIX_EPOCH + libc_overrides::EPOCH)
+        .simulation_duration(longest)
+        .tick_duration(TICK)
+        .min_message_latency(LATENCY.0)
+        .max_message_latency(LATENCY.1)
+        .udp_capacity(1024)
+        .tcp_capacity(1024)
+        .enable_random_order()
+        .build()
+}
+
+/// Runs three nodes with these flags, and without faults, until one client has finished. Returns
+/// the simulated duration. For tests that need no trace.
+pub fn visit(
+    seed: u64,
+    flags: &'static [&'static str],
+    longest: Duration,
+    visitor: impl FnOnce() -> Pin<Box<dyn Future<Output = turmoil::Result>>> + Send + 'static,
+) -> Duration {
+    visit_with_crashes(seed, flags, longest, |_| None, visitor)
+}
+
+/// Like [`visit`]. `off` returns the node that has no power at a simulated time.
+pub fn visit_with_crashes(
+    seed: u64,
+    flags: &'static [&'static str],
+    longest: Duration,
+    off: fn(Duration) -> Option<usize>,
+    visitor: impl FnOnce() -> Pin<Box<dyn Future<Output = turmoil::Result>>> + Send + 'static,
+) -> Duration {
+    let _turn = ONE_AT_A_TIME.lock();
+    let thread = std::thread::spawn(move || {
+        begin(seed);
+        let mut sim = network(seed, longest);
+        let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
+        let Schedule { founders, regions, sync_takes, request_takes, .. } =
+            Schedule::quiet(seed, None);
+        let provider = None;
+        let centre = None;
+        let sink = None;
+        let plan = Plan {
+            seed,
+            founders,
+            regions,
+            seeds_wait: false,
+            sync_takes,
+            request_takes,
+            flags,
+            provider,
+            centre,
+            sink,
+        };
+        let cluster = Cluster::start(&mut sim, plan);
+        sim.client("visitor", visitor());
+        let over = |sim: &mut turmoil::Sim<'_>| {
+            libc_overrides::set_now(sim.elapsed());
+            sim.step().unwrap_or_else(|error| panic!("{error}"))
+        };
+        let mut crashed = None;
+        while !over(&mut sim) {
+            let wanted = off(sim.elapsed());
+            if wanted == crashed {
+                continue;
+            }
+            if let Some(node) = std::mem::replace(&mut crashed, wanted) {
+                cluster.restart(&mut sim, node);
+            }
+            if let Some(node) = wanted {
+                cluster.crash(&mut sim, node, 0);
+            }
+        }
+        sim.elapsed()
+    });
+    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// Advances tokio's task ids until they have the same remainder modulo 64 in each run. That is more
+/// than the number of lists into which a runtime sorts its tasks.
+fn align_task_ids() {
+    let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+    runtime.block_on(async {
+        loop {
+            let id = tokio::spawn(async {}).id().to_string();
+            if id.parse::<u64>().expect("tokio's task ids are numbers") % 64 == 63 {
+                break;
+            }
+        }
+    });
+}

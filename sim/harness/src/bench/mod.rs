@@ -1,0 +1,110 @@
+//! `hansom bench ingest`, `nearby` and `rides`: put load on real node processes through their
+//! public listeners. All benchmarks share the medians of several runs, a table, JSON, a plot, and
+//! the description of the machine.
+//!
+//! The load generators are cheap on purpose, because they share the machine with the nodes. Bytes
+//! are written by hand (`edge` and `line`), one loop (`converse`) serves every protocol, and moving
+//! a car (`traffic`) only takes additions.
+//!
+//! * [`mod@ingest`], [`mod@nearby`], [`mod@rides`]: the benchmarks. [`output`]: their results.
+//! * `stage`: nodes with registered drivers. `load`, `converse`: connections under load.
+//! * `verify`: checks that every driver is found at their last position. `redis`, `line`, `helper`:
+//!   the servers for comparison.
+//! * [`machine`], [`series`], `median`, `plot`, [`progress`]: figures and their output.
+
+mod converse;
+mod edge;
+mod helper;
+pub mod ingest;
+mod load;
+pub mod machine;
+mod median;
+pub mod nearby;
+pub mod output;
+pub mod plot;
+pub mod progress;
+mod raw_http;
+mod redis;
+pub mod rides;
+pub mod series;
+mod stage;
+mod traffic;
+pub mod verify;
+
+use crate::nodes::process::ClusterError;
+use proto::units::Clock;
+use std::sync::Arc;
+
+/// Why a benchmark has no figures.
+#[derive(Debug, thiserror::Error)]
+pub enum BenchError {
+    /// The flags do not fit together. Exit status 2.
+    #[error("{0}")]
+    Usage(String),
+    /// The operating system refused something.
+    #[error("cannot {what}: {source}")]
+    System {
+        /// The action that failed.
+        what: String,
+        /// The error of the operating system.
+        source: std::io::Error,
+    },
+    /// The nodes did not run.
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    /// A node, or a server for comparison, gave an unexpected answer.
+    #[error("{0}")]
+    Talk(String),
+    /// The report could not be converted for output.
+    #[error("cannot show the report: {0}")]
+    Shape(String),
+    /// The benchmark failed while nodes were running.
+    #[error("{source}\n{tails}")]
+    Failed {
+        /// The reason.
+        source: Box<BenchError>,
+        /// The last lines of each log.
+        tails: String,
+    },
+    /// The run was interrupted with ctrl-c or SIGTERM.
+    #[error("interrupted; all nodes were stopped")]
+    Interrupted,
+}
+
+/// Measures how many positions a second nodes apply, and prints the result.
+pub async fn ingest(
+    args: ingest::IngestArgs,
+    output: output::Output,
+    clock: Arc<dyn Clock>,
+) -> Result<(), BenchError> {
+    let measured = unless_stopped(ingest::run(&args, output.runs, clock)).await?;
+    measured.show(&output, ingest::Report::table)
+}
+
+/// Measures how many searches a second nodes answer, and prints the result.
+pub async fn nearby(
+    args: nearby::NearbyArgs,
+    output: output::Output,
+    clock: Arc<dyn Clock>,
+) -> Result<(), BenchError> {
+    let measured = unless_stopped(nearby::run(&args, output.runs, clock)).await?;
+    measured.show(&output, nearby::Report::table)
+}
+
+/// Measures how many rides a second a cluster completes, and whether it recovers. Prints the
+/// result.
+pub async fn rides(args: rides::RidesArgs, clock: Arc<dyn Clock>) -> Result<(), BenchError> {
+    let measured = unless_stopped(Box::pin(rides::run(&args, clock))).await?;
+    let output = output::Output { runs: args.runs, json: args.json, plot: args.plot };
+    measured.show(&output, rides::Report::table)
+}
+
+/// Runs a benchmark until it is done, or until ctrl-c or SIGTERM. Its nodes end with it.
+async fn unless_stopped<T>(
+    bench: impl Future<Output = Result<T, BenchError>>,
+) -> Result<T, BenchError> {
+    tokio::select! {
+        done = bench => done,
+        _stopped = crate::demo::stopped() => Err(BenchError::Interrupted),
+    }
+}

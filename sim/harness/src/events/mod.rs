@@ -1,0 +1,142 @@
+//! A consumer of the events that a cluster sends to NATS JetStream. It knows only `docs/events.md`,
+//! and takes each message once with the consumer's rule.
+//!
+//! `nats`: a client that reads a stream. `server`: a NATS server that fails now and then.
+
+mod nats;
+mod server;
+
+pub(crate) use server::NatsServer;
+
+use crate::checker::Violation;
+use crate::checker::events::judge_events;
+use crate::history::AtEnd;
+use crate::history::events::{Received, Taken};
+use crate::report::EventFigures;
+use crate::report::progress::Voice;
+use api::Event;
+use nats::Nats;
+use parking_lot::Mutex;
+use proto::EventId;
+use proto::units::Clock;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+/// The stream of a run. It is deleted first, because two clusters use the same event ids.
+const STREAM: &str = "HANSOM_DEMO";
+/// How often a lost connection is opened again, and how often new topics are shown.
+const EVERY: Duration = Duration::from_millis(300);
+/// After the end of a run, the last messages may take this long. A cluster that has just lost nodes
+/// needs some seconds.
+const LAST_WITHIN: Duration = Duration::from_secs(30);
+
+/// A stream of events that is being read. Dropping it ends that.
+#[derive(Debug)]
+pub(crate) struct Bus {
+    address: String,
+    received: Arc<Mutex<Received>>,
+    reader: JoinHandle<()>,
+}
+
+impl Drop for Bus {
+    fn drop(&mut self) {
+        self.reader.abort();
+    }
+}
+
+impl Bus {
+    /// Creates the stream at a server, as in `127.0.0.1:4222`, and starts to read it.
+    pub(crate) async fn open(address: &str, clock: &Arc<dyn Clock>) -> io::Result<Self> {
+        let mut nats = Nats::connect(address).await?;
+        let _may_be_missing = nats.ask(&format!("STREAM.DELETE.{STREAM}"), &json!({})).await?;
+        let stream = json!({ "name": STREAM, "subjects": ["hansom.>"], "storage": "file" });
+        let made = nats.ask(&format!("STREAM.CREATE.{STREAM}"), &stream).await?;
+        if let Some(error) = made.get("error") {
+            return Err(io::Error::other(format!("the server makes no stream: {error}")));
+        }
+        let received = Arc::<Mutex<Received>>::default();
+        let to = Arc::clone(&received);
+        let from = address.to_owned();
+        let clock = Arc::clone(clock);
+        let reader = tokio::spawn(async move {
+            let mut last = 0;
+            loop {
+                let _lost = read(&from, &mut last, &to, &*clock).await;
+                sleep(EVERY).await;
+            }
+        });
+        Ok(Self { address: address.to_owned(), received, reader })
+    }
+
+    /// Returns the nodes' file of sinks.
+    pub(crate) fn settings(&self) -> String {
+        let address = format!("nats://{}", self.address);
+        let sink = json!({ "name": "demo", "kind": "nats", "address": address, "start": "oldest" });
+        json!([sink]).to_string()
+    }
+
+    /// Returns when each event happened that has arrived, in milliseconds since 1970.
+    pub(crate) fn times(&self) -> BTreeMap<EventId, f64> {
+        let received = self.received.lock();
+        let time = |taken: &Taken| (taken.event.event_id, taken.at_ms as f64 - taken.after_ms);
+        received.taken.iter().map(time).collect()
+    }
+
+    /// Prints the first message of each topic as it arrives, until it is dropped.
+    pub(crate) async fn show(&self, voice: &Voice) -> Infallible {
+        let mut shown = BTreeSet::new();
+        let mut next = 0;
+        loop {
+            let new: Vec<Event> = {
+                let received = self.received.lock();
+                let new = received.taken.iter().skip(next).map(|taken| taken.event.clone());
+                let first = new.filter(|event| shown.insert(event.event_type.clone())).collect();
+                next = received.taken.len();
+                first
+            };
+            for event in new {
+                voice.say(&format!("event {}", serde_json::to_string(&event).unwrap_or_default()));
+            }
+            sleep(EVERY).await;
+        }
+    }
+
+    /// Waits for the last messages, and compares all with the records at the end.
+    pub(crate) async fn finish(&self, at_end: &AtEnd) -> (EventFigures, Vec<Violation>) {
+        let rounds = LAST_WITHIN.as_millis() / EVERY.as_millis();
+        for _ in 0..rounds {
+            if judge_events(&self.received.lock(), at_end).is_empty() {
+                break;
+            }
+            sleep(EVERY).await;
+        }
+        let received = self.received.lock();
+        (EventFigures::of(&received), judge_events(&received, at_end))
+    }
+}
+
+/// Reads the stream after the sequence number `last`, until the connection is lost.
+async fn read(
+    address: &str,
+    last: &mut u64,
+    to: &Mutex<Received>,
+    clock: &dyn Clock,
+) -> io::Result<Infallible> {
+    let mut nats = Nats::connect(address).await?;
+    nats.consume(STREAM, *last + 1).await?;
+    loop {
+        let (sequence, body) = nats.next().await?;
+        if sequence != *last + 1 {
+            return Err(io::Error::other("the server has skipped a message"));
+        }
+        *last = sequence;
+        let event: Event = serde_json::from_slice(&body)?;
+        to.lock().take(event, clock.wall().0);
+    }
+}

@@ -1,0 +1,533 @@
+//! What the clients observed, in order: the evidence for [`crate::checker`]. It has only what a
+//! client knows for certain: when it first sent a request, when the answer arrived, and the answer.
+//! Nothing comes from the logs or metrics of nodes.
+
+pub mod events;
+
+use crate::money::Money;
+use crate::rounding::saturating_u32;
+use api::text::serialize as as_text;
+use api::{Actor, Booking, BookingStatus, OfferStatus, Trip, TripStatus};
+use parking_lot::Mutex;
+use proto::units::{Clock, MonoMs};
+use proto::{BookingId, DriverId, IncidentId, OfferId, PaymentId, RiderId, TripId};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A step of a trip that its driver requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Step {
+    /// The driver is at the pickup.
+    Arrive,
+    /// The rider is aboard.
+    Start,
+    /// The trip has reached the destination.
+    End,
+}
+
+impl Step {
+    /// The last part of the step's path, and its name in reports.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Arrive => "arrive",
+            Self::Start => "start",
+            Self::End => "end",
+        }
+    }
+}
+
+/// The most changes of driver that a policy allows a booking.
+const CHANGES_MAX: u64 = 8;
+/// The most times that a booking can wait for a driver on another ride, and not get that driver.
+const LAPSES_MAX: u64 = 1;
+
+/// An answer that showed the state of a record: to a read, or to a change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Shown {
+    pub record: String,
+    /// When the request was first sent, in milliseconds of the run.
+    pub asked_ms: u64,
+    /// Number of steps that the record had made. It never falls.
+    pub step: u64,
+    /// The state of the record, as text.
+    pub state: String,
+}
+
+impl Shown {
+    /// The state of a booking. It waits, and may wait for a driver on another ride, possibly
+    /// without success. Then it is assigned, may change to better drivers, and ends.
+    ///
+    /// A completed booking may be shown as paid or not. The node adds that from another record, and
+    /// leaves it out if it cannot read that one.
+    pub fn booking(asked_ms: u64, id: BookingId, booking: &BookingAtEnd) -> Self {
+        let BookingAtEnd { status, driver, trip, changes, lapses } = booking;
+        let is_paid = *status == BookingStatus::Paid;
+        let status = if is_paid { BookingStatus::Completed } else { *status };
+        let waits = 2 * (*lapses).min(LAPSES_MAX);
+        let step = match status {
+            BookingStatus::Pending => waits,
+            BookingStatus::Promised => 1 + waits,
+            BookingStatus::Assigned => 2 + 2 * LAPSES_MAX + (*changes).min(CHANGES_MAX),
+            BookingStatus::Cancelled
+            | BookingStatus::RequestExpired
+            | BookingStatus::Completed
+            | BookingStatus::Paid => 3 + 2 * LAPSES_MAX + CHANGES_MAX,
+        };
+        let with = match (driver, trip) {
+            (Some(driver), Some(trip)) => format!(", driver {driver}, trip {trip}"),
+            _ => String::new(),
+        };
+        Self { record: format!("booking {id}"), asked_ms, step, state: format!("{status:?}{with}") }
+    }
+
+    /// The state of a trip. Each transition is a step.
+    pub fn trip(asked_ms: u64, id: TripId, trip: &TripAtEnd) -> Self {
+        let TripAtEnd { booking, driver, status, path, reassigned: _ } = trip;
+        let step = u64::try_from(path.len()).unwrap_or(u64::MAX);
+        let state = format!("{status:?}, booking {booking}, driver {driver}");
+        Self { record: format!("trip {id}"), asked_ms, step, state }
+    }
+}
+
+/// One observation of one client.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum What {
+    /// A driver was registered.
+    DriverAcked {
+        /// The driver.
+        #[serde(serialize_with = "as_text")]
+        driver: DriverId,
+    },
+    /// A booking was created.
+    BookingAcked {
+        /// The booking.
+        #[serde(serialize_with = "as_text")]
+        booking: BookingId,
+        /// Its rider.
+        #[serde(serialize_with = "as_text")]
+        rider: RiderId,
+        /// When the rider first sent the request, in milliseconds of the run.
+        asked_ms: u64,
+    },
+    /// A rider got no final answer to a booking request within the client's time limit. A refusal
+    /// because of overload is an answer.
+    BookingUnsettled {
+        /// The rider.
+        #[serde(serialize_with = "as_text")]
+        rider: RiderId,
+    },
+    /// A rider asked to cancel a booking. From now on it may be over.
+    CancelAsked {
+        /// The booking.
+        #[serde(serialize_with = "as_text")]
+        booking: BookingId,
+    },
+    /// A booking was cancelled.
+    CancelAcked {
+        /// The booking.
+        #[serde(serialize_with = "as_text")]
+        booking: BookingId,
+    },
+    /// An offer reached a driver's client for the first time.
+    OfferSeen {
+        /// The offer.
+        #[serde(serialize_with = "as_text")]
+        offer: OfferId,
+        /// Its booking.
+        #[serde(serialize_with = "as_text")]
+        booking: BookingId,
+        /// The driver.
+        #[serde(serialize_with = "as_text")]
+        driver: DriverId,
+    },
+    /// A driver's accept was answered with a trip.
+    AcceptAcked {
+        /// The offer.
+        #[serde(serialize_with = "as_text")]
+        offer: OfferId,
+        /// Its booking.
+        #[serde(serialize_with = "as_text")]
+        booking: BookingId,
+        /// The trip.
+        #[serde(serialize_with = "as_text")]
+        trip: TripId,
+        /// The driver.
+        #[serde(serialize_with = "as_text")]
+        driver: DriverId,
+    },
+    /// A driver first requested a step of a trip. From now on the trip may have made it.
+    StepAsked {
+        /// The trip.
+        #[serde(serialize_with = "as_text")]
+        trip: TripId,
+        /// The driver.
+        #[serde(serialize_with = "as_text")]
+        driver: DriverId,
+        step: Step,
+    },
+    /// A step of a trip was acknowledged.
+    StepAcked {
+        /// The trip.
+        #[serde(serialize_with = "as_text")]
+        trip: TripId,
+        /// The driver.
+        #[serde(serialize_with = "as_text")]
+        driver: DriverId,
+        step: Step,
+    },
+    /// An answer showed the state of a record.
+    Shown(Shown),
+    /// A request was finally refused. This is no violation, but helps readers of the history.
+    Refused {
+        /// Method and path.
+        request: String,
+        /// The error code.
+        code: String,
+        /// The explanation.
+        detail: String,
+    },
+    /// A request got no final answer in time.
+    Unsettled {
+        /// Method and path.
+        request: String,
+    },
+    /// A rider booked at a price that they were shown before.
+    Priced {
+        /// The booking.
+        #[serde(serialize_with = "as_text")]
+        booking: BookingId,
+        /// The surge that the rider was shown, in basis points.
+        shown_bp: u32,
+        /// The surge of the booking, in basis points.
+        surge_bp: u32,
+    },
+    Payment(PaymentSeen),
+    /// An emergency.
+    Incident(IncidentSeen),
+    /// A copy of a trip on a driver's phone.
+    Phone(PhoneSeen),
+}
+
+/// An observation about payments.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PaymentSeen {
+    /// The answer that ended a trip had a bill.
+    Billed {
+        /// The trip.
+        #[serde(serialize_with = "as_text")]
+        trip: TripId,
+        /// What the rider owes.
+        total: Money,
+    },
+    /// A driver got the fare in cash.
+    Cash {
+        /// The trip.
+        #[serde(serialize_with = "as_text")]
+        trip: TripId,
+    },
+    /// A rider was shown a payment as failed.
+    Failed {
+        /// The payment.
+        #[serde(serialize_with = "as_text")]
+        payment: PaymentId,
+        /// The rider.
+        #[serde(serialize_with = "as_text")]
+        rider: RiderId,
+    },
+    /// A refund was confirmed to an operator.
+    Refunded {
+        /// The payment.
+        #[serde(serialize_with = "as_text")]
+        payment: PaymentId,
+        /// The number of the refund.
+        number: u16,
+        /// The amount, in minor units.
+        minor: u64,
+    },
+    /// An operator got no final answer to a refund.
+    RefundUnsettled {
+        /// The payment.
+        #[serde(serialize_with = "as_text")]
+        payment: PaymentId,
+    },
+    /// The accounts in an answer did not sum to zero.
+    Unbalanced {
+        /// The accounts and their sum.
+        what: String,
+    },
+}
+
+/// An observation about an emergency.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum IncidentSeen {
+    /// A phone first sent a tap.
+    Tapped {
+        /// The incident.
+        #[serde(serialize_with = "as_text")]
+        incident: IncidentId,
+        /// The number of the tap's entry.
+        entry: u32,
+        /// Whether the phone's last answer said that support has closed the incident, and came from
+        /// a node that reaches another one.
+        reopens: bool,
+    },
+    /// A request with a tap got its first answer.
+    TapAcked {
+        /// The incident.
+        #[serde(serialize_with = "as_text")]
+        incident: IncidentId,
+        /// The number of the tap's entry.
+        entry: u32,
+    },
+    /// A phone broke for good. By its last answer, two disks have these entries.
+    Broke {
+        /// The incident.
+        #[serde(serialize_with = "as_text")]
+        incident: IncidentId,
+        /// The numbers of the entries.
+        entries: Vec<u32>,
+    },
+    /// A phone forgot a closed incident. By its answers, two disks have all entries.
+    Forgot {
+        /// The incident.
+        #[serde(serialize_with = "as_text")]
+        incident: IncidentId,
+        /// Number of entries.
+        entries: u32,
+    },
+    /// The list of a node had the task to call the emergency number.
+    TaskShown {
+        /// The incident.
+        #[serde(serialize_with = "as_text")]
+        incident: IncidentId,
+    },
+    /// An agent asked to close an incident.
+    CloseAsked {
+        /// The incident.
+        #[serde(serialize_with = "as_text")]
+        incident: IncidentId,
+        /// The number of taps that the agent had seen.
+        taps: u32,
+    },
+    /// An incident was closed.
+    CloseAcked {
+        /// The incident.
+        #[serde(serialize_with = "as_text")]
+        incident: IncidentId,
+        /// The number of taps that the agent had seen.
+        taps: u32,
+    },
+    /// A message or an answer to a driver mentioned an emergency of their rider.
+    Leaked {
+        /// Where it was.
+        what: String,
+    },
+}
+
+/// An observation about the copies of trips on drivers' phones.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PhoneSeen {
+    /// A phone has stored a copy.
+    Stored {
+        /// The trip.
+        #[serde(serialize_with = "as_text")]
+        trip: TripId,
+        /// The driver.
+        #[serde(serialize_with = "as_text")]
+        driver: DriverId,
+        /// The number of the trip's last step in the copy, from 1.
+        step: u32,
+        /// Whether the copy says that the trip is over.
+        over: bool,
+        /// The length of the copy.
+        bytes: usize,
+        /// Whether the rider's name is readable in it.
+        readable: bool,
+    },
+    /// No node of a region has answered for a while, so all clients use the next one from now on.
+    Moved {
+        /// The number of that region.
+        region: u16,
+    },
+}
+
+impl What {
+    /// Records a booking with the surge that its rider was shown, and its own, as factors.
+    pub fn priced(booking: BookingId, shown: f64, surge: f64) -> Self {
+        let [shown_bp, surge_bp] = [shown, surge].map(|factor| saturating_u32(factor * 10_000.0));
+        Self::Priced { booking, shown_bp, surge_bp }
+    }
+}
+
+/// An observation with its time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Seen {
+    /// Milliseconds since the run began. All clients use one clock.
+    pub at_ms: u64,
+    /// The observation.
+    #[serde(flatten)]
+    pub what: What,
+}
+
+/// The history of all clients. It is shared, so that its order is the order of the observations.
+#[derive(Debug)]
+pub struct History {
+    clock: Arc<dyn Clock>,
+    began: MonoMs,
+    /// False if no observation is stored.
+    keeps: bool,
+    // Grows with the run: about eight entries of 100 bytes for each booking, 13 MB for the whole
+    // hour.
+    seen: Mutex<Vec<Seen>>,
+}
+
+impl History {
+    /// Creates an empty history that begins now.
+    pub fn begin(clock: Arc<dyn Clock>) -> Self {
+        let began = clock.mono();
+        Self { clock, began, keeps: true, seen: Mutex::default() }
+    }
+
+    /// Creates a history that stays empty, for clients that run without end and are not checked.
+    pub(crate) fn of_nothing(clock: Arc<dyn Clock>) -> Self {
+        Self { keeps: false, ..Self::begin(clock) }
+    }
+
+    /// The current time, in milliseconds of the run.
+    pub fn now_ms(&self) -> u64 {
+        self.ms(self.clock.mono())
+    }
+
+    /// Converts a time of the process's clock to milliseconds of the run.
+    pub fn ms(&self, at: MonoMs) -> u64 {
+        at.since(self.began)
+    }
+
+    /// Records an observation with the current time.
+    pub fn note(&self, what: What) {
+        if !self.keeps {
+            return;
+        }
+        let mut seen = self.seen.lock();
+        // Read under the lock, so that times never fall.
+        let at_ms = self.now_ms();
+        seen.push(Seen { at_ms, what });
+    }
+
+    /// Returns all observations so far.
+    pub fn read(&self) -> Vec<Seen> {
+        self.after(0)
+    }
+
+    /// Returns the observations after the first `known` ones.
+    pub fn after(&self, known: usize) -> Vec<Seen> {
+        let seen = self.seen.lock();
+        seen.get(known..).unwrap_or_default().to_vec()
+    }
+}
+
+/// The result of reading a record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Read<T> {
+    /// The record exists.
+    Is(T),
+    /// The cluster answered that there is no such record, with this code.
+    Missing(String),
+    /// The cluster gave no answer for a minute.
+    NoAnswer,
+}
+
+impl<T> Read<T> {
+    /// Returns the record, if it exists.
+    pub fn is(&self) -> Option<&T> {
+        match self {
+            Self::Is(record) => Some(record),
+            Self::Missing(_) | Self::NoAnswer => None,
+        }
+    }
+}
+
+/// All records at the end.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AtEnd {
+    /// All bookings that a client knows.
+    pub bookings: BTreeMap<BookingId, Read<BookingAtEnd>>,
+    /// All trips that a client or a booking refers to.
+    pub trips: BTreeMap<TripId, Read<TripAtEnd>>,
+    /// All drivers.
+    pub drivers: BTreeMap<DriverId, Read<DriverAtEnd>>,
+}
+
+/// A booking at the end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BookingAtEnd {
+    pub status: BookingStatus,
+    pub driver: Option<DriverId>,
+    pub trip: Option<TripId>,
+    /// How often it changed to a better driver before the pickup.
+    pub changes: u64,
+    /// How often it waited for a driver on another ride, and did not get that driver.
+    pub lapses: u64,
+}
+
+impl From<&Booking> for BookingAtEnd {
+    fn from(booking: &Booking) -> Self {
+        let count = |status| {
+            let such = booking.offers.iter().filter(|made| made.status == status);
+            u64::try_from(such.count()).unwrap_or(u64::MAX)
+        };
+        Self {
+            status: booking.status,
+            driver: booking.driver_id,
+            trip: booking.trip_id,
+            changes: count(OfferStatus::Reassigned),
+            lapses: count(OfferStatus::Lapsed),
+        }
+    }
+}
+
+/// A trip at the end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TripAtEnd {
+    pub booking: BookingId,
+    pub driver: DriverId,
+    pub status: TripStatus,
+    /// Its states in order, each with the time of the cluster's clocks in milliseconds since 1970.
+    pub path: Vec<(TripStatus, u64)>,
+    /// Whether it ended because its booking changed to a better driver.
+    pub reassigned: bool,
+}
+
+impl From<&Trip> for TripAtEnd {
+    fn from(trip: &Trip) -> Self {
+        let path = trip.transitions.iter().map(|step| (step.to, step.at_ms)).collect();
+        let booking = trip.booking_id;
+        let driver = trip.driver_id;
+        let status = trip.status;
+        let last = trip.transitions.last();
+        let reassigned = last.is_some_and(|last| is_reassigned(last.by, &last.reason));
+        Self { booking, driver, status, path, reassigned }
+    }
+}
+
+/// A driver at the end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DriverAtEnd {
+    /// The trip that the driver is committed to.
+    pub trip: Option<TripId>,
+    /// The booking that the driver is committed to.
+    pub booking: Option<BookingId>,
+    /// The booking of the driver's next ride.
+    pub next: Option<BookingId>,
+}
+
+/// Whether a trip that ended in this way was given up for a better driver.
+pub fn is_reassigned(by: Actor, reason: &str) -> bool {
+    by == Actor::System && reason == "REASSIGNED"
+}

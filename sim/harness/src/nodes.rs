@@ -1,8 +1,0 @@
-//! Node processes: start, kill, flags, metrics and partitions.
-
-pub(super) mod flags;
-pub mod metrics;
-pub mod partitions;
-pub mod ports;
-pub mod process;
-pub mod takeover;

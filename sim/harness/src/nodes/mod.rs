@@ -1,0 +1,8 @@
+//! Node processes: start, kill, flags, metrics and partitions.
+
+pub(crate) mod flags;
+pub mod metrics;
+pub mod partitions;
+pub mod ports;
+pub mod process;
+pub mod takeover;

@@ -1,0 +1,40 @@
+//! An emulator of a payment provider, with Stripe's requests and objects. It has the faults of real
+//! networks and providers, and its account shows what was really charged.
+//!
+//! * [`Emulator`]: a plain value that turns a request into an answer and webhooks. Time and chance
+//!   are given.
+//! * [`Account`]: what it stores, and its two rules. A payment intent succeeds at most once, and
+//!   refunds never exceed the charge.
+//! * [`Faults`]: what may go wrong.
+//! * [`ProviderServer`]: a small HTTP server around it.
+//!
+//! # Not done
+//! * A webhook is sent once. Real providers repeat it for days if the merchant does not answer.
+//! * Disputes, fees, partial captures and payment methods other than cards.
+
+mod account;
+mod api;
+mod card;
+mod command;
+mod emulator;
+mod faults;
+mod form;
+pub mod records;
+mod refusal;
+mod server;
+mod webhook;
+
+pub use account::{
+    Account, Charge, Customer, Dispute, DisputeStatus, Intent, IntentStatus, Metadata, NewIntent,
+    Refund, SavedCard, Setup, SetupStatus,
+};
+pub use api::Request;
+pub use card::TestCard;
+pub use command::{EmulateArgs, EmulateError, emulate};
+pub use emulator::{Emulator, Handled, Keys, PROVIDER, Reply};
+pub use faults::Faults;
+pub(crate) use faults::{Fate, Fates};
+pub use refusal::{Decline, Refusal};
+pub use server::{ProviderServer, ServerError};
+pub(crate) use server::{read, respond};
+pub use webhook::Webhook;

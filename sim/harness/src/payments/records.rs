@@ -1,0 +1,162 @@
+//! What the cluster and the provider have about payments at the end of a run: the evidence for the
+//! laws of [`crate::checker::payments`].
+
+use crate::history::Read;
+use crate::money::{Money, Sums};
+use crate::payments::{Account, DisputeStatus};
+use api::{Books, PartitionBooks, Payment};
+use proto::units::WallMs;
+use proto::{DriverId, PaymentId, TripId};
+use std::collections::BTreeMap;
+
+/// The money of a driver.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Earnings {
+    /// The sums of the driver's parts of all past trips, less the cash that they got.
+    pub earned: Sums,
+    /// The balances, with what is held.
+    pub balances: Sums,
+}
+
+/// A successful charge of the provider.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChargeLine {
+    /// The payment, if the merchant named one.
+    pub payment: Option<PaymentId>,
+    /// The provider's reference.
+    pub intent: String,
+    /// The amount.
+    pub money: Money,
+    /// When the card was charged, in milliseconds of the run.
+    pub at_ms: u64,
+    /// Whether nothing went wrong: no fault, and no declined card.
+    pub smooth: bool,
+}
+
+/// A refund of the provider.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RefundLine {
+    /// The payment, if the merchant named one.
+    pub payment: Option<PaymentId>,
+    /// The number of the refund, if the merchant named one.
+    pub number: Option<u16>,
+    /// The amount.
+    pub money: Money,
+}
+
+/// Everything that the provider has charged and refunded.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Statement {
+    pub charges: Vec<ChargeLine>,
+    pub refunds: Vec<RefundLine>,
+    /// The refunds that have failed after they had succeeded.
+    pub failed_refunds: Vec<RefundLine>,
+    /// What banks have taken back, in disputes that are open or lost.
+    pub disputed: BTreeMap<PaymentId, Money>,
+    /// Number of declined attempts.
+    pub declines: u64,
+}
+
+impl Statement {
+    /// Reads an account. `run_ms` converts a wall time to milliseconds of the run, and `disturbed`
+    /// says whether a payment met a fault.
+    pub fn of(
+        account: &Account,
+        run_ms: impl Fn(WallMs) -> u64,
+        disturbed: impl Fn(&str) -> bool,
+    ) -> Self {
+        let mut statement = Self::default();
+        let payment = |text: Option<&String>| text.and_then(|text| text.parse().ok());
+        let money = |minor, currency: &str| Money { minor, currency: currency.to_uppercase() };
+        for intent in account.intents() {
+            statement.declines += u64::from(intent.declines);
+            let Some(charge) = &intent.charge else { continue };
+            let named = intent.metadata.get("payment");
+            statement.charges.push(ChargeLine {
+                payment: payment(named),
+                intent: intent.id.clone(),
+                money: money(intent.amount, &intent.currency),
+                at_ms: run_ms(charge.at),
+                smooth: intent.declines == 0 && named.is_none_or(|named| !disturbed(named)),
+            });
+        }
+        for refund in account.refunds() {
+            let list = if refund.has_failed {
+                &mut statement.failed_refunds
+            } else {
+                &mut statement.refunds
+            };
+            list.push(RefundLine {
+                payment: payment(refund.metadata.get("payment")),
+                number: refund.metadata.get("refund").and_then(|number| number.parse().ok()),
+                money: money(refund.amount, &refund.currency),
+            });
+        }
+        let withdrawn = account.disputes().filter(|dispute| dispute.status != DisputeStatus::Won);
+        for intent in withdrawn.filter_map(|dispute| account.intent(&dispute.intent).ok()) {
+            let amount = money(intent.amount, &intent.currency);
+            statement
+                .disputed
+                .extend(payment(intent.metadata.get("payment")).map(|id| (id, amount)));
+        }
+        statement
+    }
+
+    /// Returns the charges less the refunds and disputes.
+    pub fn balance(&self) -> Sums {
+        let mut sums = Sums::default();
+        self.charges.iter().for_each(|line| sums.credit(&line.money));
+        self.refunds.iter().for_each(|line| sums.debit(&line.money));
+        self.disputed.values().for_each(|money| sums.debit(money));
+        sums
+    }
+
+    /// Returns what was refunded of each payment.
+    pub fn refunded(&self) -> BTreeMap<PaymentId, u64> {
+        let mut sums: BTreeMap<PaymentId, u64> = BTreeMap::new();
+        for line in &self.refunds {
+            if let Some(payment) = line.payment {
+                *sums.entry(payment).or_default() += line.money.minor;
+            }
+        }
+        sums
+    }
+}
+
+/// All records about payments at the end.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct PaymentsAtEnd {
+    /// What the rider owes for each ended trip, by the drivers' past trips.
+    pub bills: BTreeMap<TripId, Money>,
+    /// The payment of each bill and of each charge.
+    pub payments: BTreeMap<PaymentId, Read<Payment>>,
+    /// The money of each driver.
+    pub drivers: BTreeMap<DriverId, Read<Earnings>>,
+    /// The accounts of all partitions. `None` if no node could show all of them.
+    pub books: Option<Books>,
+    /// What the provider has charged and refunded.
+    pub statement: Statement,
+    /// What `hansom payments reconcile` has found, if it ran.
+    pub differences: Vec<String>,
+}
+
+/// Returns the partitions whose accounts do not sum to zero, with the sum.
+pub fn unbalanced(books: &Books) -> Vec<String> {
+    let sums_of = |partition: &PartitionBooks| {
+        let mut sums = Sums::default();
+        partition.sums.iter().for_each(|sum| sums.add(&sum.currency, sum.sum_minor));
+        sums
+    };
+    let all = books.partitions.iter().map(|partition| (partition.partition, sums_of(partition)));
+    let odd = all.filter(|(_, sums)| !sums.is_zero());
+    odd.map(|(partition, sums)| format!("the accounts of partition {partition} sum to {sums}"))
+        .collect()
+}
+
+/// Returns the sum of an account over all partitions.
+pub fn total(books: &Books, account: &str) -> Sums {
+    let mut sums = Sums::default();
+    let all = books.partitions.iter().flat_map(|partition| &partition.sums);
+    all.filter(|sum| sum.account == account).for_each(|sum| sums.add(&sum.currency, sum.sum_minor));
+    sums
+}

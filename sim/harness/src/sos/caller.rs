@@ -1,0 +1,299 @@
+//! A simulated caller: presses the emergency button, and moves. The phone sends what `proto` says.
+//! Time is given, so that the deterministic simulation uses the same callers.
+
+use crate::history::IncidentSeen;
+use api::client::{SosLog, SosRequest};
+use api::{IncidentState, SosCaller, SosRaised, SosReceipt};
+use proto::units::{MonoMs, Point, WallMs};
+use proto::{IncidentId, TripId};
+use std::collections::BTreeSet;
+
+/// How long a phone records positions.
+const MOVES_MS: u64 = 10_000;
+/// When some callers press the button again, after the first time. Agents close incidents then.
+const AGAIN_MS: std::ops::Range<usize> = 9_000..15_000;
+/// One of this many callers does.
+const AGAIN_IN: usize = 4;
+/// How far a caller moves north between two positions, in ten-millionths of a degree: 5 m.
+const STEP_E7: i32 = 450;
+/// The shortest pause, if there is nothing to do at once.
+const PAUSE_MIN_MS: u64 = 1;
+/// The longest pause, so that a change of plans is noticed.
+const PAUSE_MAX_MS: u64 = 500;
+
+/// The phone number of all callers. Nothing that a driver gets may contain it.
+pub const CALLER_PHONE: &str = "+999 555 0911";
+
+/// The receipt of a request. If it was refused or got no answer, the pause that the refusal asks
+/// for, in milliseconds.
+pub type SosAnswer = Result<SosReceipt, Option<u64>>;
+
+/// What a caller will do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CallerPlan {
+    /// How long the phone records positions, in milliseconds.
+    pub moves_ms: u64,
+    /// When the caller presses the button again, in milliseconds after the first time.
+    pub again_ms: Option<u64>,
+    /// Whether the phone breaks for good as soon as two disks have its entries.
+    pub breaks: bool,
+}
+
+impl CallerPlan {
+    /// Draws a plan. Every second phone breaks. Some of the other callers press the button twice.
+    /// `below` returns a random number below the given one.
+    pub fn random(number: usize, mut below: impl FnMut(usize) -> usize) -> Self {
+        let breaks = number.is_multiple_of(2);
+        let is_again = below(AGAIN_IN) == 0 && !breaks;
+        let again_ms = is_again.then(|| (AGAIN_MS.start + below(AGAIN_MS.len())) as u64);
+        Self { moves_ms: MOVES_MS, again_ms, breaks }
+    }
+}
+
+/// What the phone does next.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Step {
+    Send(SosRequest),
+    /// It waits for this many milliseconds, or for an answer.
+    Wait(u64),
+    /// It has nothing more to do.
+    Done,
+}
+
+/// A caller and their phone.
+#[derive(Debug)]
+pub struct Caller {
+    log: SosLog,
+    plan: CallerPlan,
+    trip: Option<TripId>,
+    at: Point,
+    began: MonoMs,
+    next_position: MonoMs,
+    /// The taps that no answer has confirmed, by the numbers of their entries.
+    waiting: BTreeSet<u32>,
+    hurries: bool,
+    broke: bool,
+    /// What happened since it was last taken.
+    seen: Vec<IncidentSeen>,
+}
+
+impl Caller {
+    /// Creates a caller who presses the button at the first step. Of all `listeners`, the phone
+    /// asks number `first` first.
+    pub fn new(
+        incident: IncidentId,
+        (listeners, first): (usize, usize),
+        (at, trip): (Point, Option<TripId>),
+        plan: CallerPlan,
+        now: MonoMs,
+    ) -> Self {
+        Self {
+            log: SosLog::new(incident, listeners, first),
+            plan,
+            trip,
+            at,
+            began: now,
+            next_position: now,
+            waiting: BTreeSet::new(),
+            hurries: false,
+            broke: false,
+            seen: Vec::new(),
+        }
+    }
+
+    /// The incident.
+    pub const fn incident(&self) -> IncidentId {
+        self.log.incident()
+    }
+
+    /// Removes and returns what happened.
+    pub fn take_seen(&mut self) -> Vec<IncidentSeen> {
+        std::mem::take(&mut self.seen)
+    }
+
+    /// Ends the positions, because the run ends. The phone sends a last one at once, so it soon
+    /// learns that support has closed the incident.
+    pub fn hurry(&mut self, wall: WallMs) {
+        if self.hurries || self.log.entries().is_empty() {
+            return;
+        }
+        self.hurries = true;
+        self.plan.moves_ms = 0;
+        self.plan.again_ms = None;
+        self.walk();
+        self.log.position(wall, self.at.into());
+    }
+
+    /// Decides what the phone does now.
+    pub fn step(&mut self, now: MonoMs, wall: WallMs) -> Step {
+        if self.broke {
+            return Step::Done;
+        }
+        let gone_ms = now.since(self.began);
+        let is_again = self.plan.again_ms.is_some_and(|at| gone_ms >= at);
+        if is_again {
+            self.plan.again_ms = None;
+        }
+        if is_again || self.log.entries().is_empty() {
+            self.tap(now, wall);
+        }
+        while self.next_position <= now && self.next_position.since(self.began) < self.plan.moves_ms
+        {
+            self.next_position = self.next_position.plus_ms(self.log.position_every_ms(now));
+            self.walk();
+            self.log.position(wall, self.at.into());
+        }
+        if self.log.is_finished() && !self.is_active(now) {
+            let incident = self.incident();
+            let entries = u32::try_from(self.log.entries().len()).unwrap_or(u32::MAX);
+            self.seen.push(IncidentSeen::Forgot { incident, entries });
+            // Nothing follows.
+            self.broke = true;
+            return Step::Done;
+        }
+        match self.log.send(now) {
+            Some(request) => Step::Send(request),
+            None => {
+                let wait_ms = self.log.wait_ms(now).unwrap_or(PAUSE_MAX_MS);
+                let next_ms = match gone_ms < self.plan.moves_ms {
+                    true => self.next_position.since(now),
+                    false => PAUSE_MAX_MS,
+                };
+                Step::Wait(wait_ms.min(next_ms).clamp(PAUSE_MIN_MS, PAUSE_MAX_MS))
+            }
+        }
+    }
+
+    /// Whether the caller will still do something by themselves.
+    fn is_active(&self, now: MonoMs) -> bool {
+        self.plan.again_ms.is_some() || now.since(self.began) < self.plan.moves_ms
+    }
+
+    fn tap(&mut self, now: MonoMs, wall: WallMs) {
+        let caller = SosCaller {
+            trip_id: self.trip.map_or_else(String::new, |trip| trip.to_string()),
+            ..SosCaller::named("a simulated caller", CALLER_PHONE)
+        };
+        let raised = SosRaised { caller: Some(caller), ..SosRaised::at(self.at) };
+        let closed =
+            |answer: &SosReceipt| answer.state == IncidentState::Closed && answer.copies >= 2;
+        let reopens = self.log.receipt().is_some_and(closed);
+        let entry = self.log.tap(wall, raised, now).n;
+        self.waiting.insert(entry);
+        self.seen.push(IncidentSeen::Tapped { incident: self.log.incident(), entry, reopens });
+    }
+
+    /// Moves a few metres north.
+    fn walk(&mut self) {
+        let (lat, lng) = self.at.to_e7();
+        if let Ok(next) = Point::from_e7(lat.saturating_add(STEP_E7), lng) {
+            self.at = next;
+        }
+    }
+
+    /// Takes the answer to a request.
+    pub fn answered(&mut self, request: &SosRequest, answer: SosAnswer) {
+        if self.broke {
+            return;
+        }
+        let receipt = match answer {
+            Ok(receipt) => receipt,
+            Err(asked_ms) => return self.log.failed(asked_ms),
+        };
+        let incident = self.incident();
+        let entries: Vec<u32> = request.upload.entries.iter().map(|entry| entry.n).collect();
+        for entry in &entries {
+            if self.waiting.remove(entry) {
+                self.seen.push(IncidentSeen::TapAcked { incident, entry: *entry });
+            }
+        }
+        if self.plan.breaks && receipt.copies >= 2 && receipt.missing.is_empty() {
+            self.broke = true;
+            self.seen.push(IncidentSeen::Broke { incident, entries });
+        }
+        self.log.answered(request, receipt);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INCIDENT: IncidentId = IncidentId::from_raw(7);
+
+    fn caller(plan: CallerPlan) -> Caller {
+        let at = Point::from_degrees(13.0, 77.6).unwrap();
+        Caller::new(INCIDENT, (3, 1), (at, None), plan, MonoMs(0))
+    }
+
+    fn receipt(copies: u32, state: IncidentState) -> SosAnswer {
+        Ok(SosReceipt { incident_id: INCIDENT, state, copies, missing: vec![], address: None })
+    }
+
+    /// Lets a caller act until `until_ms`. Each request is answered at once.
+    fn act(caller: &mut Caller, until_ms: u64, answer: &SosAnswer) -> Vec<u32> {
+        let mut sent = Vec::new();
+        let mut now = MonoMs(0);
+        while now.0 < until_ms {
+            match caller.step(now, WallMs(now.0)) {
+                Step::Send(request) => {
+                    sent.extend(request.upload.entries.iter().map(|entry| entry.n));
+                    caller.answered(&request, answer.clone());
+                }
+                Step::Wait(ms) => now = now.plus_ms(ms),
+                Step::Done => break,
+            }
+        }
+        sent
+    }
+
+    #[test]
+    fn a_phone_sends_two_positions_a_second_and_forgets_them_when_support_has_closed() {
+        let mut caller =
+            caller(CallerPlan { moves_ms: 10_000, again_ms: Some(9_500), breaks: false });
+        let sent = act(&mut caller, 60_000, &receipt(2, IncidentState::Closed));
+        let numbers: BTreeSet<u32> = sent.iter().copied().collect();
+        assert!(numbers.iter().copied().eq(0..22), "two taps and 20 positions: {sent:?}");
+        let seen = caller.take_seen();
+        let incident = INCIDENT;
+        assert_eq!(seen[0], IncidentSeen::Tapped { incident, entry: 0, reopens: false });
+        assert_eq!(seen[1], IncidentSeen::TapAcked { incident, entry: 0 });
+        let taps = seen.iter().filter(|it| matches!(it, IncidentSeen::Tapped { .. })).count();
+        assert_eq!((taps, seen.last()), (2, Some(&IncidentSeen::Forgot { incident, entries: 22 })));
+    }
+
+    #[test]
+    fn a_phone_that_all_listeners_refuse_waits_as_long_as_they_ask() {
+        let requests = |asked_ms| {
+            let mut caller = caller(CallerPlan { moves_ms: 0, again_ms: None, breaks: false });
+            act(&mut caller, 2_000, &Err(asked_ms)).len()
+        };
+        assert_eq!(requests(Some(2_000)), 3, "the tap once to each listener");
+        assert!(requests(None) > 3);
+    }
+
+    #[test]
+    fn a_phone_breaks_when_two_disks_have_its_entries() {
+        let mut caller = caller(CallerPlan { moves_ms: 10_000, again_ms: None, breaks: true });
+        act(&mut caller, 1_200, &receipt(1, IncidentState::Open));
+        assert!(!caller.take_seen().iter().any(|it| matches!(it, IncidentSeen::Broke { .. })));
+        let Step::Send(request) = caller.step(MonoMs(2_300), WallMs(2_300)) else { panic!() };
+        caller.answered(&request, receipt(2, IncidentState::Open));
+        let entries: Vec<u32> = request.upload.entries.iter().map(|entry| entry.n).collect();
+        assert!(!entries.is_empty() && !entries.contains(&0), "the tap was answered before");
+        assert_eq!(caller.take_seen(), [IncidentSeen::Broke { incident: INCIDENT, entries }]);
+        assert_eq!(caller.step(MonoMs(2_301), WallMs(2_301)), Step::Done);
+    }
+
+    #[test]
+    fn who_is_told_to_hurry_only_sends_what_is_left() {
+        let mut caller =
+            caller(CallerPlan { moves_ms: 10_000, again_ms: Some(9_000), breaks: false });
+        act(&mut caller, 1_000, &receipt(2, IncidentState::Open));
+        caller.hurry(WallMs(1_000));
+        act(&mut caller, 60_000, &receipt(2, IncidentState::Closed));
+        let seen = caller.take_seen();
+        let Some(IncidentSeen::Forgot { entries, .. }) = seen.last() else { panic!("{seen:?}") };
+        assert!(*entries < 5, "{entries}");
+    }
+}

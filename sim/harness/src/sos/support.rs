@@ -1,0 +1,155 @@
+//! The support team: reads the list of each node, follows the stream of some node, and sends the
+//! requests of the [`Agent`].
+
+use super::agent::{Act, Agent, Outcome};
+use crate::clients::addresses::{Door, NodeAddresses};
+use crate::clients::client::client_of;
+use crate::history::{History, What};
+use crate::random::SeededRng;
+use api::Incident;
+use api::client::{BuildError, Client, RetryPolicy};
+use futures_util::future::select_all;
+use parking_lot::Mutex;
+use proto::IncidentId;
+use proto::units::Clock;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// How often the list of each node is read.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The limits of such a read.
+const ONE_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 1_000, try_ms: 1_000 };
+/// The limits of a request of an agent. A node that waits for a second copy answers after 400 ms.
+const PATIENCE: RetryPolicy = RetryPolicy { tries: 8, within_ms: 5_000, try_ms: 1_000 };
+/// The most pages of a list. A page has 100 incidents, and some dozens are open at a time.
+const PAGES_MAX: usize = 20;
+/// How often the agent looks for something to do, and the most requests at the same time.
+const ACT_EVERY: Duration = Duration::from_millis(50);
+const ACTS_MAX: usize = 32;
+/// The pause after a stream could not be opened.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The support team.
+#[derive(Debug)]
+pub(super) struct Support {
+    agent: Mutex<Agent>,
+    /// For each seat, a client that uses only its node.
+    seats: Vec<Client>,
+    /// A client that uses any node.
+    api: Client,
+    history: Arc<History>,
+    clock: Arc<dyn Clock>,
+    seed: u64,
+}
+
+impl Support {
+    pub(super) fn new(
+        doors: &NodeAddresses,
+        history: Arc<History>,
+        clock: Arc<dyn Clock>,
+        seed: u64,
+    ) -> Result<Self, BuildError> {
+        let one = |seat| client_of(Door(doors.clone(), seat), ONE_TRY, Arc::clone(&clock));
+        let seats = (0..doors.seats()).map(one).collect::<Result<_, _>>()?;
+        let api = client_of(doors.clone(), PATIENCE, Arc::clone(&clock))?;
+        Ok(Self { agent: Mutex::default(), seats, api, history, clock, seed })
+    }
+
+    /// Changes what the agent knows, and records what they see.
+    fn with_agent<T>(&self, change: impl FnOnce(&mut Agent) -> T) -> T {
+        let mut agent = self.agent.lock();
+        let changed = change(&mut agent);
+        let seen = agent.take_seen();
+        seen.into_iter().for_each(|seen| self.history.note(What::Incident(seen)));
+        changed
+    }
+
+    /// Lets the agent close everything at once.
+    pub(super) fn hurry(&self) {
+        self.agent.lock().hurry();
+    }
+
+    /// Returns true if the agent knows no incident that is not closed.
+    pub(super) fn is_idle(&self) -> bool {
+        self.agent.lock().is_idle()
+    }
+
+    /// Works until it is dropped.
+    pub(super) async fn work(&self) -> Infallible {
+        let looks = (0..self.seats.len()).map(|seat| Box::pin(self.look(seat)));
+        tokio::select! {
+            (never, ..) = select_all(looks) => never,
+            never = self.follow() => never,
+            never = self.act() => never,
+        }
+    }
+
+    /// Reads the list of a node again and again.
+    async fn look(&self, seat: usize) -> Infallible {
+        loop {
+            sleep(LOOK_EVERY).await;
+            let mut cursor: Option<String> = None;
+            for _ in 0..PAGES_MAX {
+                // Without an answer, the next look shows more.
+                let page = self.seats[seat].incidents(None, cursor.as_deref()).await;
+                let Ok(page) = page else { break };
+                page.incidents.into_iter().for_each(|incident| self.read(incident));
+                cursor = page.next_cursor;
+                if cursor.is_none() {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Follows the changes of all incidents.
+    async fn follow(&self) -> Infallible {
+        let mut changes = self.api.watch_incidents();
+        loop {
+            match changes.next().await {
+                Ok(incident) => self.read(incident),
+                Err(_no_node) => sleep(PAUSE).await,
+            }
+        }
+    }
+
+    fn read(&self, incident: Incident) {
+        let now = self.clock.mono();
+        self.with_agent(|agent| agent.read(incident, now));
+    }
+
+    /// Sends the requests of the agent.
+    async fn act(&self) -> Infallible {
+        let mut dice = SeededRng::of(self.seed, "support");
+        let mut requests: JoinSet<(IncidentId, Act, Outcome)> = JoinSet::new();
+        loop {
+            while requests.len() < ACTS_MAX
+                && let Some((incident, act)) =
+                    self.with_agent(|agent| agent.next(self.clock.mono()))
+            {
+                let api = self.api.clone();
+                let key = dice.key();
+                requests.spawn(async move {
+                    let call = match act {
+                        Act::Acknowledge => api.acknowledge(incident),
+                        Act::Finish(task) => api.finish_task(incident, task),
+                        Act::Close(taps) => api.close_incident(incident, taps, "the run ends"),
+                    };
+                    let answer = call.keyed(key).await;
+                    let done = |incident| Outcome::Done(Box::new(incident));
+                    (incident, act, answer.map_or(Outcome::Failed, done))
+                });
+            }
+            tokio::select! {
+                Some(Ok((incident, act, outcome))) = requests.join_next() => {
+                    let now = self.clock.mono();
+                    self.with_agent(|agent| agent.ended(incident, act, outcome, now));
+                }
+                () = sleep(ACT_EVERY) => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,384 @@
+//! The commands for operators and developers. `hansom ring`, `hansom lookup`, `hansom policy`,
+//! `hansom documents`, `hansom zones`, `hansom region`, `hansom node drain`, `hansom payments`,
+//! `hansom client` and `hansom sos` query a running node. `hansom ledger` reads a data directory.
+
+pub(crate) mod client;
+mod documents;
+mod hints;
+pub(crate) mod ledger;
+mod partitions;
+mod payments;
+mod policy;
+mod region;
+mod sos;
+pub(crate) mod token;
+mod warnings;
+mod zones;
+
+pub(crate) use documents::{DocumentsArgs, SwitchArgs, documents, switch};
+pub(crate) use partitions::{Action, change_nodes};
+pub(crate) use payments::{PaymentsCommand, payments};
+pub(crate) use policy::{PolicyArgs, policy};
+pub(crate) use region::{RegionArgs, region};
+pub(crate) use sos::{SosArgs, sos};
+pub(crate) use zones::{ZonesArgs, zones};
+
+use api::{Cluster, Lookup, Problem};
+use connectors::secret::{Secret, SecretFile};
+use hints::hint;
+use node::print;
+use proto::Code;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::convert::Infallible;
+use std::fmt::Display;
+use std::process::ExitCode;
+use std::time::Duration;
+use warnings::{Ring, not_ready, warnings};
+
+/// How long a node may take to answer.
+const WITHIN: Duration = Duration::from_secs(5);
+/// The most split cells in a table; a hundred lines would hide the rest.
+const SPLITS_SHOWN: usize = 40;
+
+/// The node to query, and the format of its answer.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct Asking {
+    #[command(flatten)]
+    pub(crate) door: NodeOption,
+    /// Print JSON instead of a table.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+/// The node to query, and the token for it.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct NodeOption {
+    /// URL of any node of the cluster. Of several, separated by commas, only the first is used.
+    #[arg(long, env = "HANSOM_NODE", default_value = "http://127.0.0.1:8001", value_name = "URL")]
+    pub(crate) node: String,
+    #[command(flatten)]
+    pub(crate) bearer: Bearer,
+}
+
+/// The token of the caller.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct Bearer {
+    /// Bearer token, if the cluster requires one (`hansom token --help`).
+    #[arg(
+        long,
+        env = "HANSOM_TOKEN",
+        hide_env_values = true,
+        value_name = "TOKEN",
+        value_parser = secret,
+        global = true
+    )]
+    pub(crate) token: Option<Secret>,
+    /// File that contains the token. Prefer it to --token, which `ps` shows to all users of the
+    /// machine.
+    #[arg(
+        long,
+        env = "HANSOM_TOKEN_FILE",
+        value_name = "FILE",
+        value_parser = connectors::secret::secret_file,
+        conflicts_with = "token",
+        global = true
+    )]
+    pub(crate) token_file: Option<SecretFile>,
+}
+
+impl Bearer {
+    /// Returns the token. An empty one counts as not given.
+    fn text(&self) -> Option<&str> {
+        let given = self.token.as_ref().or(self.token_file.as_ref().map(|file| &file.secret));
+        given.map(|Secret(text)| text.as_str()).filter(|text| !text.is_empty())
+    }
+}
+
+/// Accepts any text, because clap would print a refused value.
+fn secret(text: &str) -> Result<Secret, Infallible> {
+    Ok(Secret::new(text))
+}
+
+/// The options of `hansom ring`.
+#[derive(Debug, Clone, clap::Args)]
+#[command(after_long_help = "\
+Examples:
+  hansom ring
+  hansom ring --partitions
+  hansom ring --node http://10.0.0.5:8001 --json")]
+pub(crate) struct RingArgs {
+    /// Show the leader of each partition, where its replicas are, and where they should be.
+    #[arg(long)]
+    pub(crate) partitions: bool,
+    #[command(flatten)]
+    pub(crate) asking: Asking,
+}
+
+/// The options of `hansom lookup`.
+#[derive(Debug, Clone, clap::Args)]
+#[command(after_long_help = "\
+Examples:
+  hansom lookup bkg_0G06NWT0CBSZJPG0000000001A
+  hansom lookup 40.7580,-73.9855
+  hansom lookup -- -33.8688,151.2093    (for a negative latitude)")]
+pub(crate) struct LookupArgs {
+    /// Id (bkg_, trp_, off_, drv_, rdr_, zon_) or coordinates as lat,lng.
+    #[arg(allow_hyphen_values = true)]
+    pub(crate) key: String,
+    #[command(flatten)]
+    pub(crate) asking: Asking,
+}
+
+/// Why a node returned no answer.
+#[derive(Debug, thiserror::Error)]
+enum ToolError {
+    #[error("{node} does not answer; is it running, and is --node right? ({})", innermost(source))]
+    Unreachable { node: String, source: reqwest::Error },
+    #[error(
+        "{node} answers, but not as this command expects; is --node right, and the token that of an \
+         operator? ({source})"
+    )]
+    Unreadable { node: String, source: serde_json::Error },
+    #[error("{node} refused the request: {problem}")]
+    Refused { node: String, problem: String },
+}
+
+/// Returns the first cause of an error, as the operating system or TLS reports it.
+fn innermost(error: &reqwest::Error) -> String {
+    let mut cause: &dyn std::error::Error = error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    cause.to_string()
+}
+
+/// `hansom ring`.
+pub(crate) async fn ring(args: RingArgs) -> ExitCode {
+    if args.partitions {
+        return partitions::ring(&args.asking).await;
+    }
+    let door = &args.asking.door;
+    let found = match ask::<Cluster>(door, "/v1/cluster", &[]).await {
+        Ok(cluster) => {
+            let reasons = if cluster.ready { Vec::new() } else { not_ready(door).await };
+            // A gateway gets no warnings, and an older node has none.
+            Ok(Ring { cluster, reasons, warnings: warnings(door).await.ok().flatten() })
+        }
+        Err(ToolError::Refused { node, problem }) => {
+            // A node that waits for its seeds names them only there.
+            let problem = [vec![problem], not_ready(door).await].concat().join("\n  ");
+            Err(ToolError::Refused { node, problem })
+        }
+        Err(error) => Err(error),
+    };
+    finish("hansom ring", &args.asking, found, ring_table)
+}
+
+/// `hansom lookup`.
+pub(crate) async fn lookup(args: LookupArgs) -> ExitCode {
+    let query = [("key", args.key.as_str())];
+    let found: Result<Lookup, ToolError> =
+        ask(&args.asking.door, "/v1/cluster/lookup", &query).await;
+    finish("hansom lookup", &args.asking, found, lookup_table)
+}
+
+async fn ask<T: DeserializeOwned>(
+    door: &NodeOption,
+    path: &str,
+    query: &[(&str, &str)],
+) -> Result<T, ToolError> {
+    exchange(door, reqwest::Method::GET, path, query, None).await
+}
+
+async fn tell<T: DeserializeOwned>(door: &NodeOption, path: &str) -> Result<T, ToolError> {
+    exchange(door, reqwest::Method::POST, path, &[], None).await
+}
+
+/// Returns the name of the queried node, and the URL of a path there.
+fn address(door: &NodeOption, path: &str) -> (String, String) {
+    let node = door.node.split(',').next().unwrap_or_default().trim().to_owned();
+    let scheme = if node.contains("://") { "" } else { "http://" };
+    let url = format!("{scheme}{}{path}", node.trim_end_matches('/'));
+    (node, url)
+}
+
+async fn exchange<T: DeserializeOwned>(
+    door: &NodeOption,
+    method: reqwest::Method,
+    path: &str,
+    query: &[(&str, &str)],
+    body: Option<serde_json::Value>,
+) -> Result<T, ToolError> {
+    let (node, response) = open(door, method, path, query, body).await?;
+    match response.bytes().await {
+        Ok(text) => read(node, &text),
+        Err(source) => Err(ToolError::Unreachable { node, source }),
+    }
+}
+
+/// Reads an answer. A phone's token gets other answers than that of an operator, and another server
+/// may use the port.
+fn read<T: DeserializeOwned>(node: String, text: &[u8]) -> Result<T, ToolError> {
+    serde_json::from_slice(text).map_err(|source| ToolError::Unreadable { node, source })
+}
+
+/// Sends a request. Returns the node's URL and its answer, whose body has not been read.
+async fn open(
+    door: &NodeOption,
+    method: reqwest::Method,
+    path: &str,
+    query: &[(&str, &str)],
+    body: Option<serde_json::Value>,
+) -> Result<(String, reqwest::Response), ToolError> {
+    let (node, url) = address(door, path);
+    let unreachable = |source| ToolError::Unreachable { node: node.clone(), source };
+    let client = reqwest::Client::builder().timeout(WITHIN).build().map_err(unreachable)?;
+    let mut request = client.request(method, url).query(query);
+    if let Some(token) = door.bearer.text() {
+        request = request.bearer_auth(token);
+    }
+    if let Some(body) = body {
+        request = request.json(&body);
+    }
+    let response = request.send().await.map_err(unreachable)?;
+    if response.status().is_success() {
+        return Ok((node, response));
+    }
+    let status = response.status();
+    let problem: Option<Problem> = response.json().await.ok();
+    // A proxy has no code.
+    let code = match &problem {
+        Some(problem) => problem.code.as_str(),
+        None if status == 401 => Code::Unauthenticated.as_str(),
+        None => "",
+    };
+    let hint = hint(code);
+    let problem = problem.as_ref().map_or(status.to_string(), |problem| problem.detail.clone());
+    Err(ToolError::Refused { node, problem: format!("{problem}{hint}") })
+}
+
+fn finish<T: Serialize>(
+    command: &str,
+    asking: &Asking,
+    found: Result<T, impl Display>,
+    table: impl FnOnce(&T) -> String,
+) -> ExitCode {
+    let shown = found.map_err(|error| error.to_string()).and_then(|found| {
+        if asking.json {
+            serde_json::to_string_pretty(&found).map_err(|error| error.to_string())
+        } else {
+            Ok(table(&found))
+        }
+    });
+    print::finish(command, shown)
+}
+
+/// Returns a status as the API writes it.
+fn word(status: &impl Serialize) -> String {
+    let text = serde_json::to_value(status).ok();
+    text.and_then(|text| text.as_str().map(str::to_owned)).unwrap_or_default()
+}
+
+fn ring_table(ring: &Ring) -> String {
+    let view = &ring.cluster;
+    let header = [
+        "member",
+        "generation",
+        "share of ring",
+        "partitions",
+        "peer",
+        "http",
+        "zone",
+        "feature level",
+    ];
+    let rows = view.members.iter().map(|member| {
+        [
+            member.node.to_string(),
+            member.generation.to_string(),
+            format!("{:.1} %", member.share_of_ring * 100.0),
+            member.groups.len().to_string(),
+            member.peer.clone(),
+            member.http.clone(),
+            member.zone.clone(),
+            member.level.map_or(String::new(), |level| level.to_string()),
+        ]
+    });
+    let members = print::list(header, rows);
+    let known = |n: Option<u16>| n.map_or("not yet known".to_owned(), |n| n.to_string());
+    let partitions = known(view.partitions);
+    let level = known(view.level);
+    let ready = match (view.ready, ring.reasons.is_empty()) {
+        (true, _) => "ready".to_owned(),
+        (false, true) => "not ready".to_owned(),
+        (false, false) => format!("not ready: {}", ring.reasons.join(", ")),
+    };
+    let splits = split_table(view);
+    let warnings = warnings::lines(ring.warnings.as_deref());
+    format!(
+        "cluster {} ({}), view of {} ({ready})\n{members}\npartitions {partitions} · feature level \
+         {level} · ring {} · split table {}{splits}\n{warnings}",
+        view.cluster, view.cluster_id, view.node, view.ring_version, view.split_version
+    )
+}
+
+/// Returns a table of the split cells, with the load and limit of each; empty if no cell is split.
+fn split_table(view: &Cluster) -> String {
+    if view.splits.is_empty() {
+        return String::new();
+    }
+    let per_second = |n: Option<u64>| n.map_or("configured".to_owned(), |n| format!("{n}/s"));
+    let rows = view.splits.iter().take(SPLITS_SHOWN).map(|split| {
+        let resolution = format!("r{}", split.resolution);
+        [split.cell.clone(), resolution, per_second(split.load), per_second(split.limit)]
+    });
+    let list = print::list(["split cell", "resolution", "load", "limit"], rows);
+    let more = view.splits.len().saturating_sub(SPLITS_SHOWN);
+    let rest = if more > 0 { format!("\nand {more} more") } else { String::new() };
+    format!("\n{list}{rest}")
+}
+
+fn lookup_table(found: &Lookup) -> String {
+    print::record([
+        ("key", Some(found.key.clone())),
+        ("kind", Some(word(&found.kind))),
+        ("slot", found.slot.map(|slot| slot.to_string())),
+        ("partition", found.group.map(|group| format!("g{group}"))),
+        ("ring key", found.ring_key.clone()),
+        ("owner", Some(found.owner.map_or("not yet known".to_owned(), |owner| owner.to_string()))),
+        ("address", Some(found.address.clone().unwrap_or("down".to_owned()))),
+    ])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::NodeId;
+
+    #[test]
+    fn an_answer_for_phones_is_not_taken_for_silence() {
+        let addresses = br#"{ "members": [{ "node": "n1", "http": "127.0.0.1:8001" }] }"#;
+        let error = read::<Cluster>("a:1".to_owned(), addresses).unwrap_err().to_string();
+        assert!(error.starts_with("a:1 answers") && error.contains("the token"), "{error}");
+    }
+
+    #[test]
+    fn a_node_that_is_not_ready_tells_what_it_waits_for() {
+        let cluster = Cluster {
+            cluster: "hansom".to_owned(),
+            cluster_id: "0".repeat(16),
+            node: NodeId(1),
+            ring_version: String::new(),
+            split_version: String::new(),
+            splits: Vec::new(),
+            ready: false,
+            members: Vec::new(),
+            partitions: Some(64),
+            level: None,
+        };
+        let reasons = vec!["sees 1 of the 2 members it must see".to_owned()];
+        let ring = Ring { cluster, reasons, warnings: Some(Vec::new()) };
+        let text = ring_table(&ring);
+        assert!(text.contains("not ready: sees 1"), "{text}");
+    }
+}
