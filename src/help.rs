@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_number_or_address_is_answered_with_a_right_one() {
+    fn a_wrong_number_or_address_gets_an_example_of_a_right_one() {
         for (arguments, right) in [
             ("demo --seconds 1m", "90"),
             ("demo --speed fast", "0.5"),

@@ -7,7 +7,7 @@ mod help;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use node::clock::SystemClock;
-use roads::talk;
+use roads::print_message;
 use std::process::ExitCode;
 #[cfg(feature = "tools")]
 use std::sync::Arc;
@@ -39,7 +39,7 @@ const TOOL_EXAMPLES: &str =
 
 ";
 
-const EXAMPLES: &str = "  Start one node and query it (any node answers for any key)
+const EXAMPLES: &str = "  Start one node and query it (any node responds for any key)
     hansom node --single
     curl -s 127.0.0.1:8001/v1/riders -d '{\"name\":\"ada\"}'
     hansom ring
@@ -116,7 +116,7 @@ struct NodeCommand {
 
 fn main() -> ExitCode {
     if let Err(error) = small_pages() {
-        talk(format_args!(
+        print_message(format_args!(
             "hansom: cannot turn off huge pages, this process may use more memory: {error}"
         ));
     }
@@ -127,7 +127,7 @@ fn main() -> ExitCode {
     if let Command::Node(_) | Command::Ledger(_) = command
         && let Err(error) = keep_to_itself()
     {
-        talk(format_args!("hansom: cannot turn off core dumps of this process: {error}"));
+        print_message(format_args!("hansom: cannot turn off core dumps of this process: {error}"));
     }
     match node::startup::threads("work") {
         Ok(runtime) => {
@@ -136,7 +136,7 @@ fn main() -> ExitCode {
             code
         }
         Err(error) => {
-            talk(format_args!("hansom: cannot start threads: {error}"));
+            print_message(format_args!("hansom: cannot start threads: {error}"));
             ExitCode::FAILURE
         }
     }
@@ -195,24 +195,24 @@ async fn run(command: Command) -> ExitCode {
         #[cfg(feature = "tools")]
         Command::Demo(args) => {
             let clock = Arc::new(SystemClock::new());
-            judged("demo", sim_harness::demo::run(*args, clock, node::http::check_local).await)
+            exit_status("demo", sim_harness::demo::run(*args, clock, node::http::check_local).await)
         }
         #[cfg(feature = "tools")]
-        Command::Compare(args) => judged_policies(&args),
+        Command::Compare(args) => compare_policies(&args),
         #[cfg(feature = "tools")]
         Command::Chaos(args) => {
-            judged("chaos", sim_harness::chaos::run(*args, Arc::new(SystemClock::new())).await)
+            exit_status("chaos", sim_harness::chaos::run(*args, Arc::new(SystemClock::new())).await)
         }
     }
 }
 
 /// The exit status is 0 if there is a comparison, and 2 if the files or the fleet are invalid.
 #[cfg(feature = "tools")]
-fn judged_policies(args: &sim_matching::Args) -> ExitCode {
+fn compare_policies(args: &sim_matching::Args) -> ExitCode {
     match sim_matching::run(args, &SystemClock::new()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            talk(format_args!("hansom compare: {error}"));
+            print_message(format_args!("hansom compare: {error}"));
             ExitCode::from(2)
         }
     }
@@ -221,12 +221,12 @@ fn judged_policies(args: &sim_matching::Args) -> ExitCode {
 /// The exit status is 0 if the checks pass, 1 if they fail or the run fails, and 2 for invalid
 /// usage.
 #[cfg(feature = "tools")]
-fn judged(command: &str, verdict: Result<bool, sim_harness::demo::DemoError>) -> ExitCode {
+fn exit_status(command: &str, verdict: Result<bool, sim_harness::demo::DemoError>) -> ExitCode {
     match verdict {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            talk(format_args!("hansom {command}: {error}"));
+            print_message(format_args!("hansom {command}: {error}"));
             ExitCode::from(if error.is_usage() { 2 } else { 1 })
         }
     }

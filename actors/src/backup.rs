@@ -41,7 +41,7 @@ pub(crate) const CLOCKS_DIFFER_MS: u64 = 60 * 60 * 1_000;
 
 /// What the region knows of a trip, in its state or in its archive.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Known {
+pub enum RegionTrip {
     /// Nothing.
     Unknown,
     /// The trip is under way, at this version.
@@ -98,7 +98,7 @@ pub enum Step {
 }
 
 /// Returns the next step for a trip: see the tables above.
-pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &Known, now: WallMs) -> Step {
+pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &RegionTrip, now: WallMs) -> Step {
     let of_trip = |key: &&BackupKey| key.trip == trip;
     let sent: Vec<&BackupKey> = phone.values.into_iter().flatten().filter(of_trip).collect();
     let all = phone.keys.iter().filter(of_trip).chain(sent.iter().copied());
@@ -112,12 +112,13 @@ pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &Known, now: WallMs) -> S
         found.max_by_key(|key| key.version.last()).cloned()
     };
     match known {
-        Known::Over(_) if live.is_empty() => Step::Nothing,
-        Known::Over(_) => Step::Finish { delete: others(None) },
-        Known::UnderWay(ours) => {
+        RegionTrip::Over(_) if live.is_empty() => Step::Nothing,
+        RegionTrip::Over(_) => Step::Finish { delete: others(None) },
+        RegionTrip::UnderWay(ours) => {
             let is_news = |key: &BackupKey| !key.over && !ours.has(&key.version);
-            let asks = live.is_empty() || !ended.is_empty() || live.iter().any(|key| is_news(key));
-            if asks && phone.values.is_none() {
+            let requests =
+                live.is_empty() || !ended.is_empty() || live.iter().any(|key| is_news(key));
+            if requests && phone.values.is_none() {
                 return Step::Get;
             }
             if let Some(from) = latest(&|key| key.over) {
@@ -130,12 +131,12 @@ pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &Known, now: WallMs) -> S
             let has_ours = live.iter().any(|key| key.version == *ours);
             if has_ours && delete.is_empty() { Step::Nothing } else { Step::Store { delete } }
         }
-        Known::Unknown if now.since(trip.minted_at()) > RESTORABLE_MS + CLOCKS_DIFFER_MS => {
+        RegionTrip::Unknown if now.since(trip.created_at()) > RESTORABLE_MS + CLOCKS_DIFFER_MS => {
             Step::GiveUp { delete: others(None) }
         }
-        Known::Unknown if phone.values.is_none() => Step::Get,
-        Known::Unknown if !ended.is_empty() => Step::GiveUp { delete: others(None) },
-        Known::Unknown => match latest(&|key| !key.over) {
+        RegionTrip::Unknown if phone.values.is_none() => Step::Get,
+        RegionTrip::Unknown if !ended.is_empty() => Step::GiveUp { delete: others(None) },
+        RegionTrip::Unknown => match latest(&|key| !key.over) {
             Some(from) => Step::Restore { from },
             None => Step::GiveUp { delete: Vec::new() },
         },
@@ -162,8 +163,9 @@ pub fn join(ours: &Trip, theirs: &Trip) -> Which {
 /// of the rider's other trips is later or the same.
 pub fn is_outdated(trip: TripId, mut others: impl Iterator<Item = TripId>, now: WallMs) -> bool {
     // Ids of different regions do not sort by time.
-    let born = |trip: TripId| (trip.minted_at(), trip);
-    now.since(trip.minted_at()) > RESTORABLE_MS || others.any(|other| born(other) >= born(trip))
+    let creation = |trip: TripId| (trip.created_at(), trip);
+    now.since(trip.created_at()) > RESTORABLE_MS
+        || others.any(|other| creation(other) >= creation(trip))
 }
 
 /// Returns what a phone stores of a trip's rider, booking and trip. Payments and ratings belong to
@@ -221,9 +223,9 @@ mod tests {
         let sent = sent.map(keys);
         let phone = OnPhone { keys: &listed, values: sent.as_deref() };
         let known = match keys(known).pop() {
-            None => Known::Unknown,
-            Some(BackupKey { version, over: true, .. }) => Known::Over(version),
-            Some(BackupKey { version, .. }) => Known::UnderWay(version),
+            None => RegionTrip::Unknown,
+            Some(BackupKey { version, over: true, .. }) => RegionTrip::Over(version),
+            Some(BackupKey { version, .. }) => RegionTrip::UnderWay(version),
         };
         decide(TRIP.parse().unwrap(), phone, &known, WallMs(0))
     }
@@ -285,8 +287,9 @@ mod tests {
     fn a_copy_that_is_too_old_leaves_the_phone_and_binds_nobody() {
         let trip: TripId = TRIP.parse().unwrap();
         let old = keys("1.2 1.3");
-        let after =
-            |ms| decide(trip, OnPhone { keys: &old, values: None }, &Known::Unknown, WallMs(ms));
+        let after = |ms| {
+            decide(trip, OnPhone { keys: &old, values: None }, &RegionTrip::Unknown, WallMs(ms))
+        };
         // Until then, the state machine decides, because it has the time of the log.
         assert_eq!(after(RESTORABLE_MS + CLOCKS_DIFFER_MS), Step::Get);
         assert_eq!(after(RESTORABLE_MS + CLOCKS_DIFFER_MS + 1), give_up("1.2 1.3"));
@@ -297,14 +300,14 @@ mod tests {
         let other = keys("1.3");
         let phone = OnPhone { keys: &other, values: Some(&other) };
         let trip = TripId::from_raw(7);
-        assert_eq!(decide(trip, phone, &Known::Unknown, WallMs(0)), give_up(""));
+        assert_eq!(decide(trip, phone, &RegionTrip::Unknown, WallMs(0)), give_up(""));
     }
 
     #[test]
     fn the_time_of_an_id_decides_which_trip_is_later() {
         let trip = |region: u16, ms| {
             let region = proto::RegionId::new(region).unwrap();
-            TripId::mint(proto::Slot(1), WallMs(ms), 0).made_in(region)
+            TripId::generate(proto::Slot(1), WallMs(ms), 0).made_in(region)
         };
         let is_outdated = |others: &[TripId], now| {
             is_outdated(trip(2, 1_000), others.iter().copied(), WallMs(now))

@@ -392,7 +392,7 @@ mod tests {
     #[test]
     fn the_certain_outline_never_names_the_wrong_cell() {
         let mut rng = ChaCha8Rng::seed_from_u64(8);
-        let mut asked = 0_u32;
+        let mut requested = 0_u32;
         let mut certain = 0_u32;
         let mut faces = BTreeSet::new();
         for (name, lat, lng) in places() {
@@ -414,7 +414,7 @@ mod tests {
                     near(&mut rng, middle.0, middle.1, 25.0),
                 ];
                 for point in points {
-                    asked += 1;
+                    requested += 1;
                     if shape.certainly_holds(point) {
                         certain += 1;
                         assert_eq!(cell_of(point), cell, "{name}: {point:?}");
@@ -422,7 +422,10 @@ mod tests {
                 }
             }
         }
-        assert!(asked >= 100_000 && certain > asked / 8, "{certain} of {asked} were certain");
+        assert!(
+            requested >= 100_000 && certain > requested / 8,
+            "{certain} of {requested} were certain"
+        );
         assert!(faces.len() > 1, "no cell straddled two faces");
     }
 

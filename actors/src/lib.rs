@@ -1,30 +1,32 @@
 //! Dispatch rules as pure cores, and the actors that run them.
 //!
 //! The crate has two halves. The **cores** are plain values without clock, socket, randomness or
-//! logging:
+//! logging. They are arranged by feature:
 //!
-//! * [`machine`]: the replicated state. Its parts are the registers [`rider`], [`booking`],
-//!   [`driver`] and [`trip`], which contain all business guards. [`idempotency`] is the idempotency
-//!   table, and [`history`] selects what moves to the archive.
-//! * [`dispatch`]: the search of one booking for its driver. [`claim`]: which booking gets a
-//!   contended driver. [`reassign`]: whether a booking changes to a better driver before its
-//!   pickup.
-//! * [`queue`]: the order of the drivers that wait in a queue zone, such as an airport.
-//! * [`cell`]: the positions of cars, and the bookings that wait near them. [`geo`]: distances and
-//!   estimated driving times.
-//! * [`meter`]: the distance of a trip. [`fare`]: its price. [`market`]: surge and hotspots.
+//! * [`machine`]: the replicated state machine of a partition, with its idempotency table and its
+//!   invariants.
+//! * [`rides`]: the registers of rider, booking, driver and trip, which contain all business guards
+//!   and together form a saga. Also what moves to the archive.
+//! * [`matching`]: the search of one booking for its driver, which booking gets a contended driver,
+//!   the change to a better driver before the pickup, and the order of drivers in a queue zone,
+//!   such as an airport.
+//! * [`positions`]: the positions of cars, and the bookings that wait near them. [`geo`]: distances
+//!   and estimated driving times.
+//! * [`pricing`]: the distance of a trip, its fare, surge and hotspots.
+//! * [`payments`]: payments by card, refunds, accounts, earnings and sums by day.
+//! * [`people`]: changes of the details of riders and drivers, their ratings of each other,
+//!   automatic bans, and the operators' search for people.
+//! * [`sos`]: emergencies, a CRDT that any node accepts alone, and signs that a rider may need
+//!   help.
+//! * [`notifications`]: how riders and drivers are reached, and which notifications they get.
+//!   [`events`]: how far other systems have received events.
 //! * [`backup`]: trips that phones store, and bring back after the loss of a region.
-//! * [`payment`]: payments by card and refunds. [`books`]: accounts. [`totals`]: sums by day.
-//! * [`incident`]: emergencies, which any node accepts alone. [`safety`]: signs that a rider may
-//!   need help.
-//! * [`city`]: where each city is, and which rides it serves. [`profile`]: changes of the details
-//!   of riders and drivers. [`rating`]: their ratings of each other. [`strikes`]: automatic bans.
-//!   [`listing`]: lists of records for operators. [`person_matcher`]: their search for people.
-//!   [`map`]: what the live map shows. [`sink`]: how far other systems have received events.
-//! * [`contact`]: how riders and drivers are reached. [`notice`]: which notifications they get.
-//! * [`policy`]: the settings of all of these. [`overload`]: what an overloaded node delays.
+//! * [`admin`]: lists of records for operators, and what the live map shows.
+//! * [`policy`]: the settings of all of these, where each city is, and which rides it serves.
+//! * [`load_shedding`]: what an overloaded node delays or refuses.
+//! * [`seeded_bugs`]: bugs that a test build has on purpose, to prove that the checkers find them.
 //!
-//! The **shells** (module `runtime`, behind the feature of the same name) are ractor actors. They
+//! The **actors** (module `runtime`, behind the feature of the same name) run on ractor. They
 //! receive a message, call a core, persist the result through the ledger, and only then act on it.
 
 pub mod admin;

@@ -1,5 +1,5 @@
-//! Overload control: which work an overloaded node delays or refuses, so that work that has begun
-//! still finishes in time.
+//! Load shedding (overload control): which work an overloaded node delays or refuses, so that work
+//! that has begun still finishes in time.
 //!
 //! A node is overloaded if tasks that are ready wait long before they run. The measure is the mean
 //! of a window, because the queue grows and shrinks with every burst. The least urgent work is
@@ -9,14 +9,14 @@
 //! Repeated searches are delayed first. If that is not enough, new bookings are refused, so that
 //! the node admits no more than it assigns drivers to. Rides that have begun are never delayed.
 //!
-//! Without overload control, an answer that is stuck in the queue lets its offer expire. That
+//! Without load shedding, a response that is stuck in the queue lets its offer expire. That
 //! causes a search, claims, another offer and four records, which make the queue longer. So the
 //! overload continues long after its cause is gone.
 
 use proto::MonoMs;
 
 /// A node with a longer mean wait than this is overloaded, in microseconds. A search sends requests
-/// to other nodes, and gets its answers within a few such waits or not at all.
+/// to other nodes, and gets its responses within a few such waits or not at all.
 const BEHIND_US: u64 = 40_000;
 /// With a longer mean wait than this, new rides get a driver too late, in microseconds. Finding a
 /// driver takes some eight waits.

@@ -1,10 +1,10 @@
-//! Planted faults: known mistakes that a test build makes on purpose, to prove that the checkers
-//! find them. Without the feature `plant`, [`Faults::make`] is always false, and the compiler
-//! removes the code behind it.
+//! Seeded bugs: known mistakes that a test build makes on purpose, to prove that the checkers
+//! find them. Without the feature `seeded-bugs`, [`SeededBugs::make`] is always false, and the
+//! compiler removes the code behind it.
 
-/// A planted mistake.
+/// A seeded bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
+pub enum SeededBug {
     /// The offer timer frees a driver that has accepted. This is the classic mistake of a lock with
     /// a time limit.
     TtlFreesTaken,
@@ -21,7 +21,7 @@ pub enum Fault {
     ConfirmBeforeCommit,
     /// A refund is repeated without a look-up, with another idempotency key.
     RefundWithoutLookUp,
-    /// A repeated release posts the driver's earnings again. The driver's shell proposes it,
+    /// A repeated release posts the driver's earnings again. The driver's actor proposes it,
     /// although it knows that the driver is free.
     ReleasePostsAgain,
     /// New quotes and bookings have surge although an operator has turned it off.
@@ -34,16 +34,16 @@ pub enum Fault {
     SosCloseIgnoresTaps,
     /// Only the node that accepted a tap informs others.
     SosNoTakeover,
-    /// The cursor of a sink moves although the sink has not answered.
-    CursorWithoutAnswer,
+    /// The cursor of a sink moves although the sink has not responded.
+    CursorWithoutResponse,
     /// If phone and region have different versions of a trip, that of the phone wins.
     PhoneWins,
     /// A trip that a phone brings back too late is refused, but not stored as cancelled.
     RefusalNotStored,
     /// A trip that has ended is under way again if a phone brings it back.
     RestoreRevives,
-    /// The notices of each command are sent twice.
-    NoticesTwice,
+    /// The notifications of each command are sent twice.
+    NotificationsTwice,
     /// The live map shows a driver in each cell that has not forgotten them yet.
     ViewShowsMoved,
     /// A ride is billed without regard to the time that it took.
@@ -56,46 +56,47 @@ pub enum Fault {
     SosOneLimit,
 }
 
-/// The planted faults.
+/// The seeded bugs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Faults(#[cfg(feature = "plant")] Option<Fault>);
+pub struct SeededBugs(#[cfg(feature = "seeded-bugs")] Option<SeededBug>);
 
-impl Faults {
+impl SeededBugs {
     /// All faults with their names.
-    pub const NAMES: &[(&str, Fault)] = &[
-        ("ttl-frees-taken", Fault::TtlFreesTaken),
-        ("release-frees-all", Fault::ReleaseFreesAll),
-        ("assign-again-refused", Fault::AssignAgainRefused),
-        ("accept-again-refused", Fault::AcceptAgainRefused),
-        ("hash-order", Fault::HashOrder),
-        ("confirm-before-commit", Fault::ConfirmBeforeCommit),
-        ("refund-without-look-up", Fault::RefundWithoutLookUp),
-        ("release-posts-again", Fault::ReleasePostsAgain),
-        ("surge-after-off", Fault::SurgeAfterOff),
-        ("quote-ignored", Fault::QuoteIgnored),
-        ("sos-ack-before-sync", Fault::SosAckBeforeSync),
-        ("sos-close-ignores-taps", Fault::SosCloseIgnoresTaps),
-        ("sos-no-takeover", Fault::SosNoTakeover),
-        ("cursor-without-answer", Fault::CursorWithoutAnswer),
-        ("phone-wins", Fault::PhoneWins),
-        ("refusal-not-stored", Fault::RefusalNotStored),
-        ("restore-revives", Fault::RestoreRevives),
-        ("notices-twice", Fault::NoticesTwice),
-        ("view-shows-moved", Fault::ViewShowsMoved),
-        ("no-top-speed", Fault::NoTopSpeed),
-        ("earnings-not-held", Fault::EarningsNotHeld),
-        ("sos-without-records", Fault::SosWithoutRecords),
-        ("sos-one-limit", Fault::SosOneLimit),
+    pub const NAMES: &[(&str, SeededBug)] = &[
+        ("ttl-frees-taken", SeededBug::TtlFreesTaken),
+        ("release-frees-all", SeededBug::ReleaseFreesAll),
+        ("assign-again-refused", SeededBug::AssignAgainRefused),
+        ("accept-again-refused", SeededBug::AcceptAgainRefused),
+        ("hash-order", SeededBug::HashOrder),
+        ("confirm-before-commit", SeededBug::ConfirmBeforeCommit),
+        ("refund-without-look-up", SeededBug::RefundWithoutLookUp),
+        ("release-posts-again", SeededBug::ReleasePostsAgain),
+        ("surge-after-off", SeededBug::SurgeAfterOff),
+        ("quote-ignored", SeededBug::QuoteIgnored),
+        ("sos-ack-before-sync", SeededBug::SosAckBeforeSync),
+        ("sos-close-ignores-taps", SeededBug::SosCloseIgnoresTaps),
+        ("sos-no-takeover", SeededBug::SosNoTakeover),
+        ("cursor-without-answer", SeededBug::CursorWithoutResponse),
+        ("phone-wins", SeededBug::PhoneWins),
+        ("refusal-not-stored", SeededBug::RefusalNotStored),
+        ("restore-revives", SeededBug::RestoreRevives),
+        ("notices-twice", SeededBug::NotificationsTwice),
+        ("view-shows-moved", SeededBug::ViewShowsMoved),
+        ("no-top-speed", SeededBug::NoTopSpeed),
+        ("earnings-not-held", SeededBug::EarningsNotHeld),
+        ("sos-without-records", SeededBug::SosWithoutRecords),
+        ("sos-one-limit", SeededBug::SosOneLimit),
     ];
 
-    /// Returns the fault of that name. `None` if there is none, or if the feature `plant` is off.
+    /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is
+    /// off.
     pub fn named(name: &str) -> Option<Self> {
-        #[cfg(feature = "plant")]
+        #[cfg(feature = "seeded-bugs")]
         {
             let known = Self::NAMES.iter().find(|(known, _)| *known == name);
-            known.map(|(_, fault)| Self(Some(*fault)))
+            known.map(|(_, bug)| Self(Some(*bug)))
         }
-        #[cfg(not(feature = "plant"))]
+        #[cfg(not(feature = "seeded-bugs"))]
         {
             let _unknown = name;
             None
@@ -103,13 +104,13 @@ impl Faults {
     }
 
     /// Returns true if the mistake should be made.
-    #[cfg(feature = "plant")]
-    pub fn make(self, fault: Fault) -> bool {
-        self.0 == Some(fault)
+    #[cfg(feature = "seeded-bugs")]
+    pub fn has(self, bug: SeededBug) -> bool {
+        self.0 == Some(bug)
     }
     /// Returns true if the mistake should be made.
-    #[cfg(not(feature = "plant"))]
-    pub const fn make(self, _: Fault) -> bool {
+    #[cfg(not(feature = "seeded-bugs"))]
+    pub const fn has(self, _: SeededBug) -> bool {
         false
     }
 }

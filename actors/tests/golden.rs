@@ -5,7 +5,7 @@
 
 mod script;
 
-use script::{backup, dispatch, incident, machine, notice, payment, safety, table};
+use script::{backup, dispatch, incident, machine, notification, payment, safety, table};
 use std::fs;
 use std::path::Path;
 
@@ -69,8 +69,8 @@ fn phones_bring_back_trips_as_their_scripts_say() {
 }
 
 #[test]
-fn notices_go_to_those_whom_the_scripts_name() {
-    run("notice", notice::interpret);
+fn notifications_go_to_those_whom_the_scripts_name() {
+    run("notification", notification::interpret);
 }
 
 #[test]

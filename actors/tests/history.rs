@@ -1,15 +1,15 @@
 //! Bookings that move to the archive: when they move, what is stored of them, and that a command
-//! gets the same answer before and after.
+//! gets the same response before and after.
 #![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
 use actors::machine::{Machine, system};
 use actors::rides::history::{ENDED_MAX, STAY_MS};
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::command::{
-    Answer, Command, Entity, Idempotency, OfferFate, Outcome, Proposal, TripStep,
+    Command, Entity, Idempotency, OfferFate, Outcome, Proposal, StoredResponse, TripStep,
 };
 use proto::record::rides::trip::{Ended, Ending, PastTrip};
-use proto::record::{Actor, Booking, BookingState, CityId, Key, Offer, Trip, TripState};
+use proto::record::{Booking, BookingState, CityId, Initiator, Key, Offer, Trip, TripState};
 use proto::{Code, DriverId, PaymentId, RegionId, WallMs, codec};
 use samples::{ada, assign, booking_id, dee, nth_offer, release, trip_id};
 use std::collections::BTreeMap;
@@ -50,8 +50,8 @@ impl Partition {
             let kept_elsewhere = matches!(
                 Key::from_bytes(&key),
                 Ok(Key::DriverTrip(..)
-                    | Key::OldRiderAnswer(..)
-                    | Key::OldDriverAnswer(..)
+                    | Key::OldRiderResponse(..)
+                    | Key::OldDriverResponse(..)
                     | Key::TripTrail(..))
             );
             if kept_elsewhere {
@@ -72,7 +72,7 @@ impl Partition {
     }
 
     fn cancel(&mut self, n: u64) {
-        let by = Actor::Rider;
+        let by = Initiator::Rider;
         let reason = "changed my mind".into();
         self.does(Command::CancelBooking {
             booking: booking_id(n),
@@ -175,12 +175,12 @@ fn a_restored_partition_lets_the_same_bookings_leave() {
 }
 
 #[test]
-fn a_key_is_answered_as_before_long_after_what_it_was_about_has_left() {
+fn a_key_gets_the_same_response_long_after_what_it_was_about_has_left() {
     let mut partition = Partition::new();
     partition.create(1);
     let idempotency = Some(Idempotency { key: 7, body: 1 });
     let booking = booking_id(1);
-    let by = Actor::Rider;
+    let by = Initiator::Rider;
     let reason = String::new();
     let command = Command::CancelBooking { booking, by, reason, attempts: Vec::new() };
     let proposal = codec::encode(&Proposal { idempotency, command });
@@ -191,32 +191,32 @@ fn a_key_is_answered_as_before_long_after_what_it_was_about_has_left() {
     partition.propose(&codec::encode(&create)).unwrap();
     assert!(!partition.holds(1));
     // The machine cannot look up the archived booking's rider. The actor can, and reads the stored
-    // answer.
+    // response.
     assert_eq!(partition.propose(&proposal), Err(Code::BookingNotFound));
-    let kept = Key::RiderAnswer(ada(), 7);
-    let answer = partition.machine.read(&kept.to_bytes()).unwrap();
-    assert_eq!(codec::decode::<Answer>(&answer).unwrap().outcome, None);
-    let old = &partition.archive[&Key::OldRiderAnswer(ada(), 7).to_bytes()];
+    let kept = Key::RiderResponse(ada(), 7);
+    let response = partition.machine.read(&kept.to_bytes()).unwrap();
+    assert_eq!(codec::decode::<StoredResponse>(&response).unwrap().outcome, None);
+    let old = &partition.archive[&Key::OldRiderResponse(ada(), 7).to_bytes()];
     assert_eq!(codec::decode::<Outcome>(old).unwrap(), first);
-    // If the command names the rider, the outcome has the key of the archived answer.
+    // If the command names the rider, the outcome has the key of the archived response.
     partition.now += STAY_MS + 10;
     partition.does(Command::SetDuty { driver: dee(), online: true });
     let again = partition.propose(&codec::encode(&create));
-    assert_eq!(again, Ok(Entity::Kept(Key::OldRiderAnswer(ada(), 8))));
+    assert_eq!(again, Ok(Entity::Kept(Key::OldRiderResponse(ada(), 8))));
     // Nobody needs them after a day, but the booking stays.
     let temporary = partition.archive.keys().filter(|key| partition.machine.is_temporary(key));
     let temporary: Vec<Key> = temporary.map(|key| Key::from_bytes(key).unwrap()).collect();
-    assert_eq!(temporary, [7, 8].map(|key| Key::OldRiderAnswer(ada(), key)));
+    assert_eq!(temporary, [7, 8].map(|key| Key::OldRiderResponse(ada(), key)));
 }
 
 /// The ledger deletes temporary records after a day, and keeps all others.
 #[test]
-fn of_the_archive_only_answers_are_temporary() {
+fn of_the_archive_only_responses_are_temporary() {
     let machine = Machine::default();
     let is_temporary = |key: &Key| machine.is_temporary(&key.to_bytes());
     let payment = PaymentId::of(trip_id(1));
     let at = WallMs(1);
-    let answers = [Key::OldRiderAnswer(ada(), 7), Key::OldDriverAnswer(dee(), 7)];
+    let responses = [Key::OldRiderResponse(ada(), 7), Key::OldDriverResponse(dee(), 7)];
     let others = [
         Key::Booking(booking_id(1)),
         Key::RiderBooking(ada(), booking_id(1)),
@@ -225,14 +225,14 @@ fn of_the_archive_only_answers_are_temporary() {
         Key::TripTrail(trip_id(1), at),
         Key::Payment(payment),
         Key::Refunds(payment),
-        Key::Market(CityId(1), 5),
+        Key::SurgeTable(CityId(1), 5),
     ];
-    let temporary: Vec<Key> = answers.into_iter().chain(others).filter(is_temporary).collect();
-    assert_eq!(temporary, answers);
+    let temporary: Vec<Key> = responses.into_iter().chain(others).filter(is_temporary).collect();
+    assert_eq!(temporary, responses);
 }
 
 #[test]
-fn nobody_can_tell_from_an_answer_whether_a_booking_has_left() {
+fn nobody_can_tell_from_a_response_whether_a_booking_has_left() {
     let mut partition = Partition::new();
     partition.ride(1);
     partition.create(2);
@@ -248,7 +248,7 @@ fn nobody_can_tell_from_an_answer_whether_a_booking_has_left() {
         vec![
             Command::CancelBooking {
                 booking,
-                by: Actor::Rider,
+                by: Initiator::Rider,
                 reason: "again".into(),
                 attempts: Vec::new(),
             },
@@ -272,7 +272,7 @@ fn nobody_can_tell_from_an_answer_whether_a_booking_has_left() {
             if trip.is_none() && matches!(command.subject(), Key::Trip(_)) {
                 continue;
             }
-            let after = Machine::answer_from_history(
+            let after = Machine::respond_from_history(
                 WallMs(1_000),
                 left.clone(),
                 trip.clone().into_iter().collect(),
@@ -284,7 +284,7 @@ fn nobody_can_tell_from_an_answer_whether_a_booking_has_left() {
     }
 }
 
-/// A driver ends a trip that this region does not know. Before the answer is made, the exchange
+/// A driver ends a trip that this region does not know. Before the response is made, the exchange
 /// with the driver's phone brings the trip back.
 #[test]
 fn a_command_that_came_before_its_trip_is_sent_again() {
@@ -297,7 +297,7 @@ fn a_command_that_came_before_its_trip_is_sent_again() {
     left.state = BookingState::Assigned { offer, driver, trip };
     (back.state, back.release_due) = (TripState::InProgress, false);
     let command = samples::step_trip(trip, driver, TripStep::End(Ending::default()));
-    let outcome = Machine::answer_from_history(WallMs(1_000), left, vec![back], command);
+    let outcome = Machine::respond_from_history(WallMs(1_000), left, vec![back], command);
     assert_eq!(outcome, Err(Code::Retry));
 }
 

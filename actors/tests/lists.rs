@@ -53,7 +53,7 @@ impl Partition {
     }
 
     fn assigns(&mut self, n: u64) -> TripId {
-        let trip = TripId::mint(SLOT, WallMs(n + 5), n);
+        let trip = TripId::generate(SLOT, WallMs(n + 5), n);
         self.does(n + 4, samples::start_offer(&nth_offer(n)));
         self.does(n + 5, samples::assign(&nth_offer(n), trip));
         trip

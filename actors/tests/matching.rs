@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use proto::record::Offer;
 use proto::record::positions::cell::Candidate;
 use proto::record::rides::driver::DriverStatus;
-use proto::rpc::HoldAnswer;
+use proto::rpc::HoldResponse;
 use proto::{BookingId, DriverId, MonoMs, OfferId, Point, Slot, WallMs};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -112,7 +112,7 @@ impl Town {
                     self.drivers[driver].2 = Some(n);
                     let out = self.drivers.iter().filter(|(.., held)| *held == Some(n)).count();
                     assert!(out <= self.policy.max_offers_per_attempt.into(), "{out} at once");
-                    let held = Event::Held(offer.id, Some(HoldAnswer::Held));
+                    let held = Event::Held(offer.id, Some(HoldResponse::Held));
                     self.send(soon, Due::Booking(n, held));
                     // The driver accepts at once. The first driver that accepts gets the booking.
                     if self.got[n].is_none() {
@@ -200,7 +200,7 @@ impl Town {
         let ticket = self.sent + 1_000_000;
         self.sent += 1;
         self.tickets.insert(ticket, n);
-        let booking = BookingId::mint(Slot(0), WallMs(0), n as u64);
+        let booking = BookingId::generate(Slot(0), WallMs(0), n as u64);
         let score_ms = candidate.cost_ms - priority_ms;
         let claim = Claim { ticket, booking, score_ms, contended };
         let free = self.drivers[driver].2.is_none();
@@ -212,10 +212,10 @@ impl Town {
     fn act_on_claims(&mut self, driver: usize, effects: Vec<claim::Effect>) {
         for effect in effects {
             match effect {
-                claim::Effect::Answer(ticket, answer) => {
+                claim::Effect::Response(ticket, response) => {
                     let n = self.tickets.remove(&ticket).unwrap();
                     let at = self.now.plus_ms(HOP_MS);
-                    let claimed = Event::Claimed(driver_id(driver), Some(answer));
+                    let claimed = Event::Claimed(driver_id(driver), Some(response));
                     self.send(at, Due::Booking(n, claimed));
                 }
                 claim::Effect::WakeAt(at) => self.send(at, Due::Claims(driver)),
@@ -225,8 +225,8 @@ impl Town {
 }
 
 fn offer(n: usize, candidate: Ranked, attempt: u16) -> Offer {
-    let id = OfferId::mint(Slot(0), WallMs(n as u64), candidate.driver.to_raw());
-    let booking = BookingId::mint(Slot(0), WallMs(0), n as u64);
+    let id = OfferId::generate(Slot(0), WallMs(n as u64), candidate.driver.to_raw());
+    let booking = BookingId::generate(Slot(0), WallMs(0), n as u64);
     let Ranked { driver, rank, distance_m, eta_s, cost_ms, .. } = candidate;
     let offer = samples::offer(id, booking, driver);
     Offer { attempt, rank, distance_m, eta_s, cost_ms, created_at: WallMs(0), ..offer }

@@ -7,12 +7,12 @@
 use actors::machine::{Machine, system};
 use actors::payments::accounts::{merge, of_release};
 use actors::payments::payment::awaits_cash;
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 use proptest::prelude::*;
 use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, Entity, Outcome, TripStep};
 use proto::record::payments::{
-    Account, Books, Card, Charge, Failure, Method, Payment, PaymentState, RefundState,
+    Account, Accounts, Card, Charge, Failure, Method, Payment, PaymentState, RefundState,
 };
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::{Ended, Ending, PastTrip};
@@ -22,10 +22,10 @@ use samples::{ada, card, dee, nth_offer, terms_paid_by, trip_id};
 use std::collections::BTreeMap;
 
 const RIDES: u64 = 4;
-/// The steps of a ride in their order: see [`World::step`].
+/// The steps of a ride in their order: see [`Model::step`].
 const IN_ORDER: [u8; 11] = [0, 1, 2, 3, 4, 5, 6, 7, 16, 8, 9];
 
-struct World {
+struct Model {
     machine: Machine,
     now: u64,
     /// Settled payments, as the archive has them.
@@ -44,10 +44,10 @@ fn method(n: u64) -> Method {
     if n.is_multiple_of(2) { Method::Cash } else { Method::Card }
 }
 
-impl World {
-    fn new(faults: Faults) -> Self {
-        let mut world = Self {
-            machine: Machine::with_faults(faults),
+impl Model {
+    fn new(seeded_bugs: SeededBugs) -> Self {
+        let mut model = Self {
+            machine: Machine::with_seeded_bugs(seeded_bugs),
             now: 0,
             archive: BTreeMap::new(),
             refunded_minor: 0,
@@ -55,9 +55,9 @@ impl World {
         };
         let set_card = Command::SetCard { rider: ada(), card: Some(card()) };
         for command in samples::register(ada(), dee()).into_iter().chain([set_card]) {
-            world.does(command).unwrap();
+            model.does(command).unwrap();
         }
-        world
+        model
     }
 
     fn does(&mut self, command: Command) -> Outcome {
@@ -158,9 +158,9 @@ impl World {
     }
 
     fn sum(&self, account: Account) -> i64 {
-        let mut all = Books::default();
+        let mut all = Accounts::default();
         for (key, value) in self.machine.scan(None, usize::MAX) {
-            if matches!(Key::from_bytes(&key), Ok(Key::Books(_))) {
+            if matches!(Key::from_bytes(&key), Ok(Key::Accounts(_))) {
                 merge(&mut all, &codec::decode(&value).unwrap());
             }
         }
@@ -174,33 +174,33 @@ proptest! {
     fn any_order_of_commands_keeps_the_accounts_balanced(
         steps in prop::collection::vec((1..=RIDES, 0..17_u8, 1..5_u16), 0..300)
     ) {
-        let mut world = World::new(Faults::default());
+        let mut model = Model::new(SeededBugs::default());
         // Each ride gets as far as it can in order, with the random steps between.
         let mut script = (1..=RIDES).flat_map(|n| IN_ORDER.map(move |kind| (n, kind)));
         for (n, kind, number) in steps {
             if let Some((n, kind)) = script.next() {
-                world.step(n, kind, 1);
+                model.step(n, kind, 1);
             }
-            world.step(n, kind, number);
+            model.step(n, kind, number);
         }
         let total = |state: PaymentState| -> i64 {
-            let settled = world.archive.values().filter(|payment| payment.state == state);
+            let settled = model.archive.values().filter(|payment| payment.state == state);
             let settled = settled.filter(|it| it.card.is_some() || state != PaymentState::Paid);
             settled.map(|payment| i64::try_from(payment.total_minor).unwrap()).sum()
         };
-        let refunded = i64::try_from(world.refunded_minor).unwrap();
-        prop_assert_eq!(world.sum(Account::Provider), total(PaymentState::Paid) - refunded);
-        prop_assert_eq!(world.sum(Account::Losses), total(PaymentState::WrittenOff));
-        prop_assert_eq!(world.balance(), -(world.sum(Account::Drivers) + world.sum(Account::Held)));
-        prop_assert_eq!(world.balance(), world.earned_minor);
+        let refunded = i64::try_from(model.refunded_minor).unwrap();
+        prop_assert_eq!(model.sum(Account::Provider), total(PaymentState::Paid) - refunded);
+        prop_assert_eq!(model.sum(Account::Losses), total(PaymentState::WrittenOff));
+        prop_assert_eq!(model.balance(), -(model.sum(Account::Drivers) + model.sum(Account::Held)));
+        prop_assert_eq!(model.balance(), model.earned_minor);
     }
 }
 
 #[test]
 fn a_card_of_a_new_customer_is_charged_by_a_new_intent() {
-    let mut world = World::new(Faults::default());
+    let mut model = Model::new(SeededBugs::default());
     for kind in [0, 1, 2, 3, 4, 5, 6, 7] {
-        world.step(1, kind, 1);
+        model.step(1, kind, 1);
     }
     let id = payment(1);
     let result = Charge::Failed { attempt: 1, why: Failure::CardDeclined };
@@ -211,12 +211,12 @@ fn a_card_of_a_new_customer_is_charged_by_a_new_intent() {
         Command::SetCard { rider: ada(), card: None },
         Command::SetCard { rider: ada(), card: Some(new.clone()) },
     ] {
-        world.does(command).unwrap();
+        model.does(command).unwrap();
     }
-    let early = world.does(Command::PayAgain { payment: id, cancelled: None });
+    let early = model.does(Command::PayAgain { payment: id, cancelled: None });
     assert_eq!(early, Err(Code::Retry), "the intent of the old customer can't charge the card");
     let cancelled = Some("pi_1".to_owned());
-    let Ok(Entity::Payment(again)) = world.does(Command::PayAgain { payment: id, cancelled })
+    let Ok(Entity::Payment(again)) = model.does(Command::PayAgain { payment: id, cancelled })
     else {
         panic!("the payment can't continue")
     };
@@ -224,26 +224,26 @@ fn a_card_of_a_new_customer_is_charged_by_a_new_intent() {
     assert_eq!(again.card, Some(new));
 }
 
-/// Completes a ride that is paid by card, and releases its driver twice, as after a lost answer.
-fn release_twice(faults: Faults) -> World {
-    let mut world = World::new(faults);
+/// Completes a ride that is paid by card, and releases its driver twice, as after a lost response.
+fn release_twice(seeded_bugs: SeededBugs) -> Model {
+    let mut model = Model::new(seeded_bugs);
     for kind in [0, 1, 2, 3, 4, 5, 6, 7, 8, 8] {
-        world.step(1, kind, 1);
+        model.step(1, kind, 1);
     }
-    assert!(world.earned_minor > 0, "the ride has earned nothing");
-    world
+    assert!(model.earned_minor > 0, "the ride has earned nothing");
+    model
 }
 
 #[test]
 fn a_driver_who_is_released_twice_is_paid_once() {
-    let world = release_twice(Faults::default());
-    assert_eq!((world.balance(), world.sum(Account::Transfers)), (world.earned_minor, 0));
+    let model = release_twice(SeededBugs::default());
+    assert_eq!((model.balance(), model.sum(Account::Transfers)), (model.earned_minor, 0));
 }
 
-#[cfg(feature = "plant")]
+#[cfg(feature = "seeded-bugs")]
 #[test]
 fn a_release_that_posts_again_is_found() {
-    let world = release_twice(Faults::named("release-posts-again").unwrap());
-    assert_ne!(world.balance(), world.earned_minor, "law 6");
-    assert_ne!(world.sum(Account::Transfers), 0, "law 5");
+    let model = release_twice(SeededBugs::named("release-posts-again").unwrap());
+    assert_ne!(model.balance(), model.earned_minor, "invariant 6");
+    assert_ne!(model.sum(Account::Transfers), 0, "invariant 5");
 }

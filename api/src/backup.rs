@@ -16,13 +16,13 @@ pub struct NewBackup {
     /// The keys of trips under way, at most 8. Finished trips (`+over`) are left out.
     #[schema(example = json!(["trp_20009QQ06A3N5T9V3K1ZB0QX7M@1.3"]))]
     pub keys: Vec<String>,
-    /// All values of the trips that the last answer asked for in `get`, by trip and key. The object
-    /// of a trip is empty if the phone has none.
+    /// All values of the trips that the last response asked for in `get`, by trip and key. The
+    /// object of a trip is empty if the phone has none.
     #[serde(default)]
     pub values: BTreeMap<String, BTreeMap<String, String>>,
 }
 
-/// What the phone must do, in this order. An answer with three empty fields ends the exchange.
+/// What the phone must do, in this order. A response with three empty fields ends the exchange.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BackupOrders {
     /// Store these values under their keys, and sync them to the disk.

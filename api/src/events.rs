@@ -6,7 +6,7 @@
 use super::place::LatLng;
 use super::text;
 use crate::payments::PaymentFailure;
-use crate::people::party::Actor;
+use crate::people::party::Initiator;
 use crate::rides::booking::AttemptError;
 use crate::rides::trip::Fare;
 use crate::schema::api_enum;
@@ -107,7 +107,7 @@ pub struct BookingCreated {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct BookingCancelled {
     /// The party that cancelled.
-    pub cancelled_by: Actor,
+    pub cancelled_by: Initiator,
     /// The reason that was given; may be empty.
     pub reason: String,
     /// What the rider pays for it.
@@ -255,7 +255,7 @@ pub struct TripStepped {
     /// The number of the step in its trip, from 1 without gaps.
     pub sequence: u32,
     /// The party that made the step.
-    pub by: Actor,
+    pub by: Initiator,
     /// The distance on which the fare is based. Completed trips have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub distance_m: Option<u32>,

@@ -5,10 +5,10 @@
 //!
 //! * Types that only requests have refuse unknown fields. Positions are an exception, because
 //!   phones add fields of their own.
-//! * Types that answers have ignore unknown fields. So a client can read the answers of a newer
+//! * Types that responses have ignore unknown fields. So a client can read the responses of a newer
 //!   node.
-//! * Give a field that is added later `#[serde(default)]`, so that a client can read the answers of
-//!   an older node.
+//! * Give a field that is added later `#[serde(default)]`, so that a client can read the responses
+//!   of an older node.
 //! * A missing `Option` and `null` mean the same.
 
 // The comments are the descriptions in the OpenAPI document.

@@ -63,7 +63,7 @@ pub struct FixCounts {
     /// Positions that were repeated, or older than the driver's newest one.
     pub stale: u32,
     /// Positions that were not stored: invalid, without room in the index, or sent to a node that
-    /// did not answer.
+    /// did not respond.
     pub refused: u32,
 }
 
@@ -75,7 +75,7 @@ pub struct Nearby {
     /// Drivers whose trips end in the circle soon, at most 8, the shortest way to the centre first.
     /// Empty without `within_s`.
     pub expected: Vec<ExpectedDriver>,
-    /// True if a node did not answer in time, or this node sees too little of the cluster. Drivers
+    /// True if a node did not respond in time, or this node sees too little of the cluster. Drivers
     /// may be missing.
     pub partial: bool,
 }
@@ -117,7 +117,7 @@ pub struct ExpectedDriver {
 pub struct Supply {
     /// The counts, ordered by area.
     pub areas: Vec<AreaSupply>,
-    /// True if a node did not answer, or this node sees too little of the cluster. Counts may then
+    /// True if a node did not respond, or this node sees too little of the cluster. Counts may then
     /// be too low.
     pub partial: bool,
 }

@@ -46,7 +46,7 @@ pub struct Drill {
     pub began_at_ms: u64,
     /// False while it runs.
     pub done: bool,
-    /// The trips under way whose driver's phone was asked.
+    /// The trips under way whose driver's phone was queried.
     pub trips: u32,
     /// Those whose copy on the phone was current and readable.
     pub stored: u32,
@@ -57,7 +57,7 @@ pub struct Drill {
 /// The regions as this cluster knows them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Regions {
-    /// The region that answers.
+    /// The region that responds.
     pub this: u16,
     /// All regions by their number. Empty if no regions file is set.
     pub regions: BTreeMap<u16, RegionPlace>,
@@ -67,8 +67,8 @@ pub struct Regions {
     pub serving: BTreeMap<u16, ServedCity>,
     /// The last drill of this region. `null` if there was none.
     pub drill: Option<Drill>,
-    /// The other regions of a city that did not answer when this region took it. Left out in all
-    /// other answers.
+    /// The other regions of a city that did not respond when this region took it. Left out in all
+    /// other responses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent: Vec<u16>,
 }

@@ -162,15 +162,15 @@ pub fn builder(url: &Url, within: Duration) -> ClientBuilder {
         .redirect(redirect::Policy::none());
     match url.scheme() {
         "https" => client.https_only(true),
-        // A proxy is on another machine, and could change the answers.
+        // A proxy is on another machine, and could change the responses.
         _ => client.no_proxy(),
     }
 }
 
-/// Reads the body of an answer. Returns `None` if it is longer than `max` bytes.
-pub async fn body(mut answer: reqwest::Response, max: usize) -> reqwest::Result<Option<Vec<u8>>> {
+/// Reads the body of a response. Returns `None` if it is longer than `max` bytes.
+pub async fn body(mut response: reqwest::Response, max: usize) -> reqwest::Result<Option<Vec<u8>>> {
     let mut body = Vec::new();
-    while let Some(part) = answer.chunk().await? {
+    while let Some(part) = response.chunk().await? {
         if body.len() + part.len() > max {
             return Ok(None);
         }

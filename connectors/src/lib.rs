@@ -1,5 +1,5 @@
-//! Clients of services outside the cluster. They know nothing of the router, the ledger or the flags
-//! of a node.
+//! Clients of services outside the cluster. They know nothing of the router, the ledger or the
+//! flags of a node.
 //!
 //! * [`payments`]: Stripe, and services with the same API.
 //! * [`notifications`]: APNs, FCM, web push, SMS and mail.

@@ -51,7 +51,7 @@ impl governor::clock::Clock for Ticks {
 pub struct Limiter<K: Hash + Eq + Clone> {
     limiter: RateLimiter<K, HashMapStateStore<K>, Ticks, NoOpMiddleware<Tick>>,
     clock: Ticks,
-    asked: AtomicU64,
+    requested: AtomicU64,
 }
 
 impl<K: Hash + Eq + Clone> Limiter<K> {
@@ -59,13 +59,13 @@ impl<K: Hash + Eq + Clone> Limiter<K> {
     pub fn new(quota: Quota, clock: &Arc<dyn Clock>) -> Self {
         let clock = Ticks(Arc::clone(clock));
         let limiter = RateLimiter::new(quota, HashMapStateStore::default(), clock.clone());
-        Self { limiter, clock, asked: AtomicU64::new(0) }
+        Self { limiter, clock, requested: AtomicU64::new(0) }
     }
 
     /// Counts `count` at once, or nothing. The refusal is `RATE_LIMITED` with this detail, and has
     /// the time until the next try.
     pub fn admit(&self, who: &K, count: NonZeroU32, detail: &str) -> Result<(), Refusal> {
-        if self.asked.fetch_add(1, Ordering::Relaxed) % FORGET_EVERY == FORGET_EVERY - 1 {
+        if self.requested.fetch_add(1, Ordering::Relaxed) % FORGET_EVERY == FORGET_EVERY - 1 {
             self.limiter.retain_recent();
         }
         let retry_after_ms = match self.limiter.check_key_n(who, count) {

@@ -3,14 +3,14 @@
 
 use crate::http_client;
 use crate::http_client::Caller;
-use crate::notifications::{Channel, Delivered, Failed, Notice, http};
+use crate::notifications::{Channel, Delivered, Failed, Notification, http};
 use crate::secret::Secret;
 use futures_util::future::BoxFuture;
 use reqwest::{Client, Url};
 use std::time::Duration;
 
 /// How long an attempt may take, so that a repeat begins within the 5 s that a centre has.
-pub const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+pub const RESPONSE_WITHIN: Duration = Duration::from_secs(3);
 
 /// The longest pause after `Retry-After`. By then, an agent is asked to call the centre.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -29,8 +29,8 @@ pub struct Centre {
 impl Centre {
     /// Creates the client of a centre.
     pub fn new(name: &str, url: Url, token: Option<Secret>) -> reqwest::Result<Self> {
-        let client = http_client::builder(&url, ANSWER_WITHIN).build()?;
-        let caller = Caller::new(http::ANSWER_MAX, PAUSE_MAX);
+        let client = http_client::builder(&url, RESPONSE_WITHIN).build()?;
+        let caller = Caller::new(http::RESPONSE_MAX, PAUSE_MAX);
         Ok(Self { name: name.to_owned(), url, token, client, caller })
     }
 }
@@ -39,7 +39,7 @@ impl Channel for Centre {
     fn deliver<'a>(
         &'a self,
         key: &'a str,
-        notice: &'a Notice,
+        notification: &'a Notification,
     ) -> BoxFuture<'a, Result<Delivered, Failed>> {
         Box::pin(async move {
             let request = self.client.post(self.url.clone()).header("idempotency-key", key);
@@ -47,7 +47,7 @@ impl Channel for Centre {
                 Some(Secret(token)) => request.bearer_auth(token),
                 None => request,
             };
-            let response = self.caller.call(request.json(&notice.incident)).await?;
+            let response = self.caller.call(request.json(&notification.incident)).await?;
             // Centres share no format of errors. A refusal delays the next try by a minute, so it
             // counts as the centre's own only if it is JSON.
             match (http::is_taken(&response), response.json.is_null()) {
@@ -72,11 +72,11 @@ mod tests {
     use std::sync::Arc;
     use tokio::net::TcpListener;
 
-    type Taken = Arc<Mutex<Vec<(String, String, Value)>>>;
+    type Received = Arc<Mutex<Vec<(String, String, Value)>>>;
 
-    /// Starts a centre that answers with each status in turn. Returns its URL and what it gets.
-    async fn centre(statuses: &'static [u16]) -> (Url, Taken) {
-        let taken = Taken::default();
+    /// Starts a centre that responds with each status in turn. Returns its URL and what it gets.
+    async fn centre(statuses: &'static [u16]) -> (Url, Received) {
+        let taken = Received::default();
         let requests = Arc::clone(&taken);
         let router = Router::new().fallback(move |headers: HeaderMap, body: String| {
             let header = |name: &str| headers[name].to_str().unwrap().to_owned();
@@ -87,9 +87,9 @@ mod tests {
             let body = if status == 404 { "404 page not found" } else { "{}" };
             ready((StatusCode::from_u16(status).unwrap(), body))
         });
-        let door = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}/in", door.local_addr().unwrap());
-        tokio::spawn(async move { axum::serve(door, router).await });
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/in", listener.local_addr().unwrap());
+        tokio::spawn(async move { axum::serve(listener, router).await });
         (Url::parse(&url).unwrap(), taken)
     }
 
@@ -97,10 +97,10 @@ mod tests {
     async fn a_success_is_a_confirmation_and_a_refusal_is_final() {
         let (url, taken) = centre(&[201, 503, 429, 404, 422]).await;
         let centre = Centre::new("city", url, Some(Secret::new("t"))).unwrap();
-        let mut notice =
-            Notice::new(Recipient::Centre("city".into()), "en", String::new(), WallMs(1));
-        notice.incident = Some(json!({ "incident_id": "sos_1" }));
-        let deliver = async || centre.deliver("sos_1/0", &notice).await;
+        let mut notification =
+            Notification::new(Recipient::Centre("city".into()), "en", String::new(), WallMs(1));
+        notification.incident = Some(json!({ "incident_id": "sos_1" }));
+        let deliver = async || centre.deliver("sos_1/0", &notification).await;
         assert_eq!(deliver().await, Ok(Delivered::Confirmed));
         for may_repeat in [true, true, true, false] {
             assert_eq!(deliver().await.unwrap_err().may_repeat(), may_repeat);

@@ -120,7 +120,7 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: Phones in an emergency wait over half a second for an answer
+          summary: Phones in an emergency wait over half a second for a response
           action: Check the disks of the nodes, and the links between them.
 
   - name: hansom-cluster
@@ -130,7 +130,7 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} is not ready for clients, or does not answer"
+          summary: "{{ $labels.instance }} is not ready for clients, or does not respond"
           action: Read /readyz and the log of the node. If it is ready, the token of Prometheus has expired.
 
       - alert: HansomClockWrong
@@ -234,7 +234,7 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: Searches miss the drivers of a node that answers too late
+          summary: Searches miss the drivers of a node that responds too late
           action: Set `--cell-replicas 2` on all nodes.
 
       - alert: HansomPingsLost

@@ -37,7 +37,7 @@ tests:
       - { series: 'hansom_lag_seconds{job="hansom",instance="a"}', values: 0.004x480 }
       # A minute ago, a burst was refused.
       - { series: 'hansom_overloaded_total{job="hansom",instance="a"}', values: 0x455 300x24 }
-      # Load balancers ask a node that is not ready, and that is no error for clients.
+      # Load balancers probe a node that is not ready, and that is no error for clients.
       - { series: 'hansom_http_requests_total{job="hansom",path="/readyz",status="503"}', values: 0+20x480 }
       - { series: 'hansom_http_requests_total{job="hansom",path="/v1/bookings",status="201"}', values: 0+900x480 }
       - { series: 'hansom_http_requests_total{job="hansom",path="/v1/bookings",status="429"}', values: 0+2x480 }

@@ -30,8 +30,8 @@
 //! * **Encryption.** Datagrams are [sealed](seal) with a key derived from the cluster's secret,
 //!   together with the cluster's name and id. A datagram that does not open is dropped and counted.
 //! * **Members.** A process is a member if its datagrams open. So a node starts gossip only once it
-//!   knows its cluster and its id, which `node::peer::discovery` finds out. A node that has just started
-//!   owns no cells until it can serve them ([`Membership::take_weight`]).
+//!   knows its cluster and its id, which `node::peer::discovery` finds out. A node that has just
+//!   started owns no cells until it can serve them ([`Membership::take_weight`]).
 //! * **After a pause** (SIGSTOP, a stalled machine) a process sees all other members as silent,
 //!   although the silence was its own. It detects the pause from its clock and removes no member
 //!   for a second. The two ticks before a removal alone hide most of it. Without both, the process

@@ -50,14 +50,14 @@ impl View {
             }
         }
         parts.members = newest.into_values().collect();
-        let seats = |members: &[Member]| -> Vec<(NodeId, u32, String)> {
+        let weights = |members: &[Member]| -> Vec<(NodeId, u32, String)> {
             members.iter().map(|m| (m.id, m.weight, m.zone.clone())).collect()
         };
         let ring = match last {
-            Some(last) if seats(&last.parts.members) == seats(&parts.members) => {
+            Some(last) if weights(&last.parts.members) == weights(&parts.members) => {
                 Arc::clone(&last.ring)
             }
-            Some(_) | None => Arc::new(Ring::new(seats(&parts.members))),
+            Some(_) | None => Arc::new(Ring::new(weights(&parts.members))),
         };
         let (placed, around) = match last {
             Some(last) if Arc::ptr_eq(&ring, &last.ring) && parts.splits == last.parts.splits => {
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_the_ring_or_of_the_table_shows_in_what_was_asked_before() {
+    fn a_change_of_the_ring_or_of_the_table_shows_in_what_was_queried_before() {
         let place = Point::from_degrees(40.7580, -73.9855).unwrap();
         let coarse = LatLng::new(place.lat(), place.lng()).unwrap().to_cell(Resolution::Six);
         let splits = Arc::new(SplitTable::new([coarse]).unwrap());

@@ -4,19 +4,19 @@
 
 const TOKEN = 'hansom.token';
 /** How long a request is repeated, in milliseconds. A partition has a new leader after a second. */
-const PATIENCE_MS = 12_000;
+const RETRY_TIMEOUT_MS = 12_000;
 /** Pause between two tries, unless the node names a longer one. */
 const PAUSE_MS = 250;
 const PAUSE_MAX_MS = 2_000;
 /**
- * A request fails if no answer begins in this time, in milliseconds, or if its body takes as long. A node
- * gives up after ten seconds.
+ * A request fails if no response begins in this time, in milliseconds, or if its body takes as
+ * long. A node gives up after ten seconds.
  */
-const ANSWER_MS = 11_000;
+const RESPONSE_TIMEOUT_MS = 11_000;
 /** A stream fails without data for this time, in milliseconds. Nodes send a comment every ten seconds. */
 const STREAM_MS = 25_000;
 
-/** An error of the API, or the lack of an answer. */
+/** An error of the API, or the lack of a response. */
 export class Refusal extends Error {
     /** @param {Partial<Problem>} problem */
     constructor(problem) {
@@ -112,29 +112,35 @@ function limited(ms, signal) {
 
 /**
  * @typedef {{ body?: unknown, headers?: Record<string, string>, signal?: AbortSignal,
- *     patience_ms?: number, answer_ms?: number, key?: string }} Options
+ *     retry_timeout_ms?: number, response_timeout_ms?: number, key?: string }} Options
  */
 
 /**
- * Sends a request and returns the JSON of its answer. It repeats the request while the node asks
- * for it, with the same key. After 401 it waits for a new token. Throws a {@link Refusal}.
+ * Sends a request and returns the JSON of its response. While the node says to retry, it retries
+ * with exponential backoff and the same idempotency key. After 401 it waits for a new token. Throws
+ * a {@link Refusal}.
  * @param {string} method
  * @param {string} path
  * @param {Options} [options]
  * @returns {Promise<any>}
  */
-export async function ask(method, path, options = {}) {
-    const { body, signal, patience_ms = PATIENCE_MS, answer_ms = ANSWER_MS } = options;
+export async function request(method, path, options = {}) {
+    const {
+        body,
+        signal,
+        retry_timeout_ms = RETRY_TIMEOUT_MS,
+        response_timeout_ms = RESPONSE_TIMEOUT_MS,
+    } = options;
     /** @type {Record<string, string>} */
     const key = method === 'GET' ? {} : { 'Idempotency-Key': options.key ?? newKey() };
-    const until = performance.now() + patience_ms;
+    const until = performance.now() + retry_timeout_ms;
     for (let pause = PAUSE_MS; ; pause = Math.min(2 * pause, PAUSE_MAX_MS)) {
         /** @type {Partial<Problem>} */
         let problem;
         const held = token();
-        const limit = limited(answer_ms, signal);
+        const limit = limited(response_timeout_ms, signal);
         try {
-            const answer = await fetch(path, {
+            const response = await fetch(path, {
                 method,
                 headers: {
                     ...authorization(),
@@ -147,11 +153,11 @@ export async function ask(method, path, options = {}) {
                 signal: limit.signal,
             });
             limit.extend();
-            if (answer.ok) return answer.status === 204 ? null : await answer.json();
-            problem = await problemOf(answer);
+            if (response.ok) return response.status === 204 ? null : await response.json();
+            problem = await problemOf(response);
         } catch (error) {
             if (signal?.aborted) throw error;
-            problem = { title: 'No node answers.', detail: 'No node answers.', retryable: true };
+            problem = { title: 'No node responds.', detail: 'No node responds.', retryable: true };
         } finally {
             limit.stop();
         }
@@ -173,7 +179,7 @@ export function newKey() {
 }
 
 /** @param {string} path @param {Options} [options] */
-export const get = (path, options) => ask('GET', path, options);
+export const get = (path, options) => request('GET', path, options);
 
 /** @returns {Record<string, string>} */
 function authorization() {
@@ -181,15 +187,15 @@ function authorization() {
     return held ? { Authorization: `Bearer ${held}` } : {};
 }
 
-/** @param {Response} answer @returns {Promise<Partial<Problem>>} */
-async function problemOf(answer) {
-    const text = await answer.text();
+/** @param {Response} response @returns {Promise<Partial<Problem>>} */
+async function problemOf(response) {
+    const text = await response.text();
     try {
         return JSON.parse(text);
     } catch {
-        const { status } = answer;
+        const { status } = response;
         const retryable = status === 502 || status === 503 || status === 504;
-        return { status, retryable, detail: `The answer has status ${status}.` };
+        return { status, retryable, detail: `The response has status ${status}.` };
     }
 }
 
@@ -257,15 +263,15 @@ export async function* events(path, { signal, refused, silence_ms = STREAM_MS })
     const held = token();
     const headers = { Accept: 'text/event-stream', ...authorization() };
     const limit = limited(silence_ms, signal);
-    const asked = fetch(path, { headers, cache: 'no-store', signal: limit.signal });
-    const answer = await asked.finally(limit.stop);
-    if (answer.status === 401) {
+    const pending = fetch(path, { headers, cache: 'no-store', signal: limit.signal });
+    const response = await pending.finally(limit.stop);
+    if (response.status === 401) {
         refused?.();
-        await renew(held, (await problemOf(answer)).detail ?? '');
+        await renew(held, (await problemOf(response)).detail ?? '');
         return;
     }
-    if (!answer.ok || !answer.body) throw new Refusal(await problemOf(answer));
-    const body = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+    if (!response.ok || !response.body) throw new Refusal(await problemOf(response));
+    const body = response.body.pipeThrough(new TextDecoderStream()).getReader();
     const reader = new EventReader();
     try {
         for (;;) {

@@ -251,8 +251,8 @@ function signIn(why) {
 
 /** Keeps a token if it belongs to staff. @param {string} text */
 async function check(text) {
-    const answer = await probe('/v1/cluster', text);
-    if (answer.status === 401) throw new Refusal(await answer.json());
+    const response = await probe('/v1/cluster', text);
+    if (response.status === 401) throw new Refusal(await response.json());
     await readRole(text);
     if (closed.has('emergencies') && closed.has('holds')) {
         const problem = await (await probe('/v1/sos', text)).json();

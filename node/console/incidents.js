@@ -8,14 +8,14 @@ import { sentence, words } from './format.js';
 /** How often the tab reads them, in milliseconds. The request is short, so it keeps no connection. */
 const AGAIN_MS = 1_000;
 const AFTER_FAILURE_MS = 3_000;
-/** How long a node may take to answer, in milliseconds. It has the emergencies in memory. */
-export const ANSWER_MS = 5_000;
+/** How long a node may take to respond, in milliseconds. It has the emergencies in memory. */
+export const RESPONSE_TIMEOUT_MS = 5_000;
 /** The order in which people read them. @type {Record<string, number>} */
 const ORDER = { OPEN: 0, ACKNOWLEDGED: 1 };
 
 /** @type {Incident[]} */
 let known = [];
-/** Why the last request had no answer. @type {unknown} */
+/** Why the last request had no response. @type {unknown} */
 let failed = null;
 /** @type {Set<() => void>} */
 const listeners = new Set();
@@ -56,7 +56,9 @@ export async function watchIncidents(begun) {
     for (;;) {
         try {
             /** @type {Incident[]} */
-            const incidents = (await get('/v1/sos', { patience_ms: 0, answer_ms: ANSWER_MS })).incidents;
+            const incidents = (
+                await get('/v1/sos', { retry_timeout_ms: 0, response_timeout_ms: RESPONSE_TIMEOUT_MS })
+            ).incidents;
             const before = new Set(known.map(({ incident_id }) => incident_id));
             known = byUrgency(incidents);
             failed = null;

@@ -14,7 +14,7 @@ const PAUSE_MS = 250;
 const PAUSE_MAX_MS = 2_000;
 /** Pause before the next stream if there is no car in the cluster yet. */
 const EMPTY_MS = 2_000;
-/** The tab asks for the number of warnings if no stream has told it for this time. */
+/** The tab requests the number of warnings if no stream has told it for this time. */
 const WARNINGS_MS = 10_000;
 
 /** @typedef {'signed out' | 'live' | 'stale' | 'paused'} State */
@@ -51,7 +51,7 @@ export function next(state, change) {
  *     nodes: (nodes: LiveNodes) => void, state: (state: State, live: Live) => void }} Listener
  */
 
-/** The number of warnings about the cluster, and when the tab heard of it or asked last. */
+/** The number of warnings about the cluster, and when the tab heard of it or last requested it. */
 const warnings = { count: 0, at: -Infinity };
 
 export const warningCount = () => warnings.count;
@@ -142,7 +142,7 @@ export class Live {
                 // The view has changed, or nobody sees the tab.
                 if (ended.aborted) continue;
                 const problem = error instanceof Refusal ? error.problem : {};
-                this.why = problem.detail ?? 'No node answers.';
+                this.why = problem.detail ?? 'No node responds.';
                 await sleep(Math.max(pause, problem.retry_after_ms ?? 0), signal);
                 pause = Math.min(2 * pause, PAUSE_MAX_MS);
             }
@@ -164,7 +164,7 @@ export class Live {
             switch (event) {
                 case 'extent':
                     extent?.(data);
-                    // A page that waits for the first car asks again soon.
+                    // A page that waits for the first car retries soon.
                     if (!box && extent && data.north === data.south) return true;
                     break;
                 case 'nodes':

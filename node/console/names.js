@@ -22,7 +22,7 @@ let documents = null;
  * @returns {Promise<string>}
  */
 async function read(id, signal) {
-    const options = { signal, patience_ms: 0 };
+    const options = { signal, retry_timeout_ms: 0 };
     const kind = { drv: 'drivers', rdr: 'riders' }[id.slice(0, 3)];
     if (kind) return (await get(`/v1/${kind}/${id}?stale_ok=true`, options)).name;
     documents ??= get('/v1/documents').then((list) =>

@@ -15,7 +15,7 @@ const DROPPED = {
     SEATS: 'Too few seats',
     TOO_FAR: 'Too far away',
     OFFERED_BEFORE: 'Had an offer for this booking before',
-    SILENT: 'Their node did not answer',
+    SILENT: 'Their node did not respond',
     PICKUP_CAP: 'The way to the pickup takes too long',
     QUEUE: 'Was not next in the queue',
     CITY: 'Works in another city',
@@ -26,7 +26,7 @@ const OFFERS = {
     PENDING: 'Has the offer now',
     ACCEPTED: 'Accepted',
     DECLINED: 'Declined',
-    EXPIRED: 'Did not answer in time',
+    EXPIRED: 'Did not respond in time',
     CANCELLED: 'Offer was withdrawn',
     REASSIGNED: 'Replaced by a nearer driver',
     PROMISED: 'Accepted as their next ride',
@@ -40,7 +40,7 @@ const CLAIMS = {
     GRANTED: 'Was reserved',
     LOST: 'Went to another booking',
     BUSY: 'Was busy with another booking',
-    SILENT: 'Did not answer the cluster',
+    SILENT: 'Did not respond to the cluster',
 };
 
 /** Who caused a change. @type {Record<string, string>} */

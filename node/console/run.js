@@ -99,7 +99,7 @@ const STATES = { KILLED: 'down', DISK_LOST: 'down', READY: 'late', CAUGHT_UP: 'u
 /** @typedef {{ fault: DemoFault, failovers: DemoFailover[] }} Loss */
 
 /**
- * Returns each loss of a node, with the partitions that answered again after it.
+ * Returns each loss of a node, with the partitions that responded again after it.
  * @param {Run} run
  * @returns {Loss[]}
  */

@@ -54,7 +54,7 @@ export class StreetMap {
             this.#box = box;
             view.redraw();
         } catch {
-            // The map works without streets, and the next move asks again.
+            // The map works without streets, and the next move retries.
         } finally {
             this.#loading = false;
         }

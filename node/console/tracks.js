@@ -7,7 +7,7 @@
 /** The shortest and the longest time between two positions of a car, in milliseconds. */
 const STEP_MIN_MS = 200;
 const STEP_MAX_MS = 5_000;
-/** How long a car stays if an owner of cells did not answer, in milliseconds. */
+/** How long a car stays if an owner of cells did not respond, in milliseconds. */
 const KEPT_MS = 5_000;
 
 /**

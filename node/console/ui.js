@@ -229,10 +229,10 @@ export function single(run) {
 
 /**
  * Returns a note that the page may be old. Without an error it is empty, and keeps its place.
- * @param {unknown} error why the last request had no answer
+ * @param {unknown} error why the last request had no response
  */
 export function outdated(error) {
-    const why = error instanceof Refusal ? sentence(error.message) : 'No node answers.';
+    const why = error instanceof Refusal ? sentence(error.message) : 'No node responds.';
     const note = h('p', { class: 'note' }, h('strong', 'This page may be old.'), ` ${why}`);
     return h('div', { key: 'outdated', role: 'status' }, error ? note : null);
 }
@@ -270,9 +270,9 @@ export function filled(place, signal, load) {
  */
 
 /**
- * Asks for confirmation, and then makes a change. The dialog stays open until the node has answered,
- * and shows a refusal. If `run` returns a text, the page says it. Returns true if the change was made,
- * or may have been made.
+ * Asks for confirmation, and then makes a change. The dialog stays open until the node has
+ * responded, and shows a refusal. If `run` returns a text, the page says it. Returns true if the
+ * change was made, or may have been made.
  * @param {{ title: string, text: Child, button: string, danger?: boolean, fields?: Field[],
  *     run: (values: Record<string, string>, key: string) => Promise<unknown> }} change
  * @returns {Promise<boolean>}
@@ -301,7 +301,8 @@ export function change({ title, text, button, danger = false, fields = [], run }
                 if (typeof result === 'string') say(result);
             } catch (error) {
                 refused.replaceChildren(failure(error));
-                // Without an answer, the change may have been made. All later clicks then keep the key.
+                // Without a response, the change may have been made. All later clicks then keep the
+                // key.
                 done ||= error instanceof Refusal && error.problem.retryable === true;
                 if (!done) key = newKey();
             } finally {

@@ -2,8 +2,8 @@
 //!
 //! Each feature has a folder with its routes, validation and views, under the same name as in the
 //! other crates: `rides`, `matching`, `positions`, `people`, `pricing`, `payments`, `events`,
-//! `notifications`, `backup`, `sos`, `regions`, `documents` and `admin`. The other modules serve all
-//! of them:
+//! `notifications`, `backup`, `sos`, `regions`, `documents` and `admin`. The other modules serve
+//! all of them:
 //!
 //! * [`config`]: the configuration, checked before a port is bound.
 //! * [`startup`]: from the data directory to the open listeners. It creates the [`App`].
@@ -47,7 +47,7 @@ use crate::documents::Documents;
 use crate::http::rates::Rates;
 use crate::positions::pings::Ingest;
 use crate::pricing::seal::QuoteSeal;
-use crate::pricing::surge::Markets;
+use crate::pricing::surge::SurgeTables;
 use crate::regions::RegionService;
 use crate::rides::sockets::SocketRegistry;
 use crate::rides::streams::Streams;
@@ -57,7 +57,7 @@ use crate::telemetry::traces::Traces;
 use actors::payments::provider::Provider;
 use actors::runtime::deps::RandomSource;
 use actors::runtime::matching::eta::Eta;
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 pub use config::{Args, Config};
 use connectors::payments::Providers;
 use membership::Membership;
@@ -110,7 +110,7 @@ pub struct Parts {
     /// Seals prices for clients.
     pub quotes: QuoteSeal,
     /// The surge tables of the cities.
-    pub markets: Markets,
+    pub surge_tables: SurgeTables,
     /// Sends a request to the owner of its key.
     pub router: Arc<NodeRouter>,
     /// The live nodes and the ring of cell owners.
@@ -123,7 +123,7 @@ pub struct Parts {
     pub streams: Arc<Streams>,
     pub clock: Arc<dyn Clock>,
     /// The source of random numbers.
-    pub mint: Arc<dyn RandomSource>,
+    pub rng: Arc<dyn RandomSource>,
     /// Counters and histograms.
     pub metrics: Arc<Metrics>,
     /// The endpoints of the emergency service.
@@ -156,5 +156,5 @@ pub struct Parts {
     /// One permit for each request in progress.
     pub in_flight: Semaphore,
     /// Deliberate faults. None are set outside tests.
-    pub faults: Faults,
+    pub seeded_bugs: SeededBugs,
 }

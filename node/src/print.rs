@@ -1,7 +1,7 @@
 //! The output of commands: data goes to stdout, messages go to stderr. A reader may close the pipe
 //! early (`hansom ring | head -1`). That is not a failure, and `println!` would panic.
 
-pub use roads::{one_line, talk};
+pub use roads::{one_line, print_message};
 
 use comfy_table::{Table, presets};
 use roads::printable;
@@ -38,7 +38,7 @@ pub fn finish(command: &str, done: Result<impl Display, impl Display>) -> ExitCo
         },
         Err(error) => error.to_string(),
     };
-    talk(format_args!("{command}: {trouble}"));
+    print_message(format_args!("{command}: {trouble}"));
     ExitCode::FAILURE
 }
 

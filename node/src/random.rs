@@ -63,8 +63,8 @@ mod tests {
     #[test]
     fn a_seed_gives_the_same_numbers_again() {
         let draw = |seed| {
-            let mint = SeededRandom::from_seed(seed);
-            [mint.random(), mint.random()]
+            let rng = SeededRandom::from_seed(seed);
+            [rng.random(), rng.random()]
         };
         assert_eq!(draw(7), draw(7));
         assert_ne!(draw(7), draw(8));

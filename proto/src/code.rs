@@ -41,7 +41,7 @@ codes! {
     // 1xxx: the cluster. The caller repeats the request, maybe to another node.
     /// The receiver does not own this key; its view of the cluster differs from the sender's.
     NotOwner = 1001, "NOT_OWNER", retry;
-    /// The owner was unreachable or did not answer in time; the request may have taken effect.
+    /// The owner was unreachable or did not respond in time; the request may have taken effect.
     Retry = 1002, "RETRY", retry;
     /// The node is overloaded or a queue is full; the request was not executed.
     Overloaded = 1003, "OVERLOADED", retry;
@@ -148,7 +148,7 @@ codes! {
     NotQueued = 3011, "NOT_QUEUED", final;
     /// This node does not support the encoding of the body; send the body unencoded.
     UnsupportedEncoding = 2013, "UNSUPPORTED_ENCODING", final;
-    /// The price has changed; the answer contains a new quote to book with.
+    /// The price has changed; the response contains a new quote to book with.
     PriceChanged = 4008, "PRICE_CHANGED", final;
     /// No city serves rides from this pickup to this destination.
     NotServed = 4009, "NOT_SERVED", final;
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_cluster_is_worth_asking_again() {
+    fn only_the_cluster_is_worth_a_retry() {
         for code in Code::ALL {
             let cluster = (1000..2000).contains(&(*code as u16)) && *code != Code::BadPeer;
             assert_eq!(code.retryable(), cluster, "{code}");

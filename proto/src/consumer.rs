@@ -1,5 +1,6 @@
 //! The rule with which a consumer of events takes each message once and in order, although messages
-//! are sent again after a failure, and a broker may lose some.
+//! are sent again after a failure, and a broker may lose some. It makes the consumer idempotent
+//! under at-least-once delivery.
 //!
 //! The consumer stores the id of the last message that it has taken, for each partition and topic.
 //! It stores that id in the same transaction as the effect of the message.
@@ -20,7 +21,7 @@ pub enum Verdict {
 
 /// Returns what to do with a message. `stored` is the id of the last one that was taken of the same
 /// partition and topic. A new consumer has none, and takes the first message that arrives.
-pub fn judge(stored: Option<EventId>, id: EventId, previous: EventId) -> Verdict {
+pub fn classify(stored: Option<EventId>, id: EventId, previous: EventId) -> Verdict {
     match stored {
         Some(stored) if id <= stored => Verdict::Repeat,
         Some(stored) if previous > stored => Verdict::Missing,
@@ -39,13 +40,13 @@ mod tests {
     }
 
     #[test]
-    fn a_new_consumer_takes_the_first_message_and_then_notices_gaps() {
-        assert_eq!(judge(None, id(9), id(4)), Verdict::Take);
-        assert_eq!(judge(Some(id(9)), id(9), id(4)), Verdict::Repeat);
-        assert_eq!(judge(Some(id(9)), id(12), id(9)), Verdict::Take);
-        assert_eq!(judge(Some(id(9)), id(15), id(12)), Verdict::Missing);
+    fn a_new_consumer_takes_the_first_message_and_then_detects_gaps() {
+        assert_eq!(classify(None, id(9), id(4)), Verdict::Take);
+        assert_eq!(classify(Some(id(9)), id(9), id(4)), Verdict::Repeat);
+        assert_eq!(classify(Some(id(9)), id(12), id(9)), Verdict::Take);
+        assert_eq!(classify(Some(id(9)), id(15), id(12)), Verdict::Missing);
         // After `lost_upto`, the predecessor is older than what the consumer has.
-        assert_eq!(judge(Some(id(13)), id(15), id(12)), Verdict::Take);
+        assert_eq!(classify(Some(id(13)), id(15), id(12)), Verdict::Take);
     }
 
     proptest! {
@@ -67,7 +68,7 @@ mod tests {
                     if lost.contains(&sent) {
                         continue;
                     }
-                    match judge(stored, log[place], previous(place)) {
+                    match classify(stored, log[place], previous(place)) {
                         Verdict::Take => taken.push(log[place]),
                         Verdict::Repeat => {}
                         Verdict::Missing => {

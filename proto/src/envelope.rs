@@ -23,7 +23,7 @@ pub const HOPS_MAX: u8 = 2;
 /// Determines which node owns a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Route {
-    /// Durable state: the leader of the slot's group.
+    /// Durable state: the leader of the slot's partition.
     Slot(Slot),
     /// Soft state: the owner of a cell's ring key on the hash ring.
     Cell(u64),
@@ -99,20 +99,21 @@ pub struct Reply {
     pub served_by: NodeId,
     /// How many times the request was forwarded.
     pub hops: u8,
-    /// The CRC-32C of the answer; zero for a refusal.
+    /// The CRC-32C of the response; zero for a refusal.
     pub crc32c: u32,
-    /// The encoded answer, or the refusal.
+    /// The encoded response, or the refusal.
     pub result: Result<Bytes, Refusal>,
 }
 
 impl Reply {
-    /// Creates a reply with the answer's checksum. An answer that is too large becomes a refusal.
+    /// Creates a reply with the response's checksum. A response that is too large becomes a
+    /// refusal.
     pub fn seal(served_by: NodeId, hops: u8, result: Result<Bytes, Refusal>) -> Self {
         let result = result.and_then(|bytes| check_size(&bytes).map(|()| bytes));
         let crc32c = result.as_ref().map_or(0, |bytes| crc32c::crc32c(bytes));
         Self { served_by, hops, crc32c, result }
     }
-    /// Returns the answer if its checksum is valid.
+    /// Returns the response if its checksum is valid.
     pub fn open(self) -> Result<Bytes, Refusal> {
         let bytes = self.result?;
         check_sum(self.crc32c, &bytes)?;
@@ -120,11 +121,11 @@ impl Reply {
     }
 }
 
-/// Decodes an answer. A newer build may send one that this build cannot read. The request has been
+/// Decodes a response. A newer build may send one that this build cannot read. The request has been
 /// served all the same, so this is `RETRY`.
-pub fn decode_answer<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Refusal> {
-    codec::decode(answer)
-        .map_err(|error| Refusal::new(Code::Retry, format!("unreadable answer: {error}")))
+pub fn decode_response<T: DeserializeOwned>(response: &[u8]) -> Result<T, Refusal> {
+    codec::decode(response)
+        .map_err(|error| Refusal::new(Code::Retry, format!("unreadable response: {error}")))
 }
 
 fn check_size(payload: &Bytes) -> Result<(), Refusal> {
@@ -171,9 +172,9 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_answer_does_not_mean_that_nothing_was_changed() {
-        assert_eq!(decode_answer::<bool>(&codec::encode(&true)), Ok(true));
-        let unknown = decode_answer::<bool>(&codec::encode(&7_u8));
+    fn an_unreadable_response_does_not_mean_that_nothing_was_changed() {
+        assert_eq!(decode_response::<bool>(&codec::encode(&true)), Ok(true));
+        let unknown = decode_response::<bool>(&codec::encode(&7_u8));
         assert_eq!(unknown.map_err(|refusal| refusal.code), Err(Code::Retry));
     }
 

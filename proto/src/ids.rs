@@ -88,7 +88,7 @@ macro_rules! wide_id {
         impl $name {
             /// Creates an id of [`RegionId::FIRST`] from the slot of its rider, the time, and 48
             /// random bits.
-            pub const fn mint(slot: Slot, at: WallMs, random: u64) -> Self {
+            pub const fn generate(slot: Slot, at: WallMs, random: u64) -> Self {
                 let ms = at.0 as u128 & 0xffff_ffff_ffff;
                 let random = random as u128 & 0xffff_ffff_ffff;
                 let id = LAYOUT << 124 | (slot.0 as u128) << 96 | ms << 48 | random;
@@ -104,12 +104,12 @@ macro_rules! wide_id {
                 RegionId(((self.0 >> 112) as u16) & RegionId::MAX)
             }
             /// Returns the hash slot of the rider that this belongs to. It determines the owning
-            /// group.
+            /// partition.
             pub const fn slot(self) -> Slot {
                 Slot(((self.0 >> 96) & 0xffff) as u16)
             }
             /// Returns when the id was created, by the clock of the node that created it.
-            pub const fn minted_at(self) -> WallMs {
+            pub const fn created_at(self) -> WallMs {
                 WallMs(((self.0 >> 48) & 0xffff_ffff_ffff) as u64)
             }
             /// Converts 128 bits to an id, unchecked; for keys that were written with
@@ -410,10 +410,10 @@ mod tests {
 
     #[test]
     fn the_text_form_is_frozen() {
-        let id = BookingId::mint(Slot(0xabcd), WallMs(1_700_000_000_000), 42);
+        let id = BookingId::generate(Slot(0xabcd), WallMs(1_700_000_000_000), 42);
         assert_eq!(id.to_string(), "bkg_0G06NWT0CBSZJPG0000000001A");
         assert_eq!(id.slot(), Slot(0xabcd));
-        assert_eq!(id.minted_at(), WallMs(1_700_000_000_000));
+        assert_eq!(id.created_at(), WallMs(1_700_000_000_000));
         assert_eq!(DriverId::from_raw(7).to_string(), "drv_0000000000007");
     }
 
@@ -444,7 +444,7 @@ mod tests {
     proptest! {
         #[test]
         fn text_and_number_agree(slot: u16, ms in 0u64..1 << 48, random in 0u64..1 << 48, raw: u64) {
-            let id = TripId::mint(Slot(slot), WallMs(ms), random);
+            let id = TripId::generate(Slot(slot), WallMs(ms), random);
             prop_assert_eq!(id.to_string().parse::<TripId>(), Ok(id));
             let driver = DriverId::from_raw(raw);
             prop_assert_eq!(driver.to_string().parse::<DriverId>(), Ok(driver));
@@ -452,8 +452,8 @@ mod tests {
 
         #[test]
         fn ids_of_one_rider_sort_by_time(a in 0u64..1 << 47, later in 1u64..1 << 40, r1: u64, r2: u64) {
-            let first = OfferId::mint(Slot(3), WallMs(a), r1);
-            let second = OfferId::mint(Slot(3), WallMs(a + later), r2);
+            let first = OfferId::generate(Slot(3), WallMs(a), r1);
+            let second = OfferId::generate(Slot(3), WallMs(a + later), r2);
             prop_assert!(first < second && first.to_string() < second.to_string());
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! * [`ids`]: 128-bit and 64-bit ids. Each carries the hash slot that owns it, so any node routes
 //!   from the id alone.
-//! * [`slot`]: the frozen hash, the hash slots, and the groups (partitions) that hold them.
+//! * [`slot`]: the frozen hash, the hash slots, and the partitions (Raft groups) that hold them.
 //! * [`units`]: times, distances, coordinates; integers only. [`digits`]: digits of other scripts.
 //!   [`mod@plus_code`]: places as short texts.
 //! * [`code`]: the reasons for refusing a request, each with a stable number.
@@ -12,7 +12,7 @@
 //! * [`edge`]: the binary protocol of edge gateways, frame by frame.
 //! * [`consumer`]: how a consumer takes each event once and in order.
 //! * [`envelope`]: the frame that carries a request between nodes.
-//! * [`record::pings`]: positions as bytes of a fixed size.
+//! * [`record::positions::pings`]: positions as bytes of a fixed size.
 //! * [`machine`]: the contract between the ledger, which stores bytes, and the state machine that
 //!   interprets them.
 //! * [`rpc`]: the requests between nodes, and their responses.

@@ -36,7 +36,7 @@ impl fmt::Display for Level {
 /// The result of applying one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Applied {
-    /// The answer to the proposer.
+    /// The response to the proposer.
     pub outcome: Vec<u8>,
     /// Keys whose values changed. The ledger reads these values to store them.
     pub changed: Vec<Vec<u8>>,
@@ -66,7 +66,7 @@ pub trait StateMachine: Send + 'static {
     fn scan(&self, after: Option<&[u8]>, max: usize) -> Vec<(Vec<u8>, Vec<u8>)>;
 
     /// Returns the keys of entities with pending work, such as running searches and drivers who
-    /// wait for a booking's answer. A new leader of the partition starts with these.
+    /// wait for a booking's response. A new leader of the partition starts with these.
     fn open_work(&self) -> Vec<Vec<u8>>;
 
     /// Returns the log index and the number of the event after which a reader outside the cluster

@@ -1,5 +1,6 @@
-//! The frozen hash, hash slots and groups. A key's slot never changes. The group that holds a slot
-//! may change, because ranges can be split. So no record stores a group number beside an id.
+//! The frozen hash, hash slots and partitions. A key's slot never changes. The partition that holds
+//! a slot may change, because ranges can be split. So no record stores a partition number beside an
+//! id.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -21,8 +22,8 @@ impl Slot {
     }
 }
 
-/// A partition of durable state, with one log and one owner at a time. Group 0 holds the metadata
-/// of the cluster and no slots.
+/// A partition of durable state (a Raft group), with one log and one owner at a time. Group 0 holds
+/// the metadata of the cluster and no slots.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct GroupId(pub u16);
 
@@ -37,14 +38,14 @@ impl fmt::Debug for GroupId {
     }
 }
 
-/// Maps slots to groups.
+/// Maps slots to partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotMap {
     groups: u16,
 }
 
 impl SlotMap {
-    /// Splits the slots evenly over groups 1 to `groups`.
+    /// Splits the slots evenly over partitions 1 to `groups`.
     ///
     /// # Panics
     /// If `groups` is zero, because a cluster without partitions can't store anything.
@@ -52,18 +53,18 @@ impl SlotMap {
         assert!(groups > 0, "a cluster needs at least one partition");
         Self { groups }
     }
-    /// Returns the group that holds `slot`.
+    /// Returns the partition that holds `slot`.
     pub fn group(&self, slot: Slot) -> GroupId {
         let index = (u32::from(slot.0) * u32::from(self.groups)) >> 16;
         GroupId(1 + index as u16)
     }
-    /// Returns the first slot of a group.
+    /// Returns the first slot of a partition.
     pub fn first(&self, group: GroupId) -> Slot {
         let index = u32::from(group.0.saturating_sub(1));
         let slot = (index << 16).div_ceil(u32::from(self.groups));
         Slot(u16::try_from(slot).unwrap_or(u16::MAX))
     }
-    /// Returns all groups that hold slots, in order.
+    /// Returns all partitions that hold slots, in order.
     pub fn groups(&self) -> impl Iterator<Item = GroupId> + use<> {
         (1..=self.groups).map(GroupId)
     }
@@ -80,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn an_even_split_gives_every_group_its_share() {
+    fn an_even_split_gives_every_partition_its_share() {
         for groups in [1, 3, 64, 256] {
             let map = SlotMap::even(groups);
             let mut counts = vec![0u32; usize::from(groups) + 1];

@@ -11,7 +11,7 @@ use proptest::test_runner::TestRunner;
 use proto::edge::Intake;
 use proto::envelope::{Envelope, Reply};
 use proto::record::admin::map;
-use proto::record::command::{Answer, Outcome, Proposal};
+use proto::record::command::{Outcome, Proposal, StoredResponse};
 use proto::record::events::event::Event;
 use proto::record::matching::explain::Explanation;
 use proto::record::positions::pings::PingBatch;
@@ -73,7 +73,7 @@ fn fuzz_what_is_stored() {
     coded::<Proposal>("proposal.hex");
     coded::<Outcome>("outcome.hex");
     coded::<Event>("event.hex");
-    coded::<Answer>("answer.hex");
+    coded::<StoredResponse>("stored_response.hex");
     coded::<incident::Entry>("incident_entry.hex");
     coded::<incident::EntryKind>("incident_entry_kind.hex");
     coded::<incident::Incident>("incident.hex");
@@ -90,7 +90,7 @@ fn fuzz_what_travels_between_nodes() {
     coded::<Found>("found.hex");
     coded::<Followed>("followed.hex");
     coded::<Push>("push.hex");
-    coded::<DriverAvailability>("standing.hex");
+    coded::<DriverAvailability>("availability.hex");
     coded::<Explanation>("explanation.hex");
     coded::<map::MapView>("map_view.hex");
     each(frozen("envelope.hex"), |bytes| {
@@ -139,9 +139,9 @@ fn fuzz_ids() {
         BookingId::from_str("bk_0000000000000000000000000").map(|id| id.to_string()).ok(),
         Some(DriverId::of_name("dee").to_string()),
         Some(RiderId::of_name("ada").to_string()),
-        Some(BookingId::mint(proto::Slot(5), proto::WallMs(7), 9).to_string()),
-        Some(TripId::mint(proto::Slot(5), proto::WallMs(7), 9).to_string()),
-        Some(OfferId::mint(proto::Slot(5), proto::WallMs(7), 9).to_string()),
+        Some(BookingId::generate(proto::Slot(5), proto::WallMs(7), 9).to_string()),
+        Some(TripId::generate(proto::Slot(5), proto::WallMs(7), 9).to_string()),
+        Some(OfferId::generate(proto::Slot(5), proto::WallMs(7), 9).to_string()),
     ];
     let seeds = seeds.into_iter().flatten().map(String::into_bytes).collect();
     each(seeds, |bytes| {

@@ -8,14 +8,15 @@
 //! direction. An arc is a turn. So forbidden turns, costs of turns and U-turns are no special
 //! cases. [`Roads::observe`] and [`Roads::recustomize`] adapt the times to the traffic.
 //!
-//! * `source` reads files. `law` converts tags to access rules and speeds for cars. `build` makes a
-//!   `network` of them.
+//! * `source` reads files. `source::access` converts tags to access rules and speeds for cars.
+//!   `build` makes a `network` of them.
 //! * A [`Map`] is a network of junctions read from tables. It becomes streets for [`Roads`], or a
 //!   [`Matrix`] of all times between its junctions. [`mod@demand`] reads the rides there.
-//! * `file` stores the network. `index` finds the street of a place. `hierarchy` computes times
-//!   between streets, and `perfect` finds the arcs that it can leave out. `query` computes times
-//!   between places, and `route` the line of a drive. `address` names the street of a place.
-//!   `shown` has the streets for a picture. `oracle` computes the same times slowly, for checks.
+//! * `file` stores the network. In `routing`, `index` finds the street of a place. `hierarchy`
+//!   computes times between streets, and `perfect` finds the arcs that it can leave out. `query`
+//!   computes times between places, and `route` the line of a drive. `oracle` computes the same
+//!   times slowly, for checks.
+//! * `address` names the street of a place. `shown` has the streets for a picture.
 //! * [`cli`] is `hansom roads`.
 //!
 //! # Not done
@@ -50,7 +51,7 @@ pub use geometry::metres;
 pub use input::SourceError;
 pub use map::{Map, Road, Stranger};
 pub use matrix::{JUNCTIONS_MAX, Matrix, MatrixError, NEVER};
-pub use output::{one_line, print, printable, talk};
+pub use output::{one_line, print, print_message, printable};
 pub use places::Places;
 pub use report::{Read, Report, Restrictions};
 pub use roads::{OFF_ROAD_MAX_M, Roads, Settings};

@@ -100,7 +100,7 @@ impl Map {
     /// Returns an artificial town: a grid of `side` times `side` junctions, 200 m apart. `side` is
     /// at least 2. Speeds are 12 to 30 km/h. One street in three is one-way, except on every fifth
     /// line of the grid.
-    pub fn invented(side: u32, dice: &mut impl Rng) -> Self {
+    pub fn invented(side: u32, rng: &mut impl Rng) -> Self {
         const BLOCK_M: u32 = 200;
         const E7_PER_M: f64 = 89.93; // one metre north in 1e-7 degrees
         let side = side.max(2);
@@ -110,8 +110,8 @@ impl Map {
         let mut roads = Vec::new();
         let mut street = |from: u32, to: u32| {
             let metres = BLOCK_M;
-            let ms = dice.random_range(24_000..60_000);
-            let one_way = dice.random_range(0..3) == 0
+            let ms = rng.random_range(24_000..60_000);
+            let one_way = rng.random_range(0..3) == 0
                 && !(from / side).is_multiple_of(5)
                 && !(from % side).is_multiple_of(5);
             // One-way streets alternate, so that every junction can be left and reached.

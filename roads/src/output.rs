@@ -16,7 +16,7 @@ pub fn print(text: &str) -> io::Result<()> {
 
 /// Writes a message to stderr, as [`printable`] text. If stderr is closed, the message is lost.
 /// `eprintln!` would panic, and the command would end with another status.
-pub fn talk(text: impl Display) {
+pub fn print_message(text: impl Display) {
     let _unheard = writeln!(io::stderr(), "{}", printable(&text.to_string()));
 }
 

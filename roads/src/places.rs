@@ -15,20 +15,20 @@ const NEAR_TRIES: u32 = 10_000;
 #[derive(Debug)]
 pub struct Places<'a> {
     roads: &'a Roads,
-    dice: ChaCha8Rng,
+    rng: ChaCha8Rng,
 }
 
 impl<'a> Places<'a> {
     /// Creates a generator. The same seed gives the same places.
     pub fn new(roads: &'a Roads, seed: u64) -> Self {
-        Self { roads, dice: ChaCha8Rng::seed_from_u64(seed) }
+        Self { roads, rng: ChaCha8Rng::seed_from_u64(seed) }
     }
 
     /// Returns a random place.
     pub fn draw(&mut self) -> Point {
         let network = self.roads.network();
-        let edge = self.dice.random_range(0..network.edges());
-        let at = self.dice.random_range(0..=WHOLE);
+        let edge = self.rng.random_range(0..network.edges());
+        let at = self.rng.random_range(0..=WHOLE);
         network.part(edge, at, at)[0]
     }
 

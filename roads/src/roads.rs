@@ -183,14 +183,14 @@ impl Roads {
         let to = self.snap(to)?;
         let live = self.live.load();
         let streets = self.streets(&live.edge_ms);
-        let ask = |direction, sources: &[(u32, u32)], targets: &[u32]| {
+        let request = |direction, sources: &[(u32, u32)], targets: &[u32]| {
             self.hierarchy.times(&live.times, direction, sources, targets)
         };
         let starts = streets.departures(&from);
         let goals = streets.arrivals(&to);
         let sources: Vec<_> = starts.iter().map(End::head_start).collect();
         let targets: Vec<_> = goals.iter().map(|end| end.state).collect();
-        let there = ask(Direction::Out, &sources, &targets);
+        let there = request(Direction::Out, &sources, &targets);
         let total = |(end, ms): &(&End, u32)| end.total_ms(*ms);
         let goal = goals.iter().zip(there).min_by_key(total);
         let direct = streets.direct(&from, &to);
@@ -202,7 +202,7 @@ impl Roads {
         };
         // Finds the start that belongs to the chosen end, with a query backwards from that end.
         let firsts: Vec<_> = starts.iter().map(|end| end.state).collect();
-        let back = ask(Direction::Into, &[goal.head_start()], &firsts);
+        let back = request(Direction::Into, &[goal.head_start()], &firsts);
         let start = starts.iter().zip(back).min_by_key(total).map(|(start, _)| *start);
         let path = start.and_then(|start| {
             Some((start, self.hierarchy.path(&live.times, start.state, goal.state)?))

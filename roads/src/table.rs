@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn a_table_is_read_as_spreadsheets_save_it() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let mistake = |text: &str| {
+        let bug = |text: &str| {
             std::fs::write(file.path(), text).unwrap();
             let quiet = ProgressBar::hidden();
             let table = Table::open(file.path(), &quiet).unwrap();
@@ -197,7 +197,7 @@ mod tests {
             "lat,lon\r\n,\r\nx,2\r\n",
             "lat,lon\r\n1,2\r\n1\r\n",
         ] {
-            assert!(mistake(text).contains("line 3"), "{text:?}: {}", mistake(text));
+            assert!(bug(text).contains("line 3"), "{text:?}: {}", bug(text));
         }
     }
 

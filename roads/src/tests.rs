@@ -264,7 +264,7 @@ fn a_place_off_the_roads_is_refused_and_says_how_far_it_is() {
 }
 
 #[test]
-fn every_way_to_ask_says_what_dijkstra_says() {
+fn every_kind_of_query_says_what_dijkstra_says() {
     let (roads, _) = town();
     let oracle = roads.oracle();
     let steps = |n: i32| (0..n).map(|step| f64::from(step) * 0.31);

@@ -1,5 +1,5 @@
 //! An HTTP server without a node behind it: an ordinary handler that parses one position as JSON
-//! and answers that it was applied. `hansom bench ingest --compare axum` runs it as a separate
+//! and responds that it was applied. `hansom bench ingest --compare axum` runs it as a separate
 //! process, and sends it the same requests as a node.
 
 use axum::extract::Path;

@@ -1,8 +1,8 @@
 //! `hansom bench forward`: the cost of a forward to another node. It runs the routers of two nodes
 //! in this process, with everything that is between them in production: connection pool, handshake,
-//! envelope, and TCP over loopback. The answer is a constant, so that only the forward is measured.
-//! For comparison, it measures plain tarpc with the same codec and bytes, and the same request
-//! served without a forward.
+//! envelope, and TCP over loopback. The response is a constant, so that only the forward is
+//! measured. For comparison, it measures plain tarpc with the same codec and bytes, and the same
+//! request served without a forward.
 
 mod load;
 mod plain;
@@ -16,9 +16,9 @@ use std::time::Duration;
 
 /// The requests in progress in each row.
 const IN_FLIGHT: [usize; 4] = [1, 16, 64, 256];
-/// The size of a request and of its answer, in bytes: about that of a booking's.
+/// The size of a request and of its response, in bytes: about that of a booking's.
 const REQUEST_BYTES: usize = 150;
-const ANSWER_BYTES: usize = 70;
+const RESPONSE_BYTES: usize = 70;
 /// The number of measurements in a report; see [`measure`].
 pub(crate) const MEASUREMENTS: u64 = 3 * IN_FLIGHT.len() as u64;
 
@@ -35,20 +35,20 @@ pub(crate) enum ForwardError {
 
 /// The results of one way to send requests, at one load.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Way {
-    /// Answers per second.
+pub(crate) struct Variant {
+    /// Responses per second.
     pub(crate) per_s: f64,
-    /// The median time to an answer, in microseconds.
+    /// The median time to a response, in microseconds.
     pub p50_us: f64,
     /// The 99th percentile, in microseconds.
     pub p99_us: f64,
-    /// The CPU time of this process per answer, in microseconds. The process contains both nodes
+    /// The CPU time of this process per response, in microseconds. The process contains both nodes
     /// and the clients.
     pub(crate) cpu_us: f64,
     /// Requests that were refused or lost.
     pub(crate) failed: u64,
-    /// For each answer, the time since the measurement began, in milliseconds, and the duration, in
-    /// microseconds.
+    /// For each response, the time since the measurement began, in milliseconds, and the duration,
+    /// in microseconds.
     #[serde(skip)]
     pub(crate) samples: Vec<(u32, u32)>,
 }
@@ -59,14 +59,14 @@ pub(crate) struct Row {
     /// The number of requests in progress.
     pub(crate) in_flight: usize,
     /// Served by the node that received the request.
-    pub(crate) local: Way,
+    pub(crate) local: Variant,
     /// Served by the other node.
-    pub(crate) forwarded: Way,
+    pub(crate) forwarded: Variant,
     /// Plain tarpc.
-    pub(crate) tarpc: Way,
+    pub(crate) tarpc: Variant,
     /// The rate of forwarded requests, in percent of plain tarpc's.
     pub(crate) of_tarpc_pct: f64,
-    /// The difference between the medians of forwarded and local answers, in microseconds.
+    /// The difference between the medians of forwarded and local responses, in microseconds.
     pub p50_above_local_us: f64,
 }
 
@@ -85,13 +85,13 @@ pub(crate) async fn measure(
     for in_flight in IN_FLIGHT {
         let load = Load { in_flight, lasts, clock: &clock, cpu_us };
         let router = Arc::clone(&two.router);
-        let local = load.run(move || two::ask(Arc::clone(&router), two.at_home)).await;
+        let local = load.run(move || two::send(Arc::clone(&router), two.at_home)).await;
         done();
         let router = Arc::clone(&two.router);
-        let forwarded = load.run(move || two::ask(Arc::clone(&router), two.elsewhere)).await;
+        let forwarded = load.run(move || two::send(Arc::clone(&router), two.elsewhere)).await;
         done();
         let client = plain.client.clone();
-        let tarpc = load.run(move || plain::ask(client.clone())).await;
+        let tarpc = load.run(move || plain::request(client.clone())).await;
         done();
         rows.push(row(in_flight, local, forwarded, tarpc));
     }
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn every_row_has_answers_and_a_share() {
+    async fn every_row_has_responses_and_a_share() {
         let rows = measure(Duration::from_millis(200), &|| 0, &|| {}).await.unwrap();
         assert_eq!(rows.len(), IN_FLIGHT.len());
         for Row { local, forwarded, tarpc, of_tarpc_pct, .. } in rows {

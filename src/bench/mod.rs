@@ -73,7 +73,7 @@ pub(crate) async fn run(bench: Bench) -> ExitCode {
 }
 
 fn complain(error: &BenchError) -> ExitCode {
-    roads::talk(format_args!("hansom bench: {error}"));
+    roads::print_message(format_args!("hansom bench: {error}"));
     ExitCode::from(if matches!(error, BenchError::Usage(_)) { 2 } else { 1 })
 }
 
@@ -89,7 +89,7 @@ async fn measure_forward(seconds: u64, output: &Output) -> Result<(), BenchError
     for _ in 0..output.runs {
         let lasts = Duration::from_secs(seconds);
         let measured = forward::measure(lasts, &|| Usage::mine().cpu_us, &|| steps.up()).await;
-        let rows = measured.map_err(|error| BenchError::Talk(error.to_string()))?;
+        let rows = measured.map_err(|error| BenchError::Protocol(error.to_string()))?;
         runs.push(Forwarded { rows });
     }
     drop(steps);
@@ -101,7 +101,7 @@ async fn measure_forward(seconds: u64, output: &Output) -> Result<(), BenchError
 }
 
 fn over_time(run: &Forwarded) -> Vec<Series> {
-    let series = |row: &forward::Row, way: &forward::Way, name: &str| {
+    let series = |row: &forward::Row, way: &forward::Variant, name: &str| {
         let sample = |&(at_ms, took_us): &(u32, u32)| Sample { at_ms, took_us, count: 1 };
         let samples: Vec<Sample> = way.samples.iter().map(sample).collect();
         Series::of(format!("{name}, {} in flight", row.in_flight), &samples)

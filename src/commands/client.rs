@@ -13,8 +13,8 @@ mod ride;
 pub(in crate::commands) mod tables;
 
 use args::{
-    AnswerArgs, CancelArgs, CashArgs, DriverArgs, EndArgs, HistoryArgs, Keyed, NewDriverArgs,
-    RateArgs, Reaching, RiddenArgs, RiderArgs, StartArgs, StepArgs, WishArgs, place,
+    BookingArgs, CancelArgs, CashArgs, DriverArgs, EndArgs, HistoryArgs, Keyed, NewDriverArgs,
+    RateArgs, Reaching, ResponseArgs, RiddenArgs, RiderArgs, StartArgs, StepArgs, place,
 };
 use context::CommandContext;
 use error::CommandError;
@@ -57,8 +57,8 @@ Examples:
 Name a rider or a driver by id, or by the name under which they are registered. A command that names
 no trip or offer uses their current one. After a ride, `receipt` and `rate` use the last one.
 
-All attempts of a change use one idempotency key, so that it is applied once. If no attempt is
-answered for five seconds, the outcome is unknown. The error then shows the key; repeat the command
+All attempts of a change use one idempotency key, so that it is applied once. If no attempt gets a
+response for five seconds, the outcome is unknown. The error then shows the key; repeat the command
 with --key to settle it.
 
 Exit status: 0 done, 1 refused or outcome unknown, 2 wrong usage.")]
@@ -124,7 +124,7 @@ enum Command {
         #[arg(long, value_parser = args::rider)]
         rider: RiderId,
         #[command(flatten)]
-        wish: WishArgs,
+        new_booking: BookingArgs,
         #[command(flatten)]
         keyed: Keyed,
     },
@@ -138,9 +138,9 @@ enum Command {
         wait: bool,
     },
     /// Accept the pending offer of a driver, and show the trip.
-    Accept(AnswerArgs),
+    Accept(ResponseArgs),
     /// Decline the pending offer of a driver.
-    Decline(AnswerArgs),
+    Decline(ResponseArgs),
     /// Report that the driver is at the pickup.
     Arrive(StepArgs),
     /// Start the trip: the rider is aboard.
@@ -222,7 +222,7 @@ pub(crate) async fn run(args: ClientArgs) -> ExitCode {
 pub(in crate::commands) fn finish(command: &str, done: Result<String, CommandError>) -> ExitCode {
     match done {
         Err(trouble) if trouble.is_usage() => {
-            print::talk(format_args!("{command}: {trouble}"));
+            print::print_message(format_args!("{command}: {trouble}"));
             ExitCode::from(2)
         }
         Err(trouble) if trouble.is_closed_pipe() => ExitCode::SUCCESS,

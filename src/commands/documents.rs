@@ -3,7 +3,7 @@
 
 mod border;
 
-use super::{Asking, ToolError, ask, exchange, finish};
+use super::{QueryOptions, ToolError, exchange, finish, request};
 use node::clock::SystemClock;
 use node::documents::endpoints::{
     DocumentEntry, DocumentIn, DocumentView, DocumentsView, VersionsPage,
@@ -39,7 +39,7 @@ pub(crate) struct DocumentsArgs {
     #[command(subcommand)]
     pub(crate) action: Option<DocumentsAction>,
     #[command(flatten)]
-    pub(crate) asking: Asking,
+    pub(crate) options: QueryOptions,
 }
 
 /// The subcommands of `hansom documents`.
@@ -51,7 +51,7 @@ pub(crate) enum DocumentsAction {
         /// Name of the document.
         name: String,
         #[command(flatten)]
-        asking: Asking,
+        options: QueryOptions,
     },
     /// Set a document on all nodes.
     Set {
@@ -75,7 +75,7 @@ pub(crate) enum DocumentsAction {
         #[command(flatten)]
         reason: Reason,
         #[command(flatten)]
-        asking: Asking,
+        options: QueryOptions,
     },
     /// Show who set which version, when and why, newest first; with --json also the contents.
     History {
@@ -85,7 +85,7 @@ pub(crate) enum DocumentsAction {
         #[arg(long, value_name = "VERSION")]
         before: Option<u64>,
         #[command(flatten)]
-        asking: Asking,
+        options: QueryOptions,
     },
     /// Set the content of an earlier version again, as a new version.
     Restore {
@@ -94,7 +94,7 @@ pub(crate) enum DocumentsAction {
         /// Version to restore.
         version: u64,
         #[command(flatten)]
-        asking: Asking,
+        options: QueryOptions,
     },
 }
 
@@ -114,7 +114,7 @@ pub(crate) struct SwitchArgs {
     #[command(flatten)]
     pub(crate) reason: Reason,
     #[command(flatten)]
-    pub(crate) asking: Asking,
+    pub(crate) options: QueryOptions,
 }
 
 /// Why a document can't be shown or set.
@@ -146,51 +146,51 @@ enum DocumentsError {
 pub(crate) async fn documents(args: DocumentsArgs) -> ExitCode {
     match args.action {
         None => {
-            let found: Result<DocumentsView, _> = ask(&args.asking.door, PATH, &[]).await;
-            finish("hansom documents", &args.asking, found, |view| list(view, now()))
+            let found: Result<DocumentsView, _> = request(&args.options.target, PATH, &[]).await;
+            finish("hansom documents", &args.options, found, |view| list(view, now()))
         }
-        Some(DocumentsAction::Get { name, asking }) => {
+        Some(DocumentsAction::Get { name, options }) => {
             let found: Result<DocumentView, _> =
-                ask(&asking.door, &format!("{PATH}/{name}"), &[]).await;
+                request(&options.target, &format!("{PATH}/{name}"), &[]).await;
             if let Ok(DocumentView { version, .. }) = &found
-                && !asking.json
+                && !options.json
             {
-                print::talk(format_args!(
+                print::print_message(format_args!(
                     "{name} has version {version}; to set an edited file, add --based-on {version}"
                 ));
             }
-            finish("hansom documents get", &asking, found, content)
+            finish("hansom documents get", &options, found, content)
         }
-        Some(DocumentsAction::Set { name, file, based_on, border, dry_run, reason, asking }) => {
+        Some(DocumentsAction::Set { name, file, based_on, border, dry_run, reason, options }) => {
             let files = (file.as_path(), border.as_deref());
-            let set = set_file(&asking, &name, files, based_on, dry_run, reason.why).await;
+            let set = set_file(&options, &name, files, based_on, dry_run, reason.why).await;
             let table = if dry_run { content } else { stored };
-            finish("hansom documents set", &asking, set, table)
+            finish("hansom documents set", &options, set, table)
         }
-        Some(DocumentsAction::History { name, before, asking }) => {
-            let found = history(&asking, &name, before, 50).await;
-            finish("hansom documents history", &asking, found, |page| past(page, now()))
+        Some(DocumentsAction::History { name, before, options }) => {
+            let found = history(&options, &name, before, 50).await;
+            finish("hansom documents history", &options, found, |page| past(page, now()))
         }
-        Some(DocumentsAction::Restore { name, version, asking }) => {
-            let restored = restore(&asking, &name, version).await;
-            finish("hansom documents restore", &asking, restored, stored)
+        Some(DocumentsAction::Restore { name, version, options }) => {
+            let restored = restore(&options, &name, version).await;
+            finish("hansom documents restore", &options, restored, stored)
         }
     }
 }
 
 /// `hansom off` and `hansom on`.
 pub(crate) async fn switch(args: SwitchArgs, off: bool) -> ExitCode {
-    let SwitchArgs { name, reason, asking } = args;
+    let SwitchArgs { name, reason, options } = args;
     let change = DocumentIn { version: None, why: reason.why, body: Value::Bool(off) };
-    let set = put(&asking, &format!("off.{name}"), change, false).await;
+    let set = put(&options, &format!("off.{name}"), change, false).await;
     let word = if off { "off" } else { "on" };
-    finish(&format!("hansom {word}"), &asking, set, |view| {
+    finish(&format!("hansom {word}"), &options, set, |view| {
         format!("{name} is {word}, on all nodes within two seconds (version {})", view.version)
     })
 }
 
 async fn put(
-    asking: &Asking,
+    options: &QueryOptions,
     name: &str,
     change: DocumentIn,
     dry_run: bool,
@@ -198,12 +198,16 @@ async fn put(
     let path = format!("{PATH}/{name}");
     let query = [("dry_run", if dry_run { "true" } else { "false" })];
     let body = serde_json::to_value(change).unwrap_or_default();
-    exchange(&asking.door, Method::PUT, &path, &query, Some(body)).await
+    exchange(&options.target, Method::PUT, &path, &query, Some(body)).await
 }
 
 /// Returns the version that a change without `--based-on` replaces, 0 if there is none.
-async fn version(asking: &Asking, name: &str, needs_base: bool) -> Result<u64, DocumentsError> {
-    let all: DocumentsView = ask(&asking.door, PATH, &[]).await?;
+async fn version(
+    options: &QueryOptions,
+    name: &str,
+    needs_base: bool,
+) -> Result<u64, DocumentsError> {
+    let all: DocumentsView = request(&options.target, PATH, &[]).await?;
     replaced(&all, name, needs_base, now())
 }
 
@@ -231,7 +235,7 @@ fn replaced(
 }
 
 async fn set_file(
-    asking: &Asking,
+    options: &QueryOptions,
     name: &str,
     (file, border): (&Path, Option<&Path>),
     based_on: Option<u64>,
@@ -251,24 +255,24 @@ async fn set_file(
             .map_err(|source| DocumentsError::Unread { file: file.to_owned(), source })?;
         let border = border::Border::of_geojson(&text)
             .map_err(|source| DocumentsError::NoBorder { file: file.to_owned(), source })?;
-        print::talk(format_args!("{border}"));
+        print::print_message(format_args!("{border}"));
         city.insert("rings".to_owned(), serde_json::json!(border.rings));
     }
     if name.starts_with("city.")
         && let Ok(rings) = serde_json::from_value::<Vec<border::Ring>>(body["rings"].clone())
         && let Some(place) = border::describe(&rings)
     {
-        print::talk(format_args!("{place}"));
+        print::print_message(format_args!("{place}"));
     }
     let version = match based_on {
         Some(version) => version,
-        None => version(asking, name, is_file && !dry_run).await?,
+        None => version(options, name, is_file && !dry_run).await?,
     };
-    Ok(put(asking, name, DocumentIn { version: Some(version), why, body }, dry_run).await?)
+    Ok(put(options, name, DocumentIn { version: Some(version), why, body }, dry_run).await?)
 }
 
 async fn history(
-    asking: &Asking,
+    options: &QueryOptions,
     name: &str,
     before: Option<u64>,
     max: u16,
@@ -277,21 +281,21 @@ async fn history(
     let max = max.to_string();
     let mut query = vec![("limit", &*max)];
     query.extend(before.as_deref().map(|version| ("cursor", version)));
-    ask(&asking.door, &format!("{PATH}/{name}/history"), &query).await
+    request(&options.target, &format!("{PATH}/{name}/history"), &query).await
 }
 
 async fn restore(
-    asking: &Asking,
+    options: &QueryOptions,
     name: &str,
     version: u64,
 ) -> Result<DocumentView, DocumentsError> {
-    let page = history(asking, name, Some(version.saturating_add(1)), 1).await?;
+    let page = history(options, name, Some(version.saturating_add(1)), 1).await?;
     let old = page.versions.into_iter().find(|old| old.version == version);
     let no_version = || DocumentsError::NoVersion { name: name.to_owned(), version };
     let body = old.ok_or_else(no_version)?.body;
     let why = format!("version {version} again");
-    let current = self::version(asking, name, false).await?;
-    Ok(put(asking, name, DocumentIn { version: Some(current), why, body }, false).await?)
+    let current = self::version(options, name, false).await?;
+    Ok(put(options, name, DocumentIn { version: Some(current), why, body }, false).await?)
 }
 
 pub(super) fn now() -> WallMs {

@@ -2,7 +2,7 @@
 
 use actors::machine::Machine;
 use actors::runtime::deps::RandomSource as _;
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 use ledger::replicated::CLUSTER_GROUP;
 use ledger::replicated::bootstrap::{ClusterId, MemberRecord};
 use ledger::replicated::offline::{self, GroupOnDisk, OfflineError, OnDisk};
@@ -25,8 +25,8 @@ pub(crate) enum LedgerCommand {
     Verify(Directory),
     /// Make this node the only voter after a majority of disks was lost for good. Changes that the
     /// lost nodes had committed and this node had not received are lost. The cluster warns of the
-    /// loss until `hansom node acknowledge-loss`. Do this on one node only: the one whose `inspect` shows the highest indexes. It is
-    /// refused if the node has no replica of some partition.
+    /// loss until `hansom node acknowledge-loss`. Do this on one node only: the one whose `inspect`
+    /// shows the highest indexes. It is refused if the node has no replica of some partition.
     UnsafeRecover(Recovery),
 }
 
@@ -95,7 +95,8 @@ fn check_user(dir: &Path, me: u32) -> Result<(), String> {
 }
 
 fn inspect(dir: &Path) -> Result<OnDisk, OfflineError> {
-    let machine = |_| Box::new(Machine::with_faults(Faults::default())) as Box<dyn StateMachine>;
+    let machine =
+        |_| Box::new(Machine::with_seeded_bugs(SeededBugs::default())) as Box<dyn StateMachine>;
     offline::inspect(dir, machine)
 }
 
@@ -106,15 +107,15 @@ fn kind(key: &[u8]) -> &'static str {
         Ok(Key::Driver(_)) => "drivers",
         Ok(Key::Booking(_)) => "bookings",
         Ok(Key::Trip(_)) => "trips",
-        Ok(Key::RiderAnswer(..) | Key::DriverAnswer(..)) => "kept answers",
+        Ok(Key::RiderResponse(..) | Key::DriverResponse(..)) => "kept responses",
         Ok(Key::RiderBooking(..) | Key::DriverTrip(..)) => "entries of lists",
-        Ok(Key::OldRiderAnswer(..) | Key::OldDriverAnswer(..)) => "old answers",
+        Ok(Key::OldRiderResponse(..) | Key::OldDriverResponse(..)) => "old responses",
         Ok(Key::TripTrail(..)) => "pieces of trails",
         Ok(Key::Queue(_)) => "queues",
-        Ok(Key::Market(..)) => "surge tables",
+        Ok(Key::SurgeTable(..)) => "surge tables",
         Ok(Key::Payment(_)) => "payments",
         Ok(Key::Refunds(_)) => "refunds",
-        Ok(Key::Books(_)) => "accounts",
+        Ok(Key::Accounts(_)) => "accounts",
         Ok(Key::Contacts(_)) => "contacts",
         Ok(Key::Adjustment(..)) => "adjustments",
         Ok(Key::Cursors(_)) => "cursors",

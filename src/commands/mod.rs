@@ -36,16 +36,16 @@ use std::process::ExitCode;
 use std::time::Duration;
 use warnings::{Ring, not_ready, warnings};
 
-/// How long a node may take to answer.
+/// How long a node may take to respond.
 const WITHIN: Duration = Duration::from_secs(5);
 /// The most split cells in a table; a hundred lines would hide the rest.
 const SPLITS_SHOWN: usize = 40;
 
-/// The node to query, and the format of its answer.
+/// The node to query, and the format of its response.
 #[derive(Debug, Clone, clap::Args)]
-pub(crate) struct Asking {
+pub(crate) struct QueryOptions {
     #[command(flatten)]
-    pub(crate) door: NodeOption,
+    pub(crate) target: NodeOption,
     /// Print JSON instead of a table.
     #[arg(long)]
     pub(crate) json: bool,
@@ -112,7 +112,7 @@ pub(crate) struct RingArgs {
     #[arg(long)]
     pub(crate) partitions: bool,
     #[command(flatten)]
-    pub(crate) asking: Asking,
+    pub(crate) options: QueryOptions,
 }
 
 /// The options of `hansom lookup`.
@@ -127,17 +127,17 @@ pub(crate) struct LookupArgs {
     #[arg(allow_hyphen_values = true)]
     pub(crate) key: String,
     #[command(flatten)]
-    pub(crate) asking: Asking,
+    pub(crate) options: QueryOptions,
 }
 
-/// Why a node returned no answer.
+/// Why a node returned no response.
 #[derive(Debug, thiserror::Error)]
 enum ToolError {
-    #[error("{node} does not answer; is it running, and is --node right? ({})", innermost(source))]
+    #[error("{node} does not respond; is it running, and is --node right? ({})", innermost(source))]
     Unreachable { node: String, source: reqwest::Error },
     #[error(
-        "{node} answers, but not as this command expects; is --node right, and the token that of an \
-         operator? ({source})"
+        "{node} responds, but not as this command expects; is --node right, and the token that of \
+         an operator? ({source})"
     )]
     Unreadable { node: String, source: serde_json::Error },
     #[error("{node} refused the request: {problem}")]
@@ -156,86 +156,86 @@ fn innermost(error: &reqwest::Error) -> String {
 /// `hansom ring`.
 pub(crate) async fn ring(args: RingArgs) -> ExitCode {
     if args.partitions {
-        return partitions::ring(&args.asking).await;
+        return partitions::ring(&args.options).await;
     }
-    let door = &args.asking.door;
-    let found = match ask::<Cluster>(door, "/v1/cluster", &[]).await {
+    let target = &args.options.target;
+    let found = match request::<Cluster>(target, "/v1/cluster", &[]).await {
         Ok(cluster) => {
-            let reasons = if cluster.ready { Vec::new() } else { not_ready(door).await };
+            let reasons = if cluster.ready { Vec::new() } else { not_ready(target).await };
             // A gateway gets no warnings, and an older node has none.
-            Ok(Ring { cluster, reasons, warnings: warnings(door).await.ok().flatten() })
+            Ok(Ring { cluster, reasons, warnings: warnings(target).await.ok().flatten() })
         }
         Err(ToolError::Refused { node, problem }) => {
             // A node that waits for its seeds names them only there.
-            let problem = [vec![problem], not_ready(door).await].concat().join("\n  ");
+            let problem = [vec![problem], not_ready(target).await].concat().join("\n  ");
             Err(ToolError::Refused { node, problem })
         }
         Err(error) => Err(error),
     };
-    finish("hansom ring", &args.asking, found, ring_table)
+    finish("hansom ring", &args.options, found, ring_table)
 }
 
 /// `hansom lookup`.
 pub(crate) async fn lookup(args: LookupArgs) -> ExitCode {
     let query = [("key", args.key.as_str())];
     let found: Result<Lookup, ToolError> =
-        ask(&args.asking.door, "/v1/cluster/lookup", &query).await;
-    finish("hansom lookup", &args.asking, found, lookup_table)
+        request(&args.options.target, "/v1/cluster/lookup", &query).await;
+    finish("hansom lookup", &args.options, found, lookup_table)
 }
 
-async fn ask<T: DeserializeOwned>(
-    door: &NodeOption,
+async fn request<T: DeserializeOwned>(
+    target: &NodeOption,
     path: &str,
     query: &[(&str, &str)],
 ) -> Result<T, ToolError> {
-    exchange(door, reqwest::Method::GET, path, query, None).await
+    exchange(target, reqwest::Method::GET, path, query, None).await
 }
 
-async fn tell<T: DeserializeOwned>(door: &NodeOption, path: &str) -> Result<T, ToolError> {
-    exchange(door, reqwest::Method::POST, path, &[], None).await
+async fn tell<T: DeserializeOwned>(target: &NodeOption, path: &str) -> Result<T, ToolError> {
+    exchange(target, reqwest::Method::POST, path, &[], None).await
 }
 
 /// Returns the name of the queried node, and the URL of a path there.
-fn address(door: &NodeOption, path: &str) -> (String, String) {
-    let node = door.node.split(',').next().unwrap_or_default().trim().to_owned();
+fn address(target: &NodeOption, path: &str) -> (String, String) {
+    let node = target.node.split(',').next().unwrap_or_default().trim().to_owned();
     let scheme = if node.contains("://") { "" } else { "http://" };
     let url = format!("{scheme}{}{path}", node.trim_end_matches('/'));
     (node, url)
 }
 
 async fn exchange<T: DeserializeOwned>(
-    door: &NodeOption,
+    target: &NodeOption,
     method: reqwest::Method,
     path: &str,
     query: &[(&str, &str)],
     body: Option<serde_json::Value>,
 ) -> Result<T, ToolError> {
-    let (node, response) = open(door, method, path, query, body).await?;
+    let (node, response) = open(target, method, path, query, body).await?;
     match response.bytes().await {
         Ok(text) => read(node, &text),
         Err(source) => Err(ToolError::Unreachable { node, source }),
     }
 }
 
-/// Reads an answer. A phone's token gets other answers than that of an operator, and another server
-/// may use the port.
+/// Reads a response. A phone's token gets other responses than that of an operator, and another
+/// server may use the port.
 fn read<T: DeserializeOwned>(node: String, text: &[u8]) -> Result<T, ToolError> {
     serde_json::from_slice(text).map_err(|source| ToolError::Unreadable { node, source })
 }
 
-/// Sends a request. Returns the node's URL and its answer, whose body has not been read.
+/// Sends a request. Returns the node's URL and its response, whose body has not been read.
 async fn open(
-    door: &NodeOption,
+    target: &NodeOption,
     method: reqwest::Method,
     path: &str,
     query: &[(&str, &str)],
     body: Option<serde_json::Value>,
 ) -> Result<(String, reqwest::Response), ToolError> {
-    let (node, url) = address(door, path);
+    let (node, url) = address(target, path);
     let unreachable = |source| ToolError::Unreachable { node: node.clone(), source };
     let client = reqwest::Client::builder().timeout(WITHIN).build().map_err(unreachable)?;
     let mut request = client.request(method, url).query(query);
-    if let Some(token) = door.bearer.text() {
+    if let Some(token) = target.bearer.text() {
         request = request.bearer_auth(token);
     }
     if let Some(body) = body {
@@ -260,12 +260,12 @@ async fn open(
 
 fn finish<T: Serialize>(
     command: &str,
-    asking: &Asking,
+    options: &QueryOptions,
     found: Result<T, impl Display>,
     table: impl FnOnce(&T) -> String,
 ) -> ExitCode {
     let shown = found.map_err(|error| error.to_string()).and_then(|found| {
-        if asking.json {
+        if options.json {
             serde_json::to_string_pretty(&found).map_err(|error| error.to_string())
         } else {
             Ok(table(&found))
@@ -356,10 +356,10 @@ mod tests {
     use proto::NodeId;
 
     #[test]
-    fn an_answer_for_phones_is_not_taken_for_silence() {
+    fn a_response_for_phones_is_not_taken_for_silence() {
         let addresses = br#"{ "members": [{ "node": "n1", "http": "127.0.0.1:8001" }] }"#;
         let error = read::<Cluster>("a:1".to_owned(), addresses).unwrap_err().to_string();
-        assert!(error.starts_with("a:1 answers") && error.contains("the token"), "{error}");
+        assert!(error.starts_with("a:1 responds") && error.contains("the token"), "{error}");
     }
 
     #[test]

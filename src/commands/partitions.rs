@@ -1,6 +1,6 @@
 //! `hansom ring --partitions` and the subcommands of `hansom node`.
 
-use super::{Asking, NodeOption, ToolError, ask, exchange, tell, word};
+use super::{NodeOption, QueryOptions, ToolError, exchange, request, tell, word};
 use api::{Cluster, NodeStatus, Partition, Partitions};
 use node::print;
 use proto::NodeId;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The interval between polls of a drain's progress.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// The most polls in a row that the leaving node may leave unanswered. Its address may not be
+/// The most polls in a row that the leaving node may fail to respond to. Its address may not be
 /// reachable from here at all. They take up to two minutes.
 const SILENT_MAX: u32 = 20;
 
@@ -23,8 +23,8 @@ pub(crate) enum Action {
     /// while it runs, or while some partition needs its vote. Its data directory can never be used
     /// again.
     Remove(RemoveArgs),
-    /// End the warning that data may be lost, which `hansom ledger unsafe-recover` has raised. Check
-    /// the rides of that time first.
+    /// End the warning that data may be lost, which `hansom ledger unsafe-recover` has raised.
+    /// Check the rides of that time first.
     AcknowledgeLoss(NodeOption),
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct RemoveArgs {
     #[arg(value_parser = node_id)]
     id: NodeId,
     #[command(flatten)]
-    door: NodeOption,
+    target: NodeOption,
 }
 
 fn node_id(text: &str) -> Result<NodeId, &'static str> {
@@ -65,7 +65,7 @@ pub(crate) struct DrainArgs {
     #[arg(long)]
     pub(crate) no_wait: bool,
     #[command(flatten)]
-    pub(crate) door: NodeOption,
+    pub(crate) target: NodeOption,
 }
 
 /// Why nobody knows whether a node can be stopped.
@@ -90,11 +90,11 @@ enum Progress {
     Left(usize),
 }
 
-/// A drain, as far as its answers have shown.
+/// A drain, as far as its responses have shown.
 #[derive(Debug)]
 struct Drain {
     name: NodeId,
-    /// The newest version of the cluster's configuration in an answer.
+    /// The newest version of the cluster's configuration in a response.
     version: u64,
     /// True if the leaving node has received the change.
     is_received: bool,
@@ -119,14 +119,14 @@ impl Drain {
 pub(crate) async fn change_nodes(action: Action) -> ExitCode {
     match action {
         Action::Drain(args) => print::finish("hansom node drain", drained(args).await),
-        Action::Remove(RemoveArgs { id, door }) => {
+        Action::Remove(RemoveArgs { id, target }) => {
             let path = format!("/v1/cluster/nodes/{id}");
-            let removed = exchange(&door, reqwest::Method::DELETE, &path, &[], None).await;
+            let removed = exchange(&target, reqwest::Method::DELETE, &path, &[], None).await;
             let removed = removed.map(|_: Partitions| format!("{id} is removed"));
             print::finish("hansom node remove", removed)
         }
-        Action::AcknowledgeLoss(door) => {
-            let told = tell(&door, "/v1/cluster/acknowledge-loss").await;
+        Action::AcknowledgeLoss(target) => {
+            let told = tell(&target, "/v1/cluster/acknowledge-loss").await;
             let told = told.map(|_: Partitions| "the cluster no longer warns of lost data");
             print::finish("hansom node acknowledge-loss", told)
         }
@@ -136,7 +136,7 @@ pub(crate) async fn change_nodes(action: Action) -> ExitCode {
 async fn drained(args: DrainArgs) -> Result<String, DrainError> {
     let verb = if args.undo { "activate" } else { "drain" };
     let path = format!("/v1/cluster/nodes/{}/{verb}", args.id);
-    let told: Partitions = tell(&args.door, &path).await?;
+    let told: Partitions = tell(&args.target, &path).await?;
     let name = args.id;
     if args.undo || args.no_wait {
         return Ok(format!("{name} is {}", if args.undo { "active" } else { "draining" }));
@@ -146,11 +146,12 @@ async fn drained(args: DrainArgs) -> Result<String, DrainError> {
     let mut drain = Drain { name, version: told.version, is_received: false };
     let bar = indicatif::ProgressBar::new(1);
     loop {
-        let door = door_of(&args.door, name).await?;
-        match ask::<Partitions>(&door, "/v1/cluster/partitions", &[]).await {
+        let target = listener_of(&args.target, name).await?;
+        match request::<Partitions>(&target, "/v1/cluster/partitions", &[]).await {
             Ok(view) if view.node != name => {
-                let problem = format!("{} answers there, not {name}; {}", view.node, ask_it(name));
-                return Err(ToolError::Refused { node: door.node, problem }.into());
+                let problem =
+                    format!("{} responds there, not {name}; {}", view.node, query_hint(name));
+                return Err(ToolError::Refused { node: target.node, problem }.into());
             }
             Ok(view) => {
                 silent = 0;
@@ -158,7 +159,7 @@ async fn drained(args: DrainArgs) -> Result<String, DrainError> {
                     Progress::Unknown => {}
                     Progress::Cancelled => {
                         let problem = format!("the drain of {name} was cancelled");
-                        return Err(ToolError::Refused { node: door.node, problem }.into());
+                        return Err(ToolError::Refused { node: target.node, problem }.into());
                     }
                     Progress::Left(0) => {
                         bar.finish_and_clear();
@@ -175,7 +176,7 @@ async fn drained(args: DrainArgs) -> Result<String, DrainError> {
             }
             Err(error @ ToolError::Unreachable { .. }) if silent < SILENT_MAX => {
                 silent += 1;
-                bar.suspend(|| print::talk(error));
+                bar.suspend(|| print::print_message(error));
             }
             Err(error) => return Err(error.into()),
         }
@@ -185,23 +186,24 @@ async fn drained(args: DrainArgs) -> Result<String, DrainError> {
 
 /// Returns the address of the node that is draining. Other nodes know the voters only of partitions
 /// of which they have a replica.
-async fn door_of(asked: &NodeOption, name: NodeId) -> Result<NodeOption, DrainError> {
-    let cluster: Cluster = ask(asked, "/v1/cluster", &[]).await?;
+async fn listener_of(requested: &NodeOption, name: NodeId) -> Result<NodeOption, DrainError> {
+    let cluster: Cluster = request(requested, "/v1/cluster", &[]).await?;
     if cluster.node == name {
-        return Ok(asked.clone());
+        return Ok(requested.clone());
     }
     let Some(leaver) = cluster.members.into_iter().find(|member| member.node == name) else {
         return Err(DrainError::Down(name));
     };
-    if asked.node.starts_with("https:") {
-        let problem = format!("behind TLS only {} can be reached; {}", cluster.node, ask_it(name));
-        return Err(ToolError::Refused { node: asked.node.clone(), problem }.into());
+    if requested.node.starts_with("https:") {
+        let problem =
+            format!("behind TLS only {} can be reached; {}", cluster.node, query_hint(name));
+        return Err(ToolError::Refused { node: requested.node.clone(), problem }.into());
     }
     let node = format!("http://{}", leaver.http);
-    Ok(NodeOption { node, bearer: asked.bearer.clone() })
+    Ok(NodeOption { node, bearer: requested.bearer.clone() })
 }
 
-fn ask_it(name: NodeId) -> String {
+fn query_hint(name: NodeId) -> String {
     format!("the drain continues: run this again with --node set to {name}, or with --no-wait")
 }
 
@@ -216,9 +218,9 @@ fn votes(view: &Partitions, name: NodeId) -> usize {
 }
 
 /// `hansom ring --partitions`.
-pub(super) async fn ring(asking: &Asking) -> ExitCode {
-    let found = ask(&asking.door, "/v1/cluster/partitions", &[]).await;
-    super::finish("hansom ring", asking, found, table)
+pub(super) async fn ring(options: &QueryOptions) -> ExitCode {
+    let found = request(&options.target, "/v1/cluster/partitions", &[]).await;
+    super::finish("hansom ring", options, found, table)
 }
 
 fn names(nodes: &[NodeId]) -> String {
@@ -271,9 +273,10 @@ mod tests {
     use api::ListedNode;
 
     /// Returns what node 4 says if it votes in so many partitions.
-    fn view(version: u64, standing: Option<NodeStatus>, votes: u16) -> Partitions {
+    fn view(version: u64, status: Option<NodeStatus>, votes: u16) -> Partitions {
         let node = NodeId(4);
-        let listed = |standing| ListedNode { node, standing, alive: true, votes_in: 0, level: 1 };
+        let listed =
+            |status| ListedNode { node, standing: status, alive: true, votes_in: 0, level: 1 };
         let partition = |group| Partition {
             group,
             leader: None,
@@ -286,7 +289,7 @@ mod tests {
             values: None,
             entries: None,
         };
-        let nodes = standing.map(listed).into_iter().collect();
+        let nodes = status.map(listed).into_iter().collect();
         let partitions = (0..votes).map(partition).collect();
         Partitions { node, version, level: 1, nodes, partitions }
     }
@@ -300,7 +303,7 @@ mod tests {
         assert_eq!(drain.progress(&view(0, None, 0)), Progress::Unknown);
         assert_eq!(drain.progress(&view(7, active, 3)), Progress::Left(3));
         assert_eq!(drain.progress(&view(8, draining, 2)), Progress::Left(2));
-        // It knows the cluster only as it was founded.
+        // It knows the cluster only as it was bootstrapped.
         assert_eq!(drain.progress(&view(1, active, 2)), Progress::Unknown);
         assert_eq!(drain.progress(&view(8, draining, 0)), Progress::Left(0));
         assert_eq!(drain.progress(&view(9, active, 0)), Progress::Cancelled);

@@ -1,7 +1,7 @@
 //! `hansom payments`: compares the payments of the cluster with those of the payment services, and
 //! emulates such a service.
 
-use super::{Asking, NodeOption, ToolError, address, finish, word};
+use super::{NodeOption, QueryOptions, ToolError, address, finish, word};
 use actors::payments::payment::REFUNDABLE_MS;
 use actors::payments::provider::{
     Provider as _, ProviderError, StatementKind, StatementLine, StatementPage, StatementQuery,
@@ -26,8 +26,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How long a node may take to answer. It may wait for the payment service.
-const ANSWER_WITHIN: Duration = Duration::from_secs(12);
+/// How long a node may take to respond. It may wait for the payment service.
+const RESPONSE_WITHIN: Duration = Duration::from_secs(12);
 /// Number of requests to the cluster at the same time.
 const AT_ONCE: usize = 16;
 /// How often a request is tried, and the pause between two tries.
@@ -69,7 +69,7 @@ pub(crate) struct ReconcileArgs {
     #[arg(long, value_name = "DAY")]
     pub(crate) to: Option<Date>,
     #[command(flatten)]
-    pub(crate) asking: Asking,
+    pub(crate) options: QueryOptions,
 }
 
 /// Why not everything could be compared.
@@ -115,11 +115,11 @@ pub(crate) async fn payments(command: PaymentsCommand) -> ExitCode {
             match reconcile(&args).await {
                 Ok(result) => {
                     let differs = !result.differences.is_empty();
-                    let printed = finish(name, &args.asking, Ok::<_, ToolError>(result), table);
+                    let printed = finish(name, &args.options, Ok::<_, ToolError>(result), table);
                     if differs { ExitCode::FAILURE } else { printed }
                 }
                 Err(error) => {
-                    print::talk(format_args!("{name}: {error}"));
+                    print::print_message(format_args!("{name}: {error}"));
                     ExitCode::from(2)
                 }
             }
@@ -127,7 +127,7 @@ pub(crate) async fn payments(command: PaymentsCommand) -> ExitCode {
         #[cfg(feature = "tools")]
         PaymentsCommand::Emulate(args) => {
             let Err(error) = emulate(args, Arc::new(SystemClock::new())).await;
-            print::talk(format_args!("hansom payments emulate: {error}"));
+            print::print_message(format_args!("hansom payments emulate: {error}"));
             ExitCode::FAILURE
         }
     }
@@ -169,7 +169,7 @@ async fn reconcile(args: &ReconcileArgs) -> Result<Reconciled, ReconcileError> {
     let clock = SystemClock::new();
     let (from, to) = period(args, clock.wall())?;
     let providers = Providers::open(Some(&args.payments), Arc::new(clock))?;
-    let cluster = Cluster::new(&args.asking.door)?;
+    let cluster = Cluster::new(&args.options.target)?;
     let mut result = Reconciled::default();
     for provider in providers.names() {
         let wanted =
@@ -282,15 +282,15 @@ fn corrected(before: &Payment, after: &Payment) -> Option<String> {
 /// A node of the cluster, for many requests.
 struct Cluster<'a> {
     client: Client,
-    door: &'a NodeOption,
+    target: &'a NodeOption,
 }
 
 impl<'a> Cluster<'a> {
-    fn new(door: &'a NodeOption) -> Result<Self, ToolError> {
-        let client = Client::builder().timeout(ANSWER_WITHIN).build();
-        let client =
-            client.map_err(|source| ToolError::Unreachable { node: door.node.clone(), source })?;
-        Ok(Self { client, door })
+    fn new(target: &'a NodeOption) -> Result<Self, ToolError> {
+        let client = Client::builder().timeout(RESPONSE_WITHIN).build();
+        let client = client
+            .map_err(|source| ToolError::Unreachable { node: target.node.clone(), source })?;
+        Ok(Self { client, target })
     }
 
     /// Compares lines of a statement with the cluster. A payment that differs is looked up first.
@@ -342,20 +342,20 @@ impl<'a> Cluster<'a> {
 
     /// Requests a payment. Returns `None` if the cluster does not have it.
     async fn payment(&self, method: Method, path: &str) -> Result<Option<Payment>, ToolError> {
-        let (node, url) = address(self.door, path);
+        let (node, url) = address(self.target, path);
         let unreachable = |source| ToolError::Unreachable { node: node.clone(), source };
         let mut tries = 1;
         loop {
             let mut request = self.client.request(method.clone(), &url);
-            if let Some(token) = self.door.bearer.text() {
+            if let Some(token) = self.target.bearer.text() {
                 request = request.bearer_auth(token);
             }
-            let answer = request.send().await.map_err(unreachable)?;
-            let status = answer.status();
+            let response = request.send().await.map_err(unreachable)?;
+            let status = response.status();
             if status.is_success() {
-                return answer.json().await.map(Some).map_err(unreachable);
+                return response.json().await.map(Some).map_err(unreachable);
             }
-            let problem: Problem = answer.json().await.map_err(unreachable)?;
+            let problem: Problem = response.json().await.map_err(unreachable)?;
             if status == StatusCode::NOT_FOUND {
                 return Ok(None);
             }
@@ -420,15 +420,15 @@ mod tests {
     #[test]
     fn days_are_whole_and_in_utc() {
         let day = |text: &str| Some(text.parse::<Date>().unwrap());
-        let asking = || Cli::parse_from(["x", "--payments", "f"]).args;
+        let options = || Cli::parse_from(["x", "--payments", "f"]).args;
         // 2026-12-20T19:00Z
         let now = WallMs(1_797_793_200_000);
-        let (from, to) = period(&asking(), now).unwrap();
+        let (from, to) = period(&options(), now).unwrap();
         assert_eq!((from, to), (WallMs(1_797_638_400_000), WallMs(1_797_811_200_000)));
-        let one = ReconcileArgs { from: day("2026-12-19"), to: day("2026-12-19"), ..asking() };
+        let one = ReconcileArgs { from: day("2026-12-19"), to: day("2026-12-19"), ..options() };
         assert_eq!(period(&one, now).unwrap(), (from, WallMs(1_797_724_800_000)));
         // The default of the first day is yesterday, which is after this last one.
-        let none = ReconcileArgs { to: day("2026-12-18"), ..asking() };
+        let none = ReconcileArgs { to: day("2026-12-18"), ..options() };
         assert!(matches!(period(&none, now), Err(ReconcileError::NoDays(..))));
     }
 }

@@ -1,6 +1,6 @@
 //! `hansom policy`: shows the policy in force, or changes some of its values.
 
-use super::{Asking, ToolError, exchange, finish};
+use super::{QueryOptions, ToolError, exchange, finish};
 use api::{Policy, PolicyChange};
 use node::print;
 use reqwest::Method;
@@ -27,7 +27,7 @@ pub(crate) struct PolicyArgs {
     #[arg(value_name = "NAME=VALUE", value_parser = pair)]
     pub(crate) set: Vec<(String, Value)>,
     #[command(flatten)]
-    pub(crate) asking: Asking,
+    pub(crate) options: QueryOptions,
 }
 
 /// The longest value that a table shows in one line. A longer one would widen all lines.
@@ -54,28 +54,28 @@ fn pair(text: &str) -> Result<(String, Value), String> {
 /// `hansom policy`.
 pub(crate) async fn policy(args: PolicyArgs) -> ExitCode {
     let found = shown_or_set(&args).await;
-    finish("hansom policy", &args.asking, found, table)
+    finish("hansom policy", &args.options, found, table)
 }
 
 async fn shown_or_set(args: &PolicyArgs) -> Result<Policy, PolicyError> {
-    let door = &args.asking.door;
+    let target = &args.options.target;
     let path = "/v1/policy";
-    let view: Policy = exchange(door, Method::GET, path, &[], None).await?;
+    let view: Policy = exchange(target, Method::GET, path, &[], None).await?;
     if args.set.is_empty() {
         return Ok(view);
     }
     let set = changes(&view.policy, &args.set)?;
     let change = PolicyChange { version: view.version, set };
     let body = serde_json::to_value(change).unwrap_or_default();
-    let changed = exchange(door, Method::PATCH, path, &[], Some(body)).await;
+    let changed = exchange(target, Method::PATCH, path, &[], Some(body)).await;
     changed.map_err(|error| match error {
         ToolError::Refused { .. } => PolicyError::Refused(error),
         ToolError::Unreachable { .. } | ToolError::Unreadable { .. } => PolicyError::Tool(error),
     })
 }
 
-/// Returns the values that replace those of `policy`. A name with a dot sets one field of an object,
-/// which keeps its other fields.
+/// Returns the values that replace those of `policy`. A name with a dot sets one field of an
+/// object, which keeps its other fields.
 fn changes(
     policy: &Map<String, Value>,
     set: &[(String, Value)],

@@ -1,7 +1,7 @@
 //! `hansom region`: shows and moves cities between regions, and runs the drill.
 
 use super::documents::{ago, now};
-use super::{Asking, ToolError, ask, exchange, finish};
+use super::{QueryOptions, ToolError, exchange, finish, request};
 use api::{Drill, PhoneBackup, Regions, RegionsFile, ServedCity};
 use node::print;
 use proto::{DriverId, WallMs};
@@ -50,8 +50,8 @@ Examples:
     hansom client ride --name ada --from 40.7585,-73.9850 --to 40.7128,-74.0060
     hansom region drill
 
-Exit status: 0 done, 1 refused or no answer; for `drill` also 1 if less than 99.99 % of the trips
-could be restored. docs/regions.md has the whole story.")]
+Exit status: 0 done, 1 refused or no response; for `drill` also 1 if less than 99.99 % of the trips
+could be restored. docs/regions.md has the full explanation.")]
 pub(crate) struct RegionArgs {
     #[command(subcommand)]
     action: RegionAction,
@@ -66,14 +66,14 @@ enum RegionAction {
         #[arg(long, value_name = "ID")]
         driver: Option<DriverId>,
         #[command(flatten)]
-        asking: Asking,
+        options: QueryOptions,
     },
     /// Set the regions file in the region of --node. Run it for each region, with the same file.
     Set {
         /// JSON file, see `hansom region --help`; - for standard input.
         file: PathBuf,
         #[command(flatten)]
-        asking: Asking,
+        options: QueryOptions,
     },
     /// Let the region of --node serve a city from now on. New bookings go there within seconds;
     /// rides under way stay where they are, unless their region has failed.
@@ -81,7 +81,7 @@ enum RegionAction {
         /// Number of the city in the regions file.
         city: u16,
         #[command(flatten)]
-        asking: Asking,
+        options: QueryOptions,
     },
     /// Check whether the next region could go on with all rides under way. It changes no ride. The
     /// cluster does the same each hour.
@@ -91,7 +91,7 @@ enum RegionAction {
         #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=600))]
         within_s: u32,
         #[command(flatten)]
-        asking: Asking,
+        options: QueryOptions,
     },
 }
 
@@ -111,35 +111,35 @@ enum RegionError {
 /// `hansom region`.
 pub(crate) async fn region(args: RegionArgs) -> ExitCode {
     match args.action {
-        RegionAction::Status { driver: None, asking } => {
-            let found: Result<Regions, _> = ask(&asking.door, PATH, &[]).await;
-            finish("hansom region status", &asking, found, |view| status(view, now()))
+        RegionAction::Status { driver: None, options } => {
+            let found: Result<Regions, _> = request(&options.target, PATH, &[]).await;
+            finish("hansom region status", &options, found, |view| status(view, now()))
         }
-        RegionAction::Status { driver: Some(driver), asking } => {
+        RegionAction::Status { driver: Some(driver), options } => {
             let path = format!("/v1/drivers/{driver}/backup");
-            let found: Result<PhoneBackup, _> = ask(&asking.door, &path, &[]).await;
-            finish("hansom region status", &asking, found, |phone| copies(phone, now()))
+            let found: Result<PhoneBackup, _> = request(&options.target, &path, &[]).await;
+            finish("hansom region status", &options, found, |phone| copies(phone, now()))
         }
-        RegionAction::Set { file, asking } => {
-            let set = set(&asking, &file).await;
-            finish("hansom region set", &asking, set, |view| status(view, now()))
+        RegionAction::Set { file, options } => {
+            let set = set(&options, &file).await;
+            finish("hansom region set", &options, set, |view| status(view, now()))
         }
-        RegionAction::Take { city, asking } => {
+        RegionAction::Take { city, options } => {
             let path = format!("{PATH}/cities/{city}/take");
             let taken: Result<Regions, _> =
-                exchange(&asking.door, Method::POST, &path, &[], None).await;
-            finish("hansom region take", &asking, taken, |view| moved(view, city))
+                exchange(&options.target, Method::POST, &path, &[], None).await;
+            finish("hansom region take", &options, taken, |view| moved(view, city))
         }
-        RegionAction::Drill { within_s, asking } => {
-            let done = drill(&asking, within_s).await;
+        RegionAction::Drill { within_s, options } => {
+            let done = drill(&options, within_s).await;
             let failed = done.as_ref().is_ok_and(|drill| !is_success(drill));
-            let printed = finish("hansom region drill", &asking, done, result);
+            let printed = finish("hansom region drill", &options, done, result);
             if failed { ExitCode::FAILURE } else { printed }
         }
     }
 }
 
-async fn set(asking: &Asking, file: &Path) -> Result<Regions, RegionError> {
+async fn set(options: &QueryOptions, file: &Path) -> Result<Regions, RegionError> {
     let text = match file.as_os_str() == "-" {
         true => std::io::read_to_string(std::io::stdin()),
         false => std::fs::read_to_string(file),
@@ -148,23 +148,23 @@ async fn set(asking: &Asking, file: &Path) -> Result<Regions, RegionError> {
     let regions: RegionsFile = serde_json::from_str(&text)
         .map_err(|source| RegionError::NoFile { file: file.to_owned(), source })?;
     let body = serde_json::to_value(regions).unwrap_or_default();
-    Ok(exchange(&asking.door, Method::PUT, PATH, &[], Some(body)).await?)
+    Ok(exchange(&options.target, Method::PUT, PATH, &[], Some(body)).await?)
 }
 
 /// Starts a drill and waits for its result.
-async fn drill(asking: &Asking, within_s: u32) -> Result<Drill, RegionError> {
-    let door = &asking.door;
+async fn drill(options: &QueryOptions, within_s: u32) -> Result<Drill, RegionError> {
+    let target = &options.target;
     let path = format!("{PATH}/drill");
     let seconds = within_s.to_string();
     let query = [("within_s", seconds.as_str())];
-    let begun: Regions = exchange(door, Method::POST, &path, &query, None).await?;
+    let begun: Regions = exchange(target, Method::POST, &path, &query, None).await?;
     let began_at_ms = begun.drill.map_or(0, |drill| drill.began_at_ms);
-    print::talk(format_args!("drivers' phones send their copies for {within_s} s ..."));
+    print::print_message(format_args!("drivers' phones send their copies for {within_s} s ..."));
     for _ in 0..within_s + DRILL_WITHIN_S {
         sleep(LOOK_EVERY).await;
-        // The node may not answer for a moment. If another operator has started a drill since, its
+        // The node may not respond for a moment. If another operator has started a drill since, its
         // result is as good.
-        let now: Result<Regions, ToolError> = ask(door, PATH, &[]).await;
+        let now: Result<Regions, ToolError> = request(target, PATH, &[]).await;
         let drill = now.ok().and_then(|regions| regions.drill);
         if let Some(drill) = drill.filter(|it| it.done && it.began_at_ms >= began_at_ms) {
             return Ok(drill);
@@ -196,13 +196,13 @@ fn moved(view: &Regions, city: u16) -> String {
     let region = view.this;
     let silent = view.silent.iter().map(|silent| {
         format!(
-            "region {silent} does not answer; when it returns, check there with `hansom region \
+            "region {silent} does not respond; when it returns, check there with `hansom region \
              status` that region {region} serves the city\n"
         )
     });
     format!(
         "region {region} serves city {city}; the others know it within seconds\n{}\
-         if one of them has failed, stop its nodes that still run: apps stay while it answers",
+         if one of them has failed, stop its nodes that still run: apps stay while it responds",
         silent.collect::<String>()
     )
 }
@@ -270,7 +270,7 @@ mod tests {
         let mut view = Regions { this: 2, ..Regions::default() };
         let text = moved(&view, 7);
         assert!(text.starts_with("region 2 serves city 7;") && text.contains("stop its nodes"));
-        assert!(!text.contains("does not answer"), "{text}");
+        assert!(!text.contains("does not respond"), "{text}");
         view.silent = vec![1, 3];
         let text = moved(&view, 7);
         assert!(text.contains("\nregion 1 does not") && text.contains("\nregion 3 does not"));

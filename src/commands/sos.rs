@@ -7,7 +7,7 @@ use super::client::context::{CommandContext, random};
 use super::client::error::CommandError;
 use super::client::finish;
 use super::word;
-use api::client::{Failure, NoAnswer, Party, SosLog, SosSender, Token};
+use api::client::{Failure, NoResponse, Party, SosLog, SosSender, Token};
 use api::{
     Incident, IncidentDetails, IncidentList, IncidentNote, IncidentState, SosCaller, SosRaised,
 };
@@ -54,7 +54,7 @@ Examples:
     hansom token mint --keys keys.json --role support --subject eve > eve.token
     hansom sos --node http://10.0.0.5:8001 --token-file eve.token watch
 
-Exit status: 0 done, 1 refused or no answer, 2 wrong usage. Any command may be repeated.")]
+Exit status: 0 done, 1 refused or no response, 2 wrong usage. Any command may be repeated.")]
 pub(crate) struct SosArgs {
     #[command(subcommand)]
     command: SosCommand,
@@ -223,7 +223,7 @@ async fn run(SosArgs { command, reaching }: SosArgs) -> Result<String, CommandEr
 
 /// Shows incidents until Ctrl-C.
 async fn watch(context: &CommandContext, options: &str) -> Result<(), CommandError> {
-    print::talk("waiting for emergencies, until Ctrl-C");
+    print::print_message("waiting for emergencies, until Ctrl-C");
     tokio::select! {
         ended = follow(context, options) => ended.map(|never| match never {}),
         () = told_to_stop() => Ok(()),
@@ -239,7 +239,7 @@ async fn follow(context: &CommandContext, options: &str) -> Result<Infallible, C
             Ok(incident) => incident,
             Err(failure @ Failure::Refused(_)) => return Err(failed(failure)),
             Err(failure) => {
-                print::talk(format_args!("{failure}; trying again"));
+                print::print_message(format_args!("{failure}; trying again"));
                 continue;
             }
         };
@@ -272,13 +272,15 @@ async fn raise(
     nodes: Vec<String>,
     token: Option<Token>,
 ) -> Result<String, CommandError> {
-    let settings = context.client.sos_settings().within_ms(SETTINGS_WITHIN_MS).ask().await;
+    let settings = context.client.sos_settings().within_ms(SETTINGS_WITHIN_MS).send().await;
     let listeners = settings.map(|settings| settings.listeners).unwrap_or_default();
     let listeners = if listeners.is_empty() { nodes } else { listeners };
     let mut phone = Phone::new(context, args, &listeners, token)?;
     let incident = phone.log.incident();
     if !args.once {
-        print::talk("sending positions until support closes the emergency, or until Ctrl-C");
+        print::print_message(
+            "sending positions until support closes the emergency, or until Ctrl-C",
+        );
     }
     tokio::select! {
         ended = phone.send(args) => ended?,
@@ -307,9 +309,9 @@ struct Phone<'a> {
     context: &'a CommandContext,
     log: SosLog,
     sender: SosSender,
-    /// The last answer that was printed.
+    /// The last response that was printed.
     said: Option<(IncidentState, bool)>,
-    /// The last reason for a missing answer that was printed.
+    /// The last reason for a missing response that was printed.
     trouble: String,
 }
 
@@ -356,11 +358,13 @@ impl<'a> Phone<'a> {
             return;
         }
         self.trouble = why.to_owned();
-        let next = match why == NoAnswer::NoConnection.to_string() {
+        let next = match why == NoResponse::NoConnection.to_string() {
             true => "\n  is a node running, and is --node right?",
             false => "",
         };
-        print::talk(format_args!("no node has accepted it yet, trying again: {why}{next}"));
+        print::print_message(format_args!(
+            "no node has accepted it yet, trying again: {why}{next}"
+        ));
     }
 }
 

@@ -132,7 +132,7 @@ pub(crate) fn run(command: TokenCommand) -> ExitCode {
                 let now_s = SystemClock::new().wall().0 / 1_000;
                 now_s.saturating_add(u64::from(hours) * 3_600)
             };
-            let token = mint(&keys, role, subject, cluster, expires_at.unwrap_or_else(in_hours));
+            let token = sign(&keys, role, subject, cluster, expires_at.unwrap_or_else(in_hours));
             match link {
                 Some(site) => token.map(|token| console_link(&site, &token)),
                 None => token,
@@ -201,7 +201,7 @@ fn keep_readers(file: &File, replaced: &Path) -> io::Result<()> {
     file.set_permissions(old.permissions())
 }
 
-fn mint(
+fn sign(
     path: &Path,
     role: Role,
     subject: Option<String>,
@@ -243,7 +243,7 @@ mod tests {
         let mut keys = auth::read_keys(&path).unwrap();
         keys.push(serde_json::json!({ "kty": "RSA", "kid": "theirs", "n": "AQAB", "e": "AQAB" }));
         std::fs::write(&path, serde_json::json!({ "keys": keys }).to_string()).unwrap();
-        let token = mint(&path, Role::Gateway, None, "hansom".to_owned(), 1).unwrap();
+        let token = sign(&path, Role::Gateway, None, "hansom".to_owned(), 1).unwrap();
         let header = jsonwebtoken::decode_header(&token).unwrap();
         assert_eq!(header.kid.as_deref(), Some("ours"));
     }

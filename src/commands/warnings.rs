@@ -21,17 +21,17 @@ pub(super) struct Ring {
 }
 
 /// Returns why a node is not ready; nothing if it does not tell.
-pub(super) async fn not_ready(door: &NodeOption) -> Vec<String> {
-    let (_, url) = address(door, "/readyz");
+pub(super) async fn not_ready(target: &NodeOption) -> Vec<String> {
+    let (_, url) = address(target, "/readyz");
     let request = Client::new().get(url).timeout(WITHIN).send();
-    let Ok(answer) = request.await else { return Vec::new() };
-    answer.json::<Readiness>().await.map_or(Vec::new(), |readiness| readiness.reasons)
+    let Ok(response) = request.await else { return Vec::new() };
+    response.json::<Readiness>().await.map_or(Vec::new(), |readiness| readiness.reasons)
 }
 
 /// Reads the warnings. The caller must be an operator.
-pub(super) async fn warnings(door: &NodeOption) -> Result<Option<Vec<Warning>>, ToolError> {
+pub(super) async fn warnings(target: &NodeOption) -> Result<Option<Vec<Warning>>, ToolError> {
     let query = [("layers", "nodes")];
-    let (node, mut stream) = open(door, Method::GET, "/v1/live", &query, None).await?;
+    let (node, mut stream) = open(target, Method::GET, "/v1/live", &query, None).await?;
     let mut text = Vec::new();
     while text.len() < EVENT_MAX {
         let chunk = stream.chunk().await;

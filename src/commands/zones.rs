@@ -1,6 +1,6 @@
 //! `hansom zones`: shows or sets the queue zones, or shows the queue of one.
 
-use super::{Asking, ToolError, ask, exchange, finish};
+use super::{QueryOptions, ToolError, exchange, finish, request};
 use api::{LatLng, NewZone, NewZones, Queue, Zone, Zones};
 use node::print;
 use proto::ZoneId;
@@ -32,7 +32,7 @@ pub(crate) struct ZonesArgs {
     #[command(subcommand)]
     pub(crate) action: Option<Action>,
     #[command(flatten)]
-    pub(crate) asking: Asking,
+    pub(crate) options: QueryOptions,
 }
 
 /// The subcommands of `hansom zones`.
@@ -43,14 +43,14 @@ pub(crate) enum Action {
         /// File with a JSON list of zones.
         file: PathBuf,
         #[command(flatten)]
-        asking: Asking,
+        options: QueryOptions,
     },
     /// Show the drivers who wait in a zone, in queue order.
     Queue {
         /// Name or id (zon_...) of the zone.
         zone: String,
         #[command(flatten)]
-        asking: Asking,
+        options: QueryOptions,
     },
 }
 
@@ -67,17 +67,17 @@ enum FileError {
 pub(crate) async fn zones(args: ZonesArgs) -> ExitCode {
     match args.action {
         None => {
-            let found = ask(&args.asking.door, "/v1/zones", &[]).await;
-            finish("hansom zones", &args.asking, found, table)
+            let found = request(&args.options.target, "/v1/zones", &[]).await;
+            finish("hansom zones", &args.options, found, table)
         }
-        Some(Action::Set { file, asking }) => match read(file) {
-            Ok(zones) => finish("hansom zones set", &asking, set(&asking, zones).await, table),
+        Some(Action::Set { file, options }) => match read(file) {
+            Ok(zones) => finish("hansom zones set", &options, set(&options, zones).await, table),
             Err(error) => print::finish("hansom zones set", Err::<String, _>(error)),
         },
-        Some(Action::Queue { zone, asking }) => {
+        Some(Action::Queue { zone, options }) => {
             let id = zone.parse().unwrap_or_else(|_| ZoneId::of_name(&zone));
-            let found = ask(&asking.door, &format!("/v1/zones/{id}/queue"), &[]).await;
-            finish("hansom zones queue", &asking, found, queue_table)
+            let found = request(&options.target, &format!("/v1/zones/{id}/queue"), &[]).await;
+            finish("hansom zones queue", &options, found, queue_table)
         }
     }
 }
@@ -90,12 +90,12 @@ fn read(file: PathBuf) -> Result<Vec<NewZone>, FileError> {
     serde_json::from_slice(&text).map_err(|source| FileError::NoList { file, source })
 }
 
-async fn set(asking: &Asking, zones: Vec<NewZone>) -> Result<Zones, ToolError> {
-    let door = &asking.door;
+async fn set(options: &QueryOptions, zones: Vec<NewZone>) -> Result<Zones, ToolError> {
+    let target = &options.target;
     let path = "/v1/zones";
-    let known: Zones = ask(door, path, &[]).await?;
+    let known: Zones = request(target, path, &[]).await?;
     let body = serde_json::to_value(NewZones { version: known.version, zones }).unwrap_or_default();
-    exchange(door, Method::PUT, path, &[], Some(body)).await
+    exchange(target, Method::PUT, path, &[], Some(body)).await
 }
 
 fn table(view: &Zones) -> String {

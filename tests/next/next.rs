@@ -58,8 +58,8 @@ enum Cli {
 #[tokio::main]
 async fn main() -> ExitCode {
     let Cli::Node(args) = Cli::parse();
-    let machine = |faults| {
-        let this = (Build::this().machine)(faults);
+    let machine = |seeded_bugs| {
+        let this = (Build::this().machine)(seeded_bugs);
         Box::new(Next(this)) as Box<dyn StateMachine>
     };
     node::run_as(*args, Build { level: LEVEL, machine }).await

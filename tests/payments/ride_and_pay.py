@@ -38,8 +38,8 @@ def send(method, url, body=None, **headers):
     headers = {"Content-Type": kind, "Idempotency-Key": str(uuid.uuid4())} | headers
     request = urllib.request.Request(url, data and data.encode(), headers, method=method)
     try:
-        with urllib.request.urlopen(request, timeout=15) as answer:
-            return answer.status, json.loads(answer.read() or "null")
+        with urllib.request.urlopen(request, timeout=15) as response:
+            return response.status, json.loads(response.read() or "null")
     except urllib.error.HTTPError as refused:
         return refused.code, json.loads(refused.read() or "null")
 
@@ -60,14 +60,14 @@ class Cluster:
     def __init__(self, node, provider):
         self.node, self.provider = node, provider
 
-    def ask(self, method, path, body=None, rider=None, driver=None):
+    def call(self, method, path, body=None, rider=None, driver=None):
         headers = {"X-User-Id": rider} if rider else {"X-Driver-Id": driver} if driver else {}
         return send(method, self.node + path, body, **headers)
 
     def must(self, *request, **party):
-        status, answer = self.ask(*request, **party)
-        assert 200 <= status < 300, (request, status, answer)
-        return answer
+        status, response = self.call(*request, **party)
+        assert 200 <= status < 300, (request, status, response)
+        return response
 
     def rider(self, name, card):
         """Registers a rider, whose app saves a card."""
@@ -96,8 +96,8 @@ class Cluster:
         return driver
 
     def book(self, rider):
-        wish = {"pickup": PICKUP, "destination": DESTINATION}
-        return self.ask("POST", "/v1/bookings", wish, rider=rider)
+        booking_request = {"pickup": PICKUP, "destination": DESTINATION}
+        return self.call("POST", "/v1/bookings", booking_request, rider=rider)
 
     def ride(self, rider, driver):
         """Returns the payment of a completed ride, once it has a result."""
@@ -135,7 +135,7 @@ def check(cluster):
     refund = cluster.must("POST", f"{path}/refunds", {"amount_minor": 100})
     assert (refund["status"], refund["refund"]) == ("REFUNDED", 1), refund
     assert cluster.must("GET", path)["refunded_minor"] == 100
-    status, refused = cluster.ask("POST", f"{path}/refunds", {"amount_minor": paid["total_minor"]})
+    status, refused = cluster.call("POST", f"{path}/refunds", {"amount_minor": paid["total_minor"]})
     assert status >= 400 and refused["code"] == "REFUND_TOO_LARGE", refused
 
     bob = cluster.rider("bob", BAD_CARD)
@@ -190,7 +190,7 @@ def main(hansom, localstripe):
         log = start("node", hansom, "node", *node, *files)
         cluster = Cluster(f"http://{http}", provider)
         try:
-            eventually("localstripe answers", lambda: send("GET", f"{provider}/v1/customers"))
+            eventually("localstripe responds", lambda: send("GET", f"{provider}/v1/customers"))
             eventually("the node is ready", lambda: send("GET", f"http://{http}/v1/cluster")[1].get("ready"))
             policy = cluster.must("GET", "/v1/policy")
             change = {"version": policy["version"], "set": {"payment_methods": ["CARD"]}}

@@ -1,7 +1,8 @@
 //! Drivers' phones store copies of their trips. All nodes are killed and their disks deleted. The
-//! cluster is founded again under another region number, and the phones bring their trips back.
+//! cluster is bootstrapped again under another region number, and the phones bring their trips
+//! back.
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::nodes::{Cluster, eventually, hansom};
 use crate::people::{AssignedRide, By, SQUARE};
 use crate::phone::Phone;
@@ -38,7 +39,7 @@ impl Copies {
         own.map(|(key, value)| (key.clone(), json!(value))).collect()
     }
 
-    /// Repeats the exchange until the answer is empty.
+    /// Repeats the exchange until the response is empty.
     async fn back_up(&mut self, cluster: &Cluster, driver: &str) {
         let path = format!("/v1/drivers/{driver}/backup");
         let mut values = json!({});
@@ -47,12 +48,12 @@ impl Copies {
                 self.keys().into_iter().filter(|key| !key.ends_with("+over")).collect();
             let body = json!({ "app": "test/1.0", "keys": keys, "values": values });
             // While an earlier request is in progress, the phone has to wait.
-            let answer: Answer = eventually("the phone is served", async || {
-                let answer = cluster.post(&path, By::Driver(driver), &body).await;
-                (answer.status != 429).then_some(answer)
+            let response: Response = eventually("the phone is served", async || {
+                let response = cluster.post(&path, By::Driver(driver), &body).await;
+                (response.status != 429).then_some(response)
             })
             .await;
-            let orders: BackupOrders = serde_json::from_value(answer.expect(200).json).unwrap();
+            let orders: BackupOrders = serde_json::from_value(response.expect(200).json).unwrap();
             if orders.is_done() {
                 return;
             }
@@ -90,7 +91,7 @@ async fn a_ride_goes_on_after_all_nodes_have_lost_their_disks() {
     assert_eq!(busy["current_trip_id"], json!(trip), "{busy}");
 
     cluster.step(&dee, &trip, &["end"]).await;
-    let as_ada = cluster.ask(cluster.any(), &format!("GET /v1/bookings/{booking}")).rider(&ada);
+    let as_ada = cluster.request(cluster.any(), &format!("GET /v1/bookings/{booking}")).rider(&ada);
     assert_eq!(as_ada.send().await.expect(200).json["status"], "COMPLETED");
     cluster.becomes(&format!("/v1/drivers/{dee}"), "can_accept_bookings", true).await;
     phone.back_up(&cluster, &dee).await;

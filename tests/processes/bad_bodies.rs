@@ -1,4 +1,4 @@
-//! Requests with invalid JSON, field by field. Every answer is a typed 400, and afterwards every
+//! Requests with invalid JSON, field by field. Every response is a typed 400, and afterwards every
 //! node still serves and forwards.
 
 use crate::nodes::Cluster;
@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 /// Sends each body and expects its error code.
 async fn bodies(cluster: &Cluster, what: &str, who: (&str, &str), table: &[(&str, &str)]) {
     for (body, code) in table {
-        let ask = cluster.ask(cluster.any(), what).header(who.0, who.1).body(*body);
-        let mut answer = ask.send().await;
-        answer.what = format!("{what} {}", &body[..body.len().min(100)]);
-        answer.problem(400, code);
+        let request = cluster.request(cluster.any(), what).header(who.0, who.1).body(*body);
+        let mut response = request.send().await;
+        response.what = format!("{what} {}", &body[..body.len().min(100)]);
+        response.problem(400, code);
     }
 }
 
@@ -53,14 +53,15 @@ async fn bodies_that_make_no_sense_are_refused_by_name() {
     bodies(&cluster, "POST /v1/riders", nobody, &names.map(|body| (body, bad))).await;
     let bytes: [&[u8]; 3] = [b"{\"name\":\"\xff\xfe\"}", b"\x00\x01\x02", b"\x1f\x8b\x08\x00"];
     for body in bytes {
-        cluster.ask(cluster.any(), "POST /v1/riders").body(body).send().await.problem(400, bad);
+        cluster.request(cluster.any(), "POST /v1/riders").body(body).send().await.problem(400, bad);
     }
     for encodings in [&["gzip"][..], &["identity", "gzip"], &["identity, br"]] {
-        let ask = cluster.ask(cluster.any(), "POST /v1/riders").body("{\"name\":\"zoe\"}");
-        let ask = encodings.iter().fold(ask, |ask, one| ask.header("content-encoding", one));
-        let answer = ask.send().await;
-        answer.problem(415, "UNSUPPORTED_ENCODING");
-        assert_eq!(answer.header("accept-encoding"), "identity");
+        let request = cluster.request(cluster.any(), "POST /v1/riders").body("{\"name\":\"zoe\"}");
+        let request =
+            encodings.iter().fold(request, |request, one| request.header("content-encoding", one));
+        let response = request.send().await;
+        response.problem(415, "UNSUPPORTED_ENCODING");
+        assert_eq!(response.header("accept-encoding"), "identity");
     }
 
     let driver = |field: &str, value: Value| {
@@ -143,7 +144,7 @@ async fn bodies_that_make_no_sense_are_refused_by_name() {
         fix.to_string()
     };
     let listed = format!("[{},{}]", fix("lng", json!(-181)), fix("lat", json!(90.1)));
-    let fixes = [
+    let positions = [
         (fix("lat", json!(-90.1)), off),
         (fix("lng", json!(181)), off),
         (listed, off),
@@ -166,7 +167,7 @@ async fn bodies_that_make_no_sense_are_refused_by_name() {
         (" ".into(), bad),
     ];
     let table: Vec<(&str, &str)> =
-        fixes.iter().map(|(body, code)| (body.as_str(), *code)).collect();
+        positions.iter().map(|(body, code)| (body.as_str(), *code)).collect();
     bodies(&cluster, "PUT /v1/drivers/location", nobody, &table).await;
 
     let trip = format!("POST /v1/trips/{}/end", unknown(7).trip);

@@ -1,7 +1,7 @@
-//! Invalid HTTP requests. Every answer is a typed 4xx, and afterwards every node still serves and
+//! Invalid HTTP requests. Every response is a typed 4xx, and afterwards every node still serves and
 //! forwards.
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::nodes::Cluster;
 use crate::people::{SQUARE, Unknown, booking_body, now_ms, unknown};
 use serde_json::{Value, json};
@@ -18,18 +18,18 @@ const BODY_MAX: usize = 256 << 10;
 async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name() {
     let (cluster, riders) = Cluster::with_riders().await;
     let rider = &riders[0];
-    let expect = async |what: &str, status: u16, code: &str| -> Answer {
-        let ask = cluster.ask(cluster.any(), what).rider(rider);
-        let answer = ask.send().await;
-        answer.problem(status, code);
-        answer
+    let expect = async |what: &str, status: u16, code: &str| -> Response {
+        let request = cluster.request(cluster.any(), what).rider(rider);
+        let response = request.send().await;
+        response.problem(status, code);
+        response
     };
 
     for slot in [0, u16::MAX] {
         let Unknown { booking, trip, offer, driver, rider } = unknown(slot);
         let post = async |what: &str, status: u16, code: &str| {
-            let ask = cluster.ask(cluster.any(), what).driver(&driver).json(&json!({}));
-            ask.send().await.problem(status, code);
+            let request = cluster.request(cluster.any(), what).driver(&driver).json(&json!({}));
+            request.send().await.problem(status, code);
         };
         expect(&format!("GET /v1/bookings/{booking}"), 404, "BOOKING_NOT_FOUND").await;
         expect(&format!("POST /v1/bookings/{booking}/cancel"), 404, "BOOKING_NOT_FOUND").await;
@@ -39,7 +39,7 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
         }
         // A request that names a party reaches only the record of that party.
         let unnamed = async |what: &str, code: &str| {
-            cluster.ask(cluster.any(), what).send().await.problem(404, code);
+            cluster.request(cluster.any(), what).send().await.problem(404, code);
         };
         unnamed(&format!("GET /v1/riders/{rider}"), "RIDER_NOT_FOUND").await;
         for path in ["", "/offers"] {
@@ -49,12 +49,12 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
             unnamed(&format!("POST /v1/drivers/{driver}/{duty}"), "DRIVER_NOT_FOUND").await;
         }
         post(&format!("POST /v1/offers/{offer}/decline"), 404, "DRIVER_NOT_FOUND").await;
-        let ask = cluster.ask(cluster.any(), "POST /v1/bookings").rider(&rider);
-        ask.json(&booking_body(SQUARE)).send().await.problem(404, "RIDER_NOT_FOUND");
-        let ask = cluster.ask(cluster.any(), "POST /v1/trips/accept").driver(&driver);
-        ask.json(&json!({ "offer_id": offer })).send().await.problem(404, "DRIVER_NOT_FOUND");
-        let ask = cluster.ask(cluster.any(), "GET /v1/trips/active").driver(&driver);
-        ask.send().await.problem(404, "DRIVER_NOT_FOUND");
+        let request = cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider);
+        request.json(&booking_body(SQUARE)).send().await.problem(404, "RIDER_NOT_FOUND");
+        let request = cluster.request(cluster.any(), "POST /v1/trips/accept").driver(&driver);
+        request.json(&json!({ "offer_id": offer })).send().await.problem(404, "DRIVER_NOT_FOUND");
+        let request = cluster.request(cluster.any(), "GET /v1/trips/active").driver(&driver);
+        request.send().await.problem(404, "DRIVER_NOT_FOUND");
 
         // Ids of another kind.
         for (kind, id) in
@@ -65,10 +65,10 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
     }
     let driver = cluster.driver_at(2, "dee").await;
     let offer = unknown(9).offer;
-    let ask = cluster.ask(cluster.any(), "POST /v1/trips/accept").driver(&driver);
-    ask.json(&json!({ "offer_id": offer })).send().await.problem(404, "OFFER_NOT_FOUND");
-    let ask = cluster.ask(cluster.any(), &format!("POST /v1/offers/{offer}/decline"));
-    ask.driver(&driver).send().await.problem(404, "OFFER_NOT_FOUND");
+    let request = cluster.request(cluster.any(), "POST /v1/trips/accept").driver(&driver);
+    request.json(&json!({ "offer_id": offer })).send().await.problem(404, "OFFER_NOT_FOUND");
+    let request = cluster.request(cluster.any(), &format!("POST /v1/offers/{offer}/decline"));
+    request.driver(&driver).send().await.problem(404, "OFFER_NOT_FOUND");
     expect("GET /v1/trips/active", 404, "NO_ACTIVE_TRIP").await;
 
     let booking = unknown(3).booking;
@@ -102,13 +102,13 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
         "/v1/bookings/a/b/c",
     ] {
         for method in ["GET", "POST"] {
-            let ask = cluster.ask(cluster.any(), &format!("{method} {path}"));
-            let answer = ask.send().await;
-            let status = answer.status;
-            let code = answer.json["code"].as_str();
+            let request = cluster.request(cluster.any(), &format!("{method} {path}"));
+            let response = request.send().await;
+            let status = response.status;
+            let code = response.json["code"].as_str();
             let typed = [(404, Some("NO_SUCH_PATH")), (400, Some("BAD_REQUEST"))];
-            assert!(typed.contains(&(status, code)), "{}: {}", answer.what, answer.text);
-            answer.problem(status, code.unwrap());
+            assert!(typed.contains(&(status, code)), "{}: {}", response.what, response.text);
+            response.problem(status, code.unwrap());
         }
     }
     for what in [
@@ -123,8 +123,8 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
         "BREW /v1/nearby",
         "GET /v1/drivers/location",
     ] {
-        let answer = expect(what, 405, "NO_SUCH_METHOD").await;
-        assert!(!answer.header("allow").is_empty(), "{what}: no Allow header");
+        let response = expect(what, 405, "NO_SUCH_METHOD").await;
+        assert!(!response.header("allow").is_empty(), "{what}: no Allow header");
     }
     let bad = "BAD_REQUEST";
     let off = "BAD_COORDINATE";
@@ -148,7 +148,7 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
     ] {
         // A request that names a party does not see other drivers.
         let nearby = format!("GET /v1/nearby?{query}");
-        cluster.ask(cluster.any(), &nearby).send().await.problem(400, code);
+        cluster.request(cluster.any(), &nearby).send().await.problem(400, code);
     }
     for key in ["", "key=", "key=x", "key=91,0", "key=NaN,NaN", "key=1,2,3", "key=bkg_1", "key=%ff"]
     {
@@ -164,17 +164,17 @@ async fn headers_and_sizes_beyond_measure_are_refused_and_the_edges_of_the_globe
     let bad = "BAD_REQUEST";
     for name in ["idempotency-key", "x-idempotency-key"] {
         for value in ["".to_owned(), "k".repeat(256), "k".repeat(10_000)] {
-            let ask =
-                cluster.ask(cluster.any(), "POST /v1/riders").header(name, &value).json(&sane);
-            ask.send().await.problem(400, bad);
+            let request =
+                cluster.request(cluster.any(), "POST /v1/riders").header(name, &value).json(&sane);
+            request.send().await.problem(400, bad);
         }
-        let ask =
-            cluster.ask(cluster.any(), "POST /v1/riders").header(name, b"\xff\xfe").json(&sane);
-        ask.send().await.expect(201);
+        let request =
+            cluster.request(cluster.any(), "POST /v1/riders").header(name, b"\xff\xfe").json(&sane);
+        request.send().await.expect(201);
     }
     let longest = "k".repeat(255);
     cluster
-        .ask(cluster.any(), "POST /v1/riders")
+        .request(cluster.any(), "POST /v1/riders")
         .key(&longest)
         .json(&sane)
         .send()
@@ -184,8 +184,8 @@ async fn headers_and_sizes_beyond_measure_are_refused_and_the_edges_of_the_globe
     let twice = "rdr_0000000000000, rdr_0000000000000";
     let ids = [&b""[..], b"x", b"\xff", other_kind.as_bytes(), twice.as_bytes()];
     for id in ids {
-        let ask = cluster.ask(cluster.any(), "POST /v1/bookings").header("x-user-id", id);
-        ask.json(&booking_body(SQUARE)).send().await.problem(400, bad);
+        let request = cluster.request(cluster.any(), "POST /v1/bookings").header("x-user-id", id);
+        request.json(&booking_body(SQUARE)).send().await.problem(400, bad);
     }
     for what in ["POST /v1/bookings", "POST /v1/trips/accept", "GET /v1/trips/active"] {
         let body = if what.ends_with('s') {
@@ -193,31 +193,35 @@ async fn headers_and_sizes_beyond_measure_are_refused_and_the_edges_of_the_globe
         } else {
             json!({ "offer_id": unknown(1).offer })
         };
-        cluster.ask(cluster.any(), what).json(&body).send().await.problem(400, bad);
+        cluster.request(cluster.any(), what).json(&body).send().await.problem(400, bad);
     }
     for trace in ["x".to_owned(), "0".repeat(33), "\u{fc}".repeat(16)] {
-        let ask = cluster.ask(cluster.any(), "POST /v1/bookings").header("x-trace-id", trace);
-        ask.send().await.problem(400, bad);
+        let request =
+            cluster.request(cluster.any(), "POST /v1/bookings").header("x-trace-id", trace);
+        request.send().await.problem(400, bad);
     }
     let trace = "0123456789abcdef0123456789abcdef";
-    let ask =
-        cluster.ask(cluster.any(), "GET /v1/riders/x").header("x-trace-id", trace).send().await;
-    assert_eq!(ask.header("x-trace-id"), trace);
+    let request =
+        cluster.request(cluster.any(), "GET /v1/riders/x").header("x-trace-id", trace).send().await;
+    assert_eq!(request.header("x-trace-id"), trace);
 
     for what in ["POST /v1/riders", "PUT /v1/drivers/location", "POST /v1/bookings"] {
         for size in [BODY_MAX + 1, 8 << 20] {
-            let ask = cluster.ask(cluster.any(), what).rider(&riders[0]).body(vec![b' '; size]);
-            ask.send().await.problem(413, "TOO_LARGE");
+            let request =
+                cluster.request(cluster.any(), what).rider(&riders[0]).body(vec![b' '; size]);
+            request.send().await.problem(413, "TOO_LARGE");
         }
-        let ask = cluster.ask(cluster.any(), what).rider(&riders[0]).body(vec![b' '; BODY_MAX]);
-        ask.send().await.problem(400, bad);
+        let request =
+            cluster.request(cluster.any(), what).rider(&riders[0]).body(vec![b' '; BODY_MAX]);
+        request.send().await.problem(400, bad);
     }
     let fix = json!({ "driver_id": unknown(1).driver, "lat": 1.0, "lng": 1.0, "ts": now_ms() });
     let batch = |count: usize| Value::Array(vec![fix.clone(); count]);
     let put = "PUT /v1/drivers/location";
-    cluster.ask(cluster.any(), put).json(&batch(1_001)).send().await.problem(413, "TOO_LARGE");
+    cluster.request(cluster.any(), put).json(&batch(1_001)).send().await.problem(413, "TOO_LARGE");
     for size in [1_000, 0] {
-        let counts = cluster.ask(cluster.any(), put).json(&batch(size)).send().await.expect(202);
+        let counts =
+            cluster.request(cluster.any(), put).json(&batch(size)).send().await.expect(202);
         let sum: u64 = ["applied", "stale", "refused"]
             .iter()
             .filter_map(|fate| counts.json[*fate].as_u64())
@@ -231,30 +235,30 @@ async fn headers_and_sizes_beyond_measure_are_refused_and_the_edges_of_the_globe
             .enumerate()
     {
         let nearby = format!("GET /v1/nearby?lat={}&lng={}&radius_m=5000", at.0, at.1);
-        cluster.ask(cluster.any(), &nearby).send().await.expect(200);
+        cluster.request(cluster.any(), &nearby).send().await.expect(200);
         let rider = cluster.rider_at(1, &format!("polar {row}")).await;
         let mut body = booking_body(SQUARE);
         for end in ["pickup", "destination"] {
             body[end] = json!({ "lat": at.0, "lng": at.1 });
         }
-        let ask = cluster.ask(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
-        let booking = ask.send().await.expect(201).text("booking_id");
+        let request = cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
+        let booking = request.send().await.expect(201).text("booking_id");
         let cancel = format!("POST /v1/bookings/{booking}/cancel");
-        cluster.ask(cluster.any(), &cancel).rider(&rider).send().await.expect(200);
+        cluster.request(cluster.any(), &cancel).rider(&rider).send().await.expect(200);
     }
     cluster.all_serve_all(&riders).await;
 }
 
-/// Sends bytes to an HTTP port, and then ends the sending side. Returns the answer.
+/// Sends bytes to an HTTP port, and then ends the sending side. Returns the response.
 async fn raw(cluster: &Cluster, node: u64, bytes: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(cluster.http(node)).await.unwrap();
     // The node may close the connection before all is written.
     let _closed = stream.write_all(bytes).await;
     let _closed = stream.shutdown().await;
-    let mut answer = Vec::new();
-    let reading = stream.read_to_end(&mut answer);
+    let mut response = Vec::new();
+    let reading = stream.read_to_end(&mut response);
     let _reset = timeout(Duration::from_secs(15), reading).await.expect("the node closes it");
-    answer
+    response
 }
 
 #[tokio::test]
@@ -293,9 +297,9 @@ async fn bytes_that_are_no_http_cost_their_connection_and_nothing_else() {
     // The first bytes of a TLS client.
     samples.push([&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3][..], &[7; 500]].concat());
     for sample in samples {
-        let answer = raw(&cluster, cluster.any(), &sample).await;
+        let response = raw(&cluster, cluster.any(), &sample).await;
         let shown = String::from_utf8_lossy(&sample[..sample.len().min(80)]).into_owned();
-        let said = String::from_utf8_lossy(&answer);
+        let said = String::from_utf8_lossy(&response);
         let refused =
             said.is_empty() || said.starts_with("HTTP/1.1 4") || said.starts_with("HTTP/1.0 4");
         assert!(refused, "{shown:?}: {said}");

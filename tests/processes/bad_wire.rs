@@ -38,7 +38,7 @@ async fn open(cluster: &Cluster, node: u64, driver: &str) -> Phone {
 
 /// Returns the code of an error message from a socket.
 fn code_of(message: Option<Value>) -> String {
-    let message = message.expect("an answer, not the end");
+    let message = message.expect("a response, not the end");
     assert_eq!(message["type"], "error", "{message}");
     assert!(message["detail"].as_str().is_some_and(|detail| !detail.is_empty()), "{message}");
     message["code"].as_str().unwrap().to_owned()
@@ -162,8 +162,8 @@ async fn greet(
     me: &Identity,
 ) -> (BoxStream, Result<(), HelloError>) {
     let mut stream = Tcp.connect(address).await.unwrap();
-    let mint = SeededRandom::from_os().unwrap();
-    match handshake::dial(&mut stream, me, NodeId(expected), &mint).await {
+    let rng = SeededRandom::from_os().unwrap();
+    match handshake::dial(&mut stream, me, NodeId(expected), &rng).await {
         Ok(keys) => (Box::new(Private::new(stream, &keys)), Ok(())),
         Err(error) => (stream, Err(error)),
     }
@@ -240,8 +240,8 @@ async fn a_member_gone_mad_costs_its_own_connection_and_no_other() {
 
     // Envelopes that can be opened, but have invalid contents.
     let clock = Arc::new(SystemClock::default());
-    let mint = Arc::new(SeededRandom::from_os().unwrap());
-    let pool = Pool::new(Arc::new(Tcp), Arc::new(me), mint, clock);
+    let rng = Arc::new(SeededRandom::from_os().unwrap());
+    let pool = Pool::new(Arc::new(Tcp), Arc::new(me), rng, clock);
     let sane = |route, payload: Vec<u8>| {
         Envelope::seal(route, Subject::Anonymous, 7, 2_000, payload.into()).unwrap()
     };
@@ -306,9 +306,9 @@ async fn strangers_to_the_gossip_are_not_heard() {
     let keyless = KillOnDrop(command.stderr(std::process::Stdio::null()).spawn().unwrap());
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let url = format!("http://{http}/v1/riders");
-    let refused = eventually("the keyless node answers", async || {
-        let answer = client.post(&url).body("{\"name\":\"eve\"}").send().await.ok()?;
-        Some(answer.status().as_u16())
+    let refused = eventually("the keyless node responds", async || {
+        let response = client.post(&url).body("{\"name\":\"eve\"}").send().await.ok()?;
+        Some(response.status().as_u16())
     })
     .await;
     // Longer than all nodes need to list a new member. A member may be missing for a moment, after

@@ -12,8 +12,8 @@ fn bench(flags: &[&str]) -> Value {
     // Such a variable is for another node, and not for those that the benchmark starts.
     command.env("HANSOM_SINGLE", "1");
     let output = command.arg("bench").args(flags).args(["--runs", "1", "--json"]).output().unwrap();
-    let talk = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{flags:?}: {talk}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{flags:?}: {stderr}");
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
@@ -97,6 +97,6 @@ async fn an_interrupted_bench_leaves_no_files_on_the_disk() {
     command.args(["bench", "ledger", "--partitions", "1", "--dir"]).arg(disk.path());
     let mut bench = Background::start(command);
     eventually("the bench has created files", async || (files() > 0).then_some(())).await;
-    let (status, _, talk) = bench.interrupted().await;
-    assert_eq!((status, files()), (1, 0), "{talk}");
+    let (status, _, stderr) = bench.interrupted().await;
+    assert_eq!((status, files()), (1, 0), "{stderr}");
 }

@@ -38,7 +38,7 @@ impl Cluster {
     /// Waits until `/readyz` and the log of a node give a reason with these words.
     async fn waits(&self, node: u64, words: &str) {
         eventually(&format!("node {node} waits, and says: {words}"), async || {
-            let ready = self.ask(node, "GET /readyz").try_send().await?;
+            let ready = self.request(node, "GET /readyz").try_send().await?;
             note_seen(&ready.text);
             let log = self.read_log(node);
             (ready.status == 503 && ready.text.contains(words) && log.contains(words)).then_some(())
@@ -51,9 +51,9 @@ impl Cluster {
         eventually(&format!("`hansom ring` says: {words}"), async || {
             let mut command = hansom();
             command.args(["ring", "--node", &format!("http://{}", self.http(node))]);
-            let (_, out, talk) = run(command).await;
-            note_seen(&format!("{out}{talk}"));
-            (out.contains(words) || talk.contains(words)).then_some(())
+            let (_, out, stderr) = run(command).await;
+            note_seen(&format!("{out}{stderr}"));
+            (out.contains(words) || stderr.contains(words)).then_some(())
         })
         .await;
     }
@@ -95,7 +95,7 @@ async fn three_empty_nodes_start_from_one_list_and_a_ride_survives_the_loss_of_e
     }
     cluster.ring_says(1, &last).await;
     // A node that waits takes no rides, but it accepts emergencies, and stops when it is told to.
-    cluster.ask(1, "POST /v1/riders").try_send().await.unwrap().problem(503, "NOT_READY");
+    cluster.request(1, "POST /v1/riders").try_send().await.unwrap().problem(503, "NOT_READY");
     cluster.get(1, "/v1/sos/settings").await.expect(200);
     cluster.hang_up(3);
     cluster.stop(3).await;
@@ -143,7 +143,7 @@ async fn a_single_node_grows_to_three_voters_and_its_rides_survive_its_disk() {
     }
     cluster.spawn(1);
     eventually("the first node names the others", async || {
-        let ready = cluster.ask(1, "GET /readyz").try_send().await?;
+        let ready = cluster.request(1, "GET /readyz").try_send().await?;
         assert_eq!(ready.status, 503);
         ready.text.contains("misses n2, n3").then_some(())
     })
@@ -167,13 +167,13 @@ async fn a_single_node_moves_to_another_machine_and_ends_when_it_is_removed() {
     let second = cluster.join().await;
     let mut command = hansom();
     command.args(["node", "drain", "n1", "--node", &format!("http://{}", cluster.http(second))]);
-    let (status, out, talk) = run(command).await;
-    assert!(status == 0, "{out}{talk}");
+    let (status, out, stderr) = run(command).await;
+    assert!(status == 0, "{out}{stderr}");
 
     // The other node cannot tell a paused node from one that has stopped.
     cluster.pause(1);
     eventually("the first node is removed", async || {
-        let removed = cluster.ask(second, "DELETE /v1/cluster/nodes/n1").try_send().await?;
+        let removed = cluster.request(second, "DELETE /v1/cluster/nodes/n1").try_send().await?;
         note_seen(&removed.text);
         (removed.status == 200).then_some(())
     })
@@ -197,7 +197,7 @@ async fn each_mistake_in_a_list_is_named_and_a_corrected_start_works() {
     let unknown = format!("{seeds},nowhere.invalid:7101");
     let key = "--cluster-key=another secret, as long as it";
     // The flags of node 3, then the node that reports the mistake, and its words.
-    let mistakes: [(&[&str], u64, &str); 6] = [
+    let bugs: [(&[&str], u64, &str); 6] = [
         (&[&short], 1, "has another seed list"),
         (&[&unknown], 3, "nowhere.invalid:7101 has a name that"),
         (&[&seeds, "--cluster=other"], 3, "belongs to another cluster: it has another --cluster"),
@@ -205,7 +205,7 @@ async fn each_mistake_in_a_list_is_named_and_a_corrected_start_works() {
         (&[&seeds, "--partitions=9"], 1, "has --partitions 9 --replicas 3"),
         (&[&seeds, "--no-bootstrap"], 2, "was started with --no-bootstrap"),
     ];
-    for (flags, reporter, words) in mistakes {
+    for (flags, reporter, words) in bugs {
         cluster.set_own_flags(3, flags);
         cluster.spawn(3);
         cluster.waits(reporter, words).await;

@@ -30,9 +30,11 @@ async fn a_listed_app_follows_a_ride_and_a_foreign_page_commands_nothing() {
     let cluster = cluster(&issuer).await;
     let preflight = async |origin: &str| {
         // Browsers send no token here.
-        let ask = cluster.ask(cluster.any(), "OPTIONS /v1/bookings").header("authorization", "");
-        let ask = ask.header("origin", origin).header("access-control-request-method", "POST");
-        ask.header("access-control-request-headers", "authorization").send().await
+        let request =
+            cluster.request(cluster.any(), "OPTIONS /v1/bookings").header("authorization", "");
+        let request =
+            request.header("origin", origin).header("access-control-request-method", "POST");
+        request.header("access-control-request-headers", "authorization").send().await
     };
     for origin in [APP, "capacitor://localhost"] {
         let permitted = preflight(origin).await.expect(200);
@@ -42,8 +44,8 @@ async fn a_listed_app_follows_a_ride_and_a_foreign_page_commands_nothing() {
     assert_eq!(preflight(OTHER).await.header("access-control-allow-origin"), "");
 
     let register = |origin: &str| {
-        let ask = cluster.ask(cluster.any(), "POST /v1/riders").header("origin", origin);
-        ask.json(&json!({ "name": "eve" })).send()
+        let request = cluster.request(cluster.any(), "POST /v1/riders").header("origin", origin);
+        request.json(&json!({ "name": "eve" })).send()
     };
     register(OTHER).await.problem(403, "FORBIDDEN");
     register(APP).await.expect(201);
@@ -55,8 +57,8 @@ async fn a_listed_app_follows_a_ride_and_a_foreign_page_commands_nothing() {
     let bearer = format!("Bearer {}", issuer.token("rider", Some(&rider)));
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let mut stream = eventually("a stream opens", async || {
-        let ask = client.get(&url).header(AUTHORIZATION, &bearer).header(ORIGIN, APP);
-        let stream = ask.send().await.unwrap();
+        let request = client.get(&url).header(AUTHORIZATION, &bearer).header(ORIGIN, APP);
+        let stream = request.send().await.unwrap();
         (stream.status() == 200).then_some(stream)
     })
     .await;
@@ -71,8 +73,8 @@ async fn a_listed_app_follows_a_ride_and_a_foreign_page_commands_nothing() {
     let site = format!("http://{}", cluster.http(1));
     let link = issuer.link(&site);
     let token = link.strip_prefix(&format!("{site}/console/#token=")).unwrap();
-    let ask = cluster.ask(1, "GET /v1/cluster/partitions");
-    ask.header("authorization", format!("Bearer {token}")).send().await.expect(200);
+    let request = cluster.request(1, "GET /v1/cluster/partitions");
+    request.header("authorization", format!("Bearer {token}")).send().await.expect(200);
 }
 
 /// Opens a driver's socket as a browser does. Returns the status if the node refuses it.
@@ -89,15 +91,15 @@ async fn open(
     for (name, value) in [("origin", origin), ("sec-websocket-protocol", offered.as_str())] {
         request.headers_mut().insert(name, value.parse().unwrap());
     }
-    eventually("a browser gets an answer", async || {
+    eventually("a browser gets a response", async || {
         let stream = TcpStream::connect(address).await.unwrap();
         match client_async(request.clone(), stream).await {
-            Ok((socket, answer)) => {
-                assert_eq!(answer.headers()["sec-websocket-protocol"], "hansom");
+            Ok((socket, response)) => {
+                assert_eq!(response.headers()["sec-websocket-protocol"], "hansom");
                 Some(Ok(socket))
             }
-            Err(Error::Http(answer)) if answer.status() == 503 => None,
-            Err(Error::Http(answer)) => Some(Err(answer.status().as_u16())),
+            Err(Error::Http(response)) if response.status() == 503 => None,
+            Err(Error::Http(response)) => Some(Err(response.status().as_u16())),
             Err(error) => panic!("{error}"),
         }
     })

@@ -2,7 +2,7 @@
 //! are sent in one order, in the other order, and at once. The simulation runs the same cases a
 //! thousand times each.
 
-use crate::client::{Answer, Ask};
+use crate::client::{Request, Response};
 use crate::nodes::{Cluster, eventually};
 use crate::people::{By, SQUARE, north_of};
 use serde_json::{Value, json};
@@ -19,14 +19,19 @@ enum Order {
 const ORDERS: [Order; 4] = [Order::FirstWins, Order::SecondWins, Order::AtOnce, Order::AtOnce];
 
 /// Returns the result of a request: `ok` or an error code.
-fn said(answer: &Answer) -> String {
-    let code = answer.json["code"].as_str().map(str::to_owned);
-    code.unwrap_or_else(|| if answer.status < 300 { "ok".into() } else { answer.text.clone() })
+fn said(response: &Response) -> String {
+    let code = response.json["code"].as_str().map(str::to_owned);
+    code.unwrap_or_else(|| if response.status < 300 { "ok".into() } else { response.text.clone() })
 }
 
 /// Sends two requests that exclude each other. Fails unless one is served, and the other is refused
 /// with its code in `lost`: `(code of the first, code of the second)`.
-async fn race(order: Order, first: Ask, second: Ask, lost: (&str, &str)) -> (Answer, Answer) {
+async fn race(
+    order: Order,
+    first: Request,
+    second: Request,
+    lost: (&str, &str),
+) -> (Response, Response) {
     let (first, second) = match order {
         Order::FirstWins => {
             let first = first.send().await;
@@ -67,14 +72,14 @@ impl Ride {
         Self { driver, rider, trip }
     }
 
-    fn by_driver(&self, cluster: &Cluster, step: &str, key: &str) -> Ask {
+    fn by_driver(&self, cluster: &Cluster, step: &str, key: &str) -> Request {
         let path = format!("POST /v1/trips/{}/{step}", self.trip);
-        cluster.ask(cluster.any(), &path).driver(&self.driver).key(key).json(&json!({}))
+        cluster.request(cluster.any(), &path).driver(&self.driver).key(key).json(&json!({}))
     }
 
-    fn by_rider(&self, cluster: &Cluster, step: &str, key: &str) -> Ask {
+    fn by_rider(&self, cluster: &Cluster, step: &str, key: &str) -> Request {
         let path = format!("POST /v1/trips/{}/{step}", self.trip);
-        cluster.ask(cluster.any(), &path).rider(&self.rider).key(key).json(&json!({}))
+        cluster.request(cluster.any(), &path).rider(&self.rider).key(key).json(&json!({}))
     }
 
     async fn read(&self, cluster: &Cluster) -> Value {
@@ -156,7 +161,7 @@ async fn race_c_a_trip_that_is_ended_twice_is_charged_once() {
         let trip = ride.read(&cluster).await;
         assert_eq!(times(&trip, "COMPLETED"), 1, "{trip}");
         let shown = if old.status == 200 { old } else { new };
-        assert_eq!(trip["fare"], shown.json["fare"], "the answer has the final fare");
+        assert_eq!(trip["fare"], shown.json["fare"], "the response has the final fare");
         let path = format!("/v1/trips/{}/receipt", ride.trip);
         let receipt = cluster.get(cluster.any(), &path).await.expect(200).json;
         assert_eq!(receipt["total_minor"], trip["fare"]["total_minor"], "{receipt}");
@@ -176,7 +181,7 @@ async fn race_d_of_two_drivers_who_accept_one_has_the_ride() {
             let offer = cluster.offer_before(driver).await;
             let body = json!({ "offer_id": offer["offer_id"] });
             cluster
-                .ask(cluster.any(), "POST /v1/trips/accept")
+                .request(cluster.any(), "POST /v1/trips/accept")
                 .driver(driver)
                 .key("yes")
                 .json(&body)
@@ -216,7 +221,11 @@ async fn race_e_a_driver_who_accepts_two_offers_has_the_one_that_stands() {
         let stands = cluster.offer_before(&driver).await;
         let accept = |offer: &Value, key: &str| {
             let body = json!({ "offer_id": offer["offer_id"] });
-            cluster.ask(cluster.any(), "POST /v1/trips/accept").driver(&driver).key(key).json(&body)
+            cluster
+                .request(cluster.any(), "POST /v1/trips/accept")
+                .driver(&driver)
+                .key(key)
+                .json(&body)
         };
         let stands = accept(&stands, "this");
         let gone = accept(&gone, "that");
@@ -267,7 +276,7 @@ async fn race_f_an_accept_is_in_time_or_the_offer_has_expired() {
             .await;
         }
         let body = json!({ "offer_id": offer["offer_id"] });
-        let accept = cluster.ask(cluster.any(), "POST /v1/trips/accept").driver(&driver);
+        let accept = cluster.request(cluster.any(), "POST /v1/trips/accept").driver(&driver);
         let accepted = accept.key("yes").json(&body).send().await;
         let told = said(&accepted);
         let legal: &[&str] = match order {

@@ -44,7 +44,7 @@ impl Rank {
         }
     }
 
-    /// Returns how many cars a node finds, and whether its answer is complete.
+    /// Returns how many cars a node finds, and whether its response is complete.
     async fn seen(&self, node: u64) -> (usize, bool) {
         let path = format!("/v1/nearby?lat={}&lng={}&radius_m=500&limit=50", SQUARE.0, SQUARE.1);
         let found = self.cluster.get(node, &path).await.expect(200).json;
@@ -83,7 +83,7 @@ async fn cars_are_found_and_matched_again_one_ping_after_their_cells_owner_died(
 
 #[tokio::test]
 async fn with_copies_nobody_is_out_of_sight_while_the_owner_stands_still() {
-    // A search waits 200 ms for an owner. If a node has no CPU core for longer, the answer is
+    // A search waits 200 ms for an owner. If a node has no CPU core for longer, the response is
     // partial.
     let cluster = Cluster::start_alone(3, &["--cell-replicas", "2"]).await;
     let mut rank = Rank::in_cluster(cluster).await;
@@ -94,8 +94,8 @@ async fn with_copies_nobody_is_out_of_sight_while_the_owner_stands_still() {
         rank.ping().await;
         sleep(PING_EVERY).await;
     }
-    // Searches earn the right to ask copies early. One node has earned it. The other one asks the
-    // copies only after the owner's timeout.
+    // Searches earn the right to query copies early. One node has earned it. The other one queries
+    // the copies only after the owner's timeout.
     for _ in 0..220 {
         assert_eq!(rank.seen(others[0]).await.0, CARS);
     }
@@ -112,7 +112,7 @@ async fn with_copies_nobody_is_out_of_sight_while_the_owner_stands_still() {
     for node in others {
         won += rank.cluster.metric(node, "hansom_hedges_won_total").await;
     }
-    assert!(won >= 1, "{won} were answered by copies");
+    assert!(won >= 1, "{won} responses came from copies");
 }
 
 #[tokio::test]
@@ -128,7 +128,8 @@ async fn drivers_and_bookings_are_counted_by_area() {
         let areas = found["areas"].as_array().unwrap().clone();
         assert!(areas.iter().all(|area| area["vehicle_type"] == "SEDAN"), "{areas:?}");
         let sum = |field: &str| areas.iter().filter_map(|area| area[field].as_u64()).sum::<u64>();
-        // A cell with a new owner first asks the partitions of its drivers for their availability.
+        // A cell with a new owner first queries the partitions of its drivers for their
+        // availability.
         let all = sum("active_drivers") == CARS as u64;
         let busy: f64 = areas
             .iter()

@@ -15,18 +15,18 @@ fn chaos(flags: &[&str], report: &Path) -> (Value, String) {
     command.args("--nodes 3 --partitions 8 --rate 60 --riders 20 --cars 20".split(' '));
     command.args(flags).arg("--report").arg(report);
     let output = command.output().unwrap();
-    let talk = String::from_utf8_lossy(&output.stderr).into_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     let table = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{flags:?}: {talk}\n{table}");
+    assert!(output.status.success(), "{flags:?}: {stderr}\n{table}");
     assert!(table.trim_end().ends_with("GREEN"), "{table}");
     let json = std::fs::read(report.join("report.json")).unwrap();
-    (serde_json::from_slice(&json).unwrap(), talk)
+    (serde_json::from_slice(&json).unwrap(), stderr)
 }
 
-/// Checks that each kind of fault happened, that it hit a leader, and that no invariant was broken.
+/// Checks that each kind of fault happened, that it hit a leader, and that no invariant was violated.
 fn proves(report: &Value, kinds: &[&str]) {
     assert_eq!(report["verdict"], "GREEN", "{report}");
-    assert_eq!(report["broken"].as_array().unwrap().len(), 0, "{report}");
+    assert_eq!(report["violations"].as_array().unwrap().len(), 0, "{report}");
     for kind in kinds {
         let of = &report["by_kind"][kind];
         assert!(
@@ -40,8 +40,11 @@ fn proves(report: &Value, kinds: &[&str]) {
     let called = &report["city"]["incidents"];
     assert!(called["closed"].as_u64() > Some(0), "{called}");
     assert!(report["figures"]["located_in_cuts"]["looks"].as_u64().is_some());
-    let notices = &report["figures"]["notices"];
-    assert!(notices["pushes"].as_u64() > Some(0) && notices["sms"].as_u64() > Some(0), "{notices}");
+    let notifications = &report["figures"]["notifications"];
+    assert!(
+        notifications["pushes"].as_u64() > Some(0) && notifications["sms"].as_u64() > Some(0),
+        "{notifications}"
+    );
     if crate::skip::has("nats-server", crate::skip::NATS) {
         let topics = &report["city"]["events"]["by_topic"];
         assert!(topics["trip.completed"].as_u64() > Some(0), "{topics}");

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// How an element is called in answers of the driver.
+/// How an element is called in responses of the driver.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 /// Timeout for the end of the browser.
 const END_WITHIN: Duration = Duration::from_secs(10);
@@ -59,7 +59,7 @@ impl Browser {
         };
         let client = Client::builder().no_proxy().build().unwrap();
         let mut browser = Self { driver, at, client, session: String::new() };
-        eventually("the driver of the browser answers", async || {
+        eventually("the driver of the browser responds", async || {
             browser.client.get(format!("http://{at}/status")).send().await.ok()
         })
         .await;
@@ -72,26 +72,26 @@ impl Browser {
             "timeouts": { "script": SCRIPT_MS },
         });
         let wanted = json!({ "capabilities": { "alwaysMatch": wanted } });
-        let session = browser.ask(Method::POST, "/session", &wanted).await.unwrap();
+        let session = browser.request(Method::POST, "/session", &wanted).await.unwrap();
         browser.session = format!("/session/{}", session["sessionId"].as_str().unwrap());
         Some(browser)
     }
 
     /// Sends a command. The error is the driver's message.
-    async fn ask(&self, method: Method, path: &str, body: &Value) -> Result<Value, Value> {
+    async fn request(&self, method: Method, path: &str, body: &Value) -> Result<Value, Value> {
         let url = format!("http://{}{}{path}", self.at, self.session);
         let request = self.client.request(method.clone(), url);
         let request = if method == Method::POST { request.json(body) } else { request };
-        let answer = request.send().await.unwrap();
-        let failed = !answer.status().is_success();
-        let mut answer: Value = answer.json().await.unwrap();
-        let value = answer["value"].take();
+        let response = request.send().await.unwrap();
+        let failed = !response.status().is_success();
+        let mut response: Value = response.json().await.unwrap();
+        let value = response["value"].take();
         if failed { Err(value["message"].clone()) } else { Ok(value) }
     }
 
     async fn post(&self, path: &str, body: Value) -> Value {
-        let answer = self.ask(Method::POST, path, &body).await;
-        answer.unwrap_or_else(|error| panic!("{path} {body}: {error}"))
+        let response = self.request(Method::POST, path, &body).await;
+        response.unwrap_or_else(|error| panic!("{path} {body}: {error}"))
     }
 
     /// Sends a command of the DevTools protocol.
@@ -108,7 +108,7 @@ impl Browser {
     async fn find(&self, xpath: &str) -> String {
         let wanted = json!({ "using": "xpath", "value": xpath });
         eventually(&format!("the page has {xpath}"), async || {
-            let found = self.ask(Method::POST, "/element", &wanted).await.ok()?;
+            let found = self.request(Method::POST, "/element", &wanted).await.ok()?;
             Some(format!("/element/{}", found[ELEMENT].as_str()?))
         })
         .await
@@ -117,7 +117,7 @@ impl Browser {
     /// Returns true if the page has an element now.
     pub(crate) async fn has(&self, xpath: &str) -> bool {
         let wanted = json!({ "using": "xpath", "value": xpath });
-        self.ask(Method::POST, "/element", &wanted).await.is_ok()
+        self.request(Method::POST, "/element", &wanted).await.is_ok()
     }
 
     /// Waits until the page contains a text.
@@ -129,7 +129,7 @@ impl Browser {
     pub(crate) async fn click(&self, xpath: &str) {
         eventually(&format!("{xpath} can be clicked"), async || {
             let element = self.find(xpath).await;
-            self.ask(Method::POST, &format!("{element}/click"), &json!({})).await.ok()
+            self.request(Method::POST, &format!("{element}/click"), &json!({})).await.ok()
         })
         .await;
     }
@@ -165,7 +165,7 @@ impl Browser {
                 let beyond = json!({ "script": BEYOND, "args": [] });
                 let beyond = self.post("/execute/sync", beyond).await;
                 assert_eq!(beyond, json!([0, 0]), "{name} is larger than the window of {width} px");
-                let picture = self.ask(Method::GET, "/screenshot", &Value::Null).await.unwrap();
+                let picture = self.request(Method::GET, "/screenshot", &Value::Null).await.unwrap();
                 let picture = BASE64_STANDARD.decode(picture.as_str().unwrap()).unwrap();
                 std::fs::write(folder.join(format!("{name}-{width}-{theme}.png")), picture)
                     .unwrap();

@@ -2,7 +2,7 @@
 //! that change, an offer to a driver whom an operator chooses, and rides that nobody serves. Every
 //! request has the token of the person who sends it, or that of an operator.
 
-use crate::client::{Answer, Ask};
+use crate::client::{Request, Response};
 use crate::lists;
 use crate::nodes::{Cluster, PHONE, eventually};
 use crate::people::{At, By, SQUARE, booking_body, north_of};
@@ -73,18 +73,18 @@ struct Person {
 }
 
 impl Cities {
-    fn ask(&self, by: &Person, what: &str) -> Ask {
+    fn request(&self, by: &Person, what: &str) -> Request {
         let bearer = format!("Bearer {}", by.token);
-        self.cluster.ask(self.cluster.any(), what).header("authorization", bearer)
+        self.cluster.request(self.cluster.any(), what).header("authorization", bearer)
     }
 
-    async fn post(&self, by: &Person, path: &str, body: &Value) -> Answer {
-        self.ask(by, &format!("POST {path}")).json(body).send().await
+    async fn post(&self, by: &Person, path: &str, body: &Value) -> Response {
+        self.request(by, &format!("POST {path}")).json(body).send().await
     }
 
     /// Sends a request as an operator.
-    async fn operate(&self, what: &str, body: &Value) -> Answer {
-        self.cluster.ask(self.cluster.any(), what).json(body).send().await.expect(200)
+    async fn operate(&self, what: &str, body: &Value) -> Response {
+        self.cluster.request(self.cluster.any(), what).json(body).send().await.expect(200)
     }
 
     async fn set(&self, name: &str, version: u64, body: Value) {
@@ -130,7 +130,7 @@ impl Cities {
         self.post(&dee, &online, &json!({})).await.expect(200);
 
         let change = async |body: Value| {
-            self.ask(&dee, &format!("PATCH {me}")).json(&body).send().await.expect(200).json
+            self.request(&dee, &format!("PATCH {me}")).json(&body).send().await.expect(200).json
         };
         let changed = change(json!({ "phone": PHONE })).await;
         assert_eq!(
@@ -160,7 +160,7 @@ impl Cities {
     async fn accept(&self, driver: &Person) -> String {
         let offers = format!("GET /v1/drivers/{}/offers", driver.id);
         let offer = eventually("the driver gets an offer", async || {
-            let offers = self.ask(driver, &offers).send().await.expect(200).json;
+            let offers = self.request(driver, &offers).send().await.expect(200).json;
             Some(offers["offers"].get(0)?["offer_id"].clone())
         })
         .await;
@@ -200,8 +200,8 @@ impl Cities {
             let status = if off { 422 } else { 200 };
             eventually("all nodes have the switch", async || {
                 for node in self.cluster.running() {
-                    let ask = self.cluster.ask(node, "POST /v1/quotes").json(&here);
-                    (ask.send().await.status == status).then_some(())?;
+                    let request = self.cluster.request(node, "POST /v1/quotes").json(&here);
+                    (request.send().await.status == status).then_some(())?;
                 }
                 Some(())
             })
@@ -231,17 +231,17 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
     let other = cities.sign_up("rider", "auth0|ada-2", json!({ "name": "Ada" })).await;
     assert_ne!(ada.id, other.id, "two people of one name");
 
-    let mut wish = ride(SQUARE, 2_000.0);
-    let quotes = cities.quotes(&ada, &wish).await;
+    let mut new_booking = ride(SQUARE, 2_000.0);
+    let quotes = cities.quotes(&ada, &new_booking).await;
     assert_eq!((&quotes["city_id"], &quotes["currency"]), (&json!(1), &json!("USD")));
     let price = |kind: VehicleType| if kind == VehicleType::Suv { 2_000 } else { 1_000 };
     let expected = VehicleType::ALL.map(|kind| (kind.to_string(), price(kind)));
     assert_eq!(prices(&quotes), BTreeMap::from(expected));
     let mut rides = quotes["rides"].as_array().unwrap().iter();
     let suv = rides.find(|ride| ride["vehicle_type"] == "SUV").unwrap();
-    wish["vehicle_type"] = json!("SUV");
-    wish["quote"] = suv["quote"].clone();
-    let booking = cities.post(&ada, "/v1/bookings", &wish).await.expect(201).json;
+    new_booking["vehicle_type"] = json!("SUV");
+    new_booking["quote"] = suv["quote"].clone();
+    let booking = cities.post(&ada, "/v1/bookings", &new_booking).await.expect(201).json;
     assert_eq!((&booking["city_id"], &booking["estimated_fare_minor"]), (&json!(1), &json!(2_000)));
     let trip = cities.accept(&dee).await;
 
@@ -260,7 +260,7 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
         let path = format!("/v1/trips/{trip}/{step}");
         cities.post(&dee, &path, &json!({})).await.expect(200);
     }
-    let receipt = cities.ask(&ada, &format!("GET /v1/trips/{trip}/receipt")).send().await;
+    let receipt = cities.request(&ada, &format!("GET /v1/trips/{trip}/receipt")).send().await;
     let receipt = receipt.expect(200).json;
     assert_eq!((&receipt["total_minor"], &receipt["currency"]), (&json!(2_000), &json!("USD")));
 
@@ -270,8 +270,8 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
 
     let tier = json!({ "tier": TIER });
     cities.operate(&format!("PATCH /v1/riders/{}", other.id), &tier).await;
-    let wish = ride(SQUARE, 2_000.0);
-    assert_eq!(prices(&cities.quotes(&other, &wish).await)["SEDAN"], 1_500);
-    let booking = cities.post(&other, "/v1/bookings", &wish).await.expect(201).json;
+    let new_booking = ride(SQUARE, 2_000.0);
+    assert_eq!(prices(&cities.quotes(&other, &new_booking).await)["SEDAN"], 1_500);
+    let booking = cities.post(&other, "/v1/bookings", &new_booking).await.expect(201).json;
     assert_eq!(booking["estimated_fare_minor"], 1_500);
 }

@@ -1,4 +1,4 @@
-//! HTTP requests and answers, as a client uses them.
+//! HTTP requests and responses, as a client uses them.
 
 use crate::nodes::{POLL, WITHIN, note_seen};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
@@ -12,14 +12,14 @@ use tokio::time::{sleep, timeout};
 static KEYS: AtomicU64 = AtomicU64::new(0);
 
 /// A request.
-pub(crate) struct Ask {
+pub(crate) struct Request {
     what: String,
     request: RequestBuilder,
     /// Whether it can be sent again as it is.
     keyed: bool,
 }
 
-impl Ask {
+impl Request {
     pub(crate) fn new(client: &Client, to: SocketAddr, what: &str) -> Self {
         let (method, path) = what.split_once(' ').unwrap();
         let method = Method::from_bytes(method.as_bytes()).unwrap();
@@ -50,48 +50,48 @@ impl Ask {
         let request = self.request.header("content-type", "application/json").body(body);
         Self { request, ..self }
     }
-    /// Sends the request as a phone does: again with the same key, as long as the answer asks for
-    /// it. Fails if no answer comes.
-    pub(crate) async fn send(mut self) -> Answer {
+    /// Retries the request as a phone does: with the same idempotency key, as long as the response
+    /// calls for it. Fails if no response comes.
+    pub(crate) async fn send(mut self) -> Response {
         if !self.keyed {
             let key = format!("nobody's {}", KEYS.fetch_add(1, Ordering::Relaxed));
             self = self.key(&key);
         }
         let Self { what, request, keyed } = self;
         let mut last = None;
-        let asking = async {
+        let sending = async {
             loop {
                 let request = request.try_clone().unwrap();
-                let ask = Self { what: what.clone(), request, keyed };
-                let answer = last.insert(ask.send_once().await);
-                if !answer.says_again() {
+                let rpc = Self { what: what.clone(), request, keyed };
+                let response = last.insert(rpc.send_once().await);
+                if !response.says_again() {
                     return;
                 }
                 sleep(POLL).await;
             }
         };
-        let in_time = timeout(WITHIN, asking).await;
-        let last = last.unwrap_or_else(|| panic!("{what}: no answer"));
+        let in_time = timeout(WITHIN, sending).await;
+        let last = last.unwrap_or_else(|| panic!("{what}: no response"));
         assert!(in_time.is_ok(), "{what}: still not served: {}", last.text);
         last
     }
-    /// Sends the request once. Fails if no answer comes.
-    pub(crate) async fn send_once(self) -> Answer {
+    /// Sends the request once. Fails if no response comes.
+    pub(crate) async fn send_once(self) -> Response {
         let what = self.what.clone();
         self.sent().await.unwrap_or_else(|error| panic!("{what}: {error:?}"))
     }
-    /// Sends the request once and reads only the status, since some answers have no end.
+    /// Sends the request once and reads only the status, since some responses have no end.
     pub(crate) async fn status(self) -> u16 {
         self.request.send().await.unwrap().status().as_u16()
     }
     /// Sends the request once, to a node that may be down.
-    pub(crate) async fn try_send(self) -> Option<Answer> {
+    pub(crate) async fn try_send(self) -> Option<Response> {
         let what = self.what.clone();
-        let answer = self.sent().await;
-        answer.inspect_err(|error| note_seen(&format!("{what}: {error:?}"))).ok()
+        let response = self.sent().await;
+        response.inspect_err(|error| note_seen(&format!("{what}: {error:?}"))).ok()
     }
 
-    async fn sent(self) -> reqwest::Result<Answer> {
+    async fn sent(self) -> reqwest::Result<Response> {
         let (client, request) = self.request.build_split();
         let request = request?;
         let method = request.method().clone();
@@ -104,13 +104,13 @@ impl Ask {
         crate::document::check(&method, &path, status, &json);
         let text = String::from_utf8_lossy(&bytes).into_owned();
         note_seen(&format!("{}: {status} {text}", self.what));
-        Ok(Answer { what: self.what, status, headers, json, text })
+        Ok(Response { what: self.what, status, headers, json, text })
     }
 }
 
-/// An answer.
+/// A response.
 #[derive(Debug, Clone)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     /// The request, for messages.
     pub(crate) what: String,
     pub(crate) status: u16,
@@ -120,8 +120,8 @@ pub(crate) struct Answer {
     pub(crate) text: String,
 }
 
-impl Answer {
-    /// Returns whether no node could answer yet: a partition changes its leader, or a node starts
+impl Response {
+    /// Returns whether no node could respond yet: a partition changes its leader, or a node starts
     /// or is overloaded. On a slow machine, the nodes of another test are enough for an overload.
     pub(crate) fn says_again(&self) -> bool {
         match self.json["code"].as_str() {
@@ -130,12 +130,12 @@ impl Answer {
             Some(_) | None => false,
         }
     }
-    /// Fails unless the answer has this status.
+    /// Fails unless the response has this status.
     pub(crate) fn expect(self, status: u16) -> Self {
         assert_eq!(self.status, status, "{}: {}", self.what, self.text);
         self
     }
-    /// Fails unless the answer is this problem, in its status, body and headers.
+    /// Fails unless the response is this problem, in its status, body and headers.
     pub(crate) fn problem(&self, status: u16, code: &str) {
         let Self { what, text, json, .. } = self;
         assert_eq!((self.status, json["code"].as_str()), (status, Some(code)), "{what}: {text}");

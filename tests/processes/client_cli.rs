@@ -30,9 +30,9 @@ fn client(cluster: &Cluster, arguments: &str) -> Command {
 
 /// Runs a command that must succeed. Returns its output.
 async fn done(cluster: &Cluster, arguments: &str) -> String {
-    let (status, out, talk) = run(client(cluster, arguments)).await;
-    assert_eq!(status, 0, "`{arguments}` printed: {out}{talk}");
-    assert_eq!(talk, "", "`{arguments}`");
+    let (status, out, stderr) = run(client(cluster, arguments)).await;
+    assert_eq!(status, 0, "`{arguments}` printed: {out}{stderr}");
+    assert_eq!(stderr, "", "`{arguments}`");
     out
 }
 
@@ -44,10 +44,10 @@ async fn json(cluster: &Cluster, arguments: &str) -> Value {
 
 /// Runs a command that must fail. Returns its error output.
 async fn fails(cluster: &Cluster, arguments: &str, status: i32) -> String {
-    let (got, out, talk) = run(client(cluster, arguments)).await;
-    assert_eq!((got, out.as_str()), (status, ""), "`{arguments}` printed: {talk}");
-    assert!(!talk.contains("panicked"), "`{arguments}` printed: {talk}");
-    talk
+    let (got, out, stderr) = run(client(cluster, arguments)).await;
+    assert_eq!((got, out.as_str()), (status, ""), "`{arguments}` printed: {stderr}");
+    assert!(!stderr.contains("panicked"), "`{arguments}` printed: {stderr}");
+    stderr
 }
 
 /// A command in the background, which ends with the test. Its output goes to files, so that no full
@@ -55,7 +55,7 @@ async fn fails(cluster: &Cluster, arguments: &str, status: i32) -> String {
 pub(crate) struct Background {
     child: KillOnDrop,
     out: NamedTempFile,
-    talk: NamedTempFile,
+    stderr: NamedTempFile,
 }
 
 impl Background {
@@ -74,9 +74,9 @@ impl Background {
     }
 
     fn spawn(mut command: Command, out: NamedTempFile, stdout: impl Into<Stdio>) -> Self {
-        let talk = NamedTempFile::new().unwrap();
-        command.stdout(stdout).stderr(talk.reopen().unwrap());
-        Self { child: KillOnDrop(command.spawn().unwrap()), out, talk }
+        let stderr = NamedTempFile::new().unwrap();
+        command.stdout(stdout).stderr(stderr.reopen().unwrap());
+        Self { child: KillOnDrop(command.spawn().unwrap()), out, stderr }
     }
 
     /// Waits until the output has all these words, in this order.
@@ -100,7 +100,7 @@ impl Background {
     pub(crate) async fn ended(&mut self) -> (i32, String, String) {
         let status = eventually("the command ends", async || self.child.try_wait().unwrap()).await;
         let text = |file: &NamedTempFile| std::fs::read_to_string(file.path()).unwrap();
-        (status.code().unwrap(), text(&self.out), text(&self.talk))
+        (status.code().unwrap(), text(&self.out), text(&self.stderr))
     }
 }
 
@@ -145,8 +145,8 @@ async fn a_ride_is_two_commands() {
         (driver["can_accept_bookings"] == true).then_some(())
     })
     .await;
-    let (status, out, talk) = drive.interrupted().await;
-    assert_eq!((status, talk.as_str()), (0, ""), "{out}");
+    let (status, out, stderr) = drive.interrupted().await;
+    assert_eq!((status, stderr.as_str()), (0, ""), "{out}");
     in_order(&out, &["COMPLETED", "dee is off duty"]);
     assert_eq!(json(&cluster, "driver dee").await["status"], "offline");
     let past = json(&cluster, "history --rider ada").await;
@@ -167,20 +167,20 @@ async fn a_ride_goes_on_when_the_only_node_that_both_were_told_of_dies() {
     let mut ride = told(&format!("ride --name ada --from {PICKUP} --to {THERE}"));
     ride.says(&["DRIVER_ASSIGNED"]).await;
     cluster.kill(1);
-    let (status, out, talk) = ride.ended().await;
-    assert_eq!(status, 0, "{out}{talk}");
+    let (status, out, stderr) = ride.ended().await;
+    assert_eq!(status, 0, "{out}{stderr}");
     in_order(&out, &["DRIVER_ARRIVED", "IN_PROGRESS", "COMPLETED"]);
-    let (status, out, talk) = drive.interrupted().await;
-    assert_eq!(status, 0, "{out}{talk}");
+    let (status, out, stderr) = drive.interrupted().await;
+    assert_eq!(status, 0, "{out}{stderr}");
 }
 
 #[tokio::test]
 async fn a_rider_who_stops_waiting_calls_it_off_and_no_ride_is_no_success() {
     let cluster = Cluster::start(1, &["--booking-ttl-ms", "8000", "--attempt-ms", "1000"]).await;
     let ride = format!("--json ride --name ada --from {PICKUP} --to {THERE}");
-    let (status, out, talk) = run(client(&cluster, &ride)).await;
-    assert_eq!(status, 1, "{out}{talk}");
-    assert!(talk.contains("no ride: REQUEST_EXPIRED"), "{talk}");
+    let (status, out, stderr) = run(client(&cluster, &ride)).await;
+    assert_eq!(status, 1, "{out}{stderr}");
+    assert!(stderr.contains("no ride: REQUEST_EXPIRED"), "{stderr}");
     let events: Vec<Value> = out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let last = events.last().unwrap();
     assert!(last["event"] == "ended" && last["status"] == "REQUEST_EXPIRED", "{out}");
@@ -189,8 +189,8 @@ async fn a_rider_who_stops_waiting_calls_it_off_and_no_ride_is_no_success() {
     let booked = waiting.says(&["booked", "\n"]).await;
     let booked: Value = serde_json::from_str(booked.lines().next().unwrap()).unwrap();
     let booking = booked["booking_id"].as_str().unwrap();
-    let (status, _, talk) = waiting.interrupted().await;
-    assert!(status == 1 && talk.contains("is called off"), "{talk}");
+    let (status, _, stderr) = waiting.interrupted().await;
+    assert!(status == 1 && stderr.contains("is called off"), "{stderr}");
     let booking = json(&cluster, &format!("booking {booking}")).await;
     assert_eq!(booking["status"], "CANCELLED", "{booking}");
 }
@@ -226,8 +226,8 @@ async fn every_step_of_a_ride_is_a_command() {
     // An error has its code, and says what to do.
     let busy = fails(&cluster, &book, 1).await;
     in_order(&busy, &["refused with 409 RIDER_HAS_ACTIVE_BOOKING: ", "cancel --rider"]);
-    let (status, offers, talk) = wait.ended().await;
-    assert!(status == 0 && offers.contains(&booking), "{offers}{talk}");
+    let (status, offers, stderr) = wait.ended().await;
+    assert!(status == 0 && offers.contains(&booking), "{offers}{stderr}");
     let trip = json(&cluster, "accept dee").await["trip_id"].as_str().unwrap().to_owned();
     assert!(fails(&cluster, "offline dee", 1).await.contains("DRIVER_BUSY"));
     for (step, status) in [
@@ -277,8 +277,8 @@ async fn a_driver_without_a_position_learns_why_no_offer_comes() {
     let ping = format!("hansom client ping {} LAT,LNG", DriverId::of_name("dee"));
     let wait = Background::start(client(&cluster, "offers dee --wait"));
     eventually("the command says why it waits", async || {
-        let talk = std::fs::read_to_string(wait.talk.path()).unwrap();
-        talk.contains(&ping).then_some(())
+        let stderr = std::fs::read_to_string(wait.stderr.path()).unwrap();
+        stderr.contains(&ping).then_some(())
     })
     .await;
     eventually("the command names the reason without --wait too", async || {
@@ -312,9 +312,9 @@ async fn nonsense_is_refused_with_status_2_and_never_repeats_a_token() {
         ("--token gr\u{fc}n rider ada", "visible ASCII"),
     ];
     for (arguments, word) in table {
-        let talk = fails(&cluster, arguments, 2).await;
-        assert!(talk.contains(word), "`{arguments}` does not mention {word}: {talk}");
-        assert!(!talk.contains("gr\u{fc}n"), "{talk}");
+        let stderr = fails(&cluster, arguments, 2).await;
+        assert!(stderr.contains(word), "`{arguments}` does not mention {word}: {stderr}");
+        assert!(!stderr.contains("gr\u{fc}n"), "{stderr}");
     }
     let mut help = client(&cluster, "--help");
     help.env("HANSOM_TOKEN", "very.secret");
@@ -336,29 +336,29 @@ async fn a_client_with_a_token_acts_as_its_own_rider_or_driver() {
     let ada = issuer.token("rider", Some(&ada));
     let dee = issuer.token("driver", Some(&dee));
     let gateway = issuer.token("gateway", None);
-    let (status, _, talk) = run(as_(&gateway, "register driver dee")).await;
-    assert_eq!(status, 0, "{talk}");
+    let (status, _, stderr) = run(as_(&gateway, "register driver dee")).await;
+    assert_eq!(status, 0, "{stderr}");
     let drive = format!("drive --name dee --at {HERE} --accept --step 1");
     let mut drive = Background::start(as_(&dee, &drive));
-    let (status, ridden, talk) =
+    let (status, ridden, stderr) =
         run(as_(&ada, &format!("ride --name ada --from {PICKUP} --to {THERE}"))).await;
-    assert!(status == 0 && ridden.contains("ride took"), "{ridden}{talk}");
+    assert!(status == 0 && ridden.contains("ride took"), "{ridden}{stderr}");
     drive.says(&["COMPLETED"]).await;
-    let (status, out, talk) = drive.interrupted().await;
-    assert_eq!(status, 0, "{out}{talk}");
+    let (status, out, stderr) = drive.interrupted().await;
+    assert_eq!(status, 0, "{out}{stderr}");
 
     let (status, _, none) = run(as_("", "rider ada")).await;
     assert_eq!(status, 1, "{none}");
     in_order(&none, &["401 UNAUTHENTICATED", "HANSOM_TOKEN"]);
-    let (status, _, talk) = run(as_(&ada, "driver dee")).await;
-    assert!(status == 1 && talk.contains("403 FORBIDDEN"), "{talk}");
+    let (status, _, stderr) = run(as_(&ada, "driver dee")).await;
+    assert!(status == 1 && stderr.contains("403 FORBIDDEN"), "{stderr}");
     // The commands for operators need a token as well.
     let node = format!("http://{}", cluster.http(1));
     for (token, want, word) in [(gateway.as_str(), 0, "ready"), ("", 1, "HANSOM_TOKEN")] {
         let mut ring = hansom();
         ring.args(["ring", "--node", &node]).env("HANSOM_TOKEN", token);
-        let (status, out, talk) = run(ring).await;
-        assert!(status == want && format!("{out}{talk}").contains(word), "{out}{talk}");
+        let (status, out, stderr) = run(ring).await;
+        assert!(status == want && format!("{out}{stderr}").contains(word), "{out}{stderr}");
     }
 }
 
@@ -385,14 +385,14 @@ fn register_ada_at(node: &str) -> Command {
 
 #[tokio::test]
 async fn a_change_without_a_running_node_has_changed_nothing() {
-    let (status, _, talk) = run(register_ada_at(&free_address().to_string())).await;
-    assert_eq!(status, 1, "{talk}");
-    in_order(&talk, &["gave up", "is --node right", "changed nothing"]);
-    assert!(!talk.contains("nobody knows") && !talk.contains("--key"), "{talk}");
+    let (status, _, stderr) = run(register_ada_at(&free_address().to_string())).await;
+    assert_eq!(status, 1, "{stderr}");
+    in_order(&stderr, &["gave up", "is --node right", "changed nothing"]);
+    assert!(!stderr.contains("nobody knows") && !stderr.contains("--key"), "{stderr}");
 }
 
 #[tokio::test]
-async fn a_change_that_nobody_answered_is_settled_by_the_same_command_with_its_key() {
+async fn a_change_without_a_response_is_settled_by_the_same_command_with_its_key() {
     let cluster = Cluster::start(1, &[]).await;
     // This node breaks each connection after a part of the request.
     let breaks = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -402,10 +402,10 @@ async fn a_change_that_nobody_answered_is_settled_by_the_same_command_with_its_k
             let _part = stream.read_u8().await;
         }
     });
-    let (status, _, talk) = run(register_ada_at(&address)).await;
-    assert_eq!(status, 1, "{talk}");
-    in_order(&talk, &["gave up", "nobody knows", "--key ", "settles it"]);
-    let key = talk.split_once("--key ").unwrap().1.split('`').next().unwrap();
+    let (status, _, stderr) = run(register_ada_at(&address)).await;
+    assert_eq!(status, 1, "{stderr}");
+    in_order(&stderr, &["gave up", "nobody knows", "--key ", "settles it"]);
+    let key = stderr.split_once("--key ").unwrap().1.split('`').next().unwrap();
     assert!(done(&cluster, &format!("register rider ada --key {key}")).await.contains("ada"));
     // The same command with the same key books once. Another command with that key is refused.
     let book = format!("book --rider ada --from {PICKUP} --to {THERE} --key {}", "5".repeat(32));
@@ -421,7 +421,7 @@ async fn a_rider_agrees_to_a_surge_with_the_quote() {
     done(&cluster, "register rider ada").await;
     let base = serde_json::json!({ "surge_min_bp": 15_000, "surge_max_bp": 15_000 });
     let policy = serde_json::json!({ "version": 0, "body": { "base": base } });
-    cluster.ask(1, "PUT /v1/documents/policy").json(&policy).send().await.expect(200);
+    cluster.request(1, "PUT /v1/documents/policy").json(&policy).send().await.expect(200);
     let ride = format!("--rider ada --from {PICKUP} --to {THERE}");
     let sedan = eventually("the quote has the surge", async || {
         let quotes = json(&cluster, &format!("quote {ride}")).await;
@@ -436,14 +436,14 @@ async fn a_rider_agrees_to_a_surge_with_the_quote() {
 }
 
 #[tokio::test]
-async fn a_quote_that_nobody_answered_may_be_repeated_without_a_key() {
+async fn a_quote_without_a_response_may_be_repeated_without_a_key() {
     let mut quote = hansom();
     quote.args(["client", "--node", &format!("http://{}", free_address()), "quote"]);
     quote.args(["--rider", "ada", "--from", PICKUP, "--to", THERE]);
-    let (status, _, talk) = run(quote).await;
-    assert_eq!(status, 1, "{talk}");
-    in_order(&talk, &["gave up", "is --node right", "does no harm"]);
-    assert!(!talk.contains("--key"), "{talk}");
+    let (status, _, stderr) = run(quote).await;
+    assert_eq!(status, 1, "{stderr}");
+    in_order(&stderr, &["gave up", "is --node right", "does no harm"]);
+    assert!(!stderr.contains("--key"), "{stderr}");
 }
 
 #[tokio::test]
@@ -465,8 +465,8 @@ async fn a_reader_who_has_seen_enough_is_no_failure() {
         let mut command = hansom();
         command.args(arguments.split_whitespace());
         let mut background = Background::unread(command);
-        let (status, _, talk) = background.ended().await;
-        assert_eq!((status, talk.as_str()), (0, ""), "`{arguments}`");
+        let (status, _, stderr) = background.ended().await;
+        assert_eq!((status, stderr.as_str()), (0, ""), "`{arguments}`");
     }
     // The commands that ended have taken the driver off duty and cancelled the booking.
     assert_eq!(json(&cluster, "driver dee").await["status"], "offline");

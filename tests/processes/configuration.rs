@@ -69,10 +69,10 @@ async fn nonsense_is_refused_with_status_2_and_a_sentence_before_a_port_is_bound
     for (arguments, word) in table {
         let mut command = node(arguments);
         command.args(["--http", &http.to_string()]).arg("--data-dir").arg(&data);
-        let (status, out, talk) = run(command).await;
-        assert_eq!(status, 2, "`{arguments}` printed: {talk}");
-        assert!(talk.contains(word), "`{arguments}` does not name {word}: {talk}");
-        assert!(out.is_empty() && !talk.contains("panicked"), "`{arguments}`: {out} {talk}");
+        let (status, out, stderr) = run(command).await;
+        assert_eq!(status, 2, "`{arguments}` printed: {stderr}");
+        assert!(stderr.contains(word), "`{arguments}` does not name {word}: {stderr}");
+        assert!(out.is_empty() && !stderr.contains("panicked"), "`{arguments}`: {out} {stderr}");
         assert!(!data.exists(), "`{arguments}` has made its data directory");
     }
 }
@@ -84,14 +84,14 @@ async fn the_printed_configuration_hides_the_cluster_key() {
     let mut by_flag = node("--single --offer-ttl-ms 12345 --zone rack --print-config");
     by_flag.args(["--cluster-key", SECRET]);
     for command in [by_environment, by_flag] {
-        let (status, out, talk) = run(command).await;
-        assert_eq!(status, 0, "{talk}");
+        let (status, out, stderr) = run(command).await;
+        assert_eq!(status, 0, "{stderr}");
         assert!(
             out.contains("cluster-key = (hidden)") && out.contains("offer-ttl-ms = 12345"),
             "{out}"
         );
         assert!(out.contains("zone = rack"), "{out}");
-        assert!(!out.contains(SECRET) && !talk.contains(SECRET), "{out} {talk}");
+        assert!(!out.contains(SECRET) && !stderr.contains(SECRET), "{out} {stderr}");
     }
     let mut help = node("--help");
     help.env("HANSOM_CLUSTER_KEY", SECRET);
@@ -117,8 +117,8 @@ async fn variables_take_what_operators_write() {
         let mut command = node(arguments);
         // An empty variable counts as not set.
         command.env("HANSOM_SINGLE", value).env("HANSOM_PEER", "").env("HANSOM_PARTITIONS", "");
-        let (ended, _, talk) = run(command).await;
-        assert_eq!(ended, status, "HANSOM_SINGLE={value:?} {arguments}: {talk}");
+        let (ended, _, stderr) = run(command).await;
+        assert_eq!(ended, status, "HANSOM_SINGLE={value:?} {arguments}: {stderr}");
     }
     for (name, value, shown) in [
         ("HANSOM_ADAPTIVE_CELLS", "false", "adaptive-cells = off"),
@@ -128,8 +128,8 @@ async fn variables_take_what_operators_write() {
     ] {
         let mut command = node("--single --print-config");
         command.env(name, value);
-        let (status, out, talk) = run(command).await;
-        assert!(status == 0 && out.contains(shown), "{name}={value}: {out}{talk}");
+        let (status, out, stderr) = run(command).await;
+        assert!(status == 0 && out.contains(shown), "{name}={value}: {out}{stderr}");
     }
 }
 
@@ -144,10 +144,10 @@ async fn secrets_are_read_from_files() {
         command.arg("--cluster-key-file").arg(path);
         command
     };
-    let (status, out, talk) = run(with_file(&file)).await;
-    assert!(status == 0 && !out.contains(SECRET), "{out} {talk}");
-    let (status, _, talk) = run(with_file(directory.path())).await;
-    assert!(status == 2 && talk.contains("--cluster-key-file"), "{talk}");
+    let (status, out, stderr) = run(with_file(&file)).await;
+    assert!(status == 0 && !out.contains(SECRET), "{out} {stderr}");
+    let (status, _, stderr) = run(with_file(directory.path())).await;
+    assert!(status == 2 && stderr.contains("--cluster-key-file"), "{stderr}");
 }
 
 #[tokio::test]
@@ -162,8 +162,8 @@ async fn a_node_warns_of_a_cluster_key_that_other_users_can_read() {
         let mut command = node("--single --peer 127.0.0.1:0 --cluster-key-file");
         command.arg(&key).args(["--http", &taken.local_addr().unwrap().to_string()]);
         command.arg("--data-dir").arg(directory.path().join("data"));
-        let (_, _, talk) = run(command).await;
-        assert_eq!(talk.contains(&format!("chmod go-rwx {}", key.display())), warns, "{talk}");
+        let (_, _, stderr) = run(command).await;
+        assert_eq!(stderr.contains(&format!("chmod go-rwx {}", key.display())), warns, "{stderr}");
     }
 }
 
@@ -179,20 +179,20 @@ async fn a_data_directory_that_does_not_fit_the_flags_is_refused_with_status_2()
     };
     let peer = free_address();
     let same = format!("--single --peer {peer}");
-    let (status, _, talk) = run(start(&same)).await;
-    assert_eq!(status, 1, "two processes on one directory: {talk}");
-    assert!(talk.contains("data directory"), "{talk}");
+    let (status, _, stderr) = run(start(&same)).await;
+    assert_eq!(status, 1, "two processes on one directory: {stderr}");
+    assert!(stderr.contains("data directory"), "{stderr}");
 
     cluster.kill(1);
     for (flags, words) in
         [("--cluster elsewhere", "\"hansom\""), ("--partitions 128", "--partitions 8")]
     {
-        let (status, _, talk) = run(start(&format!("{same} {flags} --log-format json"))).await;
-        assert_eq!(status, 2, "{flags}: {talk}");
-        let lines = talk.lines().map(|line| serde_json::from_str(line).expect(&talk));
+        let (status, _, stderr) = run(start(&format!("{same} {flags} --log-format json"))).await;
+        assert_eq!(status, 2, "{flags}: {stderr}");
+        let lines = stderr.lines().map(|line| serde_json::from_str(line).expect(&stderr));
         let lines: Vec<serde_json::Value> = lines.collect();
         let last = lines.last().unwrap()["fields"]["message"].as_str().unwrap();
-        assert!(last.contains(words), "{flags}: {talk}");
+        assert!(last.contains(words), "{flags}: {stderr}");
     }
     // The directory still works for its own node.
     cluster.restart(1).await;
@@ -208,8 +208,8 @@ async fn a_port_that_is_taken_is_refused_with_status_1() {
         let mut command = node("--single");
         command.args(["--http", &http.to_string(), "--peer", &peer.to_string()]);
         command.arg("--data-dir").arg(directory.path().join("data"));
-        let (status, _, talk) = run(command).await;
-        assert_eq!(status, 1, "{talk}");
-        assert!(talk.contains(&format!("cannot listen on {address}")), "{talk}");
+        let (status, _, stderr) = run(command).await;
+        assert_eq!(status, 1, "{stderr}");
+        assert!(stderr.contains(&format!("cannot listen on {address}")), "{stderr}");
     }
 }

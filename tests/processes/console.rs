@@ -22,29 +22,29 @@ const STAYS: &str = "const map = document.querySelector('.surface'); map.focus()
 
 /// Registers drivers north of the square, and puts them on duty.
 async fn others(cluster: &Cluster) -> Vec<Value> {
-    let mut fixes = Vec::new();
+    let mut positions = Vec::new();
     for number in 0..OTHERS {
         let vehicle = json!({ "type": "SEDAN" });
         let body =
             json!({ "name": format!("cab {number}"), "vehicle": vehicle, "kyc_verified": true });
-        let driver = cluster.ask(cluster.any(), "POST /v1/drivers").json(&body).send().await;
+        let driver = cluster.request(cluster.any(), "POST /v1/drivers").json(&body).send().await;
         let driver = driver.expect(201).text("driver_id");
         let online = format!("POST /v1/drivers/{driver}/online");
-        cluster.ask(cluster.any(), &online).send().await.expect(200);
+        cluster.request(cluster.any(), &online).send().await.expect(200);
         let (lat, lng) = north_of(SQUARE, OTHERS_M + 60.0 * f64::from(number));
         let lng = lng + 0.002 * f64::from(number % 5);
-        fixes.push(json!({ "driver_id": driver, "lat": lat, "lng": lng }));
+        positions.push(json!({ "driver_id": driver, "lat": lat, "lng": lng }));
     }
-    fixes
+    positions
 }
 
 /// Sends the positions of these drivers.
-async fn drive(cluster: &Cluster, fixes: &mut [Value]) {
-    for fix in fixes.iter_mut() {
+async fn drive(cluster: &Cluster, positions: &mut [Value]) {
+    for fix in positions.iter_mut() {
         fix["ts"] = now_ms().into();
     }
-    let ask = cluster.ask(cluster.any(), "PUT /v1/drivers/location");
-    ask.json(&json!(fixes)).send().await.expect(202);
+    let request = cluster.request(cluster.any(), "PUT /v1/drivers/location");
+    request.json(&json!(positions)).send().await.expect(202);
 }
 
 #[tokio::test]
@@ -57,8 +57,8 @@ async fn an_operator_finds_out_why_a_driver_came_cancels_a_booking_and_sees_a_no
     drive(&cluster, &mut cabs).await;
     let ada = cluster.rider_at(2, "ada").await;
     let named = json!({ "name": "Ada Lovelace", "phone": PHONE });
-    let ask = cluster.ask(cluster.any(), &format!("PATCH /v1/riders/{ada}")).json(&named);
-    ask.send().await.expect(200);
+    let request = cluster.request(cluster.any(), &format!("PATCH /v1/riders/{ada}")).json(&named);
+    request.send().await.expect(200);
     cluster.book(&ada, SQUARE).await;
     cluster.accept(&near).await;
 
@@ -132,7 +132,7 @@ async fn an_operator_finds_out_why_a_driver_came_cancels_a_booking_and_sees_a_no
     browser.shows("3 of 3 nodes live").await;
     cluster.kill(3);
     browser.shows("2 of 3 nodes live").await;
-    browser.shows("does not answer").await;
+    browser.shows("does not respond").await;
     browser.pictures("cluster").await;
     assert_eq!(browser.errors().await, Vec::<Value>::new());
 }
@@ -145,9 +145,9 @@ async fn support_takes_an_emergency_over_and_releases_held_earnings() {
     cluster.charges_cards().await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let rider = cluster.rider_at(2, "bob").await;
-    let mut wish = booking_body(SQUARE);
-    wish["payment_method"] = "CASH".into();
-    cluster.post("/v1/bookings", By::Rider(&rider), &wish).await.expect(201);
+    let mut new_booking = booking_body(SQUARE);
+    new_booking["payment_method"] = "CASH".into();
+    cluster.post("/v1/bookings", By::Rider(&rider), &new_booking).await.expect(201);
     let trip = cluster.accept(&driver).await;
     cluster.step(&driver, &trip, &["start", "end"]).await;
     let cash = format!("/v1/trips/{trip}/cash");
@@ -156,7 +156,7 @@ async fn support_takes_an_emergency_over_and_releases_held_earnings() {
     let caller = json!({ "name": "Ada Lovelace", "phone": PHONE });
     let tap = json!({ "lat": SQUARE.0, "lng": SQUARE.1, "caller": caller });
     let tap = json!({ "entries": [{ "n": 0, "raised": tap }] });
-    cluster.ask(1, "POST /v1/sos/1").json(&tap).send().await.expect(201);
+    cluster.request(1, "POST /v1/sos/1").json(&tap).send().await.expect(201);
 
     browser.go(&format!("http://{}/console/", cluster.http(1))).await;
     // The Escape key does not end the question, however often it is pressed.
@@ -184,6 +184,6 @@ async fn support_takes_an_emergency_over_and_releases_held_earnings() {
     assert_eq!(taken["agent"], "eve", "{taken}");
     // An old position must not look new.
     cluster.kill(1);
-    browser.shows("This page may be old. No node answers.").await;
+    browser.shows("This page may be old. No node responds.").await;
     assert_eq!(browser.errors().await, Vec::<Value>::new());
 }

@@ -1,5 +1,5 @@
 //! The contract with phones. A live node's own document lists the endpoints and their error codes.
-//! The test reaches every row of that table through the public API, and fails if an answer is not
+//! The test reaches every row of that table through the public API, and fails if a response is not
 //! in it.
 
 mod cities;
@@ -7,7 +7,7 @@ mod contacts;
 mod emergencies;
 mod payments;
 
-use crate::client::Ask;
+use crate::client::Request;
 use crate::emulator::Emulator;
 use crate::nodes::{Cluster, PHONE};
 use crate::people::{At, By, SQUARE, booking_body, north_of, now_ms, unknown};
@@ -79,13 +79,13 @@ impl Contract {
 
     /// Sends a request that must be refused with a code, and checks that the document lists the
     /// code.
-    async fn refuses(&mut self, what: &str, code: &str, with: impl Fn(Ask) -> Ask) {
-        let answer = with(self.cluster.ask(self.cluster.any(), what)).send().await;
-        assert_eq!(answer.json["code"], code, "{what}: {}", answer.text);
+    async fn refuses(&mut self, what: &str, code: &str, with: impl Fn(Request) -> Request) {
+        let response = with(self.cluster.request(self.cluster.any(), what)).send().await;
+        assert_eq!(response.json["code"], code, "{what}: {}", response.text);
         let endpoint = self.endpoint(what);
-        let stated = self.stated[&endpoint].get(&answer.status);
+        let stated = self.stated[&endpoint].get(&response.status);
         let stated = stated.is_some_and(|codes| codes.contains(code));
-        assert!(stated, "the document of {endpoint} lacks {} {code}", answer.status);
+        assert!(stated, "the document of {endpoint} lacks {} {code}", response.status);
         self.reached.insert((endpoint, code.to_owned()));
     }
 
@@ -96,22 +96,30 @@ impl Contract {
         what: &str,
         first: Value,
         different: Value,
-        with: impl Fn(Ask) -> Ask,
+        with: impl Fn(Request) -> Request,
     ) {
         let key = format!("key of {what}");
         let mut other = first.clone();
         for (name, value) in different.as_object().unwrap() {
             other[name] = value.clone();
         }
-        with(self.cluster.ask(self.cluster.any(), what).key(&key).json(&first)).send().await;
-        self.refuses(what, "IDEMPOTENCY_KEY_REUSED", |ask| with(ask.key(&key).json(&other))).await;
+        with(self.cluster.request(self.cluster.any(), what).key(&key).json(&first)).send().await;
+        self.refuses(what, "IDEMPOTENCY_KEY_REUSED", |request| {
+            with(request.key(&key).json(&other))
+        })
+        .await;
     }
 
     /// Uses the key of an earlier request, for endpoints whose bodies do not differ.
-    async fn refuses_key_of(&mut self, earlier: &str, what: &str, with: impl Fn(Ask) -> Ask) {
+    async fn refuses_key_of(
+        &mut self,
+        earlier: &str,
+        what: &str,
+        with: impl Fn(Request) -> Request,
+    ) {
         let key = format!("key of {earlier} and {what}");
-        with(self.cluster.ask(self.cluster.any(), earlier).key(&key)).send().await;
-        self.refuses(what, "IDEMPOTENCY_KEY_REUSED", |ask| with(ask.key(&key))).await;
+        with(self.cluster.request(self.cluster.any(), earlier).key(&key)).send().await;
+        self.refuses(what, "IDEMPOTENCY_KEY_REUSED", |request| with(request.key(&key))).await;
     }
 
     /// Creates a free driver and a rider, at a place that no other test uses.
@@ -136,13 +144,14 @@ impl Contract {
         let driver = unknown.driver;
         let rider = unknown.rider;
         let other = json!({ "phone": PHONE });
-        self.refuses_reuse("POST /v1/riders", json!({ "name": "bob" }), other, |ask| ask).await;
+        self.refuses_reuse("POST /v1/riders", json!({ "name": "bob" }), other, |request| request)
+            .await;
         let car = json!({ "name": "dan", "vehicle": { "type": "SEDAN" } });
         let other = json!({ "city_id": 2 });
-        self.refuses_reuse("POST /v1/drivers", car, other, |ask| ask).await;
+        self.refuses_reuse("POST /v1/drivers", car, other, |request| request).await;
         for path in ["", "/bookings", "/can_book"] {
             let what = format!("GET /v1/riders/{rider}{path}");
-            self.refuses(&what, "RIDER_NOT_FOUND", |ask| ask).await;
+            self.refuses(&what, "RIDER_NOT_FOUND", |request| request).await;
         }
         self.bans(&rider, &driver).await;
         self.details(&rider, &driver).await;
@@ -156,44 +165,48 @@ impl Contract {
             "POST //offline",
         ] {
             let what = path.replacen("/", &format!("/v1/drivers/{driver}"), 1);
-            self.refuses(&what, "DRIVER_NOT_FOUND", |ask| ask).await;
+            self.refuses(&what, "DRIVER_NOT_FOUND", |request| request).await;
         }
-        let socket = |ask: Ask| {
-            let ask = ask.header("connection", "upgrade").header("upgrade", "websocket");
-            let ask = ask.header("sec-websocket-version", "13").driver(&driver);
-            ask.header("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==")
+        let socket = |request: Request| {
+            let request = request.header("connection", "upgrade").header("upgrade", "websocket");
+            let request = request.header("sec-websocket-version", "13").driver(&driver);
+            request.header("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==")
         };
         let what = format!("GET /v1/drivers/{driver}/stream");
         self.refuses(&what, "DRIVER_NOT_FOUND", socket).await;
 
         let unverified = json!({ "name": "kim", "vehicle": { "type": "SEDAN" } });
         let kim = self.cluster.post("/v1/drivers", By::Nobody, &unverified).await.text("driver_id");
-        self.refuses(&format!("POST /v1/drivers/{kim}/online"), "KYC_REQUIRED", |ask| ask).await;
-        self.refuses(&format!("GET /v1/drivers/{kim}/meta"), "DRIVER_NOT_SEEN", |ask| ask).await;
+        self.refuses(&format!("POST /v1/drivers/{kim}/online"), "KYC_REQUIRED", |request| request)
+            .await;
+        self.refuses(&format!("GET /v1/drivers/{kim}/meta"), "DRIVER_NOT_SEEN", |request| request)
+            .await;
         let duty = |duty: &str| format!("POST /v1/drivers/{kim}/{duty}");
-        self.refuses_key_of(&duty("offline"), &duty("online"), |ask| ask).await;
-        self.refuses_key_of(&duty("online"), &duty("offline"), |ask| ask).await;
+        self.refuses_key_of(&duty("offline"), &duty("online"), |request| request).await;
+        self.refuses_key_of(&duty("online"), &duty("offline"), |request| request).await;
         let far = json!({ "driver_id": kim, "lat": 91, "lng": 0, "ts": 1 });
-        self.refuses("PUT /v1/drivers/location", "BAD_COORDINATE", |ask| ask.json(&far)).await;
+        self.refuses("PUT /v1/drivers/location", "BAD_COORDINATE", |request| request.json(&far))
+            .await;
         let what = format!("POST /v1/drivers/{kim}/location");
-        self.refuses(&what, "BAD_COORDINATE", |ask| ask.json(&far)).await;
-        self.refuses("GET /v1/nearby?lat=91&lng=0", "BAD_COORDINATE", |ask| ask).await;
-        self.refuses("GET /v1/supply?lat=91&lng=0", "BAD_COORDINATE", |ask| ask).await;
+        self.refuses(&what, "BAD_COORDINATE", |request| request.json(&far)).await;
+        self.refuses("GET /v1/nearby?lat=91&lng=0", "BAD_COORDINATE", |request| request).await;
+        self.refuses("GET /v1/supply?lat=91&lng=0", "BAD_COORDINATE", |request| request).await;
         let launch = "GET /v1/launch?lat=91&lng=0";
-        self.refuses(launch, "BAD_COORDINATE", |ask| ask.rider(&rider)).await;
+        self.refuses(launch, "BAD_COORDINATE", |request| request.rider(&rider)).await;
         for (header, id, code) in [
             ("x-driver-id", &kim, "NO_ACTIVE_TRIP"),
             ("x-driver-id", &driver, "DRIVER_NOT_FOUND"),
             ("x-user-id", &rider, "RIDER_NOT_FOUND"),
         ] {
-            self.refuses("GET /v1/trips/active", code, |ask| ask.header(header, id)).await;
+            self.refuses("GET /v1/trips/active", code, |request| request.header(header, id)).await;
         }
     }
 
     async fn bans(&mut self, nobody: &str, no_driver: &str) {
         let while_ago = json!({ "for_s": 60, "reason": "no shows" });
         for method in ["PUT", "DELETE"] {
-            let ban = |ask: Ask| if method == "PUT" { ask.json(&while_ago) } else { ask };
+            let ban =
+                |request: Request| if method == "PUT" { request.json(&while_ago) } else { request };
             let what = format!("{method} /v1/riders/{nobody}/ban");
             self.refuses(&what, "RIDER_NOT_FOUND", ban).await;
             let what = format!("{method} /v1/drivers/{no_driver}/ban");
@@ -205,15 +218,17 @@ impl Contract {
             let ban = format!("PUT /v1/{who}/ban");
             let unban = format!("DELETE /v1/{who}/ban");
             let longer = json!({ "for_s": 90 });
-            self.refuses_reuse(&ban, while_ago.clone(), longer, |ask| ask).await;
-            let key = |ask: Ask| ask.key(&format!("key of {ban}"));
+            self.refuses_reuse(&ban, while_ago.clone(), longer, |request| request).await;
+            let key = |request: Request| request.key(&format!("key of {ban}"));
             self.refuses(&unban, "IDEMPOTENCY_KEY_REUSED", key).await;
         }
         let body = booking_body(SQUARE);
-        let book = |ask: Ask| ask.rider(&rider).json(&body);
+        let book = |request: Request| request.rider(&rider).json(&body);
         self.refuses("POST /v1/bookings", "RIDER_BANNED", book).await;
-        self.refuses(&format!("POST /v1/drivers/{driver}/online"), "DRIVER_BANNED", |ask| ask)
-            .await;
+        self.refuses(&format!("POST /v1/drivers/{driver}/online"), "DRIVER_BANNED", |request| {
+            request
+        })
+        .await;
     }
 
     async fn bookings(&mut self) {
@@ -221,41 +236,41 @@ impl Contract {
         let body = booking_body(SQUARE);
         let stream = format!("GET /v1/bookings/{}/stream", unknown.booking);
         let explain = format!("GET /v1/bookings/{}/explain", unknown.booking);
-        self.refuses(&explain, "BOOKING_NOT_FOUND", |ask| ask).await;
-        self.refuses(&stream, "BOOKING_NOT_FOUND", |ask| ask).await;
+        self.refuses(&explain, "BOOKING_NOT_FOUND", |request| request).await;
+        self.refuses(&stream, "BOOKING_NOT_FOUND", |request| request).await;
         let book = "POST /v1/bookings";
         let mut far = body.clone();
         far["pickup"]["lat"] = json!(-91);
         let rider = self.cluster.rider_at(1, "fay").await;
-        self.refuses(book, "BAD_COORDINATE", |ask| ask.rider(&rider).json(&far)).await;
-        let nobody = |ask: Ask| ask.rider(&unknown.rider).json(&body);
+        self.refuses(book, "BAD_COORDINATE", |request| request.rider(&rider).json(&far)).await;
+        let nobody = |request: Request| request.rider(&unknown.rider).json(&body);
         self.refuses(book, "RIDER_NOT_FOUND", nobody).await;
         let other = json!({ "seats": 2 });
-        self.refuses_reuse(book, body.clone(), other, |ask| ask.rider(&rider)).await;
-        let again = |ask: Ask| ask.rider(&rider).json(&body);
+        self.refuses_reuse(book, body.clone(), other, |request| request.rider(&rider)).await;
+        let again = |request: Request| request.rider(&rider).json(&body);
         self.refuses(book, "RIDER_HAS_ACTIVE_BOOKING", again).await;
 
         let what = format!("GET /v1/bookings/{}", unknown.booking);
-        self.refuses(&what, "BOOKING_NOT_FOUND", |ask| ask).await;
+        self.refuses(&what, "BOOKING_NOT_FOUND", |request| request).await;
         let what = format!("POST /v1/bookings/{}/cancel", unknown.booking);
-        self.refuses(&what, "BOOKING_NOT_FOUND", |ask| ask.rider(&rider)).await;
+        self.refuses(&what, "BOOKING_NOT_FOUND", |request| request.rider(&rider)).await;
         let (_, rider, booking, _) = self.trip(1, &[]).await;
         let cancel = format!("POST /v1/bookings/{booking}/cancel");
-        self.refuses(&cancel, "UNAUTHORIZED", |ask| ask.rider(&unknown.rider)).await;
+        self.refuses(&cancel, "UNAUTHORIZED", |request| request.rider(&unknown.rider)).await;
         let fee = |trip: &str| format!("GET /v1/policies/cancellation-fee?trip_id={trip}");
-        self.refuses(&fee(&unknown.trip), "TRIP_NOT_FOUND", |ask| ask).await;
-        let cancelled = self.cluster.ask(1, &cancel).rider(&rider).send().await.expect(200);
-        self.refuses(&fee(&cancelled.text("trip_id")), "TRIP_CANCELLED", |ask| ask).await;
+        self.refuses(&fee(&unknown.trip), "TRIP_NOT_FOUND", |request| request).await;
+        let cancelled = self.cluster.request(1, &cancel).rider(&rider).send().await.expect(200);
+        self.refuses(&fee(&cancelled.text("trip_id")), "TRIP_CANCELLED", |request| request).await;
         let (driver, rider, booking, trip) = self.trip(2, &["start"]).await;
         for what in [format!("POST /v1/bookings/{booking}/cancel"), fee(&trip)] {
-            self.refuses(&what, "CANNOT_CANCEL_IN_PROGRESS", |ask| ask.rider(&rider)).await;
+            self.refuses(&what, "CANNOT_CANCEL_IN_PROGRESS", |request| request.rider(&rider)).await;
         }
         self.cluster.step(&driver, &trip, &["end"]).await;
-        self.refuses(&fee(&trip), "TRIP_ALREADY_COMPLETED", |ask| ask).await;
+        self.refuses(&fee(&trip), "TRIP_ALREADY_COMPLETED", |request| request).await;
         let cancel = format!("POST /v1/bookings/{booking}/cancel");
-        self.refuses(&cancel, "BOOKING_ENDED", |ask| ask.rider(&rider)).await;
+        self.refuses(&cancel, "BOOKING_ENDED", |request| request.rider(&rider)).await;
         let other = json!({ "reason": "too late" });
-        self.refuses_reuse(&cancel, json!({}), other, |ask| ask.rider(&rider)).await;
+        self.refuses_reuse(&cancel, json!({}), other, |request| request.rider(&rider)).await;
     }
 
     async fn offers(&mut self) {
@@ -267,22 +282,22 @@ impl Contract {
         let no_offer = decline(&unknown.offer);
         let nobody = unknown.driver;
         self.refuses(accept, "DRIVER_NOT_FOUND", |a| a.driver(&nobody).json(&nothing)).await;
-        self.refuses(&no_offer, "DRIVER_NOT_FOUND", |ask| ask.driver(&nobody)).await;
+        self.refuses(&no_offer, "DRIVER_NOT_FOUND", |request| request.driver(&nobody)).await;
 
         // One offer expires, one loses its booking to a cancel, and one is accepted.
         let (driver, rider, at) = self.pair(3).await;
         self.refuses(accept, "OFFER_NOT_FOUND", |a| a.driver(&driver).json(&nothing)).await;
-        self.refuses(&no_offer, "OFFER_NOT_FOUND", |ask| ask.driver(&driver)).await;
+        self.refuses(&no_offer, "OFFER_NOT_FOUND", |request| request.driver(&driver)).await;
         let lapses = self.cluster.book(&rider, at).await;
         let lapsed =
             self.cluster.offer_before(&driver).await["offer_id"].as_str().unwrap().to_owned();
         self.cluster
             .becomes(&format!("/v1/drivers/{driver}"), "current_offer_id", Value::Null)
             .await;
-        self.refuses(&decline(&lapsed), "OFFER_EXPIRED", |ask| ask.driver(&driver)).await;
+        self.refuses(&decline(&lapsed), "OFFER_EXPIRED", |request| request.driver(&driver)).await;
         self.refuses(accept, "OFFER_EXPIRED", |a| a.driver(&driver).json(&of(&lapsed))).await;
         let online = format!("POST /v1/drivers/{driver}/online");
-        self.refuses_key_of(&online, &decline(&lapsed), |ask| ask.driver(&driver)).await;
+        self.refuses_key_of(&online, &decline(&lapsed), |request| request.driver(&driver)).await;
         let cancel = format!("/v1/bookings/{lapses}/cancel");
         self.cluster.post(&cancel, By::Rider(&rider), &json!({})).await.expect(200);
 
@@ -296,19 +311,21 @@ impl Contract {
             .becomes(&format!("/v1/drivers/{driver}"), "current_offer_id", Value::Null)
             .await;
         self.refuses(accept, "OFFER_TAKEN", |a| a.driver(&driver).json(&of(&taken))).await;
-        self.refuses(&decline(&taken), "OFFER_TAKEN", |ask| ask.driver(&driver)).await;
+        self.refuses(&decline(&taken), "OFFER_TAKEN", |request| request.driver(&driver)).await;
 
         let (driver, rider, at) = self.pair(5).await;
         self.cluster.book(&rider, at).await;
         let offer =
             self.cluster.offer_before(&driver).await["offer_id"].as_str().unwrap().to_owned();
-        self.refuses_reuse(accept, of(&offer), of(&lapsed), |ask| ask.driver(&driver)).await;
-        let other_key = |ask: Ask| ask.driver(&driver).key("another").json(&of(&offer));
+        self.refuses_reuse(accept, of(&offer), of(&lapsed), |request| request.driver(&driver))
+            .await;
+        let other_key = |request: Request| request.driver(&driver).key("another").json(&of(&offer));
         self.refuses(accept, "OFFER_ALREADY_ACCEPTED", other_key).await;
-        self.refuses(&decline(&offer), "OFFER_ALREADY_ACCEPTED", |ask| ask.driver(&driver)).await;
+        self.refuses(&decline(&offer), "OFFER_ALREADY_ACCEPTED", |request| request.driver(&driver))
+            .await;
         self.refuses(accept, "DRIVER_BUSY", |a| a.driver(&driver).json(&nothing)).await;
         let offline = format!("POST /v1/drivers/{driver}/offline");
-        self.refuses(&offline, "DRIVER_BUSY", |ask| ask).await;
+        self.refuses(&offline, "DRIVER_BUSY", |request| request).await;
     }
 
     /// Tests offers to drivers of the operator's choice.
@@ -321,10 +338,10 @@ impl Contract {
         self.cluster.becomes(&format!("/v1/drivers/{free}"), "can_accept_bookings", true).await;
         let to_free = to(&free);
         let nothing = offers(&unknown.booking);
-        self.refuses(&nothing, "BOOKING_NOT_FOUND", |ask| ask.json(&to_free)).await;
+        self.refuses(&nothing, "BOOKING_NOT_FOUND", |request| request.json(&to_free)).await;
         let assigned = offers(&assigned);
-        self.refuses(&assigned, "BOOKING_ALREADY_ASSIGNED", |ask| ask.json(&to_free)).await;
-        self.refuses(&offers(&ended), "BOOKING_ENDED", |ask| ask.json(&to_free)).await;
+        self.refuses(&assigned, "BOOKING_ALREADY_ASSIGNED", |request| request.json(&to_free)).await;
+        self.refuses(&offers(&ended), "BOOKING_ENDED", |request| request.json(&to_free)).await;
 
         let rider = self.cluster.rider_at(1, "una").await;
         let waits = self.cluster.book(&rider, north_of(SQUARE, 165_000.0)).await;
@@ -345,18 +362,18 @@ impl Contract {
             (&busy, "DRIVER_BUSY"),
             (&other, "DRIVER_OFFLINE"),
         ] {
-            self.refuses(&waits, code, |ask| ask.json(&to(driver))).await;
+            self.refuses(&waits, code, |request| request.json(&to(driver))).await;
         }
         let online = format!("/v1/drivers/{other}/online");
         self.cluster.post(&online, By::Nobody, &json!({})).await.expect(200);
-        self.refuses(&waits, "DRIVER_NOT_SEEN", |ask| ask.json(&to(&other))).await;
-        let ban = self.cluster.ask(1, &format!("PUT /v1/drivers/{other}/ban"));
+        self.refuses(&waits, "DRIVER_NOT_SEEN", |request| request.json(&to(&other))).await;
+        let ban = self.cluster.request(1, &format!("PUT /v1/drivers/{other}/ban"));
         ban.json(&json!({ "for_s": 60 })).send().await.expect(200);
-        self.refuses(&waits, "DRIVER_BANNED", |ask| ask.json(&to(&other))).await;
+        self.refuses(&waits, "DRIVER_BANNED", |request| request.json(&to(&other))).await;
 
         self.cluster.ping(&free, north_of(SQUARE, 150_000.0)).await;
-        self.refuses_reuse(&waits, to_free.clone(), to(&other), |ask| ask).await;
-        self.refuses(&waits, "OFFER_EXPIRED", |ask| ask.json(&to_free)).await;
+        self.refuses_reuse(&waits, to_free.clone(), to(&other), |request| request).await;
+        self.refuses(&waits, "OFFER_EXPIRED", |request| request.json(&to_free)).await;
     }
 
     async fn trips(&mut self) {
@@ -366,17 +383,18 @@ impl Contract {
         self.refuses(&format!("GET /v1/trips/{}", unknown.trip), "TRIP_NOT_FOUND", |a| a).await;
         for step in steps {
             let what = format!("POST /v1/trips/{}/{step}", unknown.trip);
-            self.refuses(&what, "TRIP_NOT_FOUND", |ask| ask.driver(&nobody)).await;
+            self.refuses(&what, "TRIP_NOT_FOUND", |request| request.driver(&nobody)).await;
         }
         for path in ["trail", "receipt"] {
             let what = format!("GET /v1/trips/{}/{path}", unknown.trip);
-            self.refuses(&what, "TRIP_NOT_FOUND", |ask| ask).await;
+            self.refuses(&what, "TRIP_NOT_FOUND", |request| request).await;
         }
         let (driver, _, _, trip) = self.trip(6, &[]).await;
         let suv = json!({ "vehicle": { "type": "SUV" } });
         let change = format!("PATCH /v1/drivers/{driver}");
-        self.refuses(&change, "DRIVER_BUSY", |ask| ask.json(&suv)).await;
-        self.refuses(&format!("GET /v1/trips/{trip}/receipt"), "TRIP_NOT_OVER", |ask| ask).await;
+        self.refuses(&change, "DRIVER_BUSY", |request| request.json(&suv)).await;
+        self.refuses(&format!("GET /v1/trips/{trip}/receipt"), "TRIP_NOT_OVER", |request| request)
+            .await;
         let far = json!({ "lat": 91, "lng": 0 });
         for (step, field) in [("start", "location"), ("end", "dropoff"), ("cancel", "location")] {
             let what = format!("POST /v1/trips/{trip}/{step}");
@@ -395,13 +413,13 @@ impl Contract {
         }
         for step in steps {
             let what = format!("POST /v1/trips/{trip}/{step}");
-            self.refuses(&what, "UNAUTHORIZED_DRIVER", |ask| ask.driver(&nobody)).await;
+            self.refuses(&what, "UNAUTHORIZED_DRIVER", |request| request.driver(&nobody)).await;
             if ["pause", "resume", "end"].contains(&step) {
-                self.refuses(&what, "TRIP_NOT_STARTED", |ask| ask.driver(&driver)).await;
+                self.refuses(&what, "TRIP_NOT_STARTED", |request| request.driver(&driver)).await;
             }
         }
         let cancel = format!("POST /v1/trips/{trip}/cancel");
-        self.refuses(&cancel, "UNAUTHORIZED", |ask| ask.rider(&unknown.rider)).await;
+        self.refuses(&cancel, "UNAUTHORIZED", |request| request.rider(&unknown.rider)).await;
         for (step, code) in [
             ("arrive", "TRIP_ALREADY_STARTED"),
             ("start", "TRIP_ALREADY_STARTED"),
@@ -412,25 +430,25 @@ impl Contract {
                 .step(&driver, &trip, if step == "arrive" { &["start"] } else { &[] })
                 .await;
             let what = format!("POST /v1/trips/{trip}/{step}");
-            self.refuses(&what, code, |ask| ask.driver(&driver)).await;
+            self.refuses(&what, code, |request| request.driver(&driver)).await;
         }
         self.cluster.step(&driver, &trip, &["pause"]).await;
         let pause = format!("POST /v1/trips/{trip}/pause");
-        self.refuses(&pause, "TRIP_ALREADY_PAUSED", |ask| ask.driver(&driver)).await;
+        self.refuses(&pause, "TRIP_ALREADY_PAUSED", |request| request.driver(&driver)).await;
         self.cluster.step(&driver, &trip, &["end"]).await;
         for step in steps {
             let code =
                 if step == "cancel" { "TRIP_ALREADY_COMPLETED" } else { "TRIP_ALREADY_ENDED" };
             let what = format!("POST /v1/trips/{trip}/{step}");
-            self.refuses(&what, code, |ask| ask.driver(&driver)).await;
+            self.refuses(&what, code, |request| request.driver(&driver)).await;
         }
         let (driver, _, _, trip) = self.trip(7, &["cancel"]).await;
         for step in steps {
             let what = format!("POST /v1/trips/{trip}/{step}");
-            self.refuses(&what, "TRIP_CANCELLED", |ask| ask.driver(&driver)).await;
+            self.refuses(&what, "TRIP_CANCELLED", |request| request.driver(&driver)).await;
             let other = if step == "cancel" { "arrive" } else { "cancel" };
             let earlier = format!("POST /v1/trips/{trip}/{other}");
-            self.refuses_key_of(&earlier, &what, |ask| ask.driver(&driver)).await;
+            self.refuses_key_of(&earlier, &what, |request| request.driver(&driver)).await;
         }
     }
 
@@ -453,11 +471,11 @@ impl Contract {
     /// Tests a trip that needs a code to start.
     async fn codes(&mut self) {
         let (driver, rider, _, trip) = self.trip(8, &[]).await;
-        let shown = self.cluster.ask(1, &format!("GET /v1/trips/{trip}"));
+        let shown = self.cluster.request(1, &format!("GET /v1/trips/{trip}"));
         let shown = shown.rider(&rider).send().await.expect(200).json;
         let right: u16 = shown["otp"].as_str().unwrap().parse().unwrap();
         let start = format!("POST /v1/trips/{trip}/start");
-        self.refuses(&start, "INVALID_OTP", |ask| ask.driver(&driver)).await;
+        self.refuses(&start, "INVALID_OTP", |request| request.driver(&driver)).await;
         for n in 1..=5 {
             let wrong = json!({ "otp": format!("{:04}", (right + n) % 10_000) });
             self.refuses(&start, "INVALID_OTP", |a| a.driver(&driver).json(&wrong)).await;
@@ -471,41 +489,44 @@ impl Contract {
     async fn operations(&mut self) {
         for word in ["drain", "activate"] {
             let what = format!("POST /v1/cluster/nodes/77/{word}");
-            self.refuses(&what, "NODE_NOT_FOUND", |ask| ask).await;
+            self.refuses(&what, "NODE_NOT_FOUND", |request| request).await;
         }
-        self.refuses("DELETE /v1/cluster/nodes/77", "NODE_NOT_FOUND", |ask| ask).await;
-        self.refuses("DELETE /v1/cluster/nodes/3", "NODE_IN_USE", |ask| ask).await;
-        self.refuses("POST /v1/cluster/nodes/3/drain", "TOO_FEW_NODES", |ask| ask).await;
+        self.refuses("DELETE /v1/cluster/nodes/77", "NODE_NOT_FOUND", |request| request).await;
+        self.refuses("DELETE /v1/cluster/nodes/3", "NODE_IN_USE", |request| request).await;
+        self.refuses("POST /v1/cluster/nodes/3/drain", "TOO_FEW_NODES", |request| request).await;
         let late = json!({ "version": 77, "set": {} });
-        self.refuses("PATCH /v1/policy", "POLICY_CHANGED", |ask| ask.json(&late)).await;
+        self.refuses("PATCH /v1/policy", "POLICY_CHANGED", |request| request.json(&late)).await;
         let late = json!({ "version": 77, "body": { "base": {} } });
-        self.refuses("PUT /v1/documents/policy", "POLICY_CHANGED", |ask| ask.json(&late)).await;
-        self.refuses("PUT /v1/documents/nothing", "DOCUMENT_NOT_FOUND", |ask| ask.json(&late))
+        self.refuses("PUT /v1/documents/policy", "POLICY_CHANGED", |request| request.json(&late))
             .await;
+        self.refuses("PUT /v1/documents/nothing", "DOCUMENT_NOT_FOUND", |request| {
+            request.json(&late)
+        })
+        .await;
         for path in ["", "/history"] {
             let what = format!("GET /v1/documents/off.surge{path}");
-            self.refuses(&what, "DOCUMENT_NOT_FOUND", |ask| ask).await;
+            self.refuses(&what, "DOCUMENT_NOT_FOUND", |request| request).await;
         }
-        self.refuses("GET /v1/texts/pt", "DOCUMENT_NOT_FOUND", |ask| ask).await;
+        self.refuses("GET /v1/texts/pt", "DOCUMENT_NOT_FOUND", |request| request).await;
         let late = json!({ "version": 77, "zones": [] });
-        self.refuses("PUT /v1/zones", "POLICY_CHANGED", |ask| ask.json(&late)).await;
+        self.refuses("PUT /v1/zones", "POLICY_CHANGED", |request| request.json(&late)).await;
         let far = json!({ "lat": 91, "lng": 0 });
         let far = json!({ "version": 0, "zones": [{ "name": "far", "ring": [far, far, far] }] });
-        self.refuses("PUT /v1/zones", "BAD_COORDINATE", |ask| ask.json(&far)).await;
+        self.refuses("PUT /v1/zones", "BAD_COORDINATE", |request| request.json(&far)).await;
         let nowhere = format!("GET /v1/zones/{}/queue", ZoneId::of_name("nowhere"));
-        self.refuses(&nowhere, "ZONE_NOT_FOUND", |ask| ask).await;
-        self.refuses("GET /v1/events/schemas/trip.flown", "NO_SUCH_PATH", |ask| ask).await;
-        self.refuses("GET /v1/sinks/nothing", "SINK_NOT_FOUND", |ask| ask).await;
-        self.refuses("DELETE /v1/sinks/nothing", "SINK_NOT_FOUND", |ask| ask).await;
+        self.refuses(&nowhere, "ZONE_NOT_FOUND", |request| request).await;
+        self.refuses("GET /v1/events/schemas/trip.flown", "NO_SUCH_PATH", |request| request).await;
+        self.refuses("GET /v1/sinks/nothing", "SINK_NOT_FOUND", |request| request).await;
+        self.refuses("DELETE /v1/sinks/nothing", "SINK_NOT_FOUND", |request| request).await;
         let now = json!({ "at_ms": now_ms() });
         let cursor = "PUT /v1/sinks/nothing/cursor";
-        self.refuses(cursor, "SINK_NOT_FOUND", |ask| ask.json(&now)).await;
+        self.refuses(cursor, "SINK_NOT_FOUND", |request| request.json(&now)).await;
         for path in ["cities/7/take", "drill"] {
             let what = format!("POST /v1/regions/{path}");
-            self.refuses(&what, "DOCUMENT_NOT_FOUND", |ask| ask).await;
+            self.refuses(&what, "DOCUMENT_NOT_FOUND", |request| request).await;
         }
         let place = format!("GET /v1/drivers/{}/queue", unknown(7).driver);
-        self.refuses(&place, "NOT_QUEUED", |ask| ask).await;
+        self.refuses(&place, "NOT_QUEUED", |request| request).await;
     }
 }
 
@@ -564,9 +585,9 @@ async fn the_document_is_browsable_and_says_what_is_needed_to_call() {
     for (path, methods) in document["paths"].as_object().unwrap() {
         for (method, operation) in methods.as_object().unwrap() {
             assert!(operation["summary"].is_string(), "{method} {path} has no summary");
-            let answers = operation["responses"].as_object().unwrap();
+            let responses = operation["responses"].as_object().unwrap();
             assert!(
-                answers.keys().any(|status| !status.starts_with(['4', '5'])),
+                responses.keys().any(|status| !status.starts_with(['4', '5'])),
                 "{method} {path}"
             );
         }

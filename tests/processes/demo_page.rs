@@ -39,7 +39,7 @@ const RUNS: &str = "//button[contains(., 'To the pickup')]/b[. != '0'] \
 /// XPath: a node has cells on the map.
 const CELLS: &str = "//p[@class = 'owners']/span[. = 'NODE']";
 /// XPath: cells are hatched, and the legend says why.
-const HATCHED: &str = "//p[@class = 'owners']/span[. = 'no answer']";
+const HATCHED: &str = "//p[@class = 'owners']/span[. = 'no response']";
 /// XPath: a node leads partitions.
 const PARTITIONS: &str = "//tr[th = 'NODE']/td[@class = 'leader']";
 /// XPath: a partition has no leader.
@@ -72,8 +72,8 @@ impl Demo {
         let demo = Self { process, console, directory, _turn: turn };
         let client = reqwest::Client::builder().no_proxy().build().unwrap();
         eventually("the demo serves its page", async || {
-            let answer = client.get(&demo.console).send().await.ok()?;
-            answer.status().is_success().then_some(())
+            let response = client.get(&demo.console).send().await.ok()?;
+            response.status().is_success().then_some(())
         })
         .await;
         demo

@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 const NODES: u64 = 5;
 const KILLS: usize = 3;
-/// Interval at which each survivor is asked for its members.
+/// Interval at which each survivor is polled for its members.
 const POLL: Duration = Duration::from_millis(10);
 /// Longest time until a kill is detected.
 const WITHIN: Duration = Duration::from_secs(10);

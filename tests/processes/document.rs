@@ -1,4 +1,4 @@
-//! Compares each answer with the API's document. A field of another type, or a value that the
+//! Compares each response with the API's document. A field of another type, or a value that the
 //! document does not list, fails the test that got it.
 
 use jsonschema::Validator;
@@ -41,7 +41,7 @@ fn validator(template: &str, method: &Method, status: u16) -> Option<Arc<Validat
     made.clone()
 }
 
-/// Panics if the body of an answer does not match the document.
+/// Panics if the body of a response does not match the document.
 pub(crate) fn check(method: &Method, path: &str, status: u16, body: &Value) {
     let validator = template(path).and_then(|template| validator(template, method, status));
     let Some(validator) = validator.filter(|_| !body.is_null()) else { return };

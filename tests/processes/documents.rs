@@ -2,7 +2,7 @@
 //! the history has it exactly once. The figures in the documents are from a quiet machine:
 //! `HANSOM_EDITS=100 cargo test --release --test processes -- --nocapture an_edit_applies`
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::configuration::run;
 use crate::nodes::{Cluster, eventually, hansom, now, within};
 use crate::tokens::{self, Issuer};
@@ -25,9 +25,9 @@ struct Office {
 }
 
 impl Office {
-    async fn put(&self, node: u64, by: &str, name: &str, body: &Value) -> Answer {
-        let ask = self.cluster.ask(node, &format!("PUT /v1/documents/{name}"));
-        ask.header("authorization", by).json(body).send().await
+    async fn put(&self, node: u64, by: &str, name: &str, body: &Value) -> Response {
+        let request = self.cluster.request(node, &format!("PUT /v1/documents/{name}"));
+        request.header("authorization", by).json(body).send().await
     }
 
     /// Fails if a node does not return the version in time.
@@ -121,15 +121,15 @@ async fn each_version_reaches_all_nodes_and_is_in_the_history_once_with_its_auth
 #[tokio::test]
 async fn documents_are_set_from_a_file_and_restored_and_features_are_switched() {
     let cluster = Cluster::start(1, &["--offer-shown-ms=6000"]).await;
-    let door = format!("http://{}", cluster.http(1));
+    let listener = format!("http://{}", cluster.http(1));
     let tool = async |words: &str| {
         let mut command = hansom();
-        command.args(words.split(' ')).args(["--node", &door]);
+        command.args(words.split(' ')).args(["--node", &listener]);
         run(command).await
     };
     let json = async |words: &str| {
-        let (status, out, talk) = tool(&format!("{words} --json")).await;
-        assert_eq!(status, 0, "{words}: {talk}");
+        let (status, out, stderr) = tool(&format!("{words} --json")).await;
+        assert_eq!(status, 0, "{words}: {stderr}");
         serde_json::from_str::<Value>(&out).unwrap()
     };
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -145,14 +145,14 @@ async fn documents_are_set_from_a_file_and_restored_and_features_are_switched() 
     assert_eq!(json("documents get policy").await["version"], 0, "nothing is stored");
     json(&format!("{set} --why first")).await;
     write(200_000);
-    let (status, _, talk) = tool(&set).await;
-    assert!(status == 1 && talk.contains("--based-on 1"), "{talk}");
+    let (status, _, stderr) = tool(&set).await;
+    assert!(status == 1 && stderr.contains("--based-on 1"), "{stderr}");
     json(&format!("{set} --based-on 1")).await;
     // The same change again is the same version. Another one comes too late.
     assert_eq!(json(&format!("{set} --based-on 1")).await["version"], 2);
     write(300_000);
-    let (status, _, talk) = tool(&format!("{set} --based-on 1")).await;
-    assert!(status == 1 && talk.contains("has version 2"), "{talk}");
+    let (status, _, stderr) = tool(&format!("{set} --based-on 1")).await;
+    assert!(status == 1 && stderr.contains("has version 2"), "{stderr}");
 
     let restored = json("documents restore policy 1").await;
     assert_eq!((&restored["version"], &restored["why"]), (&json!(3), &json!("version 1 again")));
@@ -163,8 +163,8 @@ async fn documents_are_set_from_a_file_and_restored_and_features_are_switched() 
     assert!(table.contains("first") && table.contains("version 1 again"), "{table}");
     assert_eq!(tool("documents restore policy 9").await.0, 1);
 
-    let (status, said, talk) = tool("off surge --why demo").await;
-    assert!(status == 0 && said.starts_with("surge is off"), "{said}{talk}");
+    let (status, said, stderr) = tool("off surge --why demo").await;
+    assert!(status == 0 && said.starts_with("surge is off"), "{said}{stderr}");
     let off = json!({ "name": "off.surge", "off": true, "why": "demo", "version": 1 });
     eventually("the switch is listed", async || {
         let all = json("documents").await;
@@ -178,8 +178,8 @@ async fn documents_are_set_from_a_file_and_restored_and_features_are_switched() 
         ("bookings.99", "the switches are bookings.1"),
         ("flag.chat", "there are no flags"),
     ] {
-        let (status, _, talk) = tool(&format!("off {wrong}")).await;
-        assert!(status == 1 && talk.contains(known), "{talk}");
+        let (status, _, stderr) = tool(&format!("off {wrong}")).await;
+        assert!(status == 1 && stderr.contains(known), "{stderr}");
     }
 }
 
@@ -215,7 +215,7 @@ async fn an_edit_applies_on_the_last_of_five_nodes_soon() {
         let shown_ms = 5_000 + edit;
         let body = json!({ "version": edit, "body": { "base": { "offer_shown_ms": shown_ms } } });
         let began = now();
-        let set = cluster.ask(cluster.any(), "PUT /v1/documents/policy").json(&body);
+        let set = cluster.request(cluster.any(), "PUT /v1/documents/policy").json(&body);
         set.send().await.expect(200);
         let nodes = cluster.running();
         join_all(nodes.iter().map(|node| applies(&cluster, *node, shown_ms))).await;

@@ -1,11 +1,11 @@
 //! Edge gateways, with the Rust client and with raw bytes, and phones that send the same frames.
 
-mod door;
+mod listener;
 
 use crate::nodes::{Cluster, eventually};
 use crate::people::{At, SQUARE, north_of, now_ms};
 use crate::phone::Phone;
-use api::client::edge::{Answer, EdgeClient, EdgeError};
+use api::client::edge::{EdgeClient, EdgeError, Response};
 use proto::edge::{
     self, CONNECTION, Frame, HEADER_BYTES, Hello, Kind, Near, PINGS_MAX, Pinged, Refused, Spotted,
     Welcome,
@@ -105,18 +105,18 @@ impl Raw {
     }
 }
 
-/// Returns the number of each answer, with its counts or the code of the refusal.
-fn answers(mut bytes: &[u8]) -> Vec<(u32, Result<PingCounts, Code>)> {
+/// Returns the number of each response, with its counts or the code of the refusal.
+fn responses(mut bytes: &[u8]) -> Vec<(u32, Result<PingCounts, Code>)> {
     let mut all = Vec::new();
     while let Some(frame) = Frame::first(bytes).unwrap() {
         bytes = &bytes[frame.size()..];
-        all.push((frame.number, answer(&frame)));
+        all.push((frame.number, respond(&frame)));
     }
     assert!(bytes.is_empty());
     all
 }
 
-fn answer(frame: &Frame<'_>) -> Result<PingCounts, Code> {
+fn respond(frame: &Frame<'_>) -> Result<PingCounts, Code> {
     match frame.kind().unwrap() {
         Kind::Pinged => Ok(Pinged::get(frame.body).unwrap().0),
         Kind::Refused => Err(Refused::get(frame.body).unwrap().code().unwrap()),
@@ -194,8 +194,8 @@ async fn many_frames_are_under_way_and_every_ping_is_accounted_for() {
     let mut sum = PingCounts::default();
     for _ in 0..FRAMES {
         let next = timeout(Duration::from_secs(20), receiver.next()).await;
-        let (number, answer) = next.expect("an answer in time").unwrap();
-        let Answer::Pinged(counts) = answer else { panic!("{answer:?}") };
+        let (number, response) = next.expect("a response in time").unwrap();
+        let Response::Pinged(counts) = response else { panic!("{response:?}") };
         let PingCounts { applied, stale, refused, lost } = counts;
         assert_eq!(u64::from(applied + stale + refused + lost), EACH + 1);
         sum.applied += applied;
@@ -203,7 +203,7 @@ async fn many_frames_are_under_way_and_every_ping_is_accounted_for() {
         heard.push(number);
     }
     let (mut sender, sent) = sending.await.unwrap();
-    assert_eq!(heard, sent, "answers come in the order of the frames");
+    assert_eq!(heard, sent, "responses come in the order of the frames");
     assert_eq!((u64::from(sum.applied), u64::from(sum.stale)), (FRAMES * EACH, FRAMES));
 
     // The client itself refuses more pings than WELCOME allows.
@@ -229,7 +229,7 @@ async fn bytes_that_no_good_gateway_sends_end_the_connection_or_just_the_frame()
     let from_before = ping(b, SQUARE);
     let bytes = [good(1, a), flipped, frame_of(3, &[from_before])].concat();
     let heard = Raw::welcomed(to, "").await.end(&bytes, HANGS_UP_WITHIN).await;
-    assert_eq!(answers(&heard), [(1, Ok(applied(1))), hung_up(Code::BadPeer)]);
+    assert_eq!(responses(&heard), [(1, Ok(applied(1))), hung_up(Code::BadPeer)]);
     let mut edge = EdgeClient::connect(to, None).await.unwrap();
     let seen = only_one_at(&mut edge, SQUARE).await;
     assert_eq!((seen.driver, seen.distance_m), (a, 0));
@@ -242,18 +242,18 @@ async fn bytes_that_no_good_gateway_sends_end_the_connection_or_just_the_frame()
     too_long[..4].copy_from_slice(&(1_u32 << 30).to_le_bytes());
     for (bytes, code) in [(&other_version, Code::BadPeer), (&too_long, Code::TooLarge)] {
         let heard = Raw::welcomed(to, "").await.end(bytes, HANGS_UP_WITHIN).await;
-        assert_eq!(answers(&heard), [hung_up(code)]);
+        assert_eq!(responses(&heard), [hung_up(code)]);
     }
     // Before HELLO, the node refuses a frame by its header, if it is longer than any HELLO.
     let longer = frame_of(1, &[ping(b, SQUARE)].repeat(147));
     let heard = Raw::open(to).await.end(&longer[..HEADER_BYTES], HANGS_UP_WITHIN).await;
-    assert_eq!(answers(&heard), [hung_up(Code::TooLarge)]);
+    assert_eq!(responses(&heard), [hung_up(Code::TooLarge)]);
 
     // The node does not wait for a client that sends something else than HELLO, or only half of it.
     let heard = Raw::open(to).await.end(&good(1, b), HANGS_UP_WITHIN).await;
-    assert_eq!(answers(&heard), [hung_up(Code::BadRequest)]);
+    assert_eq!(responses(&heard), [hung_up(Code::BadRequest)]);
     let heard = Raw::open(to).await.end(&good(1, b)[..20], HANGS_UP_WITHIN).await;
-    assert_eq!(answers(&heard), [hung_up(Code::BadRequest)]);
+    assert_eq!(responses(&heard), [hung_up(Code::BadRequest)]);
 
     // Whole frames with invalid contents are refused, and the connection stays open.
     let mut strange = Vec::new();
@@ -270,7 +270,7 @@ async fn bytes_that_no_good_gateway_sends_end_the_connection_or_just_the_frame()
     let mut raw = Raw::welcomed(to, "").await;
     raw.0.write_all(&[strange, good(9, a)].concat()).await.unwrap();
     raw.0.shutdown().await.unwrap();
-    let heard = answers(&raw.end(&[], HANGS_UP_WITHIN).await);
+    let heard = responses(&raw.end(&[], HANGS_UP_WITHIN).await);
     let bad = |number, code| (number, Err(code));
     assert_eq!(heard[..2], [bad(5, Code::BadRequest), bad(6, Code::BadRequest)]);
     assert_eq!(heard[2], bad(7, Code::TooLarge));
@@ -291,7 +291,7 @@ async fn a_phone_sends_the_same_frames_on_its_socket() {
         let message = phone.frame().await;
         let frame = Frame::first(&message).unwrap().unwrap();
         assert_eq!((frame.number, frame.size()), (number, message.len()));
-        answer(&frame)
+        respond(&frame)
     };
     let own = ping(dee, at);
     assert_eq!(pinged(&mut phone, 7, &[own, own]).await, Ok(PingCounts { stale: 1, ..applied(1) }));
@@ -310,7 +310,7 @@ async fn a_phone_sends_the_same_frames_on_its_socket() {
         }
     }
     assert_eq!(refused, Some(Code::RateLimited));
-    // Binary data that is no frame gets the same answer as an invalid text.
+    // Binary data that is no frame gets the same response as an invalid text.
     for message in [frame_of(1, &[own])[..40].to_vec(), frame_of(1, &[own]).repeat(2)] {
         phone.send(Message::binary(message)).await;
         assert_eq!(phone.wait_for("error").await["code"], "BAD_REQUEST");

@@ -56,8 +56,8 @@ impl Emulator {
     /// Sends a request as the service's SDK does in an app.
     pub(crate) async fn app(&self, path: &str, form: &[(&str, &str)]) {
         let request = self.client.post(format!("{}{path}", self.url)).form(form);
-        let answer = request.send().await.unwrap();
-        assert!(answer.status().is_success(), "{path}: {}", answer.text().await.unwrap());
+        let response = request.send().await.unwrap();
+        assert!(response.status().is_success(), "{path}: {}", response.text().await.unwrap());
     }
 
     /// Returns how many payments were under way at the same time, at most. It reads the newest
@@ -79,7 +79,7 @@ impl Emulator {
     /// Saves a test card for a rider. Returns the `setup`.
     pub(crate) async fn save_card(&self, cluster: &Cluster, rider: &str, card: &str) -> String {
         let path = format!("/v1/riders/{rider}/card");
-        let start = cluster.ask(cluster.any(), &format!("POST {path}")).rider(rider);
+        let start = cluster.request(cluster.any(), &format!("POST {path}")).rider(rider);
         let started = start.send().await.expect(201);
         let setup = started.text("setup");
         let confirm = format!("/v1/setup_intents/{setup}/confirm");
@@ -88,7 +88,7 @@ impl Emulator {
         if card == "pm_card_authenticationRequired" {
             self.app(&confirm, &[("client_secret", &secret)]).await;
         }
-        let saved = cluster.ask(cluster.any(), &format!("PUT {path}")).rider(rider);
+        let saved = cluster.request(cluster.any(), &format!("PUT {path}")).rider(rider);
         let saved = saved.json(&json!({ "setup": setup })).send().await.expect(200);
         assert!(saved.json["card"]["last4"].is_string(), "{}", saved.text);
         setup
@@ -100,7 +100,7 @@ impl Cluster {
     pub(crate) async fn charges_cards(&self) {
         let methods = json!(["CARD", "CASH"]);
         let set = json!({ "version": 0, "set": { "payment_methods": methods } });
-        self.ask(1, "PATCH /v1/policy").json(&set).send().await.expect(200);
+        self.request(1, "PATCH /v1/policy").json(&set).send().await.expect(200);
         for node in self.running() {
             eventually("a node has the policy", async || {
                 let policy = self.get(node, "/v1/policy").await.expect(200).json;

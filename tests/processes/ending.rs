@@ -7,8 +7,8 @@ use crate::people::{By, SQUARE, north_of};
 use serde_json::{Value, json};
 
 /// Returns all drivers in the newest search of a booking, each with the result of the claim.
-fn considered(story: &Value) -> Vec<(Value, Value)> {
-    let searches = story["told"][0]["searches"].as_array();
+fn considered(explanation: &Value) -> Vec<(Value, Value)> {
+    let searches = explanation["told"][0]["searches"].as_array();
     let newest = searches.and_then(|searches| searches.last()).cloned().unwrap_or_default();
     let all = newest["considered"].as_array().cloned().unwrap_or_default();
     all.iter().map(|it| (it["driver_id"].clone(), it["claim"].clone())).collect()
@@ -33,8 +33,8 @@ async fn a_car_whose_ride_ends_next_door_is_waited_for_instead_of_one_from_far_a
     let path = format!("/v1/bookings/{booking}/explain");
     eventually("the driver's claim is granted", async || {
         cluster.ping(&near, before).await;
-        let story = cluster.get(cluster.any(), &path).await.expect(200).json;
-        considered(&story).contains(&(json!(near), json!("GRANTED"))).then_some(())
+        let explanation = cluster.get(cluster.any(), &path).await.expect(200).json;
+        considered(&explanation).contains(&(json!(near), json!("GRANTED"))).then_some(())
     })
     .await;
     // The search for operators shows the drivers who will soon be free there, and the waiting
@@ -66,8 +66,8 @@ async fn a_car_whose_ride_ends_next_door_is_waited_for_instead_of_one_from_far_a
     let both = eventually("both are considered", async || {
         cluster.ping(&near, before).await;
         cluster.ping(&far, beyond).await;
-        let story = cluster.get(cluster.any(), &path).await.expect(200).json;
-        let considered = considered(&story);
+        let explanation = cluster.get(cluster.any(), &path).await.expect(200).json;
+        let considered = considered(&explanation);
         (considered.len() == 2 && considered[0].1 == "GRANTED").then_some(considered)
     })
     .await;

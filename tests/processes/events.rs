@@ -6,7 +6,7 @@ use crate::nodes::{Cluster, eventually};
 use crate::people::SQUARE;
 use jsonschema::Validator;
 use proto::EventId;
-use proto::consumer::{Verdict, judge};
+use proto::consumer::{Verdict, classify};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -59,7 +59,7 @@ fn follows(events: &[Value], after: EventId) {
         let id = |field: &str| event[field].as_str().unwrap().parse::<EventId>().unwrap();
         let topic = event["event_type"].as_str().unwrap();
         let stored = last.insert(topic, id("event_id")).unwrap_or(after);
-        let verdict = judge(Some(stored), id("event_id"), id("previous_event_id"));
+        let verdict = classify(Some(stored), id("event_id"), id("previous_event_id"));
         assert_eq!(verdict, Verdict::Take, "after {stored}: {event}");
     }
 }
@@ -148,7 +148,7 @@ async fn a_request_without_news_waits_for_them_and_wrong_ones_are_named() {
     let page = page.expect(200).json;
     assert_eq!(page["events"][0]["booking_id"], booking, "{page}");
     let cancel = format!("POST /v1/bookings/{booking}/cancel");
-    cluster.ask(1, &cancel).rider(&rider).send().await.expect(200);
+    cluster.request(1, &cancel).rider(&rider).send().await.expect(200);
     eventually("the next message of the topic", async || {
         let path = "/v1/events?topic=booking.cancelled&wait_s=0";
         let page = cluster.get(3, path).await.expect(200).json;

@@ -31,8 +31,8 @@ async fn a_booking_is_explained_by_the_node_that_dispatched_it() {
     // A search lacks the owners that take longer than 200 ms. The explanation lacks a node that
     // takes longer than 600 ms. Then the rider books again.
     let (path, offered, living) = eventually("a complete search is explained", async || {
-        let ask = cluster.ask(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
-        let booking = ask.send().await.expect(201).text("booking_id");
+        let request = cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
+        let booking = request.send().await.expect(201).text("booking_id");
         let offered = cluster.offer_before(&near).await;
         let path = format!("/v1/bookings/{booking}/explain");
         let living = cluster.get(cluster.any(), &path).await.expect(200).json;
@@ -49,9 +49,13 @@ async fn a_booking_is_explained_by_the_node_that_dispatched_it() {
         None
     })
     .await;
-    let story = &living["told"][0];
-    assert_eq!((&story["node"], &story["under_way"]), (&json!("n2"), &json!(true)), "{living}");
-    let search = &story["searches"][0];
+    let explanation = &living["told"][0];
+    assert_eq!(
+        (&explanation["node"], &explanation["under_way"]),
+        (&json!("n2"), &json!(true)),
+        "{living}"
+    );
+    let search = &explanation["searches"][0];
     let first = &search["considered"][0];
     assert_eq!(
         (&first["driver_id"], &first["claim"]),
@@ -80,7 +84,7 @@ async fn a_booking_is_explained_by_the_node_that_dispatched_it() {
     assert_eq!(settled["gone"], json!([]));
     cluster.stop(2).await;
     let without = eventually("others report the missing explanation", async || {
-        let told = cluster.ask(cluster.running()[0], &format!("GET {path}")).try_send().await?;
+        let told = cluster.request(cluster.running()[0], &format!("GET {path}")).try_send().await?;
         (told.status == 200).then_some(told.json)
     })
     .await;
@@ -96,7 +100,7 @@ async fn a_booking_is_explained_by_the_node_that_dispatched_it() {
 }
 
 #[tokio::test]
-async fn a_leader_that_dies_leaves_its_attempt_in_the_record_and_takes_its_story_along() {
+async fn a_leader_that_dies_leaves_its_attempt_in_the_record_and_takes_its_explanation_along() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.spread().await;
     let near = cluster.free_driver_at(1, "near", north_of(SQUARE, 100.0)).await;
@@ -124,9 +128,9 @@ async fn a_leader_that_dies_leaves_its_attempt_in_the_record_and_takes_its_story
     assert!(next["node"] != "n2" && next["term"].as_u64() > attempts[0]["term"].as_u64(), "{next}");
     assert_eq!((&next["status"], &next["offers_pending"]), (&json!("OFFERS_SENT"), &json!(1)));
 
-    let story = cluster.get(cluster.any(), &format!("{path}/explain")).await.expect(200).json;
-    assert_eq!(story["told"][0]["node"], next["node"], "{story}");
-    assert_eq!(story["gone"][0]["node"], "n2", "{story}");
+    let explanation = cluster.get(cluster.any(), &format!("{path}/explain")).await.expect(200).json;
+    assert_eq!(explanation["told"][0]["node"], next["node"], "{explanation}");
+    assert_eq!(explanation["gone"][0]["node"], "n2", "{explanation}");
     let cancel = format!("{path}/cancel");
     cluster.post(&cancel, By::Rider(&rider), &json!({})).await.expect(200);
     let read = cluster.get(cluster.any(), &path).await.expect(200).json;

@@ -29,10 +29,10 @@ async fn on_duty(cluster: &Cluster, name: &str) -> String {
     let body = json!({
         "name": name, "external_id": name, "vehicle": vehicle, "kyc_verified": true,
     });
-    let registered = cluster.ask(cluster.any(), "POST /v1/drivers").json(&body).send().await;
+    let registered = cluster.request(cluster.any(), "POST /v1/drivers").json(&body).send().await;
     let driver = registered.expect(201).text("driver_id");
     let online = format!("POST /v1/drivers/{driver}/online");
-    cluster.ask(cluster.any(), &online).send().await.expect(200);
+    cluster.request(cluster.any(), &online).send().await.expect(200);
     driver
 }
 
@@ -46,10 +46,10 @@ async fn crowd(cluster: &Cluster, count: usize, (lat, lng): At) -> Vec<String> {
             let (lat, lng) = north_of((lat, lng), 5.0 * f64::from(u8::try_from(n).unwrap()));
             json!({ "driver_id": driver, "lat": lat, "lng": lng, "ts": now_ms() })
         };
-        let fixes: Value = drivers.iter().enumerate().map(fix).collect();
+        let positions: Value = drivers.iter().enumerate().map(fix).collect();
         cluster
-            .ask(cluster.any(), "PUT /v1/drivers/location")
-            .json(&fixes)
+            .request(cluster.any(), "PUT /v1/drivers/location")
+            .json(&positions)
             .send()
             .await
             .expect(202);
@@ -88,16 +88,17 @@ async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_othe
     println!("{CROWD} drivers have an offer {} ms after the booking", now_ms() - booked_at);
 
     let accept = |(driver, offer): (&String, &Value)| {
-        let ask = cluster.ask(cluster.any(), "POST /v1/trips/accept").driver(driver).key("yes");
-        ask.json(&json!({ "offer_id": offer["offer_id"] })).send()
+        let request =
+            cluster.request(cluster.any(), "POST /v1/trips/accept").driver(driver).key("yes");
+        request.json(&json!({ "offer_id": offer["offer_id"] })).send()
     };
-    let answers = join_all(drivers.iter().zip(&offers).map(accept)).await;
-    let answered_at = now_ms();
-    let won: Vec<usize> = (0..CROWD).filter(|n| answers[*n].status == 201).collect();
+    let responses = join_all(drivers.iter().zip(&offers).map(accept)).await;
+    let responded_at = now_ms();
+    let won: Vec<usize> = (0..CROWD).filter(|n| responses[*n].status == 201).collect();
     assert_eq!(won.len(), 1, "one driver has the booking");
-    let others = answers.iter().filter(|answer| answer.status != 201);
-    for answer in others {
-        let refused = (answer.status, answer.json["code"].as_str());
+    let others = responses.iter().filter(|response| response.status != 201);
+    for response in others {
+        let refused = (response.status, response.json["code"].as_str());
         assert!([(410, Some("OFFER_TAKEN")), (409, Some("OFFER_EXPIRED"))].contains(&refused));
     }
     let winner = &drivers[won[0]];
@@ -107,7 +108,7 @@ async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_othe
         free.into_iter().all(|free| free).then_some(())
     })
     .await;
-    println!("the losers are free {} ms after the last answer", now_ms() - answered_at);
+    println!("the losers are free {} ms after the last response", now_ms() - responded_at);
     assert!(!is_free(&cluster, winner).await);
     for (phone, driver) in phones.iter_mut().zip(&drivers) {
         if driver != winner {
@@ -247,12 +248,12 @@ async fn a_cancel_is_acknowledged_when_the_driver_is_free_though_the_drivers_nod
     let offer = phone.wait_for("offer").await;
     cluster.pause(still);
     let cancel = format!("POST /v1/bookings/{booking}/cancel");
-    let ask = || cluster.ask(elsewhere, &cancel).rider(&rider).key("no").json(&json!({}));
-    let cancelled = ask().send().await.expect(200);
+    let request = || cluster.request(elsewhere, &cancel).rider(&rider).key("no").json(&json!({}));
+    let cancelled = request().send().await.expect(200);
     let path = format!("/v1/drivers/{driver}");
     let read = cluster.get(elsewhere, &path).await.expect(200);
     assert_eq!(read.json["current_offer_id"], Value::Null, "{}", read.text);
-    assert_eq!(ask().send().await.expect(200).json, cancelled.json);
+    assert_eq!(request().send().await.expect(200).json, cancelled.json);
     cluster.resume(still);
     assert_eq!(phone.wait_for("offer_ended").await["offer_id"], offer["offer_id"]);
     cluster.settled().await;
@@ -291,9 +292,9 @@ async fn a_cancel_with_an_unreachable_driver_is_refused_until_the_driver_is_free
         }
     }
     let driver = on_duty(&cluster, &driver.unwrap()).await;
-    let ask =
-        cluster.ask(1, "POST /v1/riders").json(&json!({ "name": rider, "external_id": rider }));
-    let rider = ask.send().await.expect(201).text("rider_id");
+    let request =
+        cluster.request(1, "POST /v1/riders").json(&json!({ "name": rider, "external_id": rider }));
+    let rider = request.send().await.expect(201).text("rider_id");
     cluster.ping(&driver, SQUARE).await;
     let booking = cluster.book(&rider, SQUARE).await;
     cluster.offer_before(&driver).await;
@@ -301,8 +302,8 @@ async fn a_cancel_with_an_unreachable_driver_is_refused_until_the_driver_is_free
     away.iter().for_each(|node| cluster.pause(*node));
     let path = format!("/v1/bookings/{booking}");
     let cancel = |cluster: &Cluster| {
-        let ask = cluster.ask(1, &format!("POST {path}/cancel")).rider(&rider);
-        ask.key("no").json(&json!({}))
+        let request = cluster.request(1, &format!("POST {path}/cancel")).rider(&rider);
+        request.key("no").json(&json!({}))
     };
     eventually("the cancel is recorded", async || {
         cancel(&cluster).send_once().await.problem(503, "RETRY");

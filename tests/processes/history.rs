@@ -41,8 +41,9 @@ async fn all_pages_are_there_after_most_bookings_have_left_and_a_node_has_died()
     cluster.step(&driver, &trip, &["arrive", "start"]).await;
     let end = format!("POST /v1/trips/{trip}/end");
     let end = |cluster: &Cluster, key: &str| {
-        let ask = cluster.ask(cluster.any(), &end).driver(&driver).key(key).json(&json!({}));
-        ask.send()
+        let request =
+            cluster.request(cluster.any(), &end).driver(&driver).key(key).json(&json!({}));
+        request.send()
     };
     let ended = end(&cluster, "the first").await.expect(200);
     cluster.becomes(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
@@ -53,8 +54,9 @@ async fn all_pages_are_there_after_most_bookings_have_left_and_a_node_has_died()
     let rider = cluster.rider_at(home, "bob").await;
     let mut made = Vec::new();
     for _ in 0..MANY {
-        let ask = cluster.ask(cluster.any(), "POST /v1/bookings").rider(&rider);
-        let booking = ask.json(&booking_body(SQUARE)).send().await.expect(201).text("booking_id");
+        let request = cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider);
+        let booking =
+            request.json(&booking_body(SQUARE)).send().await.expect(201).text("booking_id");
         let path = format!("/v1/bookings/{booking}/cancel");
         cluster.post(&path, By::Rider(&rider), &json!({ "reason": "no" })).await.expect(200);
         made.push(booking);
@@ -82,7 +84,7 @@ async fn all_pages_are_there_after_most_bookings_have_left_and_a_node_has_died()
 
     cluster.kill(home);
     assert_eq!(all(&cluster, &path, 50).await, before);
-    // An archived booking is still found by its id, and repeated requests get the same answer.
+    // An archived booking is still found by its id, and repeated requests get the same response.
     let gone = cluster.get(cluster.any(), &format!("/v1/bookings/{ride}")).await.expect(200);
     assert_eq!(gone.json, ridden.json);
     assert_eq!(
@@ -91,7 +93,7 @@ async fn all_pages_are_there_after_most_bookings_have_left_and_a_node_has_died()
     );
     end(&cluster, "another").await.problem(409, "TRIP_ALREADY_ENDED");
     let again = end(&cluster, "the first").await.expect(200);
-    assert_eq!(again.json, ended.json, "the first answer to a key, although the trip is archived");
+    assert_eq!(again.json, ended.json, "the first response to a key, though the trip is archived");
     let driven = all(&cluster, &format!("/v1/drivers/{driver}/bookings"), 10).await;
     assert_eq!(driven.len(), 1);
     assert_eq!(driven[0]["trip_id"], trip);

@@ -1,8 +1,8 @@
 //! Phones on unreliable networks repeat all requests. The test sends each change one to five times
 //! at once, to random nodes, while nodes are killed. The change happens once, and every copy gets
-//! the same answer.
+//! the same response.
 
-use crate::client::{Answer, Ask};
+use crate::client::{Request, Response};
 use crate::nodes::{Cluster, PHONE, POLL, WITHIN, eventually};
 use crate::people::{SQUARE, booking_body, north_of};
 use futures_util::future::join_all;
@@ -32,14 +32,14 @@ struct Crowd {
 
 impl Crowd {
     /// Sends one to five copies of a change at once. Each goes to a random node, and again to
-    /// others until it has an answer. All answers must be the same. Returns the answer.
+    /// others until it has a response. All responses must be the same. Returns the response.
     async fn change(
         &mut self,
         what: &str,
         by: Option<(&str, &str)>,
         body: Value,
         killing: impl Future<Output = ()>,
-    ) -> Answer {
+    ) -> Response {
         self.changes += 1;
         let copies = 1 + self.changes % 5;
         let key = format!("change {}", self.changes);
@@ -51,26 +51,26 @@ impl Crowd {
             let key = &key;
             let body = &body;
             async move {
-                let answered = timeout(WITHIN, async {
+                let responded = timeout(WITHIN, async {
                     loop {
                         let node = nodes[rng.random_range(0..nodes.len())];
-                        let mut ask = Ask::new(client, node, what).key(key).json(body);
+                        let mut request = Request::new(client, node, what).key(key).json(body);
                         if let Some((header, id)) = by {
-                            ask = ask.header(header, id);
+                            request = request.header(header, id);
                         }
-                        match ask.try_send().await {
-                            Some(answer) if !answer.says_again() => return answer,
+                        match request.try_send().await {
+                            Some(response) if !response.says_again() => return response,
                             Some(_) | None => sleep(POLL).await,
                         }
                     }
                 });
-                answered.await.unwrap_or_else(|_| panic!("{what}: no answer"))
+                responded.await.unwrap_or_else(|_| panic!("{what}: no response"))
             }
         });
-        let (answers, ()) = tokio::join!(join_all(copies), killing);
-        let first = answers[0].clone();
-        for answer in &answers {
-            assert_eq!((answer.status, &answer.json), (first.status, &first.json), "{what}");
+        let (responses, ()) = tokio::join!(join_all(copies), killing);
+        let first = responses[0].clone();
+        for response in &responses {
+            assert_eq!((response.status, &response.json), (first.status, &first.json), "{what}");
         }
         assert!(first.status < 300, "{what}: {}", first.text);
         first

@@ -15,15 +15,16 @@ async fn a_dispatcher_support_and_an_accountant_need_no_rights_of_an_operator() 
         |role: &str| format!("Bearer {}", issuer.token(role, Some(&format!("{role}@example.com"))));
     let [dispatcher, support, accountant] = ["dispatcher", "support", "accountant"].map(bearer);
     let by = |who: &str, what: &str, body: Value| {
-        cluster.ask(1, what).header("authorization", who).json(&body)
+        cluster.request(1, what).header("authorization", who).json(&body)
     };
 
     // A dispatcher takes a call, and ends the ride of a driver whose phone is dead.
     let ada = by(&dispatcher, "POST /v1/riders", json!({ "name": "Ada" })).send().await;
     let ada = ada.expect(201).text("rider_id");
-    let mut wish = booking_body(SQUARE);
-    wish["payment_method"] = "CASH".into();
-    let booking = by(&dispatcher, "POST /v1/bookings", wish).rider(&ada).send().await.expect(201);
+    let mut new_booking = booking_body(SQUARE);
+    new_booking["payment_method"] = "CASH".into();
+    let booking =
+        by(&dispatcher, "POST /v1/bookings", new_booking).rider(&ada).send().await.expect(201);
     let trip = cluster.accept(&dee).await;
     for (step, body) in
         [("start", json!({})), ("end", json!({})), ("cash", json!({ "paid": false }))]

@@ -1,4 +1,4 @@
-//! Nodes find each other, and each of them answers for all data.
+//! Nodes find each other, and each of them serves all data.
 
 use crate::configuration::run;
 use crate::nodes::{ALL_PARTITIONS, Cluster, eventually, hansom, number};
@@ -79,7 +79,7 @@ async fn three_nodes_form_a_cluster_and_a_fourth_takes_its_share_of_the_cells() 
     // A quarter of 144 cells is 36.
     assert!((10..=80).contains(&shares[&fourth]), "{shares:?}");
 
-    // The new node answers for all data at once, and leads its share after it has caught up.
+    // The new node serves all data at once, and leads its share after it has caught up.
     cluster.all_serve_all(&riders).await;
     cluster.spread().await;
     let leads = cluster.leads().await;
@@ -97,7 +97,7 @@ async fn a_cluster_whose_seeds_are_all_gone_comes_back_after_all_its_nodes_died(
     for seed in 1..=3 {
         cluster.join().await;
         let drain = format!("POST /v1/cluster/nodes/{seed}/drain");
-        cluster.ask(cluster.any(), &drain).send().await.expect(200);
+        cluster.request(cluster.any(), &drain).send().await.expect(200);
         cluster.spread().await;
         cluster.stop(seed).await;
     }
@@ -120,8 +120,8 @@ async fn a_node_is_drained_through_any_node_then_stopped_and_removed_for_good() 
     cluster.spread().await;
     let mut command = hansom();
     command.args(["node", "drain", "1", "--node", &format!("http://{}", cluster.http(fourth))]);
-    let (status, out, talk) = run(command).await;
-    assert!(status == 0 && out.contains("n1 holds no replica any more"), "{out}{talk}");
+    let (status, out, stderr) = run(command).await;
+    assert!(status == 0 && out.contains("n1 holds no replica any more"), "{out}{stderr}");
     let there = cluster.get(1, "/v1/cluster/partitions").await.expect(200);
     for partition in there.json["partitions"].as_array().unwrap() {
         let voters = partition["voters"].as_array().into_iter().flatten();
@@ -134,8 +134,8 @@ async fn a_node_is_drained_through_any_node_then_stopped_and_removed_for_good() 
         command.args(["node", "remove", "n1", "--node", &url]);
         run(command).await
     };
-    let (status, _, talk) = remove().await;
-    assert!(status == 1 && talk.contains("n1 is running"), "{talk}");
+    let (status, _, stderr) = remove().await;
+    assert!(status == 1 && stderr.contains("n1 is running"), "{stderr}");
     cluster.stop(1).await;
     eventually("the node is removed", async || (remove().await.0 == 0).then_some(())).await;
     let listed = cluster.get(fourth, "/v1/cluster/partitions").await.expect(200).json;
@@ -146,7 +146,7 @@ async fn a_node_is_drained_through_any_node_then_stopped_and_removed_for_good() 
 }
 
 #[tokio::test]
-async fn any_node_answers_for_any_booking_driver_trip_and_coordinate_over_one_forward_at_most() {
+async fn any_node_serves_any_booking_driver_trip_and_coordinate_over_one_forward_at_most() {
     let cluster = Cluster::start(3, &[]).await;
     cluster.spread().await;
     let mut paths = Vec::new();
@@ -179,10 +179,10 @@ async fn any_node_answers_for_any_booking_driver_trip_and_coordinate_over_one_fo
     for node in cluster.running() {
         for (path, home) in &paths {
             // A node that the machine has paused lacks its partitions for a moment.
-            eventually(&format!("node {node} asks only node {home} for {path}"), async || {
-                let answer = cluster.get(node, path).await.expect(200);
-                assert_eq!(answer.header("x-hansom-node"), format!("n{node}"));
-                let served = (answer.hops(), answer.header("x-hansom-served-by"));
+            eventually(&format!("node {node} queries only node {home} for {path}"), async || {
+                let response = cluster.get(node, path).await.expect(200);
+                assert_eq!(response.header("x-hansom-node"), format!("n{node}"));
+                let served = (response.hops(), response.header("x-hansom-served-by"));
                 (served == (u8::from(node != *home), &*format!("n{home}"))).then_some(())
             })
             .await;
@@ -200,14 +200,14 @@ async fn an_operator_sees_members_and_owners_from_the_command_line() {
     let run = |arguments: &[&str]| {
         let output = hansom().args(arguments).args(["--node", &node]).output().unwrap();
         let out = String::from_utf8(output.stdout).unwrap();
-        let talk = output.stderr;
-        (output.status.code().unwrap(), out, String::from_utf8(talk).unwrap())
+        let stderr = output.stderr;
+        (output.status.code().unwrap(), out, String::from_utf8(stderr).unwrap())
     };
 
     // A node that the machine pauses for half a second is missing for a moment, and leads nothing.
     eventually("the command lists all members", async || {
-        let (status, out, talk) = run(&["ring", "--json"]);
-        assert_eq!(status, 0, "{talk}");
+        let (status, out, stderr) = run(&["ring", "--json"]);
+        assert_eq!(status, 0, "{stderr}");
         let view: Value = serde_json::from_str(&out).unwrap();
         assert!(view["warnings"].is_array(), "{out}");
         let members = view["members"].as_array()?.iter().filter_map(|m| m["node"].as_str());
@@ -215,14 +215,14 @@ async fn an_operator_sees_members_and_owners_from_the_command_line() {
     })
     .await;
     eventually("the table has all members", async || {
-        let (status, table, talk) = run(&["ring"]);
-        assert!(status == 0 && table.contains("partitions 8"), "{table}{talk}");
+        let (status, table, stderr) = run(&["ring"]);
+        assert!(status == 0 && table.contains("partitions 8"), "{table}{stderr}");
         table.contains("n3").then_some(())
     })
     .await;
     eventually("the command shows the owner of the rider", async || {
-        let (status, out, talk) = run(&["lookup", &rider, "--json"]);
-        assert_eq!(status, 0, "{talk}");
+        let (status, out, stderr) = run(&["lookup", &rider, "--json"]);
+        assert_eq!(status, 0, "{stderr}");
         let found: Value = serde_json::from_str(&out).unwrap();
         assert_eq!(found["kind"], "rider", "{out}");
         (found["owner"] == "n3").then_some(())
@@ -230,8 +230,8 @@ async fn an_operator_sees_members_and_owners_from_the_command_line() {
     .await;
     let (status, table, _) = run(&["lookup", "-33.8688,151.2093"]);
     assert!(status == 0 && table.contains("cell"), "{table}");
-    let (status, out, talk) = run(&["lookup", "nonsense"]);
-    assert!(status == 1 && out.is_empty() && talk.contains("must be an id"), "{talk}");
+    let (status, out, stderr) = run(&["lookup", "nonsense"]);
+    assert!(status == 1 && out.is_empty() && stderr.contains("must be an id"), "{stderr}");
 
     eventually("all members are counted", async || {
         let metrics = cluster.get(1, "/metrics").await.expect(200);

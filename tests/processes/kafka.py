@@ -16,7 +16,7 @@ producer = Producer({"test.mock.num.brokers": 3, "bootstrap.servers": "ignored"}
 brokers = ",".join(f"{broker.host}:{broker.port}" for broker in producer.list_topics().brokers.values())
 partitions = []
 for topic in topics:
-    # The cluster makes a topic when a client asks for it.
+    # The cluster makes a topic when a client requests it.
     known = producer.list_topics(topic).topics[topic].partitions
     partitions += [TopicPartition(topic, number, 0) for number in known]
 print(brokers, flush=True)

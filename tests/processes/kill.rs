@@ -6,13 +6,13 @@ use crate::people::{AssignedRide, By, SQUARE, north_of};
 use crate::phone::Phone;
 use serde_json::{Value, json};
 
-/// Returns the durable part of an answer. The position of a car is not durable.
-pub(crate) fn record(answer: &Value) -> Value {
-    let mut answer = answer.clone();
-    if let Some(fields) = answer.as_object_mut() {
+/// Returns the durable part of a response. The position of a car is not durable.
+pub(crate) fn record(response: &Value) -> Value {
+    let mut response = response.clone();
+    if let Some(fields) = response.as_object_mut() {
         fields.retain(|name, _| !["current_location", "eta_sec"].contains(&name.as_str()));
     }
-    answer
+    response
 }
 
 async fn read(cluster: &Cluster, paths: &[String]) -> Vec<Value> {
@@ -66,7 +66,7 @@ async fn what_a_killed_node_acked_is_served_by_the_others_and_goes_on_there() {
     // Both trips can end without the dead node, and their drivers are free.
     cluster.step(&theirs, &their_trip, &["end"]).await;
     let end = format!("POST /v1/trips/{trip}/end");
-    let end = cluster.ask(1, &end).driver(&driver).key("end").json(&json!({})).send().await;
+    let end = cluster.request(1, &end).driver(&driver).key("end").json(&json!({})).send().await;
     assert_eq!(end.expect(200).json["status"], "COMPLETED");
     for path in &paths[..2] {
         cluster.becomes(path, "can_accept_bookings", true).await;

@@ -9,24 +9,24 @@ use crate::people::{SQUARE, now_ms};
 use serde_json::{Value, json};
 use sim_harness::stats::Spread;
 
-/// Number of answers in a run that is no measurement.
+/// Number of responses in a run that is no measurement.
 const LAUNCHES: usize = 1;
-/// Longest time until an answer, in milliseconds. A loaded machine needs far longer than the 400 ms
-/// of the node.
+/// Longest time until a response, in milliseconds. A loaded machine needs far longer than the
+/// 400 ms of the node.
 const WITHIN_MS: f64 = 5_000.0;
 
 impl Cluster {
-    /// Sets a document for the first time. Waits until the answer to `what` has a word of it, at
+    /// Sets a document for the first time. Waits until the response to `what` has a word of it, at
     /// all nodes.
     async fn set_first(&self, name: &str, body: &Value, what: &str, word: &str) {
-        let set = self.ask(1, &format!("PUT /v1/documents/{name}"));
+        let set = self.request(1, &format!("PUT /v1/documents/{name}"));
         let set = set.json(&json!({ "version": 0, "body": body })).send().await;
         // A repeated request is refused if the first one has set the document.
         assert!([200, 409].contains(&set.status), "{}", set.text);
         for node in self.running() {
             eventually(&format!("node {node} uses {name}"), async || {
-                let answer = self.ask(node, what).send().await;
-                answer.text.contains(word).then_some(())
+                let response = self.request(node, what).send().await;
+                response.text.contains(word).then_some(())
             })
             .await;
         }
@@ -34,7 +34,7 @@ impl Cluster {
 
     async fn launch(&self, node: u64, rider: &str) -> Value {
         let what = format!("GET /v1/launch?lat={}&lng={}", SQUARE.0, SQUARE.1);
-        self.ask(node, &what).rider(rider).send().await.expect(200).json
+        self.request(node, &what).rider(rider).send().await.expect(200).json
     }
 }
 
@@ -59,18 +59,18 @@ async fn apps_read_flags_texts_and_their_first_screen_at_any_node() {
     let texts = json!({ "hello": "Oi, {name}", "problem.BAD_COORDINATE": "Lugar inválido" });
     cluster.set_first("texts.pt", &texts, "GET /v1/texts/pt", "hello").await;
 
-    // All nodes give one person the same values, also if a backend asks for them.
-    let by_header = cluster.ask(1, all).rider(&rider).json(&json!({})).send().await.expect(200);
+    // All nodes give one person the same values, also if a backend requests them.
+    let by_header = cluster.request(1, all).rider(&rider).json(&json!({})).send().await.expect(200);
     let context = json!({ "context": { "targetingKey": rider, "plan": "free" } });
-    let by_key = cluster.ask(2, all).json(&context).send().await.expect(200);
+    let by_key = cluster.request(2, all).json(&context).send().await.expect(200);
     assert_eq!(by_header.json, by_key.json);
     let chat =
         json!({ "key": "chat", "value": true, "variant": "on", "reason": "TARGETING_MATCH" });
     assert_eq!(by_key.json["flags"][0], chat);
     assert_eq!(by_key.json["flags"][1]["reason"], "SPLIT");
-    let again = cluster.ask(3, all).header("if-none-match", by_key.header("etag"));
+    let again = cluster.request(3, all).header("if-none-match", by_key.header("etag"));
     again.json(&context).send().await.expect(304);
-    let one = |key: &str| cluster.ask(1, &format!("{all}/{key}"));
+    let one = |key: &str| cluster.request(1, &format!("{all}/{key}"));
     assert_eq!(one("chat").json(&json!({})).send().await.expect(200).json, chat);
     let unknown = one("chit").json(&json!({})).send().await.expect(404).json;
     assert_eq!(
@@ -87,9 +87,11 @@ async fn apps_read_flags_texts_and_their_first_screen_at_any_node() {
         (&texts.json["locale"], &texts.json["texts"]["hello"]),
         (&json!("pt"), &json!("Oi, {name}"))
     );
-    let again = cluster.ask(2, "GET /v1/texts/pt").header("if-none-match", texts.header("etag"));
+    let again =
+        cluster.request(2, "GET /v1/texts/pt").header("if-none-match", texts.header("etag"));
     again.send().await.expect(304);
-    let nowhere = cluster.ask(3, "GET /v1/cars?lat=91&lng=0").header("accept-language", "pt-BR");
+    let nowhere =
+        cluster.request(3, "GET /v1/cars?lat=91&lng=0").header("accept-language", "pt-BR");
     let nowhere = nowhere.send().await;
     nowhere.problem(400, "BAD_COORDINATE");
     assert_eq!(nowhere.text("title"), "Lugar inválido");
@@ -131,13 +133,13 @@ async fn the_first_screen_comes_soon_although_the_owner_of_the_place_is_silent()
     let mut cluster = Cluster::start_alone(3, &[]).await;
     let place = format!("{},{}", SQUARE.0, SQUARE.1);
     let silent = cluster.owner(&place).await;
-    let asked = silent % 3 + 1;
-    let rider = cluster.rider_at(asked, "ada").await;
+    let requested = silent % 3 + 1;
+    let rider = cluster.rider_at(requested, "ada").await;
     let mut took_ms = Vec::new();
     for _ in 0..launches {
         cluster.pause(silent);
         let began_ms = now_ms();
-        let launch = cluster.launch(asked, &rider).await;
+        let launch = cluster.launch(requested, &rider).await;
         took_ms.push((now_ms() - began_ms) as f64);
         cluster.resume(silent);
         assert!(launch["city"]["ok"].is_object(), "{launch:#}");

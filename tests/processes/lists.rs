@@ -77,8 +77,8 @@ async fn an_operator_finds_a_ride_and_offers_a_waiting_booking_to_a_driver_far_a
 
     let offers = format!("POST /v1/bookings/{waits}/offers");
     let to = |driver: &str, key: &str| {
-        let ask = cluster.ask(cluster.any(), &offers).key(key);
-        ask.json(&json!({ "driver_id": driver })).send()
+        let request = cluster.request(cluster.any(), &offers).key(key);
+        request.json(&json!({ "driver_id": driver })).send()
     };
     to(&driver, "busy").await.problem(409, "DRIVER_BUSY");
     let offered = to(&far, "far").await.expect(201).json;

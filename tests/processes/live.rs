@@ -82,13 +82,13 @@ impl Tab {
     }
 }
 
-/// Returns how often the nodes were asked for their part of the map.
-async fn asked(cluster: &Cluster) -> u64 {
+/// Returns how often the nodes were queried for their part of the map.
+async fn requested(cluster: &Cluster) -> u64 {
     let mut sum = 0;
     for node in cluster.running() {
         let metrics = cluster.get(node, "/metrics").await.expect(200);
-        let asks = "hansom_asks_total{ask=\"GetMapView\"";
-        let lines = metrics.text.lines().filter(|line| line.starts_with(asks));
+        let requests = "hansom_asks_total{ask=\"GetMapView\"";
+        let lines = metrics.text.lines().filter(|line| line.starts_with(requests));
         let counts = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
         sum += counts.sum::<u64>();
     }
@@ -101,7 +101,7 @@ async fn the_map_shows_what_cars_do_and_costs_nothing_while_it_is_closed() {
     let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
     let ada = cluster.rider_at(2, "ada").await;
     let bea = cluster.rider_at(3, "bea").await;
-    assert_eq!(asked(&cluster).await, 0, "no tab is open");
+    assert_eq!(requested(&cluster).await, 0, "no tab is open");
 
     let mut tab = Tab::open(&cluster, 3, CITY).await.unwrap();
     assert_eq!(tab.shows(&cluster, &dee, 'F').await, Value::Null);
@@ -121,7 +121,7 @@ async fn the_map_shows_what_cars_do_and_costs_nothing_while_it_is_closed() {
         ids.iter().any(|id| waiting.ends_with(id.as_str().unwrap())).then_some(())
     })
     .await;
-    eventually("each cell has an owner that answers", async || {
+    eventually("each cell has an owner that responds", async || {
         let cells = tab.next("cells").await;
         let mut cells = cells["cells"].as_array().unwrap().iter();
         cells.all(|cell| cell["owner"].is_string()).then_some(())
@@ -131,10 +131,10 @@ async fn the_map_shows_what_cars_do_and_costs_nothing_while_it_is_closed() {
     tab.shows(&cluster, &dee, 'R').await;
 
     drop(tab);
-    eventually("no node is asked after the tab has closed", async || {
-        let before = asked(&cluster).await;
+    eventually("no node is queried after the tab has closed", async || {
+        let before = requested(&cluster).await;
         sleep(MOMENT).await;
-        (asked(&cluster).await == before).then_some(())
+        (requested(&cluster).await == before).then_some(())
     })
     .await;
 }
@@ -185,9 +185,9 @@ async fn a_killed_node_is_marked_and_a_ninth_tab_is_refused() {
     let all = |event: &Value, field: fn(&Value) -> bool| -> Vec<bool> {
         event["nodes"].as_array().unwrap().iter().map(field).collect()
     };
-    eventually("all nodes answer", async || {
-        let answers = all(&tab.next("nodes").await, |node| node["lag_ms"].is_u64());
-        (answers == [true; 3]).then_some(())
+    eventually("all nodes respond", async || {
+        let responses = all(&tab.next("nodes").await, |node| node["lag_ms"].is_u64());
+        (responses == [true; 3]).then_some(())
     })
     .await;
     cluster.kill(victim);

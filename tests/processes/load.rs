@@ -1,6 +1,6 @@
 //! Clients that continue whatever happens to the cluster, and record what was acknowledged.
 
-use crate::client::{Answer, Ask};
+use crate::client::{Request, Response};
 use crate::nodes::{Cluster, eventually};
 use crate::people::{SQUARE, booking_body};
 use serde_json::json;
@@ -17,11 +17,11 @@ pub(crate) const CLIENTS: usize = 4;
 const PACE: Duration = Duration::from_millis(80);
 /// Every fifth rider of a client also books. No driver is on duty, so a booking searches for a
 /// minute.
-const BOOKS: usize = 5;
+const ACCOUNTS: usize = 5;
 /// Pause before a request is repeated at another node.
 const AGAIN: Duration = Duration::from_millis(20);
-/// Timeout of a request. A node that does not answer was killed.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+/// Timeout of a request. A node that does not respond was killed.
+const RESPONSE_WITHIN: Duration = Duration::from_secs(3);
 
 /// What was acknowledged to a client: a rider with a name, and the rider's booking.
 struct Acked {
@@ -33,17 +33,17 @@ struct Acked {
 /// The clients, and what was acknowledged to them.
 pub(crate) struct Load {
     client: reqwest::Client,
-    doors: Vec<SocketAddr>,
+    addresses: Vec<SocketAddr>,
     acked: RefCell<Vec<Acked>>,
     over: Cell<bool>,
 }
 
 impl Load {
     fn of(cluster: &Cluster) -> Rc<Self> {
-        let client = reqwest::Client::builder().no_proxy().timeout(ANSWER_WITHIN).build();
+        let client = reqwest::Client::builder().no_proxy().timeout(RESPONSE_WITHIN).build();
         Rc::new(Self {
             client: client.unwrap(),
-            doors: cluster.running().iter().map(|node| cluster.http(*node)).collect(),
+            addresses: cluster.running().iter().map(|node| cluster.http(*node)).collect(),
             acked: RefCell::default(),
             over: Cell::new(false),
         })
@@ -74,16 +74,16 @@ impl Load {
     async fn insist(
         &self,
         from: usize,
-        ask: impl Fn(&reqwest::Client, SocketAddr) -> Ask,
+        request: impl Fn(&reqwest::Client, SocketAddr) -> Request,
     ) -> String {
         for turn in from.. {
-            let door = self.doors[turn % self.doors.len()];
-            let answer = ask(&self.client, door).try_send().await;
-            let again = |answer: &Answer| answer.status == 503 || answer.says_again();
-            if let Some(answer) = answer.filter(|answer| !again(answer)) {
-                let answer = answer.expect(201);
+            let listener = self.addresses[turn % self.addresses.len()];
+            let response = request(&self.client, listener).try_send().await;
+            let again = |response: &Response| response.status == 503 || response.says_again();
+            if let Some(response) = response.filter(|response| !again(response)) {
+                let response = response.expect(201);
                 let ids = ["rider_id", "booking_id"];
-                let id = ids.iter().rev().find_map(|id| answer.json[*id].as_str());
+                let id = ids.iter().rev().find_map(|id| response.json[*id].as_str());
                 return id.unwrap().to_owned();
             }
             sleep(AGAIN).await;
@@ -97,17 +97,19 @@ impl Load {
                 return;
             }
             let name = format!("eve {client} {n}");
-            let rider = self.insist(client + n, |client, door| {
+            let rider = self.insist(client + n, |client, listener| {
                 let body = json!({ "name": name, "external_id": name });
-                Ask::new(client, door, "POST /v1/riders").key("register").json(&body)
+                Request::new(client, listener, "POST /v1/riders").key("register").json(&body)
             });
             let rider = rider.await;
             let booking = async {
-                let book = |client: &reqwest::Client, door| {
-                    let ask = Ask::new(client, door, "POST /v1/bookings").rider(&rider).key("book");
-                    ask.json(&booking_body(SQUARE))
+                let book = |client: &reqwest::Client, listener| {
+                    let request = Request::new(client, listener, "POST /v1/bookings")
+                        .rider(&rider)
+                        .key("book");
+                    request.json(&booking_body(SQUARE))
                 };
-                if n % BOOKS == 0 { Some(self.insist(client + n, book).await) } else { None }
+                if n % ACCOUNTS == 0 { Some(self.insist(client + n, book).await) } else { None }
             };
             let booking = booking.await;
             self.acked.borrow_mut().push(Acked { name, rider, booking });

@@ -1,7 +1,7 @@
 //! Riders and drivers log in at an issuer that publishes its keys at a URL, as Auth0 does. The
 //! issuer rotates its keys, goes away and comes back.
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::nodes::{Cluster, eventually, free_address, hansom};
 use crate::people::now_ms;
 use crate::phone::Phone;
@@ -77,9 +77,9 @@ impl Issuer {
     }
 }
 
-async fn rider(cluster: &Cluster, subject: &str, token: &str) -> Answer {
+async fn rider(cluster: &Cluster, subject: &str, token: &str) -> Response {
     let read = format!("GET /v1/riders/{}", RiderId::of_name(subject));
-    cluster.ask(1, &read).header("authorization", format!("Bearer {token}")).send().await
+    cluster.request(1, &read).header("authorization", format!("Bearer {token}")).send().await
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ mod memory;
 mod monitoring;
 mod next;
 mod nodes;
-mod notices;
+mod notifications;
 mod offers;
 mod payments;
 mod people;

@@ -1,7 +1,7 @@
 //! Permissions: every operation of the API with every role. An operation without a row fails the
 //! test.
 
-use crate::client::Ask;
+use crate::client::Request;
 use crate::people::{SQUARE, booking_body, now_ms};
 use crate::tokens::{self, Issuer};
 use proto::{DriverId, RiderId, ZoneId};
@@ -71,7 +71,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("DELETE /v1/riders/{id}/card", "RGO"),
     ("GET /v1/riders/{id}/totals", "RGOS"),
     ("GET /v1/drivers/{id}/totals", "DGOSA"),
-    // The ride has no payment, and another rider gets the same answer.
+    // The ride has no payment, and another rider gets the same response.
     ("GET /v1/payments/{id}", "RrGOPSA"),
     ("POST /v1/payments/{id}/look-up", "RrGOSA"),
     ("POST /v1/payments/{id}/pay", "RrGO"),
@@ -90,7 +90,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("PUT /v1/sinks/{name}/cursor", "O"),
     ("DELETE /v1/sinks/{name}", "O"),
     ("POST /v1/search", "OPS"),
-    // Another driver gets the answer that the offer does not exist.
+    // Another driver is told that the offer does not exist.
     ("POST /v1/offers/{id}/decline", "DdGO"),
     ("POST /v1/trips/accept", "DdGO"),
     ("GET /v1/trips/active", "RrDdGOP"),
@@ -292,41 +292,43 @@ async fn every_operation_is_for_the_roles_of_its_row() {
         let (what, body) = ride.request(operation);
         let mut admitted = String::new();
         for (role, token) in &roles {
-            let with_party = |ask: Ask| match role {
+            let with_party = |request: Request| match role {
                 // Drivers may not verify themselves, also not through a gateway.
-                'G' | 'O' if operation.ends_with("kyc") => ask,
-                'G' | 'O' if SHOWS_OTHERS.contains(operation) => ask,
+                'G' | 'O' if operation.ends_with("kyc") => request,
+                'G' | 'O' if SHOWS_OTHERS.contains(operation) => request,
                 // Roles that act for many parties name the party.
-                'G' | 'O' if operation.contains("drivers") => ask.driver(&dee),
-                'G' | 'O' if operation.contains("riders") => ask.rider(&ada),
-                'G' | 'O' if operation.contains("bookings") => ask.rider(&ada),
-                'G' | 'O' if operation.contains("launch") => ask.rider(&ada),
-                'G' | 'O' if operation.contains("payments") => ask.rider(&ada),
-                'G' | 'O' if operation.contains("safety") => ask.rider(&ada),
-                'G' | 'O' => ask.driver(&dee),
+                'G' | 'O' if operation.contains("drivers") => request.driver(&dee),
+                'G' | 'O' if operation.contains("riders") => request.rider(&ada),
+                'G' | 'O' if operation.contains("bookings") => request.rider(&ada),
+                'G' | 'O' if operation.contains("launch") => request.rider(&ada),
+                'G' | 'O' if operation.contains("payments") => request.rider(&ada),
+                'G' | 'O' if operation.contains("safety") => request.rider(&ada),
+                'G' | 'O' => request.driver(&dee),
                 'P' if ["POST /v1/bookings", "POST /v1/quotes"].contains(operation) => {
-                    ask.rider(&ada)
+                    request.rider(&ada)
                 }
                 'P' if ["GET /v1/trips/active", "POST /v1/trips/{id}/end"].contains(operation) => {
-                    ask.driver(&dee)
+                    request.driver(&dee)
                 }
-                _ => ask,
+                _ => request,
             };
-            let ask = cluster.ask(1, &what).header("authorization", format!("Bearer {token}"));
-            let ask = match *operation {
+            let request =
+                cluster.request(1, &what).header("authorization", format!("Bearer {token}"));
+            let request = match *operation {
                 "GET /v1/drivers/{id}/stream" => {
-                    let ask = ask.header("connection", "upgrade").header("upgrade", "websocket");
-                    let ask = ask.header("sec-websocket-version", "13");
-                    ask.header("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==")
+                    let request =
+                        request.header("connection", "upgrade").header("upgrade", "websocket");
+                    let request = request.header("sec-websocket-version", "13");
+                    request.header("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==")
                 }
-                _ if operation.starts_with("GET") => ask,
+                _ if operation.starts_with("GET") => request,
                 // Requests that move money need a key.
                 _ if operation.ends_with("refunds") || operation.ends_with("adjustments") => {
-                    ask.json(&body).key(operation)
+                    request.json(&body).key(operation)
                 }
-                _ => ask.json(&body),
+                _ => request.json(&body),
             };
-            let status = with_party(ask).status().await;
+            let status = with_party(request).status().await;
             if ![400, 401, 403].contains(&status) {
                 admitted.push(*role);
             }
@@ -340,8 +342,9 @@ async fn every_operation_is_for_the_roles_of_its_row() {
     for operation in SHOWS_OTHERS {
         let (what, _) = ride.request(operation);
         for (role, token) in roles.iter().filter(|(role, _)| ['G', 'O'].contains(role)) {
-            let ask = || cluster.ask(1, &what).header("authorization", format!("Bearer {token}"));
-            for named in [ask().rider(&ada), ask().driver(&dee)] {
+            let request =
+                || cluster.request(1, &what).header("authorization", format!("Bearer {token}"));
+            for named in [request().rider(&ada), request().driver(&dee)] {
                 assert_eq!(named.status().await, 403, "{role} names a party: {what}");
             }
         }

@@ -45,14 +45,14 @@ impl Prometheus {
         Self { _child: KillOnDrop(child), at, _directory: directory }
     }
 
-    /// Returns the results of a query. `None` if Prometheus does not answer yet.
-    async fn ask(&self, query: &str) -> Option<Vec<Value>> {
+    /// Returns the results of a query. `None` if Prometheus does not respond yet.
+    async fn request(&self, query: &str) -> Option<Vec<Value>> {
         let url = format!("http://{}/api/v1/query", self.at);
         let url = Url::parse_with_params(&url, [("query", query)]).unwrap();
         let client = reqwest::Client::builder().no_proxy().build().unwrap();
-        let answer: Value = client.get(url).send().await.ok()?.json().await.ok()?;
-        assert_ne!(answer["status"], "error", "{query}: {answer}");
-        answer["data"]["result"].as_array().cloned()
+        let response: Value = client.get(url).send().await.ok()?.json().await.ok()?;
+        assert_ne!(response["status"], "error", "{query}: {response}");
+        response["data"]["result"].as_array().cloned()
     }
 }
 
@@ -104,7 +104,7 @@ async fn prometheus_accepts_the_names_and_every_panel_has_data_after_a_ride() {
         let query = target["expr"].as_str().unwrap();
         let query = query.replace("$__rate_interval", "1m").replace("$region", ".*");
         eventually(&format!("there is data for {query}"), async || {
-            let found = prometheus.ask(&query).await.unwrap_or_default();
+            let found = prometheus.request(&query).await.unwrap_or_default();
             if found.is_empty() {
                 sleep(Duration::from_millis(200)).await;
             }

@@ -2,7 +2,7 @@
 //! asked before an idle one who is farther away. The next ride begins when the current one is over,
 //! whichever node dies meanwhile. Otherwise the booking searches again.
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::nodes::{Cluster, eventually};
 use crate::people::{At, By, SQUARE, north_of};
 use crate::phone::Phone;
@@ -25,7 +25,7 @@ fn end() -> At {
 }
 
 /// A booking that is offered to a driver with a rider aboard. An idle driver is farther away.
-struct Asked {
+struct Offered {
     cluster: Cluster,
     busy: String,
     idle: String,
@@ -52,7 +52,7 @@ async fn cancel(cluster: &Cluster, rider: &str, booking: &str) {
     cluster.post(&path, By::Rider(rider), &body).await.expect(200);
 }
 
-async fn asked(flags: &[&str]) -> Asked {
+async fn requested(flags: &[&str]) -> Offered {
     let cluster = Cluster::start(3, flags).await;
     let ada = cluster.rider_at(3, "ada").await;
     let cal = cluster.rider_at(3, "cal").await;
@@ -71,15 +71,15 @@ async fn asked(flags: &[&str]) -> Asked {
     let offer = offered(&cluster, &busy, end(), &booking).await;
     let others = cluster.get(cluster.any(), &format!("/v1/drivers/{idle}/offers")).await;
     assert_eq!(others.json["offers"], json!([]), "{}", others.text);
-    Asked { cluster, busy, idle, trip, bob, booking, offer }
+    Offered { cluster, busy, idle, trip, bob, booking, offer }
 }
 
-impl Asked {
+impl Offered {
     /// Accepts the offer, with a key of its own.
-    async fn accept(&self) -> Answer {
+    async fn accept(&self) -> Response {
         let body = json!({ "offer_id": self.offer["offer_id"] });
-        let ask = self.cluster.ask(self.cluster.any(), "POST /v1/trips/accept");
-        ask.driver(&self.busy).key("yes").json(&body).send().await
+        let request = self.cluster.request(self.cluster.any(), "POST /v1/trips/accept");
+        request.driver(&self.busy).key("yes").json(&body).send().await
     }
 
     fn path(&self) -> String {
@@ -114,7 +114,7 @@ impl Asked {
         let trip = now["trip_id"].as_str().unwrap();
         let record = self.cluster.becomes(&self.driver(), "current_trip_id", trip).await;
         assert_eq!(record["next_booking_id"], Value::Null, "{record}");
-        // A repeated accept gets the first answer.
+        // A repeated accept gets the first response.
         self.accept().await.expect(202);
         self.cluster.step(&self.busy, trip, &["arrive", "start", "end"]).await;
         self.cluster.becomes(&self.path(), "status", "COMPLETED").await;
@@ -138,61 +138,61 @@ impl Asked {
 
 #[tokio::test]
 async fn a_next_ride_survives_the_death_of_the_bookings_node_during_the_current_ride() {
-    let mut asked = asked(PATIENT).await;
-    asked.promised().await;
-    asked.cluster.kill(ITS);
-    asked.goes_on().await;
+    let mut requested = requested(PATIENT).await;
+    requested.promised().await;
+    requested.cluster.kill(ITS);
+    requested.goes_on().await;
 }
 
 #[tokio::test]
 async fn a_next_ride_survives_the_death_of_the_drivers_node_during_the_current_ride() {
-    let mut asked = asked(PATIENT).await;
-    asked.promised().await;
-    asked.cluster.kill(BUSY_DRIVERS_NODE);
-    asked.goes_on().await;
+    let mut requested = requested(PATIENT).await;
+    requested.promised().await;
+    requested.cluster.kill(BUSY_DRIVERS_NODE);
+    requested.goes_on().await;
 }
 
 #[tokio::test]
 async fn a_rider_who_cancels_frees_the_driver_of_the_next_ride_and_the_phone_is_told() {
-    let asked = asked(PATIENT).await;
-    let mut phone = Phone::open(&asked.cluster, 3, &asked.busy).await;
+    let requested = requested(PATIENT).await;
+    let mut phone = Phone::open(&requested.cluster, 3, &requested.busy).await;
     let shown = phone.wait_for("next_offer").await;
-    let offer = &asked.offer["offer_id"];
+    let offer = &requested.offer["offer_id"];
     assert_eq!((&shown["offer_id"], &shown["accepted"]), (offer, &json!(false)));
-    asked.promised().await;
-    cancel(&asked.cluster, &asked.bob, &asked.booking).await;
+    requested.promised().await;
+    cancel(&requested.cluster, &requested.bob, &requested.booking).await;
     let ended = phone.wait_for("offer_ended").await;
     assert_eq!((&ended["offer_id"], &ended["reason"]), (offer, &json!("WITHDRAWN")));
-    asked.cluster.becomes(&asked.driver(), "next_booking_id", Value::Null).await;
-    asked.accept().await.expect(202);
-    asked.cluster.step(&asked.busy, &asked.trip, &["end"]).await;
-    asked.cluster.becomes(&asked.driver(), "can_accept_bookings", true).await;
+    requested.cluster.becomes(&requested.driver(), "next_booking_id", Value::Null).await;
+    requested.accept().await.expect(202);
+    requested.cluster.step(&requested.busy, &requested.trip, &["end"]).await;
+    requested.cluster.becomes(&requested.driver(), "can_accept_bookings", true).await;
 }
 
 #[tokio::test]
 async fn a_booking_whose_driver_does_not_come_in_time_looks_on() {
-    let asked = asked(IMPATIENT).await;
-    asked.accept().await.expect(202);
-    asked.looks_on().await;
+    let requested = requested(IMPATIENT).await;
+    requested.accept().await.expect(202);
+    requested.looks_on().await;
 }
 
 #[tokio::test]
 async fn a_driver_may_give_up_a_next_ride_and_the_booking_searches_again() {
-    let asked = asked(PATIENT).await;
-    asked.promised().await;
-    let path = format!("/v1/offers/{}/decline", asked.offer["offer_id"].as_str().unwrap());
-    asked.cluster.post(&path, By::Driver(&asked.busy), &json!({})).await.expect(200);
-    asked.looks_on().await;
+    let requested = requested(PATIENT).await;
+    requested.promised().await;
+    let path = format!("/v1/offers/{}/decline", requested.offer["offer_id"].as_str().unwrap());
+    requested.cluster.post(&path, By::Driver(&requested.busy), &json!({})).await.expect(200);
+    requested.looks_on().await;
 }
 
 #[tokio::test]
 async fn a_driver_who_loses_the_verification_completes_the_current_ride_only() {
-    let asked = asked(PATIENT).await;
-    asked.promised().await;
-    let Asked { cluster, busy, trip, .. } = &asked;
-    let unverify = cluster.ask(cluster.any(), &format!("DELETE {}/kyc", asked.driver()));
+    let requested = requested(PATIENT).await;
+    requested.promised().await;
+    let Offered { cluster, busy, trip, .. } = &requested;
+    let unverify = cluster.request(cluster.any(), &format!("DELETE {}/kyc", requested.driver()));
     unverify.send().await.expect(200);
-    cluster.becomes(&asked.driver(), "next_booking_id", Value::Null).await;
+    cluster.becomes(&requested.driver(), "next_booking_id", Value::Null).await;
     cluster.step(busy, trip, &["end"]).await;
-    cluster.becomes(&asked.driver(), "status", "offline").await;
+    cluster.becomes(&requested.driver(), "status", "offline").await;
 }

@@ -2,7 +2,7 @@
 //! the same disk or on an empty one. No process is left behind. Each node is a [`Node`] of the
 //! harness, as in the demo. This module adds the waits and the checks that only tests need.
 
-use crate::client::{Answer, Ask};
+use crate::client::{Request, Response};
 use crate::replicas::{Partition, compare_at_end};
 use crate::test_lock::Turn;
 use futures_util::FutureExt as _;
@@ -49,7 +49,7 @@ const FRESH_MS: &str = "60000";
 pub(crate) const PARTITIONS: u16 = 8;
 /// The flag for tests that need as many partitions as a real cluster has.
 pub(crate) const ALL_PARTITIONS: &str = "--partitions=64";
-/// The most characters of an answer in the message of a failed wait.
+/// The most characters of a response in the message of a failed wait.
 const SEEN_MAX: usize = 1_000;
 
 thread_local! {
@@ -364,7 +364,7 @@ impl Cluster {
         self.serving().await;
     }
 
-    /// Waits until every node answers for partitions in all parts of the slots.
+    /// Waits until every node serves partitions in all parts of the slots.
     pub(crate) async fn serving(&self) {
         for node in self.running() {
             for nobody in 0..PROBES {
@@ -411,15 +411,15 @@ impl Cluster {
     }
 
     /// Creates a request to a node. `what` is method and path, such as `GET /healthz`.
-    pub(crate) fn ask(&self, node: u64, what: &str) -> Ask {
-        Ask::new(&self.client, self.http(node), what)
+    pub(crate) fn request(&self, node: u64, what: &str) -> Request {
+        Request::new(&self.client, self.http(node), what)
     }
     /// The same at the node's address for emergencies.
-    pub(crate) fn ask_sos(&self, node: u64, what: &str) -> Ask {
-        Ask::new(&self.client, self.sos(node), what)
+    pub(crate) fn request_sos(&self, node: u64, what: &str) -> Request {
+        Request::new(&self.client, self.sos(node), what)
     }
-    pub(crate) async fn get(&self, node: u64, path: &str) -> Answer {
-        self.ask(node, &format!("GET {path}")).send().await
+    pub(crate) async fn get(&self, node: u64, path: &str) -> Response {
+        self.request(node, &format!("GET {path}")).send().await
     }
 
     /// Returns the value of one series of a node's metrics, such as `hansom_members_live`.
@@ -429,10 +429,10 @@ impl Cluster {
         value.unwrap_or_else(|| panic!("{series} is not in {metrics}")).parse().unwrap()
     }
 
-    /// Returns the members that own cells, as a node lists them; `None` if it does not answer. A
+    /// Returns the members that own cells, as a node lists them; `None` if it does not respond. A
     /// member that has just started owns none, so the owner of a place changes once more.
     pub(crate) async fn members(&self, node: u64) -> Option<Vec<u64>> {
-        let view = self.ask(node, "GET /v1/cluster").try_send().await?;
+        let view = self.request(node, "GET /v1/cluster").try_send().await?;
         let members = view.json["members"].as_array()?.iter();
         let members = members.filter(|member| member["share_of_ring"].as_f64() > Some(0.0));
         members.map(|member| number(&member["node"])).collect()
@@ -443,7 +443,7 @@ impl Cluster {
         let running = self.running();
         for node in &running {
             eventually(&format!("node {node} is ready"), async || {
-                let ready = self.ask(*node, "GET /readyz").try_send().await?;
+                let ready = self.request(*node, "GET /readyz").try_send().await?;
                 (ready.status == 200).then_some(())
             })
             .await;

@@ -6,8 +6,8 @@ use crate::phone::Phone;
 use crate::ride::thrice;
 use serde_json::json;
 
-/// Times for a test that waits until an offer and a booking expire. The answers before that are in
-/// time, even if the machine pauses for 2 s.
+/// Times for a test that waits until an offer and a booking expire. The responses before that are
+/// in time, even if the machine pauses for 2 s.
 const SHORT: &[&str] =
     &["--offer-ttl-ms", "6000", "--offer-shown-ms", "1500", "--booking-ttl-ms", "30000"];
 
@@ -81,7 +81,7 @@ async fn a_cancelled_booking_takes_its_offer_back_and_makes_no_other() {
     let booked = cluster.get(cluster.any(), &path).await.expect(200).json;
     assert!(booked["estimated_fare_minor"].as_u64() > Some(0), "{booked}");
     let listed = cluster.offer_before(&near).await;
-    let read = cluster.ask(cluster.any(), &format!("GET {path}")).driver(&near).send().await;
+    let read = cluster.request(cluster.any(), &format!("GET {path}")).driver(&near).send().await;
     for seen in [&offer, &listed, &read.expect(200).json] {
         assert_eq!(seen["offer_id"], offer["offer_id"], "{seen}");
         for field in ["estimated_fare_minor", "currency"] {
@@ -154,7 +154,7 @@ async fn a_driver_whose_verification_ends_on_duty_goes_offline() {
     let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
     let ada = cluster.rider_at(1, "ada").await;
     let driver = format!("/v1/drivers/{dee}");
-    let verify = cluster.ask(cluster.any(), &format!("PUT {driver}/kyc"));
+    let verify = cluster.request(cluster.any(), &format!("PUT {driver}/kyc"));
     verify.json(&json!({ "for_s": 1 })).send().await.expect(200);
     cluster.becomes(&format!("{driver}/can_accept_bookings"), "code", "KYC_REQUIRED").await;
     cluster.ping(&dee, SQUARE).await;

@@ -16,7 +16,7 @@ use tempfile::NamedTempFile;
 
 /// Number of payments at once in a run that is no measurement.
 const PAYMENTS: u32 = 4;
-/// How long the slow service takes for an answer, in milliseconds. A payment needs two.
+/// How long the slow service takes to respond, in milliseconds. A payment needs two.
 const SLOW_MS: u64 = 1_000;
 
 impl Cluster {
@@ -39,8 +39,8 @@ impl Cluster {
         for node in self.running() {
             self.hang_up(node);
             eventually("a node knows the new service", async || {
-                let answer = self.ask(node, &event).json(&json!({})).send().await;
-                (answer.json["code"] == "BAD_SIGNATURE").then_some(())
+                let response = self.request(node, &event).json(&json!({})).send().await;
+                (response.json["code"] == "BAD_SIGNATURE").then_some(())
             })
             .await;
         }
@@ -52,8 +52,8 @@ async fn reconcile(cluster: &Cluster, emulator: &Emulator) -> (i32, String) {
     let mut command = hansom();
     let node = format!("http://{}", cluster.http(cluster.any()));
     command.args(["payments", "reconcile", "--payments", emulator.file(), "--node", &node]);
-    let (status, out, talk) = run(command).await;
-    (status, format!("{out}{talk}"))
+    let (status, out, stderr) = run(command).await;
+    (status, format!("{out}{stderr}"))
 }
 
 #[tokio::test]
@@ -81,15 +81,15 @@ async fn a_driver_reports_cash_once_although_the_leader_of_the_trip_dies() {
     cluster.charges_cards().await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let rider = cluster.rider_at(2, "ada").await;
-    let mut wish = booking_body(SQUARE);
-    wish["payment_method"] = "CASH".into();
-    cluster.post("/v1/bookings", By::Rider(&rider), &wish).await.expect(201);
+    let mut new_booking = booking_body(SQUARE);
+    new_booking["payment_method"] = "CASH".into();
+    cluster.post("/v1/bookings", By::Rider(&rider), &new_booking).await.expect(201);
     let trip = cluster.accept(&driver).await;
     cluster.step(&driver, &trip, &["start", "end"]).await;
     let leader = cluster.owner(&trip).await;
     cluster.kill(leader);
     for _ in 0..2 {
-        let report = cluster.ask(cluster.any(), &format!("POST /v1/trips/{trip}/cash"));
+        let report = cluster.request(cluster.any(), &format!("POST /v1/trips/{trip}/cash"));
         let report = report.driver(&driver).key("cash").json(&json!({ "paid": true }));
         assert_eq!(report.send().await.expect(200).json["payment_status"], "PAID");
     }
@@ -105,8 +105,8 @@ async fn a_driver_reports_cash_once_although_the_leader_of_the_trip_dies() {
     let mut command = hansom();
     let node = format!("http://{}", cluster.http(cluster.any()));
     command.args(["client", "--node", &node, "trip", &trip]);
-    let (status, shown, talk) = run(command).await;
-    assert!(status == 0 && shown.contains(" EUR, CASH, PAID"), "{status}: {shown}{talk}");
+    let (status, shown, stderr) = run(command).await;
+    assert!(status == 0 && shown.contains(" EUR, CASH, PAID"), "{status}: {shown}{stderr}");
     cluster.restart(leader).await;
 }
 
@@ -130,13 +130,13 @@ async fn new_settings_apply_on_sighup_and_an_event_ends_an_authenticated_payment
     let failed = cluster.becomes(&path, "status", "FAILED").await;
     assert_eq!(failed["reason"], "AUTHENTICATION_REQUIRED");
 
-    let pay = cluster.ask(cluster.any(), &format!("POST {path}/pay")).rider(&rider);
-    let asked = pay.send().await.expect(200);
-    assert_eq!(asked.json["status"], "PROCESSING", "{}", asked.text);
-    let secret = asked.text("client_secret");
+    let pay = cluster.request(cluster.any(), &format!("POST {path}/pay")).rider(&rider);
+    let requested = pay.send().await.expect(200);
+    assert_eq!(requested.json["status"], "PROCESSING", "{}", requested.text);
+    let secret = requested.text("client_secret");
     let shown = cluster.get(cluster.any(), &path).await.expect(200);
-    assert!(!shown.text.contains("client_secret"), "only the answer to the payer has it");
-    let intent = asked.text("provider_reference");
+    assert!(!shown.text.contains("client_secret"), "only the response to the payer has it");
+    let intent = requested.text("provider_reference");
     let confirm = format!("/v1/payment_intents/{intent}/authenticate");
     emulator.app(&confirm, &[("client_secret", &secret)]).await;
     // The node itself would look at the payment again after five minutes only.
@@ -160,7 +160,7 @@ async fn a_payment_of_a_service_that_has_left_the_settings_ends_once_that_is_clo
     cluster.takes_services(&settings, &json!([new]).to_string(), "new").await;
     let write_off = format!("POST /v1/payments/{payment}/write-off");
     eventually("the operator gets the reason", async || {
-        let waits = cluster.ask(cluster.any(), &write_off).send_once().await;
+        let waits = cluster.request(cluster.any(), &write_off).send_once().await;
         assert_eq!(waits.status, 503, "{}", waits.text);
         waits.text.contains("--payments").then_some(())
     })
@@ -171,14 +171,14 @@ async fn a_payment_of_a_service_that_has_left_the_settings_ends_once_that_is_clo
     services[0]["closed"] = true.into();
     services.as_array_mut().unwrap().push(new);
     cluster.takes_services(&settings, &services.to_string(), "stripe").await;
-    let written_off = cluster.ask(cluster.any(), &write_off).send().await.expect(200);
+    let written_off = cluster.request(cluster.any(), &write_off).send().await.expect(200);
     assert_eq!(written_off.json["status"], "WRITTEN_OFF", "{}", written_off.text);
 }
 
 #[tokio::test]
 async fn payments_of_one_partition_do_not_wait_for_one_another() {
     let number = std::env::var("HANSOM_CHARGES").map_or(PAYMENTS, |it| it.parse().unwrap());
-    let emulator = Emulator::start_with(&[], &["--answer-ms", &SLOW_MS.to_string()]).await;
+    let emulator = Emulator::start_with(&[], &["--response-ms", &SLOW_MS.to_string()]).await;
     let flags = ["--payments", emulator.file(), "--partitions=1"];
     let cluster = Cluster::start(3, &flags).await;
     cluster.charges_cards().await;
@@ -219,7 +219,7 @@ async fn payments_of_one_partition_do_not_wait_for_one_another() {
 
 /// The cluster learns of both from the service's events, or else from `reconcile`.
 #[tokio::test]
-async fn a_refund_that_fails_later_and_a_dispute_reach_the_payment_and_the_books() {
+async fn a_refund_that_fails_later_and_a_dispute_reach_the_payment_and_the_accounts() {
     for has_events in [true, false] {
         let settings = NamedTempFile::new().unwrap();
         let silent = Emulator::start(&[]).await;
@@ -267,15 +267,15 @@ async fn a_refund_that_fails_later_and_a_dispute_reach_the_payment_and_the_books
         }
         cluster.becomes(&refunded, "refunded_minor", 0).await;
         cluster.becomes(&disputed, "disputed_minor", total.clone()).await;
-        let books = cluster.get(1, "/v1/books").await.expect(200).json;
+        let accounts = cluster.get(1, "/v1/books").await.expect(200).json;
         let sum = |name: &str| {
-            let partitions = books["partitions"].as_array().unwrap().iter();
+            let partitions = accounts["partitions"].as_array().unwrap().iter();
             let sums = partitions.flat_map(|partition| partition["sums"].as_array().unwrap());
             sums.filter(|sum| sum["account"] == name)
                 .map(|sum| sum["sum_minor"].as_i64().unwrap())
                 .sum::<i64>()
         };
-        assert_eq!((sum("corrections"), json!(sum("losses"))), (0, total), "{books}");
+        assert_eq!((sum("corrections"), json!(sum("losses"))), (0, total), "{accounts}");
         assert_eq!(reconcile(&cluster, &emulator).await.0, 0);
     }
 }

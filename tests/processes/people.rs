@@ -1,6 +1,6 @@
 //! Creates riders and drivers for tests.
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::nodes::{Cluster, eventually};
 use proto::{BookingId, DriverId, OfferId, RiderId, Slot, TripId, WallMs};
 use serde_json::{Value, json};
@@ -59,10 +59,10 @@ impl Cluster {
     pub(crate) async fn rider_at(&self, home: u64, stem: &str) -> String {
         let id = |name: &str| RiderId::of_name(name).to_string();
         let register = async |name: &str| {
-            let ask = self
-                .ask(self.any(), "POST /v1/riders")
+            let request = self
+                .request(self.any(), "POST /v1/riders")
                 .json(&json!({ "name": name, "external_id": name }));
-            ask.send().await.expect(201)
+            request.send().await.expect(201)
         };
         self.registered_at(home, stem, id, register).await.text("rider_id")
     }
@@ -75,7 +75,7 @@ impl Cluster {
             let body = json!({
                 "name": name, "external_id": name, "vehicle": vehicle, "kyc_verified": true,
             });
-            self.ask(self.any(), "POST /v1/drivers").json(&body).send().await.expect(201)
+            self.request(self.any(), "POST /v1/drivers").json(&body).send().await.expect(201)
         };
         self.registered_at(home, stem, id, register).await.text("driver_id")
     }
@@ -86,16 +86,16 @@ impl Cluster {
         home: u64,
         stem: &str,
         id: impl Fn(&str) -> String,
-        register: impl AsyncFn(&str) -> Answer,
-    ) -> Answer {
+        register: impl AsyncFn(&str) -> Response,
+    ) -> Response {
         let mut numbers = 0..;
         eventually(&format!("node {home} registers {stem}"), async || {
             let name = format!("{stem} {}", numbers.next()?);
             if self.owner(&id(&name)).await != home {
                 return None;
             }
-            let answer = register(&name).await;
-            (answer.header("x-hansom-served-by") == format!("n{home}")).then_some(answer)
+            let response = register(&name).await;
+            (response.header("x-hansom-served-by") == format!("n{home}")).then_some(response)
         })
         .await
     }
@@ -119,7 +119,7 @@ impl Cluster {
     pub(crate) async fn free_driver_at(&self, home: u64, stem: &str, at: At) -> String {
         let driver = self.driver_at(home, stem).await;
         let online = format!("POST /v1/drivers/{driver}/online");
-        self.ask(self.any(), &online).send().await.expect(200);
+        self.request(self.any(), &online).send().await.expect(200);
         self.ping(&driver, at).await;
         self.finds(&driver, at, "online").await;
         driver
@@ -144,8 +144,8 @@ impl Cluster {
     pub(crate) async fn ping(&self, driver: &str, (lat, lng): At) {
         eventually(&format!("a ping of {driver} is applied"), async || {
             let fix = json!({ "driver_id": driver, "lat": lat, "lng": lng, "ts": now_ms() });
-            let ask = self.ask(self.any(), "PUT /v1/drivers/location").json(&fix);
-            let counts = ask.send().await.expect(202);
+            let request = self.request(self.any(), "PUT /v1/drivers/location").json(&fix);
+            let counts = request.send().await.expect(202);
             (counts.json["applied"] == 1).then_some(())
         })
         .await;
@@ -154,17 +154,17 @@ impl Cluster {
     /// Books a ride from a place to one 2 km north.
     pub(crate) async fn book(&self, rider: &str, pickup: At) -> String {
         let body = booking_body(pickup);
-        let ask = self.ask(self.any(), "POST /v1/bookings").rider(rider).json(&body);
-        ask.send().await.expect(201).text("booking_id")
+        let request = self.request(self.any(), "POST /v1/bookings").rider(rider).json(&body);
+        request.send().await.expect(201).text("booking_id")
     }
 
     /// Sends a POST request as one party.
-    pub(crate) async fn post(&self, path: &str, by: By<'_>, body: &Value) -> Answer {
-        let ask = self.ask(self.any(), &format!("POST {path}")).json(body);
+    pub(crate) async fn post(&self, path: &str, by: By<'_>, body: &Value) -> Response {
+        let request = self.request(self.any(), &format!("POST {path}")).json(body);
         match by {
-            By::Nobody => ask,
-            By::Rider(rider) => ask.rider(rider),
-            By::Driver(driver) => ask.driver(driver),
+            By::Nobody => request,
+            By::Rider(rider) => request.rider(rider),
+            By::Driver(driver) => request.driver(driver),
         }
         .send()
         .await
@@ -216,13 +216,13 @@ impl Cluster {
         .await
     }
 
-    /// Checks that every node answers for records of every node. This takes one forward at most, or
+    /// Checks that every node serves records of every node. This takes one forward at most, or
     /// two while the record's partition moves.
     pub(crate) async fn all_serve_all(&self, riders: &[String]) {
         for node in self.running() {
             for rider in riders {
-                let answer = self.get(node, &format!("/v1/riders/{rider}")).await.expect(200);
-                assert!(answer.hops() <= 2, "{}: {} hops", answer.what, answer.hops());
+                let response = self.get(node, &format!("/v1/riders/{rider}")).await.expect(200);
+                assert!(response.hops() <= 2, "{}: {} hops", response.what, response.hops());
             }
         }
     }
@@ -251,9 +251,9 @@ pub(crate) fn unknown(slot: u16) -> Unknown {
     let at = WallMs(1_700_000_000_000);
     let random = 42;
     Unknown {
-        booking: BookingId::mint(slot, at, random).to_string(),
-        trip: TripId::mint(slot, at, random).to_string(),
-        offer: OfferId::mint(slot, at, random).to_string(),
+        booking: BookingId::generate(slot, at, random).to_string(),
+        trip: TripId::generate(slot, at, random).to_string(),
+        offer: OfferId::generate(slot, at, random).to_string(),
         driver: DriverId::from_raw(u64::from(slot.0)).to_string(),
         rider: RiderId::from_raw(u64::from(slot.0)).to_string(),
     }

@@ -55,7 +55,7 @@ impl Phone {
         Self::dial(cluster, node, &path, Some(token)).await.unwrap()
     }
 
-    /// Tries to open a socket. Repeats this as long as the node asks for it.
+    /// Tries to open a socket. Retries as long as the node says to retry.
     pub(crate) async fn try_open(
         cluster: &Cluster,
         node: u64,
@@ -76,11 +76,11 @@ impl Phone {
             let bearer = format!("Bearer {token}").parse().unwrap();
             request.headers_mut().insert(AUTHORIZATION, bearer);
         }
-        let opened = eventually("a phone gets an answer", async || {
+        let opened = eventually("a phone gets a response", async || {
             let stream = TcpStream::connect(address).await.unwrap();
             match client_async(request.clone(), stream).await {
                 Err(Error::Http(response)) if response.status() == 503 => None,
-                answer => Some(answer),
+                reply => Some(reply),
             }
         });
         let (socket, _) = opened.await.map_err(Box::new)?;

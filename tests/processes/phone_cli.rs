@@ -43,6 +43,6 @@ async fn a_driver_with_a_phone_goes_on_after_all_disks_are_lost() {
     drive.says(&[&format!("the phone has stored {end}")]).await;
     assert_eq!(names(&phone.join(&dee)), [end]);
     cluster.becomes(&format!("/v1/drivers/{dee}"), "can_accept_bookings", true).await;
-    let (status, out, talk) = drive.interrupted().await;
-    assert_eq!(status, 0, "{out}{talk}");
+    let (status, out, stderr) = drive.interrupted().await;
+    assert_eq!(status, 0, "{out}{stderr}");
 }

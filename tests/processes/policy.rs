@@ -20,12 +20,12 @@ impl Cluster {
 #[tokio::test]
 async fn a_policy_is_set_on_all_nodes_at_once_and_survives_their_restart() {
     let mut cluster = Cluster::start(3, &[]).await;
-    let door = format!("http://{}", cluster.http(2));
+    let listener = format!("http://{}", cluster.http(2));
     let policy = async |values: &[&str]| {
         let mut command = hansom();
-        command.args(["policy", "--json", "--node", &door]).args(values);
-        let (status, out, talk) = run(command).await;
-        (status, serde_json::from_str::<Value>(&out).unwrap_or_default(), talk)
+        command.args(["policy", "--json", "--node", &listener]).args(values);
+        let (status, out, stderr) = run(command).await;
+        (status, serde_json::from_str::<Value>(&out).unwrap_or_default(), stderr)
     };
     let (_, before, _) = policy(&[]).await;
     assert_eq!(
@@ -35,9 +35,9 @@ async fn a_policy_is_set_on_all_nodes_at_once_and_survives_their_restart() {
 
     // A node may be ready before it has caught up with group 0. Until then, it refuses changes.
     let after = eventually("the policy is set", async || {
-        let (status, after, talk) =
+        let (status, after, stderr) =
             policy(&["offer-shown-ms=7000", "attempt_cap_pct=[90,100,100]"]).await;
-        assert!(status == 0 || talk.contains("has not received"), "{talk}");
+        assert!(status == 0 || stderr.contains("has not received"), "{stderr}");
         (status == 0).then_some(after)
     })
     .await;
@@ -55,24 +55,24 @@ async fn a_policy_is_set_on_all_nodes_at_once_and_survives_their_restart() {
         assert_eq!(offer["shown_ms"], 7_000, "{offer}");
     }
 
-    let (status, _, talk) = policy(&["offer_ttl_ms=6000"]).await;
+    let (status, _, stderr) = policy(&["offer_ttl_ms=6000"]).await;
     assert_eq!(status, 1, "an offer must not be shown after its end");
-    assert!(talk.contains("offer_shown_ms"), "{talk}");
-    let (status, _, talk) = policy(&[r#"tariff={"per_km_minor":95}"#]).await;
+    assert!(stderr.contains("offer_shown_ms"), "{stderr}");
+    let (status, _, stderr) = policy(&[r#"tariff={"per_km_minor":95}"#]).await;
     assert_eq!(status, 1, "a tariff needs all prices");
-    assert!(talk.contains("currency") && talk.contains("`hansom policy` shows"), "{talk}");
+    assert!(stderr.contains("currency") && stderr.contains("`hansom policy` shows"), "{stderr}");
     let late = json!({ "version": 0, "set": { "offer_ttl_ms": 12_000 } });
-    let late = cluster.ask(3, "PATCH /v1/policy").json(&late).send().await;
+    let late = cluster.request(3, "PATCH /v1/policy").json(&late).send().await;
     late.problem(409, "POLICY_CHANGED");
 
     cluster.kill_and_restart_all().await;
     cluster.has_policy(1, "offer_shown_ms", json!(7_000)).await;
 
-    // The answer to a change can get lost. The same request then succeeds at every node, also at
+    // The response to a change can get lost. The same request then succeeds at every node, also at
     // one that does not have the new version yet.
     let change = json!({ "version": 1, "set": { "offer_shown_ms": 6_000 } });
     for node in 1..=3 {
-        let changed = cluster.ask(node, "PATCH /v1/policy").json(&change).send().await;
+        let changed = cluster.request(node, "PATCH /v1/policy").json(&change).send().await;
         let changed = changed.expect(200).json;
         assert_eq!(
             (&changed["version"], &changed["policy"]["offer_shown_ms"]),

@@ -168,7 +168,8 @@ async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
     // As after a backup was restored.
     server.query("DELETE FROM hansom_events WHERE topic = 'trip.started'");
     assert_eq!(server.messages().map(|left| left.len()), Some(expected.len() - 2));
-    let again = cluster.ask(cluster.any(), "PUT /v1/sinks/db/cursor").json(&json!({ "at_ms": 0 }));
+    let again =
+        cluster.request(cluster.any(), "PUT /v1/sinks/db/cursor").json(&json!({ "at_ms": 0 }));
     again.send().await.expect(200);
     eventually("all was sent again", async || {
         let sink = cluster.get(cluster.any(), "/v1/sinks/db").await.expect(200).json;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 /// Distance from the middle of a zone to its sides, in metres.
 const REACH_M: f64 = 200.0;
-/// Offers expire soon, but not before the drivers of a slow machine answer theirs.
+/// Offers expire soon, but not before the drivers of a slow machine respond to theirs.
 const SHORT: &[&str] = &["--offer-ttl-ms=8000", "--offer-shown-ms=2500"];
 
 fn zone(name: &str, middle: At, grace_s: u32) -> Value {
@@ -33,23 +33,23 @@ struct Airport {
 impl Airport {
     /// Starts nodes that all have the zone of an airport. `keeper_owns` selects its middle: whether
     /// the node that keeps the queue also owns the cell of the zone.
-    async fn open(nodes: u64, grace_s: u32, keeper_owns: bool, flags: &[&str]) -> Self {
+    async fn open(nodes: u64, grace_s: u32, holder_owns: bool, flags: &[&str]) -> Self {
         let cluster = Cluster::start(nodes, flags).await;
         // Another node would keep the queue after its partition has moved.
         cluster.spread().await;
         let id = ZoneId::of_name("airport").to_string();
-        let keeper = cluster.owner(&id).await;
+        let holder = cluster.owner(&id).await;
         let mut middle = SQUARE;
         for step in 1..200 {
             middle = north_of(SQUARE, f64::from(step) * 5_000.0);
             let owner = cluster.owner(&format!("{},{}", middle.0, middle.1)).await;
-            if (owner == keeper) == keeper_owns {
+            if (owner == holder) == holder_owns {
                 break;
             }
         }
         let known = cluster.get(1, "/v1/zones").await.expect(200).json["version"].clone();
         let body = json!({ "version": known, "zones": [zone("airport", middle, grace_s)] });
-        let set = cluster.ask(nodes, "PUT /v1/zones").json(&body).send().await.expect(200);
+        let set = cluster.request(nodes, "PUT /v1/zones").json(&body).send().await.expect(200);
         assert_eq!(set.json["zones"][0]["zone_id"], id);
         let airport = Self { cluster, middle, id, order: Vec::new() };
         airport.is_known().await;
@@ -164,13 +164,13 @@ async fn the_order_of_a_queue_is_that_of_arrival_whichever_node_dies_and_the_fir
     // The node that keeps the queue dies. One driver arrives before another node keeps it, and two
     // more after the first is listed. If several arrive while their own partitions have no leader,
     // the order is that in which they become known to be on duty.
-    let keeper = airport.cluster.owner(&airport.id).await;
-    airport.cluster.kill(keeper);
+    let holder = airport.cluster.owner(&airport.id).await;
+    airport.cluster.kill(holder);
     for driver in &drivers[3..6] {
         airport.comes(driver).await;
     }
     airport.first_takes(&riders[0]).await;
-    airport.restart(keeper).await;
+    airport.restart(holder).await;
 
     // The owner of the zone's cell dies. No driver is found until the next position is sent. The
     // last driver in the queue sends theirs first.
@@ -191,14 +191,14 @@ async fn the_order_of_a_queue_is_that_of_arrival_whichever_node_dies_and_the_fir
     let first = airport.order.remove(0);
     let decline = format!("/v1/offers/{offer}/decline");
     airport.cluster.post(&decline, By::Driver(&first), &json!({})).await.expect(200);
-    let keeper = airport.cluster.owner(&airport.id).await;
-    airport.cluster.kill(keeper);
+    let holder = airport.cluster.owner(&airport.id).await;
+    airport.cluster.kill(holder);
     airport.order.push(first);
     let second = airport.order[0].clone();
     let trip = airport.cluster.accept(&second).await;
     airport.order.remove(0);
     airport.comes_into_order().await;
-    airport.restart(keeper).await;
+    airport.restart(holder).await;
     airport.comes(&drivers[7]).await;
     airport.first_takes(&riders[3]).await;
 
@@ -307,12 +307,12 @@ async fn a_driver_away_for_a_moment_keeps_the_place_but_not_after_a_refusal_or_a
     airport.cluster.offer_before(&sue).await;
 
     // The command for operators shows the queue. Then the zone is deleted.
-    let door = format!("http://{}", airport.cluster.http(1));
+    let listener = format!("http://{}", airport.cluster.http(1));
     let zones = async |words: &[&str]| {
         let mut command = hansom();
-        command.arg("zones").args(words).args(["--json", "--node", &door]);
-        let (status, out, talk) = run(command).await;
-        assert_eq!(status, 0, "{talk}");
+        command.arg("zones").args(words).args(["--json", "--node", &listener]);
+        let (status, out, stderr) = run(command).await;
+        assert_eq!(status, 0, "{stderr}");
         serde_json::from_str::<Value>(&out).unwrap()
     };
     let shown = zones(&["queue", "airport"]).await;
@@ -324,9 +324,9 @@ async fn a_driver_away_for_a_moment_keeps_the_place_but_not_after_a_refusal_or_a
         .collect();
     assert_eq!(shown, airport.order);
     let mut unknown = hansom();
-    unknown.args(["zones", "queue", "harbour", "--node", &door]);
-    let (status, _, talk) = run(unknown).await;
-    assert!(status == 1 && talk.contains("hansom zones lists all zones"), "{talk}");
+    unknown.args(["zones", "queue", "harbour", "--node", &listener]);
+    let (status, _, stderr) = run(unknown).await;
+    assert!(status == 1 && stderr.contains("hansom zones lists all zones"), "{stderr}");
     let metrics = airport.cluster.get(1, "/metrics").await.expect(200).text;
     assert!(metrics.contains("hansom_queued_drivers 3"), "{metrics}");
     let none = tempfile::NamedTempFile::new().unwrap();

@@ -1,7 +1,7 @@
 //! Requests that exclude each other, sent at once through all nodes. One of them wins, and all
 //! records agree with that.
 
-use crate::client::{Answer, Ask};
+use crate::client::{Request, Response};
 use crate::nodes::Cluster;
 use crate::people::{SQUARE, booking_body};
 use futures_util::future::join_all;
@@ -14,14 +14,14 @@ const ROUNDS: usize = 8;
 /// Head start of an accept before the cancel, in every other round.
 const HEAD_START: Duration = Duration::from_millis(3);
 
-/// Returns the status and the code of an answer.
-fn outcome(answer: &Answer) -> (u16, Option<String>) {
-    (answer.status, answer.json["code"].as_str().map(str::to_owned))
+/// Returns the status and the code of a response.
+fn outcome(response: &Response) -> (u16, Option<String>) {
+    (response.status, response.json["code"].as_str().map(str::to_owned))
 }
 
 /// Sends all requests at once. Returns their outcomes.
-async fn at_once(asks: Vec<Ask>) -> Vec<(u16, Option<String>)> {
-    join_all(asks.into_iter().map(Ask::send)).await.iter().map(outcome).collect()
+async fn at_once(requests: Vec<Request>) -> Vec<(u16, Option<String>)> {
+    join_all(requests.into_iter().map(Request::send)).await.iter().map(outcome).collect()
 }
 
 fn refused(status: u16, code: &str) -> (u16, Option<String>) {
@@ -38,13 +38,14 @@ async fn of_many_bookings_of_one_rider_one_is_made() {
     let body = booking_body(SQUARE);
     for home in 1..=3 {
         let rider = cluster.rider_at(home, "ada").await;
-        let ask = || cluster.ask(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
-        let mut answers = at_once((0..9).map(|_| ask()).collect()).await;
-        answers.sort();
-        assert_eq!(answers.remove(0), (201, None));
+        let request =
+            || cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
+        let mut responses = at_once((0..9).map(|_| request()).collect()).await;
+        responses.sort();
+        assert_eq!(responses.remove(0), (201, None));
         assert!(
-            answers.iter().all(|answer| *answer == refused(409, "RIDER_HAS_ACTIVE_BOOKING")),
-            "{answers:?}"
+            responses.iter().all(|response| *response == refused(409, "RIDER_HAS_ACTIVE_BOOKING")),
+            "{responses:?}"
         );
     }
 }
@@ -58,9 +59,9 @@ async fn an_accept_and_a_cancel_at_once_leave_a_cancelled_ride_and_a_free_driver
         let rider = cluster.rider_at(2, &format!("ada {round}")).await;
         let booking = cluster.book(&rider, SQUARE).await;
         let offer = cluster.offer_before(&driver).await;
-        let accept = cluster.ask(cluster.any(), "POST /v1/trips/accept").driver(&driver);
+        let accept = cluster.request(cluster.any(), "POST /v1/trips/accept").driver(&driver);
         let accept = accept.key("yes").json(&json!({ "offer_id": offer["offer_id"] }));
-        let cancel = cluster.ask(cluster.any(), &format!("POST /v1/bookings/{booking}/cancel"));
+        let cancel = cluster.request(cluster.any(), &format!("POST /v1/bookings/{booking}/cancel"));
         let cancel = cancel.rider(&rider).key("no").json(&json!({}));
         // An accept takes two commits and a cancel one: without a head start it mostly loses.
         let (accept, cancel) = if round % 2 == 0 {
@@ -71,11 +72,11 @@ async fn an_accept_and_a_cancel_at_once_leave_a_cancelled_ride_and_a_free_driver
                 cancel.send().await
             })
         };
-        let answers = [outcome(&accept), outcome(&cancel)];
+        let responses = [outcome(&accept), outcome(&cancel)];
         let accepted = [(201, None), (200, None)];
         let cancelled = [refused(410, "OFFER_TAKEN"), (200, None)];
         let found = read(&cluster, "bookings", &booking).await;
-        if answers == accepted {
+        if responses == accepted {
             seen.0 += 1;
             // The cancellation ends the trip.
             assert_eq!(
@@ -86,13 +87,13 @@ async fn an_accept_and_a_cancel_at_once_leave_a_cancelled_ride_and_a_free_driver
             assert_eq!(read(&cluster, "trips", trip).await["status"], "CANCELLED");
         } else {
             seen.1 += 1;
-            assert_eq!(answers, cancelled);
+            assert_eq!(responses, cancelled);
             assert_eq!((&found["status"], &found["trip_id"]), (&json!("CANCELLED"), &json!(null)));
         }
         let path = format!("/v1/drivers/{driver}");
         cluster.becomes(&path, "can_accept_bookings", true).await;
         // The driver goes off duty. Otherwise the next round would find them.
-        cluster.ask(cluster.any(), &format!("POST {path}/offline")).send().await.expect(200);
+        cluster.request(cluster.any(), &format!("POST {path}/offline")).send().await.expect(200);
     }
     println!("{} accepts and {} cancels came first", seen.0, seen.1);
 }
@@ -106,15 +107,15 @@ async fn of_many_accepts_under_different_keys_one_begins_the_trip() {
     let offer = cluster.offer_before(&driver).await;
     let body = json!({ "offer_id": offer["offer_id"] });
     let accept = |key: usize| {
-        let ask = cluster.ask(cluster.any(), "POST /v1/trips/accept").driver(&driver);
-        ask.key(&format!("key {key}")).json(&body)
+        let request = cluster.request(cluster.any(), "POST /v1/trips/accept").driver(&driver);
+        request.key(&format!("key {key}")).json(&body)
     };
-    let mut answers = at_once((0..9).map(accept).collect()).await;
-    answers.sort();
-    assert_eq!(answers.remove(0), (201, None));
+    let mut responses = at_once((0..9).map(accept).collect()).await;
+    responses.sort();
+    assert_eq!(responses.remove(0), (201, None));
     assert!(
-        answers.iter().all(|answer| *answer == refused(409, "OFFER_ALREADY_ACCEPTED")),
-        "{answers:?}"
+        responses.iter().all(|response| *response == refused(409, "OFFER_ALREADY_ACCEPTED")),
+        "{responses:?}"
     );
     let found = read(&cluster, "bookings", &booking).await;
     assert_eq!(found["status"], "ASSIGNED");
@@ -124,12 +125,12 @@ async fn of_many_accepts_under_different_keys_one_begins_the_trip() {
     let trip = found["trip_id"].as_str().unwrap();
     for step in ["arrive", "start", "pause", "resume", "end"] {
         let what = format!("POST /v1/trips/{trip}/{step}");
-        let ask = |_| cluster.ask(cluster.any(), &what).driver(&driver).json(&json!({}));
-        let answers = at_once((0..6).map(ask).collect()).await;
-        assert!(answers.iter().any(|(status, _)| *status == 200), "{step}: {answers:?}");
+        let request = |_| cluster.request(cluster.any(), &what).driver(&driver).json(&json!({}));
+        let responses = at_once((0..6).map(request).collect()).await;
+        assert!(responses.iter().any(|(status, _)| *status == 200), "{step}: {responses:?}");
         assert!(
-            answers.iter().all(|(status, _)| [200, 409].contains(status)),
-            "{step}: {answers:?}"
+            responses.iter().all(|(status, _)| [200, 409].contains(status)),
+            "{step}: {responses:?}"
         );
     }
     let moved = read(&cluster, "trips", trip).await;

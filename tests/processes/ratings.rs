@@ -56,7 +56,7 @@ async fn is_in_force(cluster: &Cluster, name: &str) {
 async fn who_cancels_or_refuses_too_often_is_banned_unless_an_operator_prevents_it() {
     let cluster = Cluster::start(3, &[]).await;
     let limits = json!({ "version": 0, "set": { "strikes_max": 2 } });
-    cluster.ask(1, "PATCH /v1/policy").json(&limits).send().await.expect(200);
+    cluster.request(1, "PATCH /v1/policy").json(&limits).send().await.expect(200);
     is_in_force(&cluster, "policy").await;
 
     let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
@@ -78,7 +78,7 @@ async fn who_cancels_or_refuses_too_often_is_banned_unless_an_operator_prevents_
     }
     cluster.becomes(&format!("/v1/drivers/{dee}"), "status", "offline").await;
 
-    let off = cluster.ask(1, "PUT /v1/documents/off.penalties").json(&json!({ "body": true }));
+    let off = cluster.request(1, "PUT /v1/documents/off.penalties").json(&json!({ "body": true }));
     off.send().await.expect(200);
     is_in_force(&cluster, "off.penalties").await;
     let bob = cluster.rider_at(3, "bob").await;

@@ -28,9 +28,9 @@ async fn the_ride_by_curl_ends_with_its_booking_completed() {
     let ran = tokio::task::spawn_blocking(move || bash.output().unwrap()).await.unwrap();
     let out = String::from_utf8(ran.stdout).unwrap();
     assert!(ran.status.success(), "{out}{}", String::from_utf8_lossy(&ran.stderr));
-    let answers: Vec<Value> =
+    let responses: Vec<Value> =
         serde_json::Deserializer::from_str(&out).into_iter().map(Result::unwrap).collect();
-    let [.., receipt, booking] = &answers[..] else { panic!("too few answers: {out}") };
+    let [.., receipt, booking] = &responses[..] else { panic!("too few responses: {out}") };
     assert_eq!(booking["status"], "COMPLETED", "{out}");
     assert_eq!(receipt["booking_id"], booking["booking_id"], "{out}");
     assert!(receipt["total_minor"].as_u64().is_some_and(|total| total > 0), "{out}");

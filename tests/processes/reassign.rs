@@ -25,7 +25,7 @@ const HOME: u64 = 2;
 const FAR_M: f64 = 1_200.0;
 
 /// A booking with a driver who is far away. A driver next to the pickup has an offer of it.
-struct Asked {
+struct Offered {
     cluster: Cluster,
     rider: String,
     booking: String,
@@ -35,7 +35,7 @@ struct Asked {
     offer: Value,
 }
 
-async fn asked() -> Asked {
+async fn requested() -> Offered {
     let cluster = Cluster::start(3, FLAGS).await;
     let rider = cluster.rider_at(HOME, "ada").await;
     let far = cluster.free_driver_at(1, "dee", north_of(SQUARE, FAR_M)).await;
@@ -47,11 +47,11 @@ async fn asked() -> Asked {
     assert_eq!(offer["booking_id"], booking, "{offer}");
     let kept = cluster.get(cluster.any(), &format!("/v1/bookings/{booking}")).await.expect(200);
     assert_eq!((&kept.json["status"], &kept.json["driver_id"]), (&json!("ASSIGNED"), &json!(far)));
-    Asked { cluster, rider, booking, far, trip, near, offer }
+    Offered { cluster, rider, booking, far, trip, near, offer }
 }
 
-impl Asked {
-    async fn accept(&self) -> crate::client::Answer {
+impl Offered {
+    async fn accept(&self) -> crate::client::Response {
         let body = json!({ "offer_id": self.offer["offer_id"] });
         self.cluster.post("/v1/trips/accept", By::Driver(&self.near), &body).await
     }
@@ -63,7 +63,7 @@ impl Asked {
         let path = format!("/v1/bookings/{booking}");
         let now = cluster.becomes(&path, "driver_id", &*near).await;
         assert_eq!((&now["status"], &now["trip_id"]), (&json!("ASSIGNED"), &json!(trip)));
-        let active = cluster.ask(cluster.any(), "GET /v1/trips/active").rider(&rider);
+        let active = cluster.request(cluster.any(), "GET /v1/trips/active").rider(&rider);
         assert_eq!(active.send().await.expect(200).text("trip_id"), trip);
 
         let left = cluster.get(cluster.any(), &format!("/v1/trips/{left}")).await.expect(200).json;
@@ -83,21 +83,21 @@ impl Asked {
 
 #[tokio::test]
 async fn a_booking_changes_to_a_nearer_driver_and_both_phones_are_told() {
-    let asked = asked().await;
-    let mut phone = Phone::open(&asked.cluster, 1, &asked.far).await;
-    let mut stream = Follower::open(&asked.cluster, 3, &asked.booking, None).await;
+    let requested = requested().await;
+    let mut phone = Phone::open(&requested.cluster, 1, &requested.far).await;
+    let mut stream = Follower::open(&requested.cluster, 3, &requested.booking, None).await;
     stream.until("booking SNAPSHOT").await;
-    let trip = asked.accept().await.expect(201).text("trip_id");
+    let trip = requested.accept().await.expect(201).text("trip_id");
     let told = stream.until("booking REASSIGNED").await;
     assert_eq!(
         (&told.data["driver_id"], &told.data["trip_id"]),
-        (&json!(asked.near), &json!(trip)),
+        (&json!(requested.near), &json!(trip)),
         "{told:?}"
     );
     stream.until("trip DRIVER_ASSIGNED").await;
-    let stories = stream.stories();
+    let explanations = stream.explanations();
     let called_off = |(_, what): &(String, String)| what.ends_with("CANCELLED");
-    assert!(!stories.iter().any(called_off), "the ride continues: {stories:?}");
+    assert!(!explanations.iter().any(called_off), "the ride continues: {explanations:?}");
     let told = loop {
         let told = phone.wait_for("trip").await;
         if told["status"] == "CANCELLED" {
@@ -106,36 +106,36 @@ async fn a_booking_changes_to_a_nearer_driver_and_both_phones_are_told() {
     };
     assert_eq!(
         (&told["trip_id"], &told["by"], &told["reason"]),
-        (&json!(asked.trip), &json!("SYSTEM"), &json!("REASSIGNED"))
+        (&json!(requested.trip), &json!("SYSTEM"), &json!("REASSIGNED"))
     );
     // The booking keeps this trip until the ride is completed.
-    asked.has_changed_to(&trip).await;
+    requested.has_changed_to(&trip).await;
 }
 
 #[tokio::test]
 async fn the_change_is_made_though_its_node_dies_before_it_has_decided() {
-    let mut asked = asked().await;
-    asked.cluster.kill(HOME);
-    let trip = asked.accept().await.expect(201).text("trip_id");
-    asked.has_changed_to(&trip).await;
+    let mut requested = requested().await;
+    requested.cluster.kill(HOME);
+    let trip = requested.accept().await.expect(201).text("trip_id");
+    requested.has_changed_to(&trip).await;
 }
 
 #[tokio::test]
 async fn the_change_is_finished_though_its_node_dies_when_it_has_decided() {
-    let mut asked = asked().await;
-    let trip = asked.accept().await.expect(201).text("trip_id");
-    asked.cluster.kill(HOME);
-    asked.has_changed_to(&trip).await;
+    let mut requested = requested().await;
+    let trip = requested.accept().await.expect(201).text("trip_id");
+    requested.cluster.kill(HOME);
+    requested.has_changed_to(&trip).await;
 }
 
 #[tokio::test]
 async fn a_driver_who_has_arrived_keeps_the_rider() {
-    let asked = asked().await;
-    asked.cluster.step(&asked.far, &asked.trip, &["arrive"]).await;
+    let requested = requested().await;
+    requested.cluster.step(&requested.far, &requested.trip, &["arrive"]).await;
     // The offer is either withdrawn at once, or the accept is refused.
-    let refused = asked.accept().await;
+    let refused = requested.accept().await;
     assert!([409, 410].contains(&refused.status), "{}", refused.text);
-    let Asked { cluster, booking, far, trip, near, .. } = asked;
+    let Offered { cluster, booking, far, trip, near, .. } = requested;
     let path = format!("/v1/bookings/{booking}");
     let kept = cluster.get(cluster.any(), &path).await.expect(200).json;
     assert_eq!((&kept["driver_id"], &kept["trip_id"]), (&json!(far), &json!(trip)));

@@ -40,8 +40,8 @@ async fn a_cluster_that_lost_a_majority_of_its_disks_goes_on_with_the_last_one()
     assert!(warned.status.success() && said(&warned).contains("lost"), "{}", said(&warned));
     cluster.spawn(1);
     eventually("one of three nodes is not ready", async || {
-        let answer = cluster.ask(1, "GET /readyz").try_send().await?;
-        (answer.status == 503).then_some(())
+        let response = cluster.request(1, "GET /readyz").try_send().await?;
+        (response.status == 503).then_some(())
     })
     .await;
     cluster.kill(1);
@@ -52,14 +52,14 @@ async fn a_cluster_that_lost_a_majority_of_its_disks_goes_on_with_the_last_one()
     for rider in &riders {
         let path = format!("GET /v1/riders/{rider}");
         eventually("the last node serves", async || {
-            let answer = cluster.ask(1, &path).try_send().await?;
-            (answer.status == 200).then_some(())
+            let response = cluster.request(1, &path).try_send().await?;
+            (response.status == 200).then_some(())
         })
         .await;
     }
     // Each partition serves as soon as it has a leader. Group 0 has the fact that data may be lost.
     eventually("/healthz reports the loss", async || {
-        let health = cluster.ask(1, "GET /healthz").try_send().await?;
+        let health = cluster.request(1, "GET /healthz").try_send().await?;
         health.text.contains("lossy").then_some(())
     })
     .await;

@@ -1,7 +1,7 @@
 //! Two regions: a city moves from one to the other, and back. A drill brings the ride on a driver's
 //! phone to the other region, and finds out if the seal keys differ.
 
-use crate::client::{Answer, Ask};
+use crate::client::{Request, Response};
 use crate::configuration::run;
 use crate::nodes::{Cluster, WITHIN, eventually, hansom, within};
 use crate::people::{AssignedRide, By, SQUARE, booking_body};
@@ -14,7 +14,7 @@ use std::path::Path;
 
 /// The most exchanges of a phone until it has nothing to do.
 const EXCHANGES_MAX: usize = 8;
-/// A drill takes three seconds here. So phones ask all the time whether it has begun.
+/// A drill takes three seconds here. So phones poll all the time whether it has begun.
 const OFTEN: &str = "--backups-per-minute=600000";
 
 /// Two regions of one node each. They have the same token keys.
@@ -64,21 +64,21 @@ impl Regions {
     /// Returns the output of a command that succeeds, as JSON.
     async fn tool(&self, region: &Cluster, arguments: &[&str]) -> Value {
         let arguments = [arguments, &["--json"]].concat();
-        let (status, out, talk) = self.run(region, &arguments).await;
-        assert_eq!(status, 0, "{arguments:?}: {out}{talk}");
+        let (status, out, stderr) = self.run(region, &arguments).await;
+        assert_eq!(status, 0, "{arguments:?}: {out}{stderr}");
         serde_json::from_str(&out).unwrap()
     }
 }
 
-/// Fails unless an answer names this region.
-fn sent_to(answer: &Answer, region: u16) {
-    answer.problem(421, "WRONG_REGION");
-    assert_eq!(answer.json["region"], region, "{}: {}", answer.what, answer.text);
+/// Fails unless a response names this region.
+fn sent_to(response: &Response, region: u16) {
+    response.problem(421, "WRONG_REGION");
+    assert_eq!(response.json["region"], region, "{}: {}", response.what, response.text);
 }
 
-async fn book(region: &Cluster, rider: &str, key: &str) -> Answer {
-    let ask = region.ask(1, "POST /v1/bookings").rider(rider).key(key);
-    ask.json(&booking_body(SQUARE)).send().await
+async fn book(region: &Cluster, rider: &str, key: &str) -> Response {
+    let request = region.request(1, "POST /v1/bookings").rider(rider).key(key);
+    request.json(&booking_body(SQUARE)).send().await
 }
 
 /// Waits until a region says that this one serves city 1.
@@ -99,7 +99,7 @@ async fn a_city_moves_to_another_region_and_back() {
     let driver = one.driver_at(1, "dee").await;
     assert_eq!(two.driver_at(1, "dee").await, driver);
     let online = format!("POST /v1/drivers/{driver}/online");
-    let go_online = async |region: &Cluster| region.ask(1, &online).send().await;
+    let go_online = async |region: &Cluster| region.request(1, &online).send().await;
 
     // Region 1 serves the city, and region 2 says so, also to riders that it does not know.
     sent_to(&book(two, &rider, "one").await, 1);
@@ -120,7 +120,7 @@ async fn a_city_moves_to_another_region_and_back() {
     // The driver has no ride, so their phone must go to region 2.
     let (code, reason) = phone.closed_with().await.unwrap();
     assert!(code == 1013 && reason.contains("region 2"), "{code} {reason}");
-    let again = one.ask(1, &format!("GET /v1/drivers/{driver}/stream"));
+    let again = one.request(1, &format!("GET /v1/drivers/{driver}/stream"));
     let again = again.header("connection", "upgrade").header("upgrade", "websocket");
     let again = again.header("sec-websocket-version", "13");
     let again = again.header("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==");
@@ -133,20 +133,20 @@ async fn a_city_moves_to_another_region_and_back() {
 
     // Region 1 knows neither that booking nor a trip of region 2, and knows who made them.
     sent_to(&one.get(1, &format!("/v1/bookings/{booking}")).await, 2);
-    let trip = TripId::mint(booking.slot(), WallMs(1), 1);
+    let trip = TripId::generate(booking.slot(), WallMs(1), 1);
     let step = |trip: TripId| format!("POST /v1/trips/{trip}/arrive");
-    let by_driver = |ask: Ask| ask.driver(&driver).json(&json!({}));
+    let by_driver = |request: Request| request.driver(&driver).json(&json!({}));
     let foreign = trip.made_in(booking.region());
-    sent_to(&by_driver(one.ask(1, &step(foreign))).send().await, 2);
+    sent_to(&by_driver(one.request(1, &step(foreign))).send().await, 2);
     sent_to(&one.get(1, &format!("/v1/payments/{}", PaymentId::of(foreign))).await, 2);
-    by_driver(one.ask(1, &step(trip))).send().await.problem(404, "TRIP_NOT_FOUND");
+    by_driver(one.request(1, &step(trip))).send().await.problem(404, "TRIP_NOT_FOUND");
 
-    let (status, table, talk) = regions.run(two, &["status"]).await;
-    assert!(status == 0 && table.contains("region 2"), "{table}{talk}");
+    let (status, table, stderr) = regions.run(two, &["status"]).await;
+    assert!(status == 0 && table.contains("region 2"), "{table}{stderr}");
     regions.tool(one, &["take", "1"]).await;
     moved(two, 1).await;
-    let (status, _, talk) = regions.run(one, &["take", "7"]).await;
-    assert!(status == 1 && talk.contains("does not list region 1 for city 7"), "{talk}");
+    let (status, _, stderr) = regions.run(one, &["take", "7"]).await;
+    assert!(status == 1 && stderr.contains("does not list region 1 for city 7"), "{stderr}");
 }
 
 #[tokio::test]
@@ -158,8 +158,8 @@ async fn a_region_keeps_a_city_that_it_took_while_the_region_before_it_was_down(
     // Region 1 returns when region 2 is down, so it does not know of that.
     regions.two.kill(1);
     regions.one.restart(1).await;
-    let (status, out, talk) = regions.run(&regions.one, &["take", "1"]).await;
-    assert!(status == 0 && out.contains("region 2 does not answer"), "{out}{talk}");
+    let (status, out, stderr) = regions.run(&regions.one, &["take", "1"]).await;
+    assert!(status == 0 && out.contains("region 2 does not respond"), "{out}{stderr}");
 
     regions.two.restart(1).await;
     moved(&regions.two, 1).await;
@@ -177,8 +177,9 @@ impl Copies {
         for exchange in 1..=EXCHANGES_MAX {
             let keys: Vec<&String> = self.0.keys().filter(|key| !key.ends_with("+over")).collect();
             let body = json!({ "app": "test/1", "keys": keys, "values": values });
-            let ask = region.ask(1, &format!("POST /v1/drivers/{driver}/backup")).json(&body);
-            let orders = ask.send().await.expect(200).json;
+            let request =
+                region.request(1, &format!("POST /v1/drivers/{driver}/backup")).json(&body);
+            let orders = request.send().await.expect(200).json;
             for (key, value) in orders["set"].as_object().unwrap() {
                 self.0.insert(key.clone(), value.as_str().unwrap().to_owned());
             }
@@ -203,8 +204,8 @@ impl Copies {
 impl Regions {
     /// Starts a drill in region 1, in which the phone has exchanges. Returns the result.
     async fn drill(&self, phone: &mut Copies, driver: &str) -> Value {
-        let ask = self.one.ask(1, "POST /v1/regions/drill?within_s=3");
-        let begun = ask.send().await.expect(202).json;
+        let request = self.one.request(1, "POST /v1/regions/drill?within_s=3");
+        let begun = request.send().await.expect(202).json;
         assert_eq!(begun["drill"]["done"], false, "{begun}");
         // All nodes learn of the drill within a moment. Then the phone is asked for its copy.
         eventually("the phone is asked for its copy", async || {
@@ -244,7 +245,7 @@ async fn a_drill_shows_whether_another_region_could_go_on() {
             assert!(trip_bytes(region, direction).await > 0, "{direction}");
         }
     }
-    let stranger = one.ask(1, "GET /v1/regions").header("authorization", "none").send().await;
+    let stranger = one.request(1, "GET /v1/regions").header("authorization", "none").send().await;
     assert_eq!(stranger.expect(200).json["drill"], Value::Null, "it has the number of trips");
 
     // Region 2 gets other seal keys.
@@ -271,7 +272,7 @@ async fn a_drill_shows_whether_another_region_could_go_on() {
     let names = listed["documents"].as_array().unwrap().iter().map(|document| &document["name"]);
     assert_eq!(names.filter(|name| *name == "drill").count(), 0, "{listed}");
     one.get(1, "/v1/documents/drill").await.problem(404, "DOCUMENT_NOT_FOUND");
-    let set = one.ask(1, "PUT /v1/documents/drill").json(&json!({ "version": 2, "body": {} }));
+    let set = one.request(1, "PUT /v1/documents/drill").json(&json!({ "version": 2, "body": {} }));
     set.send().await.problem(404, "DOCUMENT_NOT_FOUND");
 }
 
@@ -289,10 +290,10 @@ async fn a_ride_that_has_ended_does_not_go_on_in_a_region_that_does_not_serve_it
     let exchange = async |copies: &Copies, values: Value| {
         let keys: Vec<&String> = copies.0.keys().collect();
         let body = json!({ "app": "test/1", "keys": keys, "values": values });
-        two.ask(1, &path).json(&body).send().await
+        two.request(1, &path).json(&body).send().await
     };
-    let asked = exchange(&phone, json!({})).await.expect(200).json;
-    assert_eq!(asked["get"], json!([ended]));
+    let requested = exchange(&phone, json!({})).await.expect(200).json;
+    assert_eq!(requested["get"], json!([ended]));
     sent_to(&exchange(&phone, json!({ &ended: phone.0 })).await, 1);
 
     // It does not help to name the ride beside one that region 2 has.
@@ -357,7 +358,7 @@ async fn a_region_that_missed_the_end_of_a_ride_does_not_take_the_next_one_from_
     let exchange = async |values: Value| {
         let keys = [format!("{second}@2.1")];
         let body = json!({ "app": "test/1", "keys": keys, "values": values });
-        one.ask(1, &path).json(&body).send().await
+        one.request(1, &path).json(&body).send().await
     };
     assert_eq!(exchange(json!({})).await.expect(200).json["get"], json!([first]));
     phone.0.retain(|key, _| key.starts_with(&first));
@@ -366,7 +367,7 @@ async fn a_region_that_missed_the_end_of_a_ride_does_not_take_the_next_one_from_
     assert_eq!(ended["status"], "COMPLETED", "{ended}");
     // Region 2 has charged the rider. Here, the ride has no fare.
     let receipt = async |region: &Cluster| {
-        region.ask(1, &format!("GET /v1/trips/{first}/receipt")).rider(&ada).send().await
+        region.request(1, &format!("GET /v1/trips/{first}/receipt")).rider(&ada).send().await
     };
     sent_to(&receipt(one).await, 2);
     assert_eq!(receipt(two).await.expect(200).json["trip_id"], json!(first));
@@ -386,8 +387,8 @@ async fn riders_are_free_after_a_city_has_moved_back_although_their_drivers_do_n
 
     let before = trip_bytes(one, "received").await;
     regions.tool(one, &["take", "1"]).await;
-    // Region 1 asks region 2 right after that. The ride ends later.
-    within(2 * WITHIN, "region 2 has answered about the ride", async || {
+    // Region 1 queries region 2 right after that. The ride ends later.
+    within(2 * WITHIN, "region 2 has responded about the ride", async || {
         (trip_bytes(one, "received").await > before).then_some(())
     })
     .await;
@@ -407,7 +408,7 @@ async fn operators_learn_of_a_ride_that_two_regions_have_moved_on_in_different_w
     let AssignedRide { driver, trip, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
-    // The phone does not get the answer to this step, and continues in region 2.
+    // The phone does not get the response to this step, and continues in region 2.
     one.step(&driver, &trip, &["arrive"]).await;
     regions.tool(two, &["take", "1"]).await;
     moved(one, 2).await;

@@ -1,6 +1,6 @@
 //! Where the replicas of partitions are, as the nodes report it, and whether they are equal.
 
-use crate::client::Ask;
+use crate::client::Request;
 use crate::nodes::{Cluster, POLL, WITHIN, eventually, number, within};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ impl Cluster {
     /// Returns each partition as a node reports it: its leader, the nodes that should have its
     /// replicas, and the nodes that have them. The preferred leader is first.
     pub(crate) async fn partitions(&self, node: u64) -> Option<Vec<Partition>> {
-        parse(&self.ask(node, "GET /v1/cluster/partitions").try_send().await?.json)
+        parse(&self.request(node, "GET /v1/cluster/partitions").try_send().await?.json)
     }
 
     /// Returns how many partitions each node leads, as the first node that runs reports it.
@@ -126,9 +126,9 @@ pub(crate) fn compare_at_end(nodes: Vec<(u64, SocketAddr)>) {
         loop {
             let mut said = Vec::new();
             for (node, at) in &nodes {
-                let ask = Ask::new(&client, *at, "GET /v1/cluster/partitions");
-                let answer = timeout(AT_END / 4, ask.try_send()).await.ok().flatten();
-                said.extend(answer.and_then(|answer| Some((*node, parse(&answer.json)?))));
+                let request = Request::new(&client, *at, "GET /v1/cluster/partitions");
+                let response = timeout(AT_END / 4, request.try_send()).await.ok().flatten();
+                said.extend(response.and_then(|response| Some((*node, parse(&response.json)?))));
             }
             if compared.look(said) {
                 return;
@@ -151,9 +151,9 @@ fn parse(view: &Value) -> Option<Vec<Partition>> {
     let partition = |partition: &Value| {
         let voters = nodes(&partition["voters"]);
         // A replica without members was created by a late message, and holds nothing. A replica of
-        // group 0 holds nothing before it receives how the cluster was founded.
-        let founded = partition["group"] != 0 || partition["values"] != 0;
-        let holds = founded && voters.as_ref().is_some_and(|voters| !voters.is_empty());
+        // group 0 holds nothing before it receives how the cluster was bootstrapped.
+        let bootstrapped = partition["group"] != 0 || partition["values"] != 0;
+        let holds = bootstrapped && voters.as_ref().is_some_and(|voters| !voters.is_empty());
         let digest = partition["digest"].as_str().map(ToOwned::to_owned);
         Some(Partition {
             group: partition["group"].as_u64()?,

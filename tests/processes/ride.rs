@@ -1,49 +1,49 @@
 //! One ride from the booking to its end. Every request goes to another node, and every change is
 //! sent several times.
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::nodes::{Cluster, eventually};
 use crate::people::{By, SQUARE, booking_body, now_ms, unknown};
 use crate::phone::Phone;
 use futures_util::future::join_all;
 use serde_json::{Map, Value, json};
 
-/// Returns the ids in an answer.
-fn ids(answer: &Answer) -> Map<String, Value> {
-    let fields = answer.json.as_object().unwrap().iter();
+/// Returns the ids in a response.
+fn ids(response: &Response) -> Map<String, Value> {
+    let fields = response.json.as_object().unwrap().iter();
     let ids = fields.filter(|(name, _)| name.ends_with("_id"));
     ids.map(|(name, id)| (name.clone(), id.clone())).collect()
 }
 
-/// Sends the same request through all nodes at once, and then once more, with one key. The answers
-/// must agree. Then sends a different request with that key, which must be refused.
-pub(crate) async fn thrice(cluster: &Cluster, what: &str, by: By<'_>, body: &Value) -> Answer {
-    let ask = |node, body: &Value| {
-        let ask = cluster.ask(node, what).key(what).json(body);
+/// Sends the same request through all nodes at once, and then once more, with one key. The
+/// responses must agree. Then sends a different request with that key, which must be refused.
+pub(crate) async fn thrice(cluster: &Cluster, what: &str, by: By<'_>, body: &Value) -> Response {
+    let request = |node, body: &Value| {
+        let request = cluster.request(node, what).key(what).json(body);
         match by {
-            By::Nobody => ask,
-            By::Rider(rider) => ask.rider(rider),
-            By::Driver(driver) => ask.driver(driver),
+            By::Nobody => request,
+            By::Rider(rider) => request.rider(rider),
+            By::Driver(driver) => request.driver(driver),
         }
     };
-    let at_once = cluster.running().into_iter().map(|node| ask(node, body).send());
-    let mut answers: Vec<Answer> = join_all(at_once).await;
-    answers.push(ask(cluster.any(), body).send().await);
-    for answer in &answers {
-        assert!(answer.status < 300, "{}: {}", answer.what, answer.text);
+    let at_once = cluster.running().into_iter().map(|node| request(node, body).send());
+    let mut responses: Vec<Response> = join_all(at_once).await;
+    responses.push(request(cluster.any(), body).send().await);
+    for response in &responses {
+        assert!(response.status < 300, "{}: {}", response.what, response.text);
         // There are two forwards only while a partition changes its leader.
-        assert!(answer.hops() <= 2, "{}: {} hops", answer.what, answer.hops());
+        assert!(response.hops() <= 2, "{}: {} hops", response.what, response.hops());
     }
-    for again in &answers[1..] {
-        let first = &answers[0];
+    for again in &responses[1..] {
+        let first = &responses[0];
         assert_eq!((again.status, ids(again)), (first.status, ids(first)), "{what}");
     }
     if let Some((name, value)) = another(what) {
         let mut other = body.clone();
         other[name] = value;
-        ask(cluster.any(), &other).send().await.problem(422, "IDEMPOTENCY_KEY_REUSED");
+        request(cluster.any(), &other).send().await.problem(422, "IDEMPOTENCY_KEY_REUSED");
     }
-    answers.swap_remove(0)
+    responses.swap_remove(0)
 }
 
 /// Returns a field that makes the body of a request different; `None` if the request has no body.
@@ -61,7 +61,7 @@ fn another(what: &str) -> Option<(&'static str, Value)> {
 }
 
 #[tokio::test]
-async fn a_ride_over_three_processes_with_every_change_asked_for_three_times() {
+async fn a_ride_over_three_processes_with_every_change_requested_three_times() {
     let cluster = Cluster::start(3, &[]).await;
 
     let body = json!({ "name": "ada" });
@@ -97,7 +97,7 @@ async fn a_ride_over_three_processes_with_every_change_asked_for_three_times() {
     let booking = thrice(&cluster, "POST /v1/bookings", By::Rider(&rider), &body).await.expect(201);
     assert_eq!(booking.json["status"], "PENDING", "{}", booking.text);
     let booking = booking.text("booking_id");
-    let again = cluster.ask(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
+    let again = cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
     again.send().await.problem(409, "RIDER_HAS_ACTIVE_BOOKING");
 
     let offer = phone.wait_for("offer").await;
@@ -108,7 +108,8 @@ async fn a_ride_over_three_processes_with_every_change_asked_for_three_times() {
     let trip = thrice(&cluster, accept, By::Driver(&driver), &body).await.expect(201);
     assert_eq!(trip.json["status"], "DRIVER_ASSIGNED", "{}", trip.text);
     let trip = trip.text("trip_id");
-    let other_key = cluster.ask(cluster.any(), accept).driver(&driver).key("another").json(&body);
+    let other_key =
+        cluster.request(cluster.any(), accept).driver(&driver).key("another").json(&body);
     other_key.send().await.problem(409, "OFFER_ALREADY_ACCEPTED");
     let pushed = phone.wait_for("trip").await;
     assert_eq!((&pushed["trip_id"], &pushed["status"]), (&json!(trip), &json!("DRIVER_ASSIGNED")));
@@ -117,8 +118,8 @@ async fn a_ride_over_three_processes_with_every_change_asked_for_three_times() {
     steps.extend([("pause", "PAUSED"), ("resume", "IN_PROGRESS"), ("end", "COMPLETED")]);
     for (step, status) in &steps {
         for party in [
-            cluster.ask(cluster.any(), "GET /v1/trips/active").driver(&driver),
-            cluster.ask(cluster.any(), "GET /v1/trips/active").rider(&rider),
+            cluster.request(cluster.any(), "GET /v1/trips/active").driver(&driver),
+            cluster.request(cluster.any(), "GET /v1/trips/active").rider(&rider),
         ] {
             assert_eq!(party.send().await.expect(200).text("trip_id"), trip);
         }
@@ -140,23 +141,23 @@ async fn a_ride_over_three_processes_with_every_change_asked_for_three_times() {
     let free = cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
     assert_eq!(free["current_trip_id"], Value::Null);
     for party in [
-        cluster.ask(1, "GET /v1/trips/active").driver(&driver),
-        cluster.ask(2, "GET /v1/trips/active").rider(&rider),
+        cluster.request(1, "GET /v1/trips/active").driver(&driver),
+        cluster.request(2, "GET /v1/trips/active").rider(&rider),
     ] {
         party.send().await.problem(404, "NO_ACTIVE_TRIP");
     }
     // Each repeat of the accept may have sent the driver another message.
     while phone.wait_for("trip").await["status"] != "COMPLETED" {}
 
-    // A repeat that arrives very late still gets the first answer.
+    // A repeat that arrives very late still gets the first response.
     let late =
-        cluster.ask(cluster.any(), accept).driver(&driver).key(accept).json(&body_of(&offer));
+        cluster.request(cluster.any(), accept).driver(&driver).key(accept).json(&body_of(&offer));
     let late = late.send().await.expect(201);
     assert_eq!(late.text("trip_id"), trip);
-    let late = cluster.ask(cluster.any(), &online).key(&online).json(&json!({}));
+    let late = cluster.request(cluster.any(), &online).key(&online).json(&json!({}));
     late.send().await.expect(200);
     let last = format!("POST /v1/trips/{trip}/end");
-    let late = cluster.ask(cluster.any(), &last).driver(&driver).json(&json!({}));
+    let late = cluster.request(cluster.any(), &last).driver(&driver).json(&json!({}));
     late.send().await.problem(409, "TRIP_ALREADY_ENDED");
 }
 

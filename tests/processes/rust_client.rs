@@ -26,7 +26,7 @@ struct Hops(Option<u8>);
 
 impl CallObserver for Hops {
     fn tried(&mut self, tried: &CallAttempt<'_>) {
-        if let AttemptResult::Answer { hops, .. } = tried.came {
+        if let AttemptResult::Response { hops, .. } = tried.came {
             self.0 = hops;
         }
     }
@@ -145,7 +145,7 @@ async fn a_read_that_may_be_old_is_served_by_any_node_and_marked_as_old() {
     ];
     for path in &paths {
         for node in 1..=3 {
-            // A follower may be a heartbeat behind. If it lacks a record, it asks the owner.
+            // A follower may be a heartbeat behind. If it lacks a record, it queries the owner.
             let old = eventually("the replica has the current record", async || {
                 let new = cluster.get(node, path).await.expect(200);
                 assert_eq!(new.header("x-hansom-stale"), "");
@@ -158,7 +158,7 @@ async fn a_read_that_may_be_old_is_served_by_any_node_and_marked_as_old() {
             assert_eq!(old.hops(), 0);
         }
     }
-    // If no replica has a record, its owner is asked, and that answer is final.
+    // If no replica has a record, its owner is queried, and that response is final.
     let nobody = proto::RiderId::of_name("nobody");
     cluster
         .get(1, &format!("/v1/riders/{nobody}?stale_ok=true"))

@@ -4,19 +4,19 @@ use crate::nodes::{Cluster, PHONE, eventually};
 use crate::people::SQUARE;
 use serde_json::{Value, json};
 
-/// Returns the results of a search. Repeats it until all partitions have answered.
+/// Returns the results of a search. Repeats it until all partitions have responded.
 async fn search(cluster: &Cluster, node: u64, text: &str) -> Value {
     eventually("a search reaches all partitions", async || {
-        let ask = cluster.ask(node, "POST /v1/search").json(&json!({ "text": text }));
-        let found = ask.send().await.expect(200).json;
+        let request = cluster.request(node, "POST /v1/search").json(&json!({ "text": text }));
+        let found = request.send().await.expect(200).json;
         (found["partial"] == false).then(|| found["results"].clone())
     })
     .await
 }
 
 async fn change(cluster: &Cluster, path: &str, details: Value) {
-    let ask = cluster.ask(cluster.any(), &format!("PATCH {path}"));
-    ask.json(&details).send().await.expect(200);
+    let request = cluster.request(cluster.any(), &format!("PATCH {path}"));
+    request.json(&details).send().await.expect(200);
 }
 
 #[tokio::test]

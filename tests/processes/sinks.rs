@@ -15,7 +15,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use parking_lot::Mutex;
-use proto::consumer::{Verdict, judge};
+use proto::consumer::{Verdict, classify};
 use serde_json::{Value, json};
 use sha2::Sha256;
 use sim_harness::nodes::process::KillOnDrop;
@@ -134,7 +134,7 @@ async fn kafka_gets_the_messages_of_a_partition_in_order() {
         let one = (event.event_type, event.booking_id.to_string());
         assert_eq!((&record["topic"], &record["key"]), (&json!(one.0), &json!(one.1)));
         let last = taken.entry((id.partition, one.0.clone())).or_insert(None);
-        match judge(*last, id, event.previous_event_id) {
+        match classify(*last, id, event.previous_event_id) {
             Verdict::Take => {
                 *last = Some(id);
                 found.push(one);
@@ -151,8 +151,8 @@ async fn kafka_gets_the_messages_of_a_partition_in_order() {
 /// Waits until each of three partitions has a cursor for a sink, so that no later event is missed.
 pub(crate) async fn knows(cluster: &Cluster, sink: &str) {
     eventually("every partition sends to the sink", async || {
-        let answer = cluster.get(cluster.any(), &format!("/v1/sinks/{sink}")).await;
-        let partitions = answer.json["partitions"].as_array()?;
+        let response = cluster.get(cluster.any(), &format!("/v1/sinks/{sink}")).await;
+        let partitions = response.json["partitions"].as_array()?;
         (partitions.len() == 3).then_some(())
     })
     .await;
@@ -161,7 +161,7 @@ pub(crate) async fn knows(cluster: &Cluster, sink: &str) {
 /// What a receiver of webhooks has got.
 #[derive(Default)]
 struct Inbox {
-    asked: u32,
+    requested: u32,
     taken: Vec<Value>,
 }
 
@@ -183,8 +183,8 @@ async fn take(
     let event: Value = serde_json::from_slice(&body).unwrap();
     assert_eq!(event["event_id"], header("webhook-id"));
     let mut inbox = inbox.lock();
-    inbox.asked += 1;
-    if inbox.asked == 1 {
+    inbox.requested += 1;
+    if inbox.requested == 1 {
         return StatusCode::SERVICE_UNAVAILABLE;
     }
     if event["event_type"] == "offers.created" {
@@ -200,8 +200,8 @@ async fn a_webhook_loses_nothing_behind_a_proxy_and_gets_its_pause() {
     /// As many tries as a message has that its receiver refuses.
     const NOT_FOUND: usize = 8;
     const PAUSE_S: u64 = 5;
-    let asked = Arc::<Mutex<BTreeMap<String, Vec<u64>>>>::default();
-    let journal = Arc::clone(&asked);
+    let requested = Arc::<Mutex<BTreeMap<String, Vec<u64>>>>::default();
+    let journal = Arc::clone(&requested);
     let respond = move |uri: axum::http::Uri| {
         let mut journal = journal.lock();
         let times = journal.entry(uri.path().to_owned()).or_default();
@@ -213,9 +213,9 @@ async fn a_webhook_loses_nothing_behind_a_proxy_and_gets_its_pause() {
         };
         std::future::ready((status, [("retry-after", pause_s.to_string())]))
     };
-    let door = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let at = door.local_addr().unwrap();
-    tokio::spawn(async { axum::serve(door, Router::new().fallback(respond)).await });
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let at = listener.local_addr().unwrap();
+    tokio::spawn(async { axum::serve(listener, Router::new().fallback(respond)).await });
     let (secret, sinks) = (NamedTempFile::new().unwrap(), NamedTempFile::new().unwrap());
     std::fs::write(&secret, SECRET).unwrap();
     let hook = |name| {
@@ -230,19 +230,19 @@ async fn a_webhook_loses_nothing_behind_a_proxy_and_gets_its_pause() {
     knows(&cluster, "away").await;
     knows(&cluster, "busy").await;
     cluster.book(&cluster.rider_at(1, "ada").await, SQUARE).await;
-    let has_arrived = async || (asked.lock().get("/away")?.len() > NOT_FOUND).then_some(());
+    let has_arrived = async || (requested.lock().get("/away")?.len() > NOT_FOUND).then_some(());
     within(2 * WITHIN, "the event arrives", has_arrived).await;
-    let busy = asked.lock()["/busy"].clone();
+    let busy = requested.lock()["/busy"].clone();
     assert!(busy.len() == 2 && busy[1] - busy[0] >= PAUSE_S * 1_000, "{busy:?}");
 }
 
 #[tokio::test]
 async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
     let inbox = Arc::<Mutex<Inbox>>::default();
-    let door = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = format!("http://{}/hook", door.local_addr().unwrap());
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}/hook", listener.local_addr().unwrap());
     let routes = Router::new().route("/hook", post(take)).with_state(Arc::clone(&inbox));
-    tokio::spawn(async { axum::serve(door, routes).await });
+    tokio::spawn(async { axum::serve(listener, routes).await });
     let secret = NamedTempFile::new().unwrap();
     std::fs::write(&secret, SECRET).unwrap();
     let sinks = NamedTempFile::new().unwrap();
@@ -288,7 +288,7 @@ async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
         inbox.taken.iter().filter(|event| event["event_id"] == *first).count()
     };
     let before = times_first();
-    let again = cluster.ask(2, "PUT /v1/sinks/hook/cursor").json(&json!({ "at_ms": 0 }));
+    let again = cluster.request(2, "PUT /v1/sinks/hook/cursor").json(&json!({ "at_ms": 0 }));
     again.send().await.expect(200);
     let comes_again = async || (times_first() > before).then_some(());
     eventually("the first message comes again", comes_again).await;
@@ -300,7 +300,7 @@ async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
         })
         .await;
     }
-    cluster.ask(3, "DELETE /v1/sinks/hook").send().await.expect(200);
+    cluster.request(3, "DELETE /v1/sinks/hook").send().await.expect(200);
     cluster.get(1, "/v1/sinks/hook").await.problem(404, "SINK_NOT_FOUND");
 }
 
@@ -330,7 +330,7 @@ async fn a_sink_without_room_is_named_in_the_log_until_a_former_one_is_forgotten
     })
     .await;
     cluster.get(1, "/v1/sinks/new").await.problem(404, "SINK_NOT_FOUND");
-    cluster.ask(2, "DELETE /v1/sinks/former-1").send().await.expect(200);
+    cluster.request(2, "DELETE /v1/sinks/former-1").send().await.expect(200);
     knows(&cluster, "new").await;
 }
 

@@ -1,7 +1,7 @@
 //! The emergency service: one living node is enough to accept an emergency, and support handles it
 //! at any node.
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::client_cli::Background;
 use crate::configuration::run;
 use crate::nodes::{Cluster, PHONE, eventually, hansom};
@@ -26,10 +26,10 @@ fn incident(number: u128) -> String {
 impl Cluster {
     /// Sends a request to the emergency service of a node that may still start, until its disk has
     /// the change.
-    async fn stored(&self, node: u64, what: &str, body: &Value) -> Answer {
+    async fn stored(&self, node: u64, what: &str, body: &Value) -> Response {
         eventually(&format!("node {node} has stored {what}"), async || {
-            let answer = self.ask_sos(node, what).json(body).try_send().await?;
-            (!answer.says_again() && answer.json["copies"] != 0).then_some(answer)
+            let response = self.request_sos(node, what).json(body).try_send().await?;
+            (!response.says_again() && response.json["copies"] != 0).then_some(response)
         })
         .await
     }
@@ -52,12 +52,12 @@ async fn one_restarted_node_of_five_accepts_an_emergency_alone() {
     (1..=5).for_each(|node| cluster.kill(node));
     cluster.spawn(4);
     let path = incident(1);
-    let answer = cluster.stored(4, &format!("POST {path}"), &tap(0)).await;
-    assert_eq!((&answer.json["state"], &answer.json["copies"]), (&json!("OPEN"), &json!(1)));
-    assert_eq!(answer.json["missing"], json!([]), "{}", answer.text);
-    let ready = cluster.ask(4, "GET /readyz").try_send().await;
+    let response = cluster.stored(4, &format!("POST {path}"), &tap(0)).await;
+    assert_eq!((&response.json["state"], &response.json["copies"]), (&json!("OPEN"), &json!(1)));
+    assert_eq!(response.json["missing"], json!([]), "{}", response.text);
+    let ready = cluster.request(4, "GET /readyz").try_send().await;
     assert!(ready.is_none_or(|ready| ready.status == 503), "a node alone has no quorum");
-    let shown = cluster.ask_sos(4, &format!("GET {path}")).send().await.expect(200);
+    let shown = cluster.request_sos(4, &format!("GET {path}")).send().await.expect(200);
     assert_eq!(shown.json["caller"]["name"], "ada", "{}", shown.text);
 
     // It is on the disk, and the others fetch it.
@@ -89,10 +89,10 @@ async fn what_two_nodes_accepted_apart_is_merged_and_no_agent_closes_an_unseen_t
     cluster.settled().await;
     cluster.all_show(&path, &[("taps", json!(2)), ("state", json!("ACKNOWLEDGED"))]).await;
     let close = format!("POST {path}/close");
-    let blind = cluster.ask(3, &close).json(&json!({ "taps": 1 })).send().await;
+    let blind = cluster.request(3, &close).json(&json!({ "taps": 1 })).send().await;
     blind.problem(409, "INCIDENT_RAISED_AGAIN");
     let seen = json!({ "taps": 2, "reason": "a false alarm" });
-    cluster.ask(3, &close).json(&seen).send().await.expect(201);
+    cluster.request(3, &close).json(&seen).send().await.expect(201);
     cluster.all_show(&path, &[("state", json!("CLOSED"))]).await;
 }
 
@@ -108,8 +108,8 @@ async fn support_takes_over_and_closes_an_emergency_on_the_command_line() {
         command
     };
     let support = async |arguments: &str| {
-        let (status, out, talk) = run(as_role("support", "eve", arguments)).await;
-        assert_eq!(status, 0, "`{arguments}` printed: {out}{talk}");
+        let (status, out, stderr) = run(as_role("support", "eve", arguments)).await;
+        assert_eq!(status, 0, "`{arguments}` printed: {out}{stderr}");
         assert!(!out.contains('\u{1b}'), "the name of the caller moves the cursor: {out:?}");
         out
     };
@@ -122,9 +122,9 @@ async fn support_takes_over_and_closes_an_emergency_on_the_command_line() {
     let shown = watch.says(&[id, "OPEN", r"ada\u001b[2J", &format!("hansom sos ack {id}")]).await;
     assert!(!shown.contains('\u{1b}'), "{shown:?}");
 
-    let (status, out, talk) = run(as_role("rider", &ada, "list")).await;
+    let (status, out, stderr) = run(as_role("rider", &ada, "list")).await;
     assert_eq!((status, out.as_str()), (1, ""), "a rider sees no emergencies");
-    assert!(talk.contains("FORBIDDEN"), "{talk}");
+    assert!(stderr.contains("FORBIDDEN"), "{stderr}");
 
     cluster.all_show(&format!("/v1/sos/{id}"), &[("verified", json!(true))]).await;
     assert!(support("list").await.contains(id));
@@ -157,8 +157,8 @@ async fn the_command_line_also_lists_the_emergencies_after_the_first_page() {
     }
     let mut command = hansom();
     command.args(["sos", "list", "--node", &format!("http://{}", cluster.http(1))]);
-    let (status, out, talk) = run(command).await;
-    assert!(status == 0 && out.ends_with("\n101 shown\n"), "{out}{talk}");
+    let (status, out, stderr) = run(command).await;
+    assert!(status == 0 && out.ends_with("\n101 shown\n"), "{out}{stderr}");
 }
 
 #[tokio::test]
@@ -174,7 +174,7 @@ async fn callers_without_a_token_do_not_hide_one_who_has_a_token() {
         [(4, by_ada.as_str(), tap(0)), (5, "", late.clone()), (6, "", late)]
     {
         let raise = format!("POST {}", incident(number));
-        let sent = cluster.ask_sos(node, &raise).header("authorization", bearer).json(&body);
+        let sent = cluster.request_sos(node, &raise).header("authorization", bearer).json(&body);
         sent.send().await.expect(201);
     }
     let mut listed = Vec::new();
@@ -209,7 +209,7 @@ async fn a_rider_learns_that_a_driver_who_has_arrived_is_elsewhere() {
 async fn support_learns_of_a_rider_who_does_not_answer_whether_they_are_safe() {
     let cluster = Cluster::start(3, &[]).await;
     let on = json!({ "version": 0, "set": { "safety_answer_ms": 1_000 } });
-    cluster.ask(1, "PATCH /v1/policy").json(&on).send().await.expect(200);
+    cluster.request(1, "PATCH /v1/policy").json(&on).send().await.expect(200);
     let AssignedRide { driver, rider, booking, trip } = cluster.assigned_ride(2).await;
     cluster.step(&driver, &trip, &["start"]).await;
     let mut stream = Follower::open(&cluster, 3, &booking, None).await;
@@ -237,14 +237,14 @@ async fn support_learns_of_a_rider_who_does_not_answer_whether_they_are_safe() {
     let details = notes("does not answer").await;
     assert_eq!(details["caller"]["trip_id"], trip, "{details}");
 
-    let answer = format!("/v1/trips/{trip}/safety-check");
-    let safe = cluster.post(&answer, By::Rider(&rider), &json!({ "safe": true })).await;
+    let response = format!("/v1/trips/{trip}/safety-check");
+    let safe = cluster.post(&response, By::Rider(&rider), &json!({ "safe": true })).await;
     assert_eq!(safe.expect(200).json, json!({}));
     notes("answers that").await;
     // Later they need help. A repeated request reports it once.
     let help = async || {
-        let answered = cluster.post(&answer, By::Rider(&rider), &json!({ "safe": false })).await;
-        answered.expect(200).text("incident_id")
+        let responded = cluster.post(&response, By::Rider(&rider), &json!({ "safe": false })).await;
+        responded.expect(200).text("incident_id")
     };
     let called = help().await;
     assert_eq!(help().await, called);
@@ -260,7 +260,7 @@ async fn the_settings_are_read_again_at_sighup() {
     let cluster = Cluster::start(1, &[&format!("--sos-settings={}", file.display())]).await;
     let dials = async |number: &str| {
         eventually(&format!("apps dial {number}"), async || {
-            let settings = cluster.ask_sos(1, "GET /v1/sos/settings").send().await.expect(200);
+            let settings = cluster.request_sos(1, "GET /v1/sos/settings").send().await.expect(200);
             (settings.json["dial"] == number).then_some(())
         })
         .await;

@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 use sim_harness::sos::centre::{CentreServer, DispatchCentre};
 use std::sync::Arc;
 
-/// How long the centres take to answer.
-const ANSWER_MS: u64 = 1_000;
+/// How long the centres take to respond.
+const RESPONSE_MS: u64 = 1_000;
 
 /// Starts a centre, and returns it with its address.
 async fn centre(clock: &SystemClock) -> (CentreServer, Value) {
     let mut centre = DispatchCentre::new(1);
-    centre.set_answer_ms(ANSWER_MS);
+    centre.set_response_ms(RESPONSE_MS);
     let address = ([127, 0, 0, 1], 0).into();
     let server = CentreServer::start(centre, address, Arc::new(clock.clone()), |_| {});
     let server = server.await.unwrap();
@@ -49,13 +49,13 @@ async fn one_restarted_node_of_five_alone_reports_an_emergency_to_all_centres_at
     let tap = json!({ "entries": [{ "n": 0, "at_ms": 1_700_000_000_000_u64, "raised": raised }] });
     let raise = format!("POST /v1/sos/{incident}");
     eventually("the node has stored the emergency", async || {
-        let answer = cluster.ask_sos(4, &raise).json(&tap).try_send().await?;
-        (answer.json["copies"] == 1).then_some(())
+        let response = cluster.request_sos(4, &raise).json(&tap).try_send().await?;
+        (response.json["copies"] == 1).then_some(())
     })
     .await;
     let show = format!("GET /v1/sos/{incident}");
     eventually("all centres have taken over", async || {
-        let details = cluster.ask_sos(4, &show).send().await.expect(200);
+        let details = cluster.request_sos(4, &show).send().await.expect(200);
         let deliveries = details.json["deliveries"].as_array()?;
         let confirmed = deliveries.iter().filter(|it| it["outcome"] == "CONFIRMED");
         (confirmed.count() == 3).then_some(())
@@ -68,8 +68,8 @@ async fn one_restarted_node_of_five_alone_reports_an_emergency_to_all_centres_at
     let arrived = [at(&city), at(&county)].concat();
     assert_eq!(arrived.len(), 2, "each centre got it once");
     let apart_ms = arrived[0].0.abs_diff(arrived[1].0);
-    assert!(apart_ms < ANSWER_MS, "one waited {apart_ms} ms for the other's answer");
-    let times = (ANSWER_MS + apart_ms) as f64 / ANSWER_MS as f64;
+    assert!(apart_ms < RESPONSE_MS, "one waited {apart_ms} ms for the other's response");
+    let times = (RESPONSE_MS + apart_ms) as f64 / RESPONSE_MS as f64;
     println!("two centres that take a second need at most {times:.2} times as long as one");
 
     [1, 2, 3, 5].into_iter().for_each(|node| cluster.spawn(node));

@@ -34,7 +34,7 @@ impl Crowd {
         for n in 0..DRIVERS {
             drivers.push(cluster.driver_at(1 + u64::from(n) % 3, &format!("crowd {n}")).await);
             let online = format!("POST /v1/drivers/{}/online", drivers[drivers.len() - 1]);
-            cluster.ask(cluster.any(), &online).send().await.expect(200);
+            cluster.request(cluster.any(), &online).send().await.expect(200);
         }
         Self { cluster, drivers }
     }
@@ -45,10 +45,11 @@ impl Crowd {
             let (lat, lng) = place(n);
             json!({ "driver_id": driver, "lat": lat, "lng": lng, "ts": now_ms() })
         };
-        let fixes: Vec<Value> = (0..).zip(&self.drivers).map(fix).collect();
-        let all = Value::Array([&fixes[..]; REPEATS].concat());
-        let ask = self.cluster.ask(self.cluster.any(), "PUT /v1/drivers/location").json(&all);
-        ask.send().await.expect(202);
+        let positions: Vec<Value> = (0..).zip(&self.drivers).map(fix).collect();
+        let all = Value::Array([&positions[..]; REPEATS].concat());
+        let request =
+            self.cluster.request(self.cluster.any(), "PUT /v1/drivers/location").json(&all);
+        request.send().await.expect(202);
     }
 
     /// Returns how many of the drivers a node finds.
@@ -148,7 +149,7 @@ async fn what_an_operator_split_stays_split_and_nothing_else_is_where_nothing_ma
     for _ in 0..60 {
         let fix = json!({ "driver_id": driver, "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms() });
         let batch: Value = vec![fix; 100].into();
-        cluster.ask(1, "PUT /v1/drivers/location").json(&batch).send().await.expect(202);
+        cluster.request(1, "PUT /v1/drivers/location").json(&batch).send().await.expect(202);
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert_eq!(cluster.get(1, "/v1/cluster").await.expect(200).json["splits"], configured);

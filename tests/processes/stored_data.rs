@@ -52,8 +52,8 @@ async fn force_snapshot(cluster: &Cluster, rider: &str) {
     let synced = || fs::read(cluster.data(1).join("snapshots/synced")).unwrap();
     let before = synced();
     for entry in 0..SNAPSHOT_ENTRIES {
-        let ask = cluster.ask(1, &format!("PATCH /v1/riders/{rider}"));
-        ask.json(&json!({ "quiet_ride": entry % 2 == 1 })).send().await.expect(200);
+        let request = cluster.request(1, &format!("PATCH /v1/riders/{rider}"));
+        request.json(&json!({ "quiet_ride": entry % 2 == 1 })).send().await.expect(200);
     }
     eventually("a snapshot is written", async || (synced() != before).then_some(())).await;
 }

@@ -1,6 +1,6 @@
 //! Strangers who flood a node, and callers who get through all the same.
 
-use crate::client::{Answer, Ask};
+use crate::client::{Request, Response};
 use crate::nodes::{Cluster, WITHIN, eventually, free_address, hansom};
 use crate::people::{SQUARE, booking_body, now_ms};
 use crate::test_lock::Turn;
@@ -75,10 +75,10 @@ async fn a_caller_gets_through_idle_connections_and_a_flood_of_fake_emergencies(
             for (name, from, token) in [("a", CALLER, ""), ("b", STRANGER, token.as_str())] {
                 let call =
                     client_at(from).build().unwrap().post(format!("http://{at}/v1/sos/{name}{n}"));
-                let asked = now_ms();
+                let requested = now_ms();
                 let response =
                     call.bearer_auth(token).json(&tap(0, &json!({}))).send().await.unwrap();
-                slowest = slowest.max(now_ms() - asked);
+                slowest = slowest.max(now_ms() - requested);
                 assert_eq!(response.status(), 201, "call {name}{n}");
             }
         }
@@ -92,7 +92,7 @@ async fn a_caller_gets_through_idle_connections_and_a_flood_of_fake_emergencies(
     // The stranger has got 16 places. Support closes them together, with the anonymous calls.
     let support = format!("Bearer {}", issuer.token("support", Some("sam")));
     let close =
-        cluster.ask_sos(1, "POST /v1/sos/anonymous/close").header("authorization", &support);
+        cluster.request_sos(1, "POST /v1/sos/anonymous/close").header("authorization", &support);
     let closed = close.json(&json!({ "reason": "a flood", "older_than_s": 0 })).send().await;
     assert_eq!(
         closed.json["closed"],
@@ -128,7 +128,7 @@ async fn a_restarted_node_reaches_its_peers_through_silent_connections() {
     cluster.kill(1);
     cluster.kill(2);
     eventually("the node is not ready", async || {
-        (cluster.ask(3, "GET /readyz").status().await == 503).then_some(())
+        (cluster.request(3, "GET /readyz").status().await == 503).then_some(())
     })
     .await;
     [1, 2].into_iter().for_each(|node| cluster.spawn(node));
@@ -139,8 +139,9 @@ async fn a_restarted_node_reaches_its_peers_through_silent_connections() {
 async fn support_sees_the_records_of_a_caller_and_a_stranger_changes_nothing() {
     let issuer = Issuer::new();
     let cluster = cluster_with(&issuer, &[]).await;
-    let send =
-        async |what: &str, body: Value| cluster.ask(cluster.any(), what).json(&body).send().await;
+    let send = async |what: &str, body: Value| {
+        cluster.request(cluster.any(), what).json(&body).send().await
+    };
     let ada = json!({ "name": "Ada", "external_id": "ada", "phone": "+12025550100" });
     let ada = send("POST /v1/riders", ada).await.expect(201).text("rider_id");
     let contacts = json!({ "emergency_contacts": [{ "name": "Bo", "phone": "+12025550101" }] });
@@ -156,9 +157,10 @@ async fn support_sees_the_records_of_a_caller_and_a_stranger_changes_nothing() {
     let trip = cluster.accept(&dee).await;
     cluster.step(&dee, &trip, &["start"]).await;
 
-    let by = async |token: &str, what: &str, body: Value| -> Answer {
-        let ask = cluster.ask_sos(1, what).header("authorization", format!("Bearer {token}"));
-        ask.json(&body).send().await
+    let by = async |token: &str, what: &str, body: Value| -> Response {
+        let request =
+            cluster.request_sos(1, what).header("authorization", format!("Bearer {token}"));
+        request.json(&body).send().await
     };
     let (of_ada, support) =
         (issuer.token("rider", Some("ada")), issuer.token("support", Some("sam")));
@@ -190,7 +192,7 @@ async fn support_sees_the_records_of_a_caller_and_a_stranger_changes_nothing() {
 
     // These tokens prove nobody's emergency.
     let year_ago = format!("--expires-at={}", now_ms() / 1_000 - 365 * 86_400);
-    let others = [issuer.mint(&year_ago, "rider", Some("ada")), issuer.token("service", None)];
+    let others = [issuer.sign(&year_ago, "rider", Some("ada")), issuer.token("service", None)];
     for (id, token) in (2..).zip(others) {
         by(&token, &format!("POST /v1/sos/{id}"), tap(0, &here)).await.expect(201);
         let details = by(&support, &format!("GET /v1/sos/{id}"), Value::Null).await;
@@ -205,7 +207,7 @@ async fn a_single_node_has_no_public_secret_and_does_not_wait_for_its_log() {
     let issuer = Issuer::new();
     let client = reqwest::Client::builder().no_proxy().timeout(WITHIN).build().unwrap();
     let bearer = format!("Bearer {}", issuer.token("operator", None));
-    let ask = |at, what: &str| Ask::new(&client, at, what).header("authorization", &bearer);
+    let request = |at, what: &str| Request::new(&client, at, what).header("authorization", &bearer);
     let start = async |tariff: &str| {
         let (data, at) = (tempfile::tempdir().unwrap(), free_address());
         let mut node = hansom();
@@ -222,25 +224,27 @@ async fn a_single_node_has_no_public_secret_and_does_not_wait_for_its_log() {
         node.arg("--data-dir").arg(data.path());
         let node = KillOnDrop(node.stderr(Stdio::piped()).spawn().unwrap());
         let is_ready =
-            async || (ask(at, "GET /readyz").try_send().await?.status == 200).then_some(());
+            async || (request(at, "GET /readyz").try_send().await?.status == 200).then_some(());
         eventually("the node is ready", is_ready).await;
-        let ada = ask(at, "POST /v1/riders").json(&json!({ "name": "Ada", "external_id": "ada" }));
+        let ada =
+            request(at, "POST /v1/riders").json(&json!({ "name": "Ada", "external_id": "ada" }));
         (node, data, at, ada.send().await.expect(201).text("rider_id"))
     };
     let (_one, _data, at, ada) = start("base=250").await;
     let (_other, _data, forger, _) = start("base=0,km=0,minute=0,minimum=0").await;
 
     // A quote that was sealed without the node's own secret does not set the price.
-    let mut wish = booking_body(SQUARE);
-    let quotes = ask(forger, "POST /v1/quotes").rider(&ada).json(&wish).send().await.expect(200);
-    wish["quote"] = quotes.json["rides"][1]["quote"].clone();
+    let mut new_booking = booking_body(SQUARE);
+    let quotes =
+        request(forger, "POST /v1/quotes").rider(&ada).json(&new_booking).send().await.expect(200);
+    new_booking["quote"] = quotes.json["rides"][1]["quote"].clone();
     assert_eq!(quotes.json["rides"][1]["expected_minor"], 0, "{}", quotes.text);
-    let forged = ask(at, "POST /v1/bookings").rider(&ada).json(&wish).send().await;
+    let forged = request(at, "POST /v1/bookings").rider(&ada).json(&new_booking).send().await;
     assert!(forged.json["estimated_fare_minor"].as_u64() > Some(0), "{}", forged.text);
 
     // Each request writes a line, and a pipe takes 64 KiB.
     for _ in 0..600 {
-        ask(at, &format!("DELETE /v1/riders/{ada}/ban")).send().await.expect(200);
+        request(at, &format!("DELETE /v1/riders/{ada}/ban")).send().await.expect(200);
     }
-    ask(at, "GET /healthz").send().await.expect(200);
+    request(at, "GET /healthz").send().await.expect(200);
 }

@@ -107,7 +107,7 @@ impl Listener {
 
     async fn move_to(&mut self, cluster: &Cluster, node: u64) {
         while self.stream.next().await.is_some() {}
-        self.told.extend(self.stream.stories());
+        self.told.extend(self.stream.explanations());
         let last = self.stream.last_id();
         self.stream = Follower::open(cluster, node, &self.booking, Some(&last)).await;
     }
@@ -115,7 +115,7 @@ impl Listener {
     /// Reads to the end. Returns all events.
     async fn end(mut self) -> Vec<(String, String)> {
         self.stream.end().await;
-        self.told.extend(self.stream.stories());
+        self.told.extend(self.stream.explanations());
         self.told
     }
 }
@@ -136,7 +136,7 @@ struct Ride<'a> {
 impl<'a> Ride<'a> {
     /// Starts a ride with both clients at the victim, and an open offer. `homes` lead the rider's
     /// partition and the driver's. They must differ while an offer is open. Otherwise the offer may
-    /// be ended, since its driver cannot be asked.
+    /// be ended, since its driver cannot be reached.
     async fn begin(
         cluster: &'a mut Cluster,
         (victim, next): (u64, u64),
@@ -183,7 +183,11 @@ impl<'a> Ride<'a> {
             let written = told.iter().filter(|(id, what)| index(id) > begun && what != "end END");
             written.cloned().collect()
         };
-        assert_eq!(since(&told), since(&whole.stories()), "the rider received what the log has");
+        assert_eq!(
+            since(&told),
+            since(&whole.explanations()),
+            "the rider received what the log has"
+        );
 
         let steps = match trip {
             Some(trip) => {
@@ -303,7 +307,7 @@ async fn a_returning_driver_receives_how_an_offer_ended_and_a_bad_cursor_starts_
     cluster.becomes(&format!("/v1/drivers/{near}"), "can_accept_bookings", true).await;
     cluster.ping(&near, SQUARE).await;
     let body = booking_body(SQUARE);
-    let book = cluster.ask(2, "POST /v1/bookings").rider(&rider).json(&body).send().await;
+    let book = cluster.request(2, "POST /v1/bookings").rider(&rider).json(&body).send().await;
     book.expect(201);
     cluster.offer_before(&near).await;
     cluster.becomes(&format!("/v1/drivers/{near}"), "current_offer_id", Value::Null).await;

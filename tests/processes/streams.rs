@@ -27,7 +27,7 @@ pub(crate) struct Told {
 
 impl Told {
     /// Returns the event's place in the log and what happened; `None` if it is a position.
-    fn story(&self) -> Option<(String, String)> {
+    fn explanation(&self) -> Option<(String, String)> {
         let what = self.data["to"].as_str().or(self.data["what"].as_str())?;
         Some((self.id.clone(), format!("{} {what}", self.name)))
     }
@@ -51,9 +51,10 @@ impl Follower {
         let url = format!("http://{}/v1/bookings/{booking}/stream", cluster.http(node));
         let client = reqwest::Client::builder().no_proxy().build().unwrap();
         let response = eventually("a stream opens", async || {
-            let ask = client.get(&url);
-            let ask = after.into_iter().fold(ask, |ask, id| ask.header("last-event-id", id));
-            let response = ask.send().await.unwrap();
+            let request = client.get(&url);
+            let request =
+                after.into_iter().fold(request, |request, id| request.header("last-event-id", id));
+            let response = request.send().await.unwrap();
             (response.status() != 503).then_some(response)
         })
         .await;
@@ -88,18 +89,19 @@ impl Follower {
     }
 
     /// Waits for an event, such as `trip PAUSED`.
-    pub(crate) async fn until(&mut self, story: &str) -> Told {
+    pub(crate) async fn until(&mut self, explanation: &str) -> Told {
         let telling = async {
             loop {
-                let told = self.next().await.unwrap_or_else(|| panic!("ended before {story}"));
-                if told.story().is_some_and(|(_, what)| what == story) {
+                let told =
+                    self.next().await.unwrap_or_else(|| panic!("ended before {explanation}"));
+                if told.explanation().is_some_and(|(_, what)| what == explanation) {
                     return told;
                 }
             }
         };
         let told = timeout(WITHIN, telling).await;
         told.unwrap_or_else(|_| {
-            panic!("no event within {WITHIN:?}: {story}, after {:?}", self.stories())
+            panic!("no event within {WITHIN:?}: {explanation}, after {:?}", self.explanations())
         })
     }
 
@@ -129,8 +131,8 @@ impl Follower {
         self.seen.last().unwrap().id.clone()
     }
 
-    pub(crate) fn stories(&self) -> Vec<(String, String)> {
-        self.seen.iter().filter_map(Told::story).collect()
+    pub(crate) fn explanations(&self) -> Vec<(String, String)> {
+        self.seen.iter().filter_map(Told::explanation).collect()
     }
 }
 
@@ -175,7 +177,7 @@ async fn a_rider_follows_a_ride_past_the_death_of_the_node_that_sent_the_events(
     let end = resumed.end().await;
     assert_eq!(end.data["booking"]["status"], "COMPLETED");
 
-    let told = [stream.stories(), resumed.stories()].concat();
+    let told = [stream.explanations(), resumed.explanations()].concat();
     // The search may have grown before the driver came.
     let what = told.iter().map(|(_, what)| &**what);
     let what: Vec<&str> = what.filter(|what| *what != "booking SEARCH_WIDENED").collect();
@@ -201,7 +203,7 @@ async fn a_rider_follows_a_ride_past_the_death_of_the_node_that_sent_the_events(
         for from in [0, 1, 5, rest.len() - 1] {
             let mut again = Follower::open(&cluster, node, &booking, Some(&told[from].0)).await;
             again.end().await;
-            let again = again.stories();
+            let again = again.explanations();
             assert_eq!(again[..again.len() - 1], rest[from + 1..], "from {:?}", told[from]);
         }
     }
@@ -214,9 +216,13 @@ async fn a_stream_begins_with_how_things_are_unless_it_is_told_from_where() {
     let booking = cluster.book(&rider, SQUARE).await;
     let what = format!("GET /v1/bookings/{booking}/stream");
     for bad in ["x", "1.x", "-1"] {
-        let ask = cluster.ask(2, &what).header("last-event-id", bad);
-        ask.send().await.problem(400, "BAD_REQUEST");
-        cluster.ask(2, &format!("{what}?cursor={bad}")).send().await.problem(400, "BAD_REQUEST");
+        let request = cluster.request(2, &what).header("last-event-id", bad);
+        request.send().await.problem(400, "BAD_REQUEST");
+        cluster
+            .request(2, &format!("{what}?cursor={bad}"))
+            .send()
+            .await
+            .problem(400, "BAD_REQUEST");
     }
     // An id beyond the log, or of another region, is from another log. The stream then starts with
     // a snapshot.
@@ -229,13 +235,13 @@ async fn a_stream_begins_with_how_things_are_unless_it_is_told_from_where() {
     let mut stream = Follower::open(&cluster, 3, &booking, None).await;
     stream.until("booking SNAPSHOT").await;
     let cancel = format!("POST /v1/bookings/{booking}/cancel");
-    cluster.ask(1, &cancel).rider(&rider).send().await.expect(200);
+    cluster.request(1, &cancel).rider(&rider).send().await.expect(200);
     let told = stream.until("booking CANCELLED").await;
     assert_eq!(told.data["by"], "RIDER");
     stream.end().await;
     let mut late = Follower::open(&cluster, 1, &booking, None).await;
     late.end().await;
-    let what: Vec<String> = late.stories().into_iter().map(|(_, what)| what).collect();
+    let what: Vec<String> = late.explanations().into_iter().map(|(_, what)| what).collect();
     assert_eq!(what, ["booking SNAPSHOT", "end END"]);
 }
 
@@ -257,9 +263,9 @@ async fn a_program_follows_a_ride_to_its_end_though_the_node_it_knew_dies() {
     let mut told = Vec::new();
     while let Some(news) = follow.next().await.unwrap() {
         match news.said {
-            Said::Trip(story) => told.extend(story.to),
-            Said::End(story) => {
-                let booking = story.booking.expect("the end has the booking");
+            Said::Trip(explanation) => told.extend(explanation.to),
+            Said::End(explanation) => {
+                let booking = explanation.booking.expect("the end has the booking");
                 assert_eq!(booking.status, BookingStatus::Completed);
             }
             Said::Booking(_) | Said::Position(_) => {}

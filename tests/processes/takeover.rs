@@ -4,7 +4,7 @@
 //! machine:
 //! `HANSOM_KILLS=10 cargo test --release --test processes -- --nocapture taken_over`
 
-use crate::client::Ask;
+use crate::client::Request;
 use crate::load::Load;
 use crate::nodes::{ALL_PARTITIONS, Cluster, eventually, now};
 use crate::people::{SQUARE, booking_body, north_of, now_ms};
@@ -31,9 +31,9 @@ const REFUSED_WITHIN: Duration = Duration::from_secs(5);
 const IMPATIENT: &[&str] = &["--replace-after-ms", "1000", "--booking-ttl-ms", "600000"];
 
 /// Returns how long after `since` a request first gets this status.
-async fn first_served(since: Instant, status: u16, ask: impl Fn() -> Ask) -> Duration {
+async fn first_served(since: Instant, status: u16, request: impl Fn() -> Request) -> Duration {
     let trying = async {
-        while ask().try_send().await.is_none_or(|answer| answer.status != status) {
+        while request().try_send().await.is_none_or(|response| response.status != status) {
             sleep(POLL).await;
         }
     };
@@ -67,13 +67,13 @@ async fn partitions_of_a_killed_node_are_taken_over_and_given_back() {
         let read = |rider: &String| {
             let what = format!("GET /v1/riders/{rider}");
             let cluster = &cluster;
-            first_served(killed, 200, move || cluster.ask(cluster.any(), &what))
+            first_served(killed, 200, move || cluster.request(cluster.any(), &what))
         };
         let write = |name: &String| {
             let cluster = &cluster;
             let body = json!({ "name": name, "external_id": name });
             first_served(killed, 201, move || {
-                cluster.ask(cluster.any(), "POST /v1/riders").key("bob").json(&body)
+                cluster.request(cluster.any(), "POST /v1/riders").key("bob").json(&body)
             })
         };
         let (read, written) =
@@ -124,8 +124,8 @@ async fn a_node_without_its_disk_is_replaced_by_a_new_one() {
         for (path, acked) in paths().zip(&acked) {
             assert_eq!(cluster.get(node, &path).await.expect(200).json, *acked, "at node {node}");
         }
-        // The node sees two of the three members that it needs now. Of the founders it sees only
-        // one.
+        // The node sees two of the three members that it needs now. Of the initial nodes it sees
+        // only one.
         eventually(&format!("node {node} is ready"), async || {
             let metrics = cluster.get(node, "/metrics").await.expect(200).text;
             metrics.contains("hansom_ready_bool 1\n").then_some(())
@@ -153,37 +153,38 @@ async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
     cluster.pause(2);
     cluster.pause(3);
     let body = booking_body(SQUARE);
-    let ask =
-        |rider: &String| cluster.ask(1, "POST /v1/bookings").rider(rider).key("once").json(&body);
+    let request = |rider: &String| {
+        cluster.request(1, "POST /v1/bookings").rider(rider).key("once").json(&body)
+    };
     // First, node 1 still acts as the leader of its partitions. Later, it has detected that it is
     // not.
     for round in 0..3 {
         for rider in &riders[1..] {
-            let asked = now();
-            let answer = ask(rider).send_once().await;
-            let took = now() - asked;
-            assert!(answer.says_again(), "round {round}: {}", answer.text);
+            let requested = now();
+            let response = request(rider).send_once().await;
+            let took = now() - requested;
+            assert!(response.says_again(), "round {round}: {}", response.text);
             assert!(took < REFUSED_WITHIN, "round {round}: refused after {took:?}");
         }
         let read = format!("GET /v1/bookings/{booked}");
-        let asked = now();
-        let answer = cluster.ask(1, &read).send_once().await;
-        assert!(answer.says_again(), "a read without quorum: {}", answer.text);
-        assert!(now() - asked < REFUSED_WITHIN, "round {round}: {}", answer.what);
+        let requested = now();
+        let response = cluster.request(1, &read).send_once().await;
+        assert!(response.says_again(), "a read without quorum: {}", response.text);
+        assert!(now() - requested < REFUSED_WITHIN, "round {round}: {}", response.what);
     }
     eventually("a node alone is not ready", async || {
-        (cluster.ask(1, "GET /readyz").send_once().await.status == 503).then_some(())
+        (cluster.request(1, "GET /readyz").send_once().await.status == 503).then_some(())
     })
     .await;
     // The node still returns the positions of cars, also of a car whose partition a paused node
-    // led. It marks the answer as partial.
+    // led. It marks the response as partial.
     let car = &cars[1];
     eventually("a node alone finds a car that pings", async || {
         let fix = json!({ "driver_id": car, "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms() });
-        let ask = cluster.ask(1, "PUT /v1/drivers/location").json(&fix);
-        assert_eq!(ask.send_once().await.expect(202).json["applied"], 1);
+        let request = cluster.request(1, "PUT /v1/drivers/location").json(&fix);
+        assert_eq!(request.send_once().await.expect(202).json["applied"], 1);
         let around = format!("GET /v1/nearby?lat={}&lng={}&radius_m=500", SQUARE.0, SQUARE.1);
-        let found = cluster.ask(1, &around).send_once().await.expect(200).json;
+        let found = cluster.request(1, &around).send_once().await.expect(200).json;
         assert_eq!(found["partial"], true);
         let mut drivers = found["drivers"].as_array()?.iter();
         drivers.any(|seen| seen["driver_id"] == *car).then_some(())
@@ -196,10 +197,11 @@ async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
     let found = cluster.get(2, &format!("/v1/bookings/{booked}")).await.expect(200);
     assert_eq!(found.json["rider_id"], riders[0]);
     for rider in &riders[1..] {
-        let ask =
-            || cluster.ask(cluster.any(), "POST /v1/bookings").rider(rider).key("once").json(&body);
-        let booking = ask().send().await.expect(201).text("booking_id");
-        assert_eq!(ask().send().await.expect(201).text("booking_id"), booking);
+        let request = || {
+            cluster.request(cluster.any(), "POST /v1/bookings").rider(rider).key("once").json(&body)
+        };
+        let booking = request().send().await.expect(201).text("booking_id");
+        assert_eq!(request().send().await.expect(201).text("booking_id"), booking);
         let path = format!("/v1/riders/{rider}");
         let found = cluster.get(cluster.any(), &path).await.expect(200);
         assert_eq!(found.json["active_booking_id"], booking);

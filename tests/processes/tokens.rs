@@ -1,6 +1,6 @@
 //! Clients with tokens. Each can do only what its role allows, at any node.
 
-use crate::client::{Answer, Ask};
+use crate::client::{Request, Response};
 use crate::nodes::{Cluster, eventually, free_address, hansom};
 use crate::people::{SQUARE, booking_body, now_ms};
 use crate::phone::Phone;
@@ -12,7 +12,7 @@ use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Keys that the tool created, and the tokens that it mints with them.
+/// Keys that the tool created, and the tokens that it generates with them.
 pub(crate) struct Issuer(TempDir);
 
 impl Issuer {
@@ -30,20 +30,20 @@ impl Issuer {
         assert!(tool.status().unwrap().success());
     }
     pub(crate) fn token(&self, role: &str, subject: Option<&str>) -> String {
-        self.mint("--hours=1", role, subject)
+        self.sign("--hours=1", role, subject)
     }
     /// Returns an expired token that nodes accept for `left_s` more seconds. They accept a token
     /// for half a minute after its end, because clocks differ.
     pub(crate) fn token_for(&self, left_s: u64, role: &str, subject: Option<&str>) -> String {
         let expires_at = now_ms() / 1_000 + left_s - 30;
-        self.mint(&format!("--expires-at={expires_at}"), role, subject)
+        self.sign(&format!("--expires-at={expires_at}"), role, subject)
     }
     /// Returns a link that opens the console at a site as an operator.
     pub(crate) fn link(&self, site: &str) -> String {
-        self.mint(&format!("--link={site}"), "operator", None)
+        self.sign(&format!("--link={site}"), "operator", None)
     }
     /// Returns a token. `until` is a flag that says when it expires.
-    pub(crate) fn mint(&self, until: &str, role: &str, subject: Option<&str>) -> String {
+    pub(crate) fn sign(&self, until: &str, role: &str, subject: Option<&str>) -> String {
         let mut tool = hansom();
         tool.args(["token", "mint", until]);
         tool.args(["--role", role, "--keys"]).arg(self.keys());
@@ -58,9 +58,14 @@ fn said(tool: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
-async fn send(cluster: &Cluster, what: &str, token: &str, with: impl Fn(Ask) -> Ask) -> Answer {
+async fn send(
+    cluster: &Cluster,
+    what: &str,
+    token: &str,
+    with: impl Fn(Request) -> Request,
+) -> Response {
     let bearer = format!("Bearer {token}");
-    with(cluster.ask(cluster.any(), what).header("authorization", bearer)).send().await
+    with(cluster.request(cluster.any(), what).header("authorization", bearer)).send().await
 }
 
 /// Returns the headers of requests that send this token.
@@ -85,9 +90,9 @@ pub(crate) async fn cluster_with(issuer: &Issuer, flags: &[&str]) -> Cluster {
 async fn metrics_at_an_address_of_their_own_are_not_advertised_to_clients() {
     let own = free_address();
     let cluster = Cluster::start(1, &[&format!("--metrics={own}")]).await;
-    let answer = cluster.get(1, "/metrics").await;
-    answer.problem(404, "NO_SUCH_PATH");
-    let detail = answer.json["detail"].as_str().unwrap();
+    let response = cluster.get(1, "/metrics").await;
+    response.problem(404, "NO_SUCH_PATH");
+    let detail = response.json["detail"].as_str().unwrap();
     assert!(!detail.contains(&own.port().to_string()), "{detail}");
     let metrics = reqwest::get(format!("http://{own}/metrics")).await.unwrap();
     assert!(metrics.text().await.unwrap().contains("hansom_"));
@@ -107,11 +112,11 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
     let of_dee = issuer.token("driver", Some(&dee));
     let gateway = issuer.token("gateway", None);
     let operator = issuer.token("operator", Some("olga@example.com"));
-    let as_is = |ask: Ask| ask;
+    let as_is = |request: Request| request;
 
     // Without a valid token, only the probes are served.
     for what in ["GET /v1/cluster", "POST /v1/riders", "GET /v1/nearby?lat=1&lng=1"] {
-        let none = cluster.ask(cluster.any(), what).header("authorization", "").send().await;
+        let none = cluster.request(cluster.any(), what).header("authorization", "").send().await;
         none.problem(401, "UNAUTHENTICATED");
         assert_eq!(none.header("www-authenticate"), "Bearer");
         let bad = send(&cluster, what, "x.y.z", as_is).await;
@@ -152,7 +157,7 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
     send(&cluster, pings, &gateway, |a| a.json(&other)).await.expect(202);
     let book = "POST /v1/bookings";
     let body = booking_body(SQUARE);
-    let for_bob = |ask: Ask| ask.rider(&bob).json(&body);
+    let for_bob = |request: Request| request.rider(&bob).json(&body);
     send(&cluster, book, &of_ada, for_bob).await.problem(403, "FORBIDDEN");
     let booking = send(&cluster, book, &of_ada, |a| a.json(&body)).await.expect(201);
     let booking = booking.text("booking_id");
@@ -176,7 +181,7 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
         offers.json["offers"][0]["offer_id"].as_str().map(ToOwned::to_owned)
     })
     .await;
-    let accept = |ask: Ask| ask.json(&json!({ "offer_id": offer }));
+    let accept = |request: Request| request.json(&json!({ "offer_id": offer }));
     let trip = send(&cluster, "POST /v1/trips/accept", &of_dee, accept).await.expect(201);
     let trip = trip.text("trip_id");
     send(&cluster, &read, &of_dee, as_is).await.expect(200);
@@ -211,7 +216,7 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
 }
 
 #[tokio::test]
-async fn who_asks_too_often_is_told_when_to_come_again_and_nobody_else_suffers() {
+async fn who_calls_too_often_is_told_when_to_come_again_and_nobody_else_suffers() {
     let issuer = Issuer::new();
     let cluster = cluster(&issuer).await;
     let ada = proto::RiderId::of_name("ada").to_string();
@@ -219,21 +224,21 @@ async fn who_asks_too_often_is_told_when_to_come_again_and_nobody_else_suffers()
     let of_ada = issuer.token("rider", Some(&ada));
     let of_bob = issuer.token("rider", Some(&bob));
     let read = format!("GET /v1/riders/{ada}");
-    let ask = || {
+    let request = || {
         let bearer = format!("Bearer {of_ada}");
-        cluster.ask(1, &read).header("authorization", bearer).send_once()
+        cluster.request(1, &read).header("authorization", bearer).send_once()
     };
     // One request after the other may be slower than the limit of 40 a second. More than eight at
     // once would be refused for another reason.
     let refused = eventually("ada is refused", async || {
-        let answers = join_all((0..7).map(|_| ask())).await;
-        answers.into_iter().find(|answer| answer.status == 429)
+        let responses = join_all((0..7).map(|_| request())).await;
+        responses.into_iter().find(|response| response.status == 429)
     })
     .await;
     refused.problem(429, "RATE_LIMITED");
     let other = format!("GET /v1/riders/{bob}");
-    send(&cluster, &other, &of_bob, |ask| ask).await.problem(404, "RIDER_NOT_FOUND");
-    eventually("ada is served again", async || (ask().await.status == 404).then_some(())).await;
+    send(&cluster, &other, &of_bob, |request| request).await.problem(404, "RIDER_NOT_FOUND");
+    eventually("ada is served again", async || (request().await.status == 404).then_some(())).await;
 }
 
 #[tokio::test]
@@ -262,10 +267,10 @@ async fn keys_are_rotated_without_a_restart() {
     let cluster = cluster(&issuer).await;
     let ring = "GET /v1/cluster";
     let old = issuer.token("operator", None);
-    send(&cluster, ring, &old, |ask| ask).await.expect(200);
+    send(&cluster, ring, &old, |request| request).await.expect(200);
     issuer.new_key("second");
     let new = issuer.token("operator", None);
-    send(&cluster, ring, &new, |ask| ask).await.problem(401, "UNAUTHENTICATED");
+    send(&cluster, ring, &new, |request| request).await.problem(401, "UNAUTHENTICATED");
     for node in cluster.running() {
         cluster.hang_up(node);
     }
@@ -273,8 +278,8 @@ async fn keys_are_rotated_without_a_restart() {
         for token in [&old, &new] {
             eventually(&format!("node {node} takes both"), async || {
                 let bearer = format!("Bearer {token}");
-                let ask = cluster.ask(node, ring).header("authorization", bearer);
-                (ask.send_once().await.status == 200).then_some(())
+                let request = cluster.request(node, ring).header("authorization", bearer);
+                (request.send_once().await.status == 200).then_some(())
             })
             .await;
         }
@@ -314,7 +319,7 @@ async fn a_gateway_that_names_a_party_sees_what_that_party_may_see() {
     let booking = cluster.book(&rider, SQUARE).await;
     let offer = cluster.offer_before(&driver).await;
     let read = format!("GET /v1/bookings/{booking}");
-    let as_driver = |ask: Ask| ask.driver(&driver);
+    let as_driver = |request: Request| request.driver(&driver);
     let seen = send(&cluster, &read, &gateway, as_driver).await.expect(200).json;
     assert_eq!(seen["offer_id"], offer["offer_id"], "only the offer: {seen}");
     let decline = format!("POST /v1/offers/{}/decline", offer["offer_id"].as_str().unwrap());
@@ -323,22 +328,22 @@ async fn a_gateway_that_names_a_party_sees_what_that_party_may_see() {
         (send(&cluster, &read, &gateway, as_driver).await.status == 403).then_some(())
     })
     .await;
-    send(&cluster, &read, &gateway, |ask| ask).await.expect(200);
+    send(&cluster, &read, &gateway, |request| request).await.expect(200);
     let other = format!("GET /v1/riders/{rider}");
     send(&cluster, &other, &gateway, as_driver).await.problem(403, "FORBIDDEN");
-    send(&cluster, &other, &gateway, |ask| ask.rider(&rider)).await.expect(200);
+    send(&cluster, &other, &gateway, |request| request.rider(&rider)).await.expect(200);
 
     // A banned rider sees no past booking, also not as a stream.
     let cancel = format!("POST /v1/bookings/{booking}/cancel");
-    send(&cluster, &cancel, &gateway, |ask| ask.rider(&rider)).await.expect(200);
+    send(&cluster, &cancel, &gateway, |request| request.rider(&rider)).await.expect(200);
     let ban = json!({ "for_s": 60 });
     let operator = issuer.token("operator", None);
     let ban_rider = format!("PUT /v1/riders/{rider}/ban");
-    send(&cluster, &ban_rider, &operator, |ask| ask.json(&ban)).await.expect(200);
+    send(&cluster, &ban_rider, &operator, |request| request.json(&ban)).await.expect(200);
     let of_rider = issuer.token("rider", Some(&rider));
     for what in [read.clone(), format!("{read}/stream")] {
-        send(&cluster, &what, &of_rider, |ask| ask).await.problem(403, "FORBIDDEN");
-        let as_rider = |ask: Ask| ask.rider(&rider);
+        send(&cluster, &what, &of_rider, |request| request).await.problem(403, "FORBIDDEN");
+        let as_rider = |request: Request| request.rider(&rider);
         send(&cluster, &what, &gateway, as_rider).await.problem(403, "FORBIDDEN");
     }
 }

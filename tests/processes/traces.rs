@@ -75,7 +75,7 @@ async fn the_spans_of_one_dispatch_from_three_nodes_form_one_tree() {
     let driver = cluster.free_driver_at(others[0], "dee", SQUARE).await;
     let rider = cluster.rider_at(others[1], "ada").await;
     let number = serde_json::json!({ "phone": PHONE });
-    cluster.ask(1, &format!("PATCH /v1/riders/{rider}")).json(&number).send().await.expect(200);
+    cluster.request(1, &format!("PATCH /v1/riders/{rider}")).json(&number).send().await.expect(200);
     let mut phone = Phone::open(&cluster, cluster.any(), &driver).await;
     let booking = cluster.book(&rider, SQUARE).await;
     phone.wait_for("offer").await;
@@ -139,9 +139,10 @@ async fn a_request_is_a_part_of_the_clients_trace_and_a_position_is_none() {
     let trace = 0x4bf9_2f35_77b3_4da6_a3ce_929d_0e0e_4736_u128;
     let parent = format!("00-{trace:032x}-00f067aa0ba902b7-01");
     let fix = serde_json::json!({ "driver_id": driver, "lat": 1, "lng": 1, "ts": 1 });
-    let ping = cluster.ask(1, "PUT /v1/drivers/location").header("traceparent", &parent);
+    let ping = cluster.request(1, "PUT /v1/drivers/location").header("traceparent", &parent);
     ping.json(&fix).send().await;
-    let read = cluster.ask(1, &format!("GET /v1/drivers/{driver}")).header("traceparent", &parent);
+    let read =
+        cluster.request(1, &format!("GET /v1/drivers/{driver}")).header("traceparent", &parent);
     let read = read.send().await.expect(200);
     assert_eq!(read.header("x-trace-id"), format!("{trace:032x}"));
     let spans = eventually("the collector has the request", async || {

@@ -10,7 +10,7 @@ use std::time::Duration;
 const POINTS: u32 = 120;
 /// Distance from one position to the next, in metres.
 const STEP_M: f64 = 15.0;
-/// What may be missing of a way that only live positions show, in metres. Nodes ask for them every
+/// What may be missing of a way that only live positions show, in metres. Nodes request them every
 /// two seconds, so the first ones are missing.
 const MISSING_M: f64 = 100.0;
 
@@ -25,9 +25,10 @@ fn way(from: At, last_ms: u64) -> Vec<Value> {
 }
 
 async fn sends(cluster: &Cluster, driver: &str, trip: &str, part: &[Value]) -> Value {
-    let ask = cluster.ask(cluster.any(), &format!("POST /v1/trips/{trip}/location"));
-    let ask = ask.driver(driver).key("a trail needs none").json(&json!({ "locations": part }));
-    ask.send().await.expect(202).json
+    let request = cluster.request(cluster.any(), &format!("POST /v1/trips/{trip}/location"));
+    let request =
+        request.driver(driver).key("a trail needs none").json(&json!({ "locations": part }));
+    request.send().await.expect(202).json
 }
 
 #[tokio::test]
@@ -77,10 +78,10 @@ async fn a_trip_is_as_long_as_its_way_however_the_positions_come() {
     // Late positions do not change anything.
     let told = sends(&cluster, &driver, &trip, &way[..5]).await;
     assert_eq!(told, json!({ "processed": 0, "trip_status": "COMPLETED" }));
-    let receipt = |ask: crate::client::Ask| async { ask.send().await.expect(200).json };
-    let ask = || cluster.ask(cluster.any(), &format!("GET /v1/trips/{trip}/receipt"));
-    let hers = receipt(ask().rider(&rider)).await;
-    let for_driver = receipt(ask().driver(&driver)).await;
+    let receipt = |request: crate::client::Request| async { request.send().await.expect(200).json };
+    let request = || cluster.request(cluster.any(), &format!("GET /v1/trips/{trip}/receipt"));
+    let hers = receipt(request().rider(&rider)).await;
+    let for_driver = receipt(request().driver(&driver)).await;
     assert_eq!(hers["total_minor"], fare["total_minor"]);
     assert_eq!(hers["platform_fee_minor"], Value::Null, "riders do not see the fee");
     let total = &for_driver["total_minor"];
@@ -138,7 +139,7 @@ async fn a_driver_who_uploads_nothing_is_paid_by_the_live_positions() {
     let driven_m = summary["distance_km"].as_f64().unwrap() * 1_000.0;
     assert_eq!(ended["distance_m"].as_f64(), Some(driven_m.round()), "the trip says the same");
     assert!((whole_m - MISSING_M..whole_m + 10.0).contains(&driven_m), "{summary}");
-    let receipt = cluster.ask(cluster.any(), &format!("GET /v1/trips/{trip}/receipt"));
+    let receipt = cluster.request(cluster.any(), &format!("GET /v1/trips/{trip}/receipt"));
     let receipt = receipt.driver(&driver).send().await.expect(200).json;
     assert_eq!(receipt["platform_fee_minor"], 0, "the driver gets the whole fare: {receipt}");
 }

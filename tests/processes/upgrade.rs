@@ -16,7 +16,7 @@ fn next_build() -> PathBuf {
 async fn levels(cluster: &Cluster) -> Option<Vec<(u64, Vec<u64>)>> {
     let mut levels = Vec::new();
     for node in cluster.running() {
-        let view = cluster.ask(node, "GET /v1/cluster").try_send().await?.json;
+        let view = cluster.request(node, "GET /v1/cluster").try_send().await?.json;
         let known = view["members"].as_array()?.iter().map(|member| member["level"].as_u64());
         levels.push((view["level"].as_u64()?, known.collect::<Option<_>>()?));
     }

@@ -12,8 +12,12 @@ pub(crate) fn cycles(sources: &[(String, String)]) -> Vec<String> {
     let mut crates: BTreeMap<&str, BTreeMap<Module, &str>> = BTreeMap::new();
     for (path, source) in sources {
         let Some((name, file)) = path.split_once("/src/") else { continue };
-        let mut module: Module =
-            file.trim_end_matches(".rs").split('/').map(str::to_owned).collect();
+        let mut module: Module = file
+            .trim_end_matches(".rs")
+            .trim_end_matches("/mod")
+            .split('/')
+            .map(str::to_owned)
+            .collect();
         if module.iter().any(|part| part == "tests") {
             continue;
         }

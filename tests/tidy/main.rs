@@ -7,7 +7,7 @@ mod imports;
 mod monitoring;
 
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -17,15 +17,21 @@ const ARROWS: &[(&str, &[&str], &[&str])] = &[
     ("fuzz", &[], &[]),
     ("proto", &[], &["fuzz"]),
     ("samples", &["proto"], &[]),
+    ("api", &["proto"], &["fuzz"]),
+    ("connectors", &["actors", "api", "proto"], &["fuzz", "samples"]),
     ("membership", &["proto"], &["fuzz"]),
     ("ledger", &["membership", "proto"], &["fuzz"]),
     ("actors", &["ledger", "membership", "proto"], &["samples"]),
-    ("node", &["actors", "ledger", "membership", "proto", "roads"], &["fuzz", "samples"]),
+    (
+        "node",
+        &["actors", "api", "connectors", "ledger", "membership", "proto", "roads"],
+        &["fuzz", "samples"],
+    ),
     ("roads", &["proto"], &["fuzz"]),
-    ("sim-harness", &["proto", "roads"], &["node"]),
+    ("sim-harness", &["api", "proto", "roads"], &["connectors", "node"]),
     (
         "sim-cluster",
-        &["ledger", "membership", "node", "proto", "sim-harness"],
+        &["actors", "api", "connectors", "ledger", "membership", "node", "proto", "sim-harness"],
         &["actors", "samples"],
     ),
     ("sim-matching", &["actors", "proto", "roads"], &[]),
@@ -33,6 +39,8 @@ const ARROWS: &[(&str, &[&str], &[&str])] = &[
         "hansom",
         &[
             "actors",
+            "api",
+            "connectors",
             "ledger",
             "membership",
             "node",
@@ -61,7 +69,9 @@ const TOP: &[&str] = &[
     "LICENSE",
     "README.md",
     "actors",
+    "api",
     "clippy.toml",
+    "connectors",
     "deny.toml",
     "docs",
     "ledger",
@@ -100,6 +110,7 @@ const BANNED: &[(&str, &str)] = &[
     ("#[should_panic", "return the error and compare it"),
 ];
 
+const TOP_FILES_MAX: usize = 15;
 const LINES_MAX: usize = 1_000;
 /// Files that are one table, and may have any length.
 const TABLES: &[&str] = &["proto/src/code.rs", "proto/src/rpc/mod.rs"];
@@ -187,8 +198,8 @@ fn comment(line: &str) -> &str {
 fn cargo(arguments: &[&str]) -> String {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo).args(arguments).current_dir(root()).output().unwrap();
-    let talk = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "cargo {arguments:?}: {talk}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "cargo {arguments:?}: {stderr}");
     String::from_utf8(output.stdout).unwrap()
 }
 
@@ -253,7 +264,7 @@ fn the_pure_cores_name_nothing_impure() {
     let mut wrong = Vec::new();
     for (path, source) in files(&[".rs"]) {
         let Some(inner) = path.strip_prefix("actors/src/") else { continue };
-        if inner == "runtime.rs" || inner.starts_with("runtime/") {
+        if inner.starts_with("runtime/") {
             continue;
         }
         for (number, line) in shipped_code(&path, &source) {
@@ -335,15 +346,25 @@ fn no_file_holds_more_than_one_idea_can_fill() {
         |(lines, path): &&(usize, String)| *lines > LINES_MAX && !TABLES.contains(&&**path);
     let wrong: Vec<_> = lengths.iter().filter(is_long).map(listed).collect();
     fail_if_any(&wrong, "files over 1,000 lines; split them by idea:");
-    let modules: Vec<String> = lengths
-        .into_iter()
-        .map(|(_, path)| path)
-        .filter(|p| p.contains("/src/") && p.ends_with("/mod.rs"))
-        .collect();
-    fail_if_any(
-        &modules,
-        "a module is `name.rs` beside `name/`, so that its file can be found by name:",
-    );
+}
+
+/// A folder at the top of a crate is a feature or a part, whole with its `mod.rs`. Below it, a module
+/// is `name.rs` beside `name/`, so that its file can be found by name.
+#[test]
+fn the_top_of_each_crate_is_short() {
+    let mut at_top: BTreeMap<String, usize> = BTreeMap::new();
+    let mut wrong = Vec::new();
+    for (path, _) in files(&[".rs"]) {
+        let Some((name, inner)) = path.split_once("src/") else { continue };
+        match inner.matches('/').count() {
+            0 => *at_top.entry(format!("{name}src")).or_default() += 1,
+            2.. if inner.ends_with("/mod.rs") => wrong.push(format!("{path} needs a name")),
+            _ => {}
+        }
+    }
+    let crowded = at_top.iter().filter(|(_, files)| **files > TOP_FILES_MAX);
+    wrong.extend(crowded.map(|(folder, files)| format!("{folder} has {files} files")));
+    fail_if_any(&wrong, "group files in folders by feature:");
 }
 
 #[test]

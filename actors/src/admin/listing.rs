@@ -125,7 +125,7 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
 
     fn trip(&self, value: &[u8], states: &[TripState]) -> Result<Option<ListRow>, CodecError> {
         let trip: Trip = codec::decode(value)?;
-        let since = trip.transitions.last().map_or(trip.id.minted_at(), |last| last.at);
+        let since = trip.transitions.last().map_or(trip.id.created_at(), |last| last.at);
         let wanted = states.is_empty() || states.contains(&trip.state);
         if !wanted || !self.is_old(Some(since)) {
             return Ok(None);
@@ -164,7 +164,7 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
         statuses: &[DriverStatus],
     ) -> Result<Option<ListRow>, CodecError> {
         let driver: Driver = codec::decode(value)?;
-        let status = driver.standing().status;
+        let status = driver.availability().status;
         let since = driver_since(&driver, status);
         let wanted = statuses.is_empty() || statuses.contains(&status);
         if !wanted || !self.is_old(since) || !self.is_in(driver.city) {
@@ -199,7 +199,7 @@ fn booking_since(booking: &Booking) -> WallMs {
     match &booking.state {
         BookingState::Open | BookingState::Offering => booking.created_at,
         BookingState::Promised { since, .. } => *since,
-        BookingState::Assigned { trip, .. } => trip.minted_at(),
+        BookingState::Assigned { trip, .. } => trip.created_at(),
         BookingState::Cancelled { .. }
         | BookingState::Expired
         | BookingState::Completed
@@ -212,7 +212,7 @@ fn booking_since(booking: &Booking) -> WallMs {
 fn driver_since(driver: &Driver, status: DriverStatus) -> Option<WallMs> {
     match (status, &driver.current) {
         (DriverStatus::Offline, _) => None,
-        (_, Some(Commitment::Accepted { trip: Some(trip), .. })) => Some(trip.minted_at()),
+        (_, Some(Commitment::Accepted { trip: Some(trip), .. })) => Some(trip.created_at()),
         (_, Some(Commitment::Accepted { offer, .. })) => Some(offer.created_at),
         (_, Some(Commitment::Offered { .. }) | None) => Some(driver.idle_since),
     }

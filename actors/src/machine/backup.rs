@@ -19,12 +19,12 @@ use crate::backup::{self, Which};
 use crate::rides::booking::{self, restore};
 use crate::rides::trip::{self, Stamp};
 use crate::rides::{driver, rider};
-use crate::seeded_bugs::Fault;
+use crate::seeded_bugs::SeededBug;
 use proto::record::backup::RideCopy;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::events::event::EventKind;
 use proto::record::rides::trip::Ended;
-use proto::record::{Actor, Booking, Driver, Key, Offer, Trip, TripState};
+use proto::record::{Booking, Driver, Initiator, Key, Offer, Trip, TripState};
 use proto::{BookingId, Code, RegionId, TripId, WallMs};
 use std::collections::btree_map::Entry;
 
@@ -47,7 +47,9 @@ impl Machine {
             place.insert(backup::driver_copy(copy));
             effects.changed(Key::Driver(id), vec![EventKind::Registered]);
         }
-        self.on_driver(at, id, effects, |driver, what| driver::readmit(driver, offer, trip, what))
+        self.on_driver(at, id, effects, |driver, events| {
+            driver::readmit(driver, offer, trip, events)
+        })
     }
 
     /// Takes back a trip, or joins both versions.
@@ -64,7 +66,7 @@ impl Machine {
         }
         let RideCopy { rider, booking, trip } = copy;
         if let Some(known) = self.trips.get(&trip.id) {
-            if known.state.is_over() && !self.faults.make(Fault::RestoreRevives) {
+            if known.state.is_over() && !self.seeded_bugs.has(SeededBug::RestoreRevives) {
                 return Ok(Entity::Trip(Box::new(known.clone())));
             }
             return self.join_trip(at, trip, effects);
@@ -84,24 +86,24 @@ impl Machine {
 
     /// Joins a trip under way with the version of a phone. Only its steps can be newer there.
     fn join_trip(&mut self, at: WallMs, theirs: Trip, effects: &mut Effects) -> Outcome {
-        let faults = self.faults;
+        let seeded_bugs = self.seeded_bugs;
         let ours = self.trips.get_mut(&theirs.id).ok_or(Code::TripNotFound)?;
         let from = ours.state;
-        let planted =
-            faults.make(Fault::PhoneWins) || (faults.make(Fault::RestoreRevives) && from.is_over());
-        if backup::join(ours, &theirs) == Which::Ours && !planted {
+        let seeded = seeded_bugs.has(SeededBug::PhoneWins)
+            || (seeded_bugs.has(SeededBug::RestoreRevives) && from.is_over());
+        if backup::join(ours, &theirs) == Which::Ours && !seeded {
             return Ok(Entity::Trip(Box::new(ours.clone())));
         }
         let to = theirs.state;
-        let by = theirs.transitions.last().map_or(Actor::System, |last| last.by);
+        let by = theirs.transitions.last().map_or(Initiator::System, |last| last.by);
         (ours.state, ours.transitions) = (to, theirs.transitions);
         let trip = ours.clone();
         let moved = EventKind::TripMoved { from: Some(from), to, by };
         effects.changed(Key::Trip(trip.id), (from != to).then_some(moved).into_iter().collect());
-        let asks = |booking: &Booking| booking::pending(booking).next().is_some();
-        if self.bookings.get(&trip.booking).is_some_and(asks) {
-            self.on_booking(at, trip.booking, effects, |booking, what| {
-                booking::follow(booking, to, by, "", what);
+        let requests = |booking: &Booking| booking::pending(booking).next().is_some();
+        if self.bookings.get(&trip.booking).is_some_and(requests) {
+            self.on_booking(at, trip.booking, effects, |booking, events| {
+                booking::follow(booking, to, by, "", events);
                 Ok(())
             })?;
         }
@@ -128,7 +130,7 @@ impl Machine {
     ) -> Outcome {
         // The event is that of a trip which was not known before.
         trip::close(&mut trip, TripState::Cancelled, trip::OUTDATED, stamp, &mut Vec::new());
-        if self.faults.make(Fault::RefusalNotStored) {
+        if self.seeded_bugs.has(SeededBug::RefusalNotStored) {
             return Ok(Entity::Trip(Box::new(trip)));
         }
         let is_new = !self.bookings.contains_key(&copy.id);
@@ -136,9 +138,9 @@ impl Machine {
             self.open_booking(copy.clone(), effects);
         }
         self.add_trip(trip.clone(), effects);
-        self.on_booking(stamp.at, copy.id, effects, |booking, what| {
+        self.on_booking(stamp.at, copy.id, effects, |booking, events| {
             if is_new {
-                booking::follow(booking, trip.state, Actor::System, trip::OUTDATED, what);
+                booking::follow(booking, trip.state, Initiator::System, trip::OUTDATED, events);
             } else {
                 restore::add_former(booking, &copy, trip.id);
             }
@@ -175,7 +177,7 @@ impl Machine {
     }
 
     fn add_trip(&mut self, trip: Trip, effects: &mut Effects) {
-        let moved = EventKind::TripMoved { from: None, to: trip.state, by: Actor::System };
+        let moved = EventKind::TripMoved { from: None, to: trip.state, by: Initiator::System };
         effects.changed(Key::Trip(trip.id), vec![moved]);
         self.trips.insert(trip.id, trip);
     }
@@ -189,14 +191,14 @@ impl Machine {
         effects: &mut Effects,
     ) -> Result<(), Code> {
         let mut former = None;
-        self.on_booking(stamp.at, copy.id, effects, |booking, what| {
-            former = restore::take_over(booking, copy, trip, stamp.at, what)?;
+        self.on_booking(stamp.at, copy.id, effects, |booking, events| {
+            former = restore::take_over(booking, copy, trip, stamp.at, events)?;
             Ok(())
         })?;
         if let Some(former) = former.and_then(|id| self.trips.get_mut(&id)) {
-            let mut what = Vec::new();
-            trip::leave(former, stamp, &mut what);
-            effects.changed(Key::Trip(former.id), what);
+            let mut events = Vec::new();
+            trip::leave(former, stamp, &mut events);
+            effects.changed(Key::Trip(former.id), events);
         }
         Ok(())
     }
@@ -205,19 +207,19 @@ impl Machine {
     fn make_way(&mut self, stamp: Stamp, id: BookingId, effects: &mut Effects) -> Result<(), Code> {
         let trip = self.bookings.get(&id).and_then(|booking| booking.trip);
         if let Some(trip) = trip.and_then(|id| self.trips.get_mut(&id)) {
-            let mut what = Vec::new();
-            trip::close(trip, TripState::Cancelled, trip::RESTORED, stamp, &mut what);
-            effects.changed(Key::Trip(trip.id), what);
+            let mut events = Vec::new();
+            trip::close(trip, TripState::Cancelled, trip::RESTORED, stamp, &mut events);
+            effects.changed(Key::Trip(trip.id), events);
         }
-        self.on_booking(stamp.at, id, effects, |booking, what| match trip {
+        self.on_booking(stamp.at, id, effects, |booking, events| match trip {
             Some(_) => {
                 let to = TripState::Cancelled;
-                booking::follow(booking, to, Actor::System, trip::RESTORED, what);
+                booking::follow(booking, to, Initiator::System, trip::RESTORED, events);
                 Ok(())
             }
             None => {
-                let by = Actor::System;
-                booking::cancel(booking, by, trip::RESTORED, &[], stamp.at, what)
+                let by = Initiator::System;
+                booking::cancel(booking, by, trip::RESTORED, &[], stamp.at, events)
             }
         })?;
         Ok(())
@@ -239,12 +241,12 @@ impl Machine {
         if trip.state.is_over() {
             return Ok(Entity::Trip(Box::new(trip.clone())));
         }
-        let mut what = Vec::new();
-        trip::close(trip, state, trip::SETTLED, Stamp { at, region }, &mut what);
-        effects.changed(Key::Trip(id), what);
+        let mut events = Vec::new();
+        trip::close(trip, state, trip::SETTLED, Stamp { at, region }, &mut events);
+        effects.changed(Key::Trip(id), events);
         let trip = trip.clone();
-        self.on_booking(at, trip.booking, effects, |booking, what| {
-            booking::follow(booking, state, Actor::System, trip::SETTLED, what);
+        self.on_booking(at, trip.booking, effects, |booking, events| {
+            booking::follow(booking, state, Initiator::System, trip::SETTLED, events);
             Ok(())
         })?;
         Ok(Entity::Trip(Box::new(trip)))
@@ -255,6 +257,6 @@ impl Machine {
         if !matches!(command, Command::Readmit { .. } | Command::Restore { .. }) {
             return Err(Code::BadRequest);
         }
-        Self::with_faults(self.faults).command(at, command, &mut Effects::default())
+        Self::with_seeded_bugs(self.seeded_bugs).command(at, command, &mut Effects::default())
     }
 }

@@ -21,46 +21,46 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
-        let faults = self.faults;
+        let seeded_bugs = self.seeded_bugs;
         match command {
             Command::RegisterRider { rider: id, external_id, name, profile } => {
                 let new = rider::newcomer(id, external_id, name, profile);
-                let mut what = Vec::new();
-                let rider = rider::register(self.riders.get(&id), new, &mut what)?;
+                let mut events = Vec::new();
+                let rider = rider::register(self.riders.get(&id), new, &mut events)?;
                 self.riders.insert(id, rider.clone());
-                effects.changed(Key::Rider(id), what);
+                effects.changed(Key::Rider(id), events);
                 Ok(Entity::Rider(Box::new(rider)))
             }
             Command::CreateBooking { .. } => self.create_booking(at, command, effects),
             Command::OfferStart { offer, attempts } => {
-                self.on_booking(at, offer.booking, effects, |booking, what| {
-                    booking::offer_start(booking, &offer, &attempts, what)
+                self.on_booking(at, offer.booking, effects, |booking, events| {
+                    booking::offer_start(booking, &offer, &attempts, events)
                 })
             }
             Command::OfferEnd { booking, offer, fate } => {
-                self.on_booking(at, booking, effects, |booking, what| {
-                    booking::offer_end(booking, offer, fate, what)
+                self.on_booking(at, booking, effects, |booking, events| {
+                    booking::offer_end(booking, offer, fate, events)
                 })
             }
             Command::ExpireBooking { booking, attempts } => {
-                self.on_booking(at, booking, effects, |booking, what| {
-                    booking::expire(booking, &attempts, what);
+                self.on_booking(at, booking, effects, |booking, events| {
+                    booking::expire(booking, &attempts, events);
                     Ok(())
                 })
             }
             Command::CancelBooking { booking, by, reason, attempts } => {
-                self.on_booking(at, booking, effects, |booking, what| {
-                    booking::cancel(booking, by, &reason, &attempts, at, what)
+                self.on_booking(at, booking, effects, |booking, events| {
+                    booking::cancel(booking, by, &reason, &attempts, at, events)
                 })
             }
             Command::Promise { booking, offer, driver } => {
-                self.on_booking(at, booking, effects, |booking, what| {
-                    promise::promise(booking, offer, driver, at, what)
+                self.on_booking(at, booking, effects, |booking, events| {
+                    promise::promise(booking, offer, driver, at, events)
                 })
             }
             Command::EndPromise { booking, offer } => {
-                self.on_booking(at, booking, effects, |booking, what| {
-                    promise::end_promise(booking, offer, at, what)
+                self.on_booking(at, booking, effects, |booking, events| {
+                    promise::end_promise(booking, offer, at, events)
                 })
             }
             Command::Reassign { offer, max, rest_ms } => {
@@ -68,8 +68,8 @@ impl Machine {
                 let booking = self.bookings.get(&id).ok_or(Code::BookingNotFound)?;
                 let trip = booking.trip.and_then(|id| self.trips.get(&id)).cloned();
                 let limits = reassign::Limits { max, rest_ms };
-                self.on_booking(at, id, effects, |booking, what| {
-                    reassign::reassign(booking, trip.as_ref(), &offer, limits, at, what)
+                self.on_booking(at, id, effects, |booking, events| {
+                    reassign::reassign(booking, trip.as_ref(), &offer, limits, at, events)
                 })
             }
             Command::Assign { .. } => self.assign(at, command, effects),
@@ -92,45 +92,47 @@ impl Machine {
                 let details =
                     driver::Newcomer { id, external_id, name, city, vehicle, kyc, profile };
                 let new = driver::newcomer(details);
-                let mut what = Vec::new();
-                let driver = driver::register(self.drivers.get(&id), new, &mut what)?;
+                let mut events = Vec::new();
+                let driver = driver::register(self.drivers.get(&id), new, &mut events)?;
                 self.drivers.insert(id, driver.clone());
-                effects.changed(Key::Driver(id), what);
+                effects.changed(Key::Driver(id), events);
                 Ok(Entity::Driver(Box::new(driver)))
             }
             Command::SetDuty { driver, online } => {
-                self.on_driver(at, driver, effects, |driver, what| {
-                    driver::set_duty(driver, online, at, what)
+                self.on_driver(at, driver, effects, |driver, events| {
+                    driver::set_duty(driver, online, at, events)
                 })
             }
-            Command::Hold { offer } => self.on_driver(at, offer.driver, effects, |driver, what| {
-                driver::hold(driver, &offer, what)
-            }),
+            Command::Hold { offer } => {
+                self.on_driver(at, offer.driver, effects, |driver, events| {
+                    driver::hold(driver, &offer, events)
+                })
+            }
             Command::HoldNext { offer } => {
-                self.on_driver(at, offer.driver, effects, |driver, what| {
-                    driver::hold_next(driver, &offer, at, what)
+                self.on_driver(at, offer.driver, effects, |driver, events| {
+                    driver::hold_next(driver, &offer, at, events)
                 })
             }
             Command::CallOff { driver, offer } => {
-                self.on_driver(at, driver, effects, |driver, what| {
-                    driver::call_off(driver, offer, what);
+                self.on_driver(at, driver, effects, |driver, events| {
+                    driver::call_off(driver, offer, events);
                     Ok(())
                 })
             }
             Command::ExpireHold { driver, offer } => {
-                self.on_driver(at, driver, effects, |driver, what| {
-                    driver::expire_hold(driver, offer, faults, what);
+                self.on_driver(at, driver, effects, |driver, events| {
+                    driver::expire_hold(driver, offer, seeded_bugs, events);
                     Ok(())
                 })
             }
             Command::Decline { driver, offer } => {
-                self.on_driver(at, driver, effects, |driver, what| {
-                    driver::decline(driver, offer, what)
+                self.on_driver(at, driver, effects, |driver, events| {
+                    driver::decline(driver, offer, events)
                 })
             }
             Command::Accept { driver, offer, key } => {
-                self.on_driver(at, driver, effects, |driver, what| {
-                    driver::accept(driver, offer, key, what)
+                self.on_driver(at, driver, effects, |driver, events| {
+                    driver::accept(driver, offer, key, events)
                 })
             }
             Command::Confirm { driver, offer, trip } => {
@@ -150,19 +152,19 @@ impl Machine {
             }),
             Command::ChangeRider { rider, changes } => self.change_rider(rider, changes, effects),
             Command::ChangeDriver { driver, changes, by } => {
-                self.on_driver(at, driver, effects, |driver, what| {
-                    profile::change_driver(driver, changes, by, at, what)
+                self.on_driver(at, driver, effects, |driver, events| {
+                    profile::change_driver(driver, changes, by, at, events)
                 })
             }
             Command::SetKyc { driver, kyc } => {
-                self.on_driver(at, driver, effects, |driver, what| {
-                    driver::set_kyc(driver, kyc, at, what);
+                self.on_driver(at, driver, effects, |driver, events| {
+                    driver::set_kyc(driver, kyc, at, events);
                     Ok(())
                 })
             }
             Command::BanDriver { driver, ban } => {
-                self.on_driver(at, driver, effects, |driver, what| {
-                    driver::ban(driver, ban, at, what);
+                self.on_driver(at, driver, effects, |driver, events| {
+                    driver::ban(driver, ban, at, events);
                     Ok(())
                 })
             }
@@ -175,7 +177,7 @@ impl Machine {
                 effects.changed(Key::Queue(zone), Vec::new());
                 Ok(Entity::Queue(Box::new(queue)))
             }
-            Command::SetMarket { market } => self.set_market(market, effects),
+            Command::SetSurge { surge_table } => self.set_surge(surge_table, effects),
             Command::Rate { rider, trip, by_driver, stars } => {
                 self.on_rider(rider, effects, |rider| rating::rate(rider, trip, by_driver, stars))
             }
@@ -194,8 +196,8 @@ impl Machine {
                 self.penalise(at, party, Penalty { strikes_max, until }, effects)
             }
             Command::EndSilentDuty { driver } => {
-                self.on_driver(at, driver, effects, |driver, what| {
-                    strikes::end_silent_duty(driver, at, what)
+                self.on_driver(at, driver, effects, |driver, events| {
+                    strikes::end_silent_duty(driver, at, events)
                 })
             }
             Command::SetCard { rider, card } => self.on_rider(rider, effects, |rider| {

@@ -41,12 +41,15 @@ impl Machine {
                 assert_eq!(trip.booking, booking.id, "{trip:?}");
             }
             if let BookingState::Assigned { trip, driver, .. } = booking.state {
-                let born = &self.trips[&trip];
-                assert_eq!((born.booking, born.driver), (booking.id, driver), "{booking:?}");
-                assert!(!born.state.is_over(), "{trip} is over, but its booking is not");
-                let asks = pending > 0;
+                let created = &self.trips[&trip];
+                assert_eq!((created.booking, created.driver), (booking.id, driver), "{booking:?}");
+                assert!(!created.state.is_over(), "{trip} is over, but its booking is not");
+                let requests = pending > 0;
                 assert!(pending <= 1, "{booking:?} has several pending offers");
-                assert!(!asks || born.state == TripState::Assigned, "{booking:?} still asks");
+                assert!(
+                    !requests || created.state == TripState::Assigned,
+                    "{booking:?} still asks"
+                );
             }
         }
         for trip in self.trips.values() {
@@ -82,9 +85,9 @@ impl Machine {
             *owed.entry((payment.id.slot(), payment.currency)).or_default() += minor;
         }
         let mut receivable = BTreeMap::new();
-        for (slot, books) in &self.books {
+        for (slot, accounts) in &self.accounts {
             let mut totals: BTreeMap<Currency, i64> = BTreeMap::new();
-            for ((account, currency), sum) in &books.sums {
+            for ((account, currency), sum) in &accounts.sums {
                 *totals.entry(*currency).or_default() += sum;
                 if *account == Account::Receivable {
                     receivable.insert((*slot, *currency), *sum);
@@ -92,10 +95,10 @@ impl Machine {
             }
             assert!(
                 totals.values().all(|total| *total == 0),
-                "{slot:?} is not balanced: {books:?}"
+                "{slot:?} is not balanced: {accounts:?}"
             );
         }
-        assert_eq!(receivable, owed, "the books do not have what is unpaid");
+        assert_eq!(receivable, owed, "the accounts do not have what is unpaid");
         for rider in self.riders.values() {
             let unpaid = self.payments.values().filter(|payment| payment.payer == rider.id);
             let unpaid: BTreeSet<PaymentId> = unpaid.map(|payment| payment.id).collect();

@@ -25,14 +25,14 @@ use crate::people::{rating, strikes};
 use crate::pricing::fare;
 use crate::rides::booking::{self, reassign};
 use crate::rides::{driver, history, rider};
-use crate::seeded_bugs::{Fault, Faults};
+use crate::seeded_bugs::{SeededBug, SeededBugs};
 use proto::record::command::{Command, Entity, Outcome, Proposal};
 use proto::record::events::event::{Event, EventKind};
 use proto::record::events::sink::Cursors;
 use proto::record::notifications::Contacts;
-use proto::record::payments::{Books, PaymentState, RefundState};
+use proto::record::payments::{Accounts, PaymentState, RefundState};
 use proto::record::people::party::Party;
-use proto::record::pricing::surge::Market;
+use proto::record::pricing::surge::SurgeTable;
 use proto::record::{
     Booking, BookingState, CityId, Commitment, Driver, Key, Payment, Queue, Refunds, Rider, Trip,
     TripState,
@@ -50,17 +50,17 @@ pub struct Machine {
     /// The queues that contain at least one driver.
     queues: BTreeMap<ZoneId, Queue>,
     /// The last two surge tables of each city, by minute.
-    markets: BTreeMap<(CityId, u64), Market>,
+    surge_tables: BTreeMap<(CityId, u64), SurgeTable>,
     /// The payments that are neither paid nor written off.
     payments: BTreeMap<PaymentId, Payment>,
     refunds: BTreeMap<PaymentId, Refunds>,
     /// The accounts of each slot in use.
-    books: BTreeMap<Slot, Books>,
+    accounts: BTreeMap<Slot, Accounts>,
     /// The parties that can be reached by mail or push, or have named people for an emergency.
     contacts: BTreeMap<Party, Contacts>,
     /// The cursors of sinks, under the first slot of the partition.
     cursors: BTreeMap<Slot, Cursors>,
-    answers: IdempotencyTable,
+    responses: IdempotencyTable,
     /// Entities that need an action of the leader. The set follows from the other fields. It is
     /// kept so that a takeover need not scan all entities.
     open: BTreeSet<Key>,
@@ -69,7 +69,7 @@ pub struct Machine {
     ended: BTreeSet<(WallMs, BookingId)>,
     /// The payments with refunds in the order in which these move to the archive.
     refunds_by_age: BTreeSet<(WallMs, PaymentId)>,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
 }
 
 /// The changes that one command has made so far.
@@ -89,19 +89,19 @@ impl Effects {
 
 impl Machine {
     /// Returns an empty partition that makes the given mistakes. Only tests pass any.
-    pub fn with_faults(faults: Faults) -> Self {
-        Self { faults, ..Self::default() }
+    pub fn with_seeded_bugs(seeded_bugs: SeededBugs) -> Self {
+        Self { seeded_bugs, ..Self::default() }
     }
 
-    /// Applies one command, or returns the stored answer of its idempotency key.
+    /// Applies one command, or returns the stored response of its idempotency key.
     fn propose(&mut self, at: WallMs, proposal: Proposal, effects: &mut Effects) -> Outcome {
         let Proposal { idempotency, command } = proposal;
-        let asked = idempotency.zip(self.party(&command));
-        if let Some((asked, party)) = asked
-            && let Some(outcome) = self.answers.known(party, asked, at)
+        let requested = idempotency.zip(self.party(&command));
+        if let Some((requested, party)) = requested
+            && let Some(outcome) = self.responses.known(party, requested, at)
         {
             let again = matches!(command, Command::Accept { .. });
-            if again && self.faults.make(Fault::AcceptAgainRefused) {
+            if again && self.seeded_bugs.has(SeededBug::AcceptAgainRefused) {
                 return Err(Code::OfferAlreadyAccepted);
             }
             return outcome;
@@ -113,16 +113,16 @@ impl Machine {
         let stranger = matches!(outcome, Err(Code::Unauthorized | Code::UnauthorizedDriver));
         let is_final = !stranger && outcome != Err(Code::Retry);
         let keeps = |party: Party| self.exists(party) && is_final;
-        if let Some((asked, party)) = asked.filter(|(_, party)| keeps(*party)) {
-            effects.changed.extend(self.answers.keep(party, asked, at, &outcome));
+        if let Some((requested, party)) = requested.filter(|(_, party)| keeps(*party)) {
+            effects.changed.extend(self.responses.keep(party, requested, at, &outcome));
         }
         let changed: Vec<Key> = effects.changed.iter().copied().collect();
         changed.into_iter().for_each(|key| self.note(key));
-        self.let_leave(at, effects);
+        self.archive_expired(at, effects);
         outcome
     }
 
-    /// Returns the party whose table stores the answer. `None` if the command's entity does not
+    /// Returns the party whose table stores the response. `None` if the command's entity does not
     /// exist.
     #[expect(clippy::wildcard_enum_match_arm, reason = "clients change no other records")]
     fn party(&self, command: &Command) -> Option<Party> {
@@ -165,11 +165,11 @@ impl Machine {
         change: impl FnOnce(&mut Driver, &mut Vec<EventKind>) -> Result<(), Code>,
     ) -> Outcome {
         let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
-        let mut what = Vec::new();
+        let mut events = Vec::new();
         let refused = driver.refused;
-        driver::noting_idle(driver, at, |driver| change(driver, &mut what))?;
+        driver::noting_idle(driver, at, |driver| change(driver, &mut events))?;
         strikes::count_refusal(driver, refused, at);
-        effects.changed(Key::Driver(id), what);
+        effects.changed(Key::Driver(id), events);
         Ok(Entity::Driver(Box::new(driver.clone())))
     }
 
@@ -182,14 +182,14 @@ impl Machine {
         change: impl FnOnce(&mut Booking, &mut Vec<EventKind>) -> Result<(), Code>,
     ) -> Outcome {
         let booking = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
-        let mut what = Vec::new();
-        change(booking, &mut what)?;
+        let mut events = Vec::new();
+        change(booking, &mut events)?;
         let before = booking.updated_at;
         booking::touch(booking, at);
         let booking = booking.clone();
         // The booking may have ended long ago. `ended` is ordered by the time of the last change.
         self.ended.remove(&(before, id));
-        effects.changed(Key::Booking(id), what);
+        effects.changed(Key::Booking(id), events);
         self.let_rider_go(&booking, effects);
         Ok(Entity::Booking(Box::new(booking)))
     }
@@ -217,11 +217,11 @@ impl Machine {
     fn is_open(&self, key: Key) -> bool {
         match key {
             Key::Booking(id) => self.bookings.get(&id).is_some_and(|booking| {
-                // An assigned booking with a pending offer waits for the answer of the other
+                // An assigned booking with a pending offer waits for the response of the other
                 // driver. A promised booking waits for its driver, but only for a limited time.
                 let promised = matches!(booking.state, BookingState::Promised { .. });
-                let asks = booking::pending(booking).next().is_some();
-                booking.state.is_searching() || promised || asks
+                let requests = booking::pending(booking).next().is_some();
+                booking.state.is_searching() || promised || requests
             }),
             // The leader adds live positions to the distance of a trip that is under way.
             Key::Trip(id) => self.trips.get(&id).is_some_and(|trip| {
@@ -278,10 +278,10 @@ impl Machine {
     }
 
     /// Moves to the archive the bookings that ended long ago or are too many, with their trips, and
-    /// old answers. Deletes the oldest answers.
+    /// old responses. Deletes the oldest responses.
     ///
     /// At most two of each leave per command, so that no command takes long.
-    fn let_leave(&mut self, now: WallMs, effects: &mut Effects) {
+    fn archive_expired(&mut self, now: WallMs, effects: &mut Effects) {
         for _ in 0..history::LEAVE_AT_ONCE {
             let Some((at, id)) = self.ended.first().copied() else { break };
             if self.ended.len() <= history::ENDED_MAX && now.since(at) < history::STAY_MS {
@@ -296,18 +296,18 @@ impl Machine {
             }
         }
         self.archive_refunds(now, history::LEAVE_AT_ONCE, effects);
-        let left = self.answers.archive_older_than(now, history::STAY_MS, history::LEAVE_AT_ONCE);
+        let left = self.responses.archive_older_than(now, history::STAY_MS, history::LEAVE_AT_ONCE);
         for (key, old, outcome) in left {
             effects.changed.insert(key);
             effects.archived.push((old, outcome));
         }
-        effects.changed.extend(self.answers.forget_old(now, history::LEAVE_AT_ONCE));
+        effects.changed.extend(self.responses.forget_old(now, history::LEAVE_AT_ONCE));
     }
 
     /// Returns the outcome of a command about an archived booking. An archived booking never
     /// changes, so the command runs on a copy. If a phone has brought the booking back since the
     /// command was applied, the outcome is `RETRY`.
-    pub fn answer_from_history(
+    pub fn respond_from_history(
         at: WallMs,
         booking: Booking,
         trips: Vec<Trip>,

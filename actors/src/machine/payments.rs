@@ -1,12 +1,12 @@
 //! Payments, refunds and accounts. The entry that changes one of them also changes what belongs to
-//! it: the rider's debts, and the books of the slot.
+//! it: the rider's debts, and the accounts of the slot.
 
 use super::{Effects, Machine};
 use crate::payments::accounts;
 use crate::payments::accounts::Posting;
 use crate::payments::{earnings, payment};
 use crate::rides::driver;
-use crate::seeded_bugs::Fault;
+use crate::seeded_bugs::SeededBug;
 use proto::record::command::{Entity, Outcome};
 use proto::record::events::event::EventKind;
 use proto::record::payments::{
@@ -120,7 +120,7 @@ impl Machine {
         Ok(Entity::Refunds(Box::new(refunds)))
     }
 
-    /// Takes over the provider's sums of refunds and disputes, and corrects the books.
+    /// Takes over the provider's sums of refunds and disputes, and corrects the accounts.
     pub(super) fn correct_refunds(
         &mut self,
         known: Refunds,
@@ -162,12 +162,12 @@ impl Machine {
         let Some(posting) = earnings::earn(driver, trip, earned, at) else { return };
         if driver.holds.len() >= HOLDS_MAX {
             let ban = Ban { until: at.plus_ms(Kyc::LONG_MS), reason: earnings::BAN_REASON.into() };
-            let mut what = Vec::new();
-            driver::ban(driver, Some(ban), at, &mut what);
-            effects.changed(Key::Driver(id), what);
+            let mut events = Vec::new();
+            driver::ban(driver, Some(ban), at, &mut events);
+            effects.changed(Key::Driver(id), events);
         }
         self.post(id.slot(), earned.currency, posting, effects);
-        if self.faults.make(Fault::EarningsNotHeld) {
+        if self.seeded_bugs.has(SeededBug::EarningsNotHeld) {
             let _no_hold = self.change_balance(at, id, BalanceChange::Release(trip), None, effects);
         }
     }
@@ -238,7 +238,7 @@ impl Machine {
     }
 
     fn post(&mut self, slot: Slot, currency: Currency, posting: Posting, effects: &mut Effects) {
-        accounts::post(self.books.entry(slot).or_default(), currency, posting);
-        effects.changed(Key::Books(slot), Vec::new());
+        accounts::post(self.accounts.entry(slot).or_default(), currency, posting);
+        effects.changed(Key::Accounts(slot), Vec::new());
     }
 }

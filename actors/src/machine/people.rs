@@ -3,7 +3,7 @@
 use super::{Effects, Machine};
 use crate::people::strikes::{self, Penalty};
 use crate::rides::{driver, history};
-use crate::seeded_bugs::Fault;
+use crate::seeded_bugs::SeededBug;
 use proto::record::command::{Entity, Outcome};
 use proto::record::people::party::Party;
 use proto::record::rides::trip::Ended;
@@ -21,19 +21,20 @@ impl Machine {
         with_strike: bool,
         effects: &mut Effects,
     ) -> Outcome {
-        let faults = self.faults;
+        let seeded_bugs = self.seeded_bugs;
         let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
         // A repeated command finds the driver without the offer.
         if with_strike && driver.commitment(offer).is_some() {
             strikes::add(&mut driver.strikes);
         }
-        let mut what = Vec::new();
+        let mut events = Vec::new();
         let state = ended.map(|ended| ended.state);
         let current = driver.current.as_ref().map(|current| current.offer().id);
-        let offer = current.filter(|_| faults.make(Fault::ReleaseFreesAll)).unwrap_or(offer);
-        let left = driver::release(driver, offer, state, at, &mut what);
+        let offer =
+            current.filter(|_| seeded_bugs.has(SeededBug::ReleaseFreesAll)).unwrap_or(offer);
+        let left = driver::release(driver, offer, state, at, &mut events);
         // A repeated release finds the driver without the offer, so nothing is posted twice.
-        let earns = left.is_some() || faults.make(Fault::ReleasePostsAgain);
+        let earns = left.is_some() || seeded_bugs.has(SeededBug::ReleasePostsAgain);
         if let Some(left) = left
             && let Some(ended) = ended
         {
@@ -42,7 +43,7 @@ impl Machine {
             }
             effects.archived.push(history::driven(id, &left, ended, at));
         }
-        effects.changed(Key::Driver(id), what);
+        effects.changed(Key::Driver(id), events);
         if let Some(Ended { trip, earned: Some(earned), .. }) = ended.filter(|_| earns) {
             self.earn(at, id, (trip, earned), effects);
         }
@@ -63,8 +64,8 @@ impl Machine {
                 strikes::penalise_rider(rider, penalty);
                 Ok(())
             }),
-            Party::Driver(id) => self.on_driver(at, id, effects, |driver, what| {
-                strikes::penalise_driver(driver, penalty, at, what);
+            Party::Driver(id) => self.on_driver(at, id, effects, |driver, events| {
+                strikes::penalise_driver(driver, penalty, at, events);
                 Ok(())
             }),
         }

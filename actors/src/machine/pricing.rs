@@ -4,7 +4,7 @@ use super::{Effects, Machine};
 use proto::codec;
 use proto::record::Key;
 use proto::record::command::{Entity, Outcome};
-use proto::record::pricing::surge::Market;
+use proto::record::pricing::surge::SurgeTable;
 
 /// Every so many minutes, a table goes to the archive when it leaves the state.
 const ARCHIVED_EVERY: u64 = 5;
@@ -13,26 +13,26 @@ impl Machine {
     /// Stores the table of a minute, unless there is one. The table before it stays, because it
     /// applies until that minute begins. All others leave the state. Later ones come from a leader
     /// whose clock was ahead.
-    pub(super) fn set_market(&mut self, market: Market, effects: &mut Effects) -> Outcome {
-        let Market { city, minute, .. } = market;
-        if self.markets.contains_key(&(city, minute)) {
+    pub(super) fn set_surge(&mut self, surge_table: SurgeTable, effects: &mut Effects) -> Outcome {
+        let SurgeTable { city, minute, .. } = surge_table;
+        if self.surge_tables.contains_key(&(city, minute)) {
             return Ok(Entity::Nothing);
         }
-        let known = self.markets.range((city, 0)..=(city, u64::MAX)).map(|(key, _)| key.1);
+        let known = self.surge_tables.range((city, 0)..=(city, u64::MAX)).map(|(key, _)| key.1);
         let mut old: Vec<u64> = known.collect();
         if let Some(before) = old.iter().rposition(|known| *known < minute) {
             old.remove(before);
         }
         for minute in old {
-            let key = Key::Market(city, minute);
-            let left = self.markets.remove(&(city, minute));
+            let key = Key::SurgeTable(city, minute);
+            let left = self.surge_tables.remove(&(city, minute));
             if let Some(left) = left.filter(|_| minute.is_multiple_of(ARCHIVED_EVERY)) {
                 effects.archived.push((key, codec::encode(&left)));
             }
             effects.changed(key, Vec::new());
         }
-        self.markets.insert((city, minute), market);
-        effects.changed(Key::Market(city, minute), Vec::new());
+        self.surge_tables.insert((city, minute), surge_table);
+        effects.changed(Key::SurgeTable(city, minute), Vec::new());
         Ok(Entity::Nothing)
     }
 }

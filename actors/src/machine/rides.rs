@@ -6,13 +6,13 @@ use crate::people::profile;
 use crate::pricing::fare;
 use crate::rides::trip::{self, Stamp};
 use crate::rides::{booking, rider};
-use crate::seeded_bugs::Fault;
+use crate::seeded_bugs::SeededBug;
 use proto::record::command::{Command, Entity, Outcome, RiderChanges, TripStep};
 use proto::record::events::event::EventKind;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::RiderCard;
 use proto::record::sos::safety::Sign;
-use proto::record::{Actor, Booking, Key, Profile, TripState};
+use proto::record::{Booking, Initiator, Key, Profile, TripState};
 use proto::{Code, DriverId, RiderId, TripId, WallMs, codec};
 use std::collections::BTreeMap;
 
@@ -55,34 +55,34 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::Assign { booking: id, offer, driver, trip: minted, card, code, top_speed_kmh } =
+        let Command::Assign { booking: id, offer, driver, trip: new_id, card, code, top_speed_kmh } =
             command
         else {
             return Err(Code::BadRequest);
         };
-        let faults = self.faults;
+        let seeded_bugs = self.seeded_bugs;
         let booking = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
-        let mut what = Vec::new();
-        match booking::assign(booking, offer, driver, minted, &mut what)? {
-            booking::Decision::Again(_) if faults.make(Fault::AssignAgainRefused) => {
+        let mut events = Vec::new();
+        match booking::assign(booking, offer, driver, new_id, &mut events)? {
+            booking::Decision::Again(_) if seeded_bugs.has(SeededBug::AssignAgainRefused) => {
                 Err(Code::OfferTaken)
             }
             booking::Decision::Again(trip) => {
                 let trip = self.trips.get(&trip).ok_or(Code::TripNotFound)?;
                 Ok(Entity::Trip(Box::new(trip.clone())))
             }
-            booking::Decision::Born(trip_id, left) => {
+            booking::Decision::Created(trip_id, left) => {
                 booking::touch(booking, at);
-                if faults.make(Fault::HashOrder) {
+                if seeded_bugs.has(SeededBug::HashOrder) {
                     in_hash_order(booking);
                 }
-                effects.changed(Key::Booking(id), what);
+                effects.changed(Key::Booking(id), events);
                 if let Some(trip) = left.and_then(|id| self.trips.get_mut(&id)) {
-                    let mut what = Vec::new();
-                    trip::leave(trip, Stamp { at, region: trip_id.region() }, &mut what);
-                    effects.changed(Key::Trip(trip.id), what);
+                    let mut events = Vec::new();
+                    trip::leave(trip, Stamp { at, region: trip_id.region() }, &mut events);
+                    effects.changed(Key::Trip(trip.id), events);
                 }
-                let mut what = Vec::new();
+                let mut events = Vec::new();
                 let rider = self.riders.get(&booking.rider);
                 let profile = rider.map(|rider| rider.profile.clone()).unwrap_or_default();
                 let name = rider.map(|rider| rider.name.clone()).unwrap_or_default();
@@ -92,12 +92,16 @@ impl Machine {
                     pin,
                     driver: card,
                     code,
-                    top_speed_kmh: if faults.make(Fault::NoTopSpeed) { 0 } else { top_speed_kmh },
+                    top_speed_kmh: if seeded_bugs.has(SeededBug::NoTopSpeed) {
+                        0
+                    } else {
+                        top_speed_kmh
+                    },
                 };
-                let trip = trip::born(booking, trip_id, parties, at, &mut what)
+                let trip = trip::create(booking, trip_id, parties, at, &mut events)
                     .ok_or(Code::OfferNotFound)?;
                 self.trips.insert(trip_id, trip.clone());
-                effects.changed(Key::Trip(trip_id), what);
+                effects.changed(Key::Trip(trip_id), events);
                 Ok(Entity::Trip(Box::new(trip)))
             }
         }
@@ -116,33 +120,34 @@ impl Machine {
             return Err(Code::BadRequest);
         };
         let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
-        let mut what = Vec::new();
+        let mut events = Vec::new();
         let mover = trip::Mover { by, driver, rider, car };
-        let stepped = trip::step(trip, &step, mover, Stamp { at, region }, &mut what);
+        let stepped = trip::step(trip, &step, mover, Stamp { at, region }, &mut events);
         if stepped == Err(Code::InvalidOtp) {
             effects.changed(Key::Trip(id), Vec::new()); // uses up one try
         }
         stepped?;
-        let ended = !what.is_empty() && trip.state.is_over();
+        let ended = !events.is_empty() && trip.state.is_over();
         let booking = self.bookings.get(&trip.booking).filter(|_| ended);
         if booking.is_some_and(|booking| fare::was_driver_late(trip, booking)) {
             trip.bill = None; // no fee for a driver who does not come
         }
-        effects.changed(Key::Trip(id), what);
+        effects.changed(Key::Trip(id), events);
         let trip = trip.clone();
         if ended || matches!(step, TripStep::Cash { .. }) {
             self.open_payment(at, &trip, effects);
         }
-        let asks = |booking: &Booking| booking::pending(booking).next().is_some();
-        if !ended && !self.bookings.get(&trip.booking).is_some_and(asks) {
+        let requests = |booking: &Booking| booking::pending(booking).next().is_some();
+        if !ended && !self.bookings.get(&trip.booking).is_some_and(requests) {
             return Ok(Entity::Trip(Box::new(trip)));
         }
         let why = trip.transitions.last().map_or(String::new(), |last| last.reason.clone());
-        let rebook = rebook.filter(|_| by == Actor::Driver && trip.state == TripState::Cancelled);
+        let rebook =
+            rebook.filter(|_| by == Initiator::Driver && trip.state == TripState::Cancelled);
         let mut next = None;
-        self.on_booking(at, trip.booking, effects, |booking, what| {
-            booking::follow(booking, trip.state, by, &why, what);
-            next = rebook.and_then(|id| booking::replace(booking, id, trip.driver, at, what));
+        self.on_booking(at, trip.booking, effects, |booking, events| {
+            booking::follow(booking, trip.state, by, &why, events);
+            next = rebook.and_then(|id| booking::replace(booking, id, trip.driver, at, events));
             Ok(())
         })?;
         let Some(next) = next else { return Ok(Entity::Trip(Box::new(trip))) };
@@ -201,7 +206,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         // One batch can contain several pieces of one trip, because a phone may send again before
-        // it has its answer.
+        // it has its response.
         let mut by_trip: BTreeMap<TripId, Vec<TrailPoint>> = BTreeMap::new();
         for (id, driver, piece) in pieces {
             let Some(trip) = self.trips.get_mut(&id) else { continue };
@@ -236,7 +241,7 @@ impl Machine {
     }
 }
 
-/// The mistake that [`Fault::HashOrder`] injects.
+/// The mistake that [`SeededBug::HashOrder`] injects.
 #[expect(clippy::disallowed_types, reason = "the injected mistake needs a random order")]
 fn in_hash_order(booking: &mut Booking) {
     use std::hash::BuildHasher;

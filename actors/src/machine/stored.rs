@@ -6,7 +6,7 @@ use crate::events;
 use proto::codec::{self, CodecError};
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::Key;
-use proto::record::command::{Answer, Proposal};
+use proto::record::command::{Proposal, StoredResponse};
 use proto::record::people::party::Party;
 use proto::{Code, WallMs};
 
@@ -19,16 +19,17 @@ impl Machine {
         let queues = self.queues.keys().map(|id| Key::Queue(*id));
         let of_riders = self.bookings.values().map(|it| Key::RiderBooking(it.rider, it.id));
         let entities = riders.chain(drivers).chain(bookings).chain(trips);
-        let markets = self.markets.keys().map(|(city, minute)| Key::Market(*city, *minute));
+        let surge_tables =
+            self.surge_tables.keys().map(|(city, minute)| Key::SurgeTable(*city, *minute));
         let payments = self.payments.keys().map(|id| Key::Payment(*id));
         let refunds = self.refunds.keys().map(|id| Key::Refunds(*id));
-        let books = self.books.keys().map(|slot| Key::Books(*slot));
+        let accounts = self.accounts.keys().map(|slot| Key::Accounts(*slot));
         let contacts = self.contacts.keys().map(|party| Key::Contacts(*party));
         let cursors = self.cursors.keys().map(|slot| Key::Cursors(*slot));
-        let others = queues.chain(markets).chain(payments).chain(refunds).chain(books);
+        let others = queues.chain(surge_tables).chain(payments).chain(refunds).chain(accounts);
         let others = others.chain(contacts);
         let others = others.chain(cursors);
-        entities.chain(self.answers.keys()).chain(of_riders).chain(others)
+        entities.chain(self.responses.keys()).chain(of_riders).chain(others)
     }
 }
 
@@ -54,15 +55,19 @@ impl StateMachine for Machine {
             Key::Booking(id) => self.bookings.get(&id).map(codec::encode),
             Key::Trip(id) => self.trips.get(&id).map(codec::encode),
             Key::Queue(id) => self.queues.get(&id).map(codec::encode),
-            Key::Market(city, minute) => self.markets.get(&(city, minute)).map(codec::encode),
+            Key::SurgeTable(city, minute) => {
+                self.surge_tables.get(&(city, minute)).map(codec::encode)
+            }
             Key::Payment(id) => self.payments.get(&id).map(codec::encode),
             Key::Refunds(id) => self.refunds.get(&id).map(codec::encode),
-            Key::Books(slot) => self.books.get(&slot).map(codec::encode),
+            Key::Accounts(slot) => self.accounts.get(&slot).map(codec::encode),
             Key::Contacts(party) => self.contacts.get(&party).map(codec::encode),
             Key::Cursors(slot) => self.cursors.get(&slot).map(codec::encode),
-            Key::RiderAnswer(id, key) => self.answers.get(Party::Rider(id), key).map(codec::encode),
-            Key::DriverAnswer(id, key) => {
-                self.answers.get(Party::Driver(id), key).map(codec::encode)
+            Key::RiderResponse(id, key) => {
+                self.responses.get(Party::Rider(id), key).map(codec::encode)
+            }
+            Key::DriverResponse(id, key) => {
+                self.responses.get(Party::Driver(id), key).map(codec::encode)
             }
             Key::RiderBooking(rider, id) => {
                 let own = self.bookings.get(&id).is_some_and(|booking| booking.rider == rider);
@@ -70,8 +75,8 @@ impl StateMachine for Machine {
             }
             Key::DriverTrip(..)
             | Key::Adjustment(..)
-            | Key::OldRiderAnswer(..)
-            | Key::OldDriverAnswer(..)
+            | Key::OldRiderResponse(..)
+            | Key::OldDriverResponse(..)
             | Key::TripTrail(..) => None,
         }
     }
@@ -84,30 +89,30 @@ impl StateMachine for Machine {
             Key::Booking(id) => self.bookings.insert(id, codec::decode(value)?).map(drop),
             Key::Trip(id) => self.trips.insert(id, codec::decode(value)?).map(drop),
             Key::Queue(id) => self.queues.insert(id, codec::decode(value)?).map(drop),
-            Key::Market(city, minute) => {
-                self.markets.insert((city, minute), codec::decode(value)?).map(drop)
+            Key::SurgeTable(city, minute) => {
+                self.surge_tables.insert((city, minute), codec::decode(value)?).map(drop)
             }
             Key::Payment(id) => self.payments.insert(id, codec::decode(value)?).map(drop),
             Key::Refunds(id) => self.refunds.insert(id, codec::decode(value)?).map(drop),
-            Key::Books(slot) => self.books.insert(slot, codec::decode(value)?).map(drop),
+            Key::Accounts(slot) => self.accounts.insert(slot, codec::decode(value)?).map(drop),
             Key::Contacts(party) => self.contacts.insert(party, codec::decode(value)?).map(drop),
             Key::Cursors(slot) => self.cursors.insert(slot, codec::decode(value)?).map(drop),
-            Key::RiderAnswer(id, key) => {
-                let answer: Answer = codec::decode(value)?;
-                self.answers.restore(Party::Rider(id), key, answer);
+            Key::RiderResponse(id, key) => {
+                let response: StoredResponse = codec::decode(value)?;
+                self.responses.restore(Party::Rider(id), key, response);
                 None
             }
-            Key::DriverAnswer(id, key) => {
-                let answer: Answer = codec::decode(value)?;
-                self.answers.restore(Party::Driver(id), key, answer);
+            Key::DriverResponse(id, key) => {
+                let response: StoredResponse = codec::decode(value)?;
+                self.responses.restore(Party::Driver(id), key, response);
                 None
             }
             // `RiderBooking` follows from the bookings. The others are stored in the archive only.
             Key::RiderBooking(..)
             | Key::DriverTrip(..)
             | Key::Adjustment(..)
-            | Key::OldRiderAnswer(..)
-            | Key::OldDriverAnswer(..)
+            | Key::OldRiderResponse(..)
+            | Key::OldDriverResponse(..)
             | Key::TripTrail(..) => None,
         };
         self.note(key);
@@ -130,8 +135,8 @@ impl StateMachine for Machine {
         events::wanted(self.cursors.values()).map(|mark| (mark.index, mark.n))
     }
 
-    /// An answer to an idempotency key is sent again for a day at most.
+    /// A response to an idempotency key is sent again for a day at most.
     fn is_temporary(&self, key: &[u8]) -> bool {
-        matches!(Key::from_bytes(key), Ok(Key::OldRiderAnswer(..) | Key::OldDriverAnswer(..)))
+        matches!(Key::from_bytes(key), Ok(Key::OldRiderResponse(..) | Key::OldDriverResponse(..)))
     }
 }

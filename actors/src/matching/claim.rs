@@ -3,7 +3,7 @@
 //!
 //! A claim on a free driver is granted at once if no other booking waits nearby. Otherwise the best
 //! claim of a short window wins: the least cost minus priority, then the older booking id. A
-//! booking that is outbid gets its answer at once, and claims its next candidate, whose window is
+//! booking that is outbid gets its response at once, and claims its next candidate, whose window is
 //! still open. So a burst of bookings is distributed among its drivers within one window. This is
 //! deferred acceptance (Gale and Shapley, College admissions and the stability of marriage, 1962).
 //! The driver is reserved for the winner until the offer is held, or the reservation expires.
@@ -14,25 +14,25 @@
 //! waiting for the same car, and this booking from requesting one that is far away.
 
 use crate::policy::Policy;
-use proto::rpc::ClaimAnswer;
+use proto::rpc::ClaimResponse;
 use proto::{BookingId, MonoMs};
 
-/// Maximum number of pending claims of the leading booking. It repeats a claim when an answer was
-/// lost. Further ones are answered as lost.
+/// Maximum number of pending claims of the leading booking. It repeats a claim when a response was
+/// lost. Further ones get the response that they lost.
 pub const REPEATS_MAX: usize = 4;
 
 /// How long a booking counts on a driver without renewing its claim, in milliseconds. It renews
 /// every two seconds, so one renewal may be lost.
 pub const COUNTED_MS: u64 = 5_000;
 
-/// How long an answer may take beyond the window, in milliseconds. That leaves 200 ms of the usual
+/// How long a response may take beyond the window, in milliseconds. That leaves 200 ms of the usual
 /// reservation to hold the offer.
 const GRACE_MS: u32 = 300;
 
-/// Returns how long a booking waits for the answer to a claim, in milliseconds. After that it skips
-/// the driver as unreachable. The driver may be reserved for it all the same, so a short timeout
-/// costs more than waiting.
-pub const fn patience_ms(policy: &Policy) -> u32 {
+/// Returns how long a booking waits for the response to a claim, in milliseconds. After that it
+/// skips the driver as unreachable. The driver may be reserved for it all the same, so a short
+/// timeout costs more than waiting.
+pub const fn timeout_ms(policy: &Policy) -> u32 {
     policy.claim_window_ms.saturating_add(GRACE_MS)
 }
 
@@ -48,11 +48,11 @@ pub struct Claim {
     pub contended: bool,
 }
 
-/// An action for the shell.
+/// An action for the actor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// Answer a caller.
-    Answer(u64, ClaimAnswer),
+    /// Respond to a caller.
+    Response(u64, ClaimResponse),
     /// Call [`Claims::tick`] at this time.
     WakeAt(MonoMs),
 }
@@ -78,13 +78,13 @@ impl Claims {
         policy: &Policy,
         out: &mut Vec<Effect>,
     ) {
-        let answer = |answer| Effect::Answer(claim.ticket, answer);
+        let respond = |response| Effect::Response(claim.ticket, response);
         if !free {
-            out.push(answer(ClaimAnswer::Busy(None)));
+            out.push(respond(ClaimResponse::Busy(None)));
         } else if let Some(holder) = self.holder(now) {
             let mine = holder == claim.booking;
-            let busy = ClaimAnswer::Busy(Some(holder));
-            out.push(answer(if mine { ClaimAnswer::Granted } else { busy }));
+            let busy = ClaimResponse::Busy(Some(holder));
+            out.push(respond(if mine { ClaimResponse::Granted } else { busy }));
         } else if let Some(leader) = self.leading.first().copied() {
             self.contend(claim, leader, out);
         } else if claim.contended {
@@ -97,17 +97,17 @@ impl Claims {
     }
 
     /// Applies the claim of a booking that would wait for the end of the driver's trip. The best
-    /// score wins. The booking that loses the driver gets that answer at its next renewal.
-    pub fn count_on(&mut self, now: MonoMs, claim: Claim) -> ClaimAnswer {
-        let standing = self.counted_on.filter(|(_, _, until)| now < *until);
-        if let Some((holder, score_ms, _)) = standing
+    /// score wins. The booking that loses the driver gets that response at its next renewal.
+    pub fn count_on(&mut self, now: MonoMs, claim: Claim) -> ClaimResponse {
+        let current = self.counted_on.filter(|(_, _, until)| now < *until);
+        if let Some((holder, score_ms, _)) = current
             && holder != claim.booking
             && (score_ms, holder) <= (claim.score_ms, claim.booking)
         {
-            return ClaimAnswer::Lost(Some(holder));
+            return ClaimResponse::Lost(Some(holder));
         }
         self.counted_on = Some((claim.booking, claim.score_ms, now.plus_ms(COUNTED_MS)));
-        ClaimAnswer::Granted
+        ClaimResponse::Granted
     }
 
     /// Removes a booking that counted on the driver. From now on the driver's record shows whether
@@ -125,7 +125,7 @@ impl Claims {
             if free {
                 self.grant(now, claim, policy, out);
             } else {
-                out.push(Effect::Answer(claim.ticket, ClaimAnswer::Busy(None)));
+                out.push(Effect::Response(claim.ticket, ClaimResponse::Busy(None)));
             }
         }
     }
@@ -149,25 +149,25 @@ impl Claims {
 
     /// Compares a claim with the leading one of the open window.
     fn contend(&mut self, claim: Claim, leader: Claim, out: &mut Vec<Effect>) {
-        let lost = |to| ClaimAnswer::Lost(Some(to));
+        let lost = |to| ClaimResponse::Lost(Some(to));
         if claim.booking == leader.booking {
             if self.leading.len() < REPEATS_MAX {
                 self.leading.push(claim);
             } else {
-                out.push(Effect::Answer(claim.ticket, lost(leader.booking)));
+                out.push(Effect::Response(claim.ticket, lost(leader.booking)));
             }
         } else if (claim.score_ms, claim.booking) < (leader.score_ms, leader.booking) {
             let outbid = self.leading.drain(..);
-            out.extend(outbid.map(|it| Effect::Answer(it.ticket, lost(claim.booking))));
+            out.extend(outbid.map(|it| Effect::Response(it.ticket, lost(claim.booking))));
             self.leading.push(claim);
         } else {
-            out.push(Effect::Answer(claim.ticket, lost(leader.booking)));
+            out.push(Effect::Response(claim.ticket, lost(leader.booking)));
         }
     }
 
     fn grant(&mut self, now: MonoMs, claim: Claim, policy: &Policy, out: &mut Vec<Effect>) {
         self.reserved = Some((claim.booking, now.plus_ms(policy.claim_reserve_ms.into())));
-        out.push(Effect::Answer(claim.ticket, ClaimAnswer::Granted));
+        out.push(Effect::Response(claim.ticket, ClaimResponse::Granted));
     }
 }
 
@@ -178,7 +178,7 @@ mod tests {
     use proto::{Slot, WallMs};
 
     fn booking(n: u64) -> BookingId {
-        BookingId::mint(Slot(1), WallMs(n), n)
+        BookingId::generate(Slot(1), WallMs(n), n)
     }
 
     fn claim(n: u64, score_ms: i64, contended: bool) -> Claim {
@@ -194,13 +194,13 @@ mod tests {
         claims.claim(MonoMs(1), claim(2, 10, false), true, &policy, &mut out);
         claims.claim(MonoMs(2), claim(1, 50, false), true, &policy, &mut out);
         claims.claim(MonoMs(600), claim(2, 10, false), true, &policy, &mut out);
-        use ClaimAnswer::{Busy, Granted};
-        let answers = [(1, Granted), (2, Busy(Some(booking(1)))), (1, Granted), (2, Granted)];
-        assert_eq!(out, answers.map(|(ticket, answer)| Effect::Answer(ticket, answer)));
+        use ClaimResponse::{Busy, Granted};
+        let responses = [(1, Granted), (2, Busy(Some(booking(1)))), (1, Granted), (2, Granted)];
+        assert_eq!(out, responses.map(|(ticket, response)| Effect::Response(ticket, response)));
     }
 
     #[test]
-    fn the_best_of_a_window_wins_and_whoever_is_outbid_is_told_at_once() {
+    fn the_best_of_a_window_wins_and_an_outbid_booking_is_told_at_once() {
         let policy = Policy { claim_window_ms: 150, ..Policy::default() };
         let mut claims = Claims::default();
         let mut out = Vec::new();
@@ -208,14 +208,14 @@ mod tests {
         claims.claim(MonoMs(10), claim(2, 10, false), true, &policy, &mut out);
         claims.claim(MonoMs(20), claim(3, 10, true), true, &policy, &mut out);
         claims.tick(MonoMs(149), true, &policy, &mut out);
-        let lost = |ticket| Effect::Answer(ticket, ClaimAnswer::Lost(Some(booking(2))));
+        let lost = |ticket| Effect::Response(ticket, ClaimResponse::Lost(Some(booking(2))));
         assert_eq!(out, [Effect::WakeAt(MonoMs(150)), lost(1), lost(3)]);
         claims.tick(MonoMs(150), true, &policy, &mut out);
-        assert_eq!(out[3..], [Effect::Answer(2, ClaimAnswer::Granted)]);
+        assert_eq!(out[3..], [Effect::Response(2, ClaimResponse::Granted)]);
     }
 
     #[test]
-    fn a_claim_that_is_repeated_is_answered_like_the_first_and_bounded() {
+    fn a_claim_that_is_repeated_gets_the_same_response_and_is_bounded() {
         let mut claims = Claims::default();
         let policy = Policy::default();
         let mut out = Vec::new();
@@ -224,17 +224,17 @@ mod tests {
             claims.claim(MonoMs(0), bid(ticket), true, &policy, &mut out);
         }
         let closes = MonoMs(0).plus_ms(policy.claim_window_ms.into());
-        let full = Effect::Answer(5, ClaimAnswer::Lost(Some(booking(1))));
+        let full = Effect::Response(5, ClaimResponse::Lost(Some(booking(1))));
         assert_eq!(out, [Effect::WakeAt(closes), full]);
         claims.tick(closes, false, &policy, &mut out);
-        let busy = [1, 2, 3, 4].map(|ticket| Effect::Answer(ticket, ClaimAnswer::Busy(None)));
+        let busy = [1, 2, 3, 4].map(|ticket| Effect::Response(ticket, ClaimResponse::Busy(None)));
         assert_eq!(out[2..], busy, "another booking has the driver by now");
     }
 
     #[test]
     fn one_booking_at_a_time_counts_on_a_driver_and_it_is_the_best() {
         let mut claims = Claims::default();
-        use ClaimAnswer::{Granted, Lost};
+        use ClaimResponse::{Granted, Lost};
         assert_eq!(claims.count_on(MonoMs(0), claim(1, 50, true)), Granted);
         assert_eq!(claims.count_on(MonoMs(1), claim(2, 50, true)), Lost(Some(booking(1))));
         assert_eq!(claims.count_on(MonoMs(2), claim(2, 49, true)), Granted);
@@ -251,16 +251,16 @@ mod tests {
     }
 
     proptest! {
-        /// For claims in any order, every claim is answered once, and at most one booking is
+        /// For claims in any order, every claim gets one response, and at most one booking is
         /// granted per reservation. It has the least score of its window.
         #[test]
-        fn every_claim_is_answered_once_and_the_best_wins(
+        fn every_claim_gets_one_response_and_the_best_wins(
             bids in proptest::collection::vec((0u64..400, -100i64..100, any::<bool>()), 1..40),
         ) {
             let mut claims = Claims::default();
             let policy = Policy::default();
             let mut now = MonoMs(0);
-            let mut answers = Vec::new();
+            let mut responses = Vec::new();
             let mut out = Vec::new();
             let mut window: Vec<Claim> = Vec::new();
             for (n, (wait, score, contended)) in bids.iter().enumerate() {
@@ -270,14 +270,14 @@ mod tests {
                 claims.claim(now, bid, true, &policy, &mut out);
                 window.push(bid);
                 for effect in out.drain(..) {
-                    if let Effect::Answer(ticket, answer) = effect { answers.push((ticket, answer)); }
+                    if let Effect::Response(ticket, response) = effect { responses.push((ticket, response)); }
                 }
             }
             claims.tick(now.plus_ms(1_000), true, &policy, &mut out);
             for effect in out.drain(..) {
-                if let Effect::Answer(ticket, answer) = effect { answers.push((ticket, answer)); }
+                if let Effect::Response(ticket, response) = effect { responses.push((ticket, response)); }
             }
-            let mut tickets: Vec<u64> = answers.iter().map(|(ticket, _)| *ticket).collect();
+            let mut tickets: Vec<u64> = responses.iter().map(|(ticket, _)| *ticket).collect();
             tickets.sort_unstable();
             prop_assert_eq!(tickets, (1..=bids.len() as u64).collect::<Vec<_>>());
             // A loser lost to a claim that is no worse. The leading claim at the end of the window
@@ -285,19 +285,19 @@ mod tests {
             let of = |id: BookingId| window.iter().find(|claim| claim.booking == id).copied();
             let mine = |ticket: u64| window.iter().find(|claim| claim.ticket == ticket).copied();
             let mut outbid = Vec::new();
-            for (ticket, answer) in answers {
+            for (ticket, response) in responses {
                 let loser = mine(ticket).unwrap();
-                match answer {
-                    ClaimAnswer::Lost(to) => {
+                match response {
+                    ClaimResponse::Lost(to) => {
                         let to = to.and_then(of).unwrap();
                         prop_assert!((to.score_ms, to.booking) < (loser.score_ms, loser.booking));
                         outbid.push(loser);
                     }
-                    ClaimAnswer::Granted => {
+                    ClaimResponse::Granted => {
                         let winner = loser;
                         prop_assert!(outbid.drain(..).all(|it| it.score_ms >= winner.score_ms));
                     }
-                    ClaimAnswer::Busy(_) => {}
+                    ClaimResponse::Busy(_) => {}
                 }
             }
         }

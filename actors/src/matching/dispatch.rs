@@ -1,9 +1,9 @@
 //! The search of one booking for its driver. It is a value that takes events and returns effects.
-//! The shell around it sends the requests to cells, drivers and the ledger.
+//! The actor around it sends the requests to cells, drivers and the ledger.
 //!
 //! ```text
 //! search the cells -> rank by estimated pickup time, drop drivers over the cap
-//!   -> claim the best -> record the offer -> hold the driver -> wait for the answer
+//!   -> claim the best -> record the offer -> hold the driver -> wait for the response
 //!   lost, busy, declined, expired -> the next candidate; none left -> a wider radius
 //!   fewer free drivers than the policy wants to choose from -> a wider radius at once
 //!   no driver, or all lost -> post on the demand boards, search again after 1 s, then every 2 s
@@ -13,8 +13,8 @@
 //! holds do not wait for each other, up to [`UNDER_WAY_MAX`]. The first driver that accepts gets
 //! the booking, and the others are released. An operator may offer the booking to further drivers.
 //!
-//! Each effect that is a request is answered by exactly one event, even after a timeout. So at most
-//! one search is under way, and one claim, record or hold per driver.
+//! Each effect that is a request gets exactly one event as its response, even after a timeout. So
+//! at most one search is under way, and one claim, record or hold per driver.
 //!
 //! A driver whose trip ends soon is claimed like a free one, if they would arrive first. A granted
 //! claim means that the driver is *counted on*: the booking takes no driver that would arrive
@@ -69,7 +69,7 @@ pub const CANDIDATES: u16 = 32;
 ///
 /// Of the drivers that are near in a straight line, few may be near by road. In Manhattan with
 /// 3,500 cars, some riders got no driver. For half of their searches a free car was in reach, but
-/// not among the first 32. At some 60 bytes each, an answer stays below 8 KB.
+/// not among the first 32. At some 60 bytes each, a response stays below 8 KB.
 pub const CANDIDATES_MAX: u16 = 128;
 /// Number of lost claims before the booking pauses, for each offer that may be pending at once.
 pub const CLAIM_ROUNDS: u32 = 8;
@@ -78,7 +78,7 @@ pub const CLAIM_ROUNDS: u32 = 8;
 /// its window.
 pub const UNDER_WAY_MAX: usize = 32;
 /// How much longer the booking's own timer runs than the driver's, in milliseconds. So the driver's
-/// answer normally arrives first, even a late one.
+/// response normally arrives first, even a late one.
 pub const OFFER_GRACE_MS: u64 = 2_000;
 
 /// A node that takes over a booking searches for at least the booking's time divided by this. That
@@ -124,7 +124,7 @@ pub struct Dispatch {
     contended: bool,
     /// The other bookings that had been made nearby before the last search.
     crowd: Crowd,
-    /// True if a queue zone answered the last search.
+    /// True if a queue zone responded to the last search.
     queued: bool,
     /// True if the last search had the widest radius and found no free driver that could arrive in
     /// time.
@@ -141,10 +141,11 @@ pub struct Dispatch {
     flight: Flight,
     offers_made: usize,
     passed_over: BTreeSet<DriverId>,
-    /// Drivers whose actor did not answer a claim. Their node is probably down, though the cells
-    /// still return them. They are skipped until no other driver is found.
+    /// Drivers whose actor did not respond to a claim. Their node is probably down, though the
+    /// cells still return them. They are skipped until no other driver is found.
     silent: BTreeSet<DriverId>,
-    /// Drivers whose bookings were asked to yield them. Cleared when no other such driver is left.
+    /// Drivers whose bookings got a request to yield them. Cleared when no other such driver is
+    /// left.
     appealed: BTreeSet<DriverId>,
     /// True if a request to yield a driver is under way.
     appeals: bool,
@@ -197,7 +198,7 @@ impl Dispatch {
         };
         for offer in pending {
             dispatch.passed_over.insert(offer.driver);
-            dispatch.await_answer(now, &offer);
+            dispatch.await_response(now, &offer);
             out.push(Effect::Hold(Box::new(offer)));
         }
         dispatch.go_on(now, out);
@@ -213,10 +214,10 @@ impl Dispatch {
         match event {
             Event::Found(findings) => self.found(now, findings, out),
             Event::Deferred => self.deferred(now),
-            Event::Claimed(driver, answer) => self.claimed(now, driver, answer, out),
+            Event::Claimed(driver, response) => self.claimed(now, driver, response, out),
             Event::Taken(driver, with) => self.taken(driver, with),
             Event::Started(driver, offer) => self.started(now, driver, offer, out),
-            Event::Held(offer, answer) => self.held(now, offer, answer, out),
+            Event::Held(offer, response) => self.held(now, offer, response, out),
             Event::Chosen(offer) => self.chosen(now, offer, out),
             Event::News(offer, news) => {
                 let fate = match news {
@@ -227,7 +228,7 @@ impl Dispatch {
                 self.look_again(now);
             }
             Event::Woken(prospect) => self.woken(now, &prospect),
-            Event::YieldRequested(asked) => self.was_appealed(asked),
+            Event::YieldRequested(requested) => self.was_appealed(requested),
             Event::Settled(won) => {
                 self.doing = Doing::Done;
                 for (offer, Out { driver, .. }) in self.flight.take_out() {
@@ -253,10 +254,10 @@ impl Dispatch {
     /// Returns the booking's priority for a driver that would arrive after `arrival_ms`. It is in
     /// milliseconds of pickup time, and higher wins.
     pub fn priority_ms(&self, now: MonoMs, arrival_ms: u64) -> i64 {
-        cost::priority_ms(&self.policy, self.asks(now), arrival_ms)
+        cost::priority_ms(&self.policy, self.requests(now), arrival_ms)
     }
 
-    fn asks(&self, now: MonoMs) -> BookingFactors {
+    fn requests(&self, now: MonoMs) -> BookingFactors {
         BookingFactors {
             age_ms: self.age_ms(now),
             crowd: self.crowd,
@@ -329,7 +330,8 @@ impl Dispatch {
         while self.room() > 0
             && self.flight.under_way() < UNDER_WAY_MAX
             && self.rounds_lost < self.rounds_max()
-            && let Some(next) = self.candidates.iter().position(|it| !self.flight.asks(it.driver))
+            && let Some(next) =
+                self.candidates.iter().position(|it| !self.flight.requests(it.driver))
         {
             let candidate = self.candidates.remove(next);
             let priority_ms = self.priority_ms(now, u64::from(candidate.eta_s) * 1_000);
@@ -350,9 +352,9 @@ impl Dispatch {
         CLAIM_ROUNDS * u32::from(self.policy.max_offers_per_attempt.max(1))
     }
 
-    /// Requests a wake-up for the next deadline that no answer will come before. Each answer leads
-    /// to a new decision anyway. While requests are under way, a passed deadline must not cause a
-    /// wake-up, because the shell would loop until the answer arrives.
+    /// Requests a wake-up for the next deadline that no response will come before. Each response
+    /// leads to a new decision anyway. While requests are under way, a passed deadline must not
+    /// cause a wake-up, because the actor would loop until the response arrives.
     fn wake(&self, out: &mut Vec<Effect>) {
         let idle = self.is_idle();
         let full = self.room() == 0;
@@ -402,7 +404,7 @@ impl Dispatch {
         now.plus_ms(doubled.min(REBID_MAX_MS))
     }
 
-    fn await_answer(&mut self, now: MonoMs, offer: &Offer) {
+    fn await_response(&mut self, now: MonoMs, offer: &Offer) {
         self.flight.out(offer, now.plus_ms(u64::from(offer.ttl_ms) + OFFER_GRACE_MS));
     }
 

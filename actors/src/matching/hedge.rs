@@ -1,13 +1,13 @@
 //! Hedged requests (Dean and Barroso, "The tail at scale", 2013). A request that an owner has not
-//! answered is sent to its replica as well, once it has taken longer than 19 in 20 do. At most one
-//! request in twenty is repeated.
+//! responded to is sent to its replica as well, once it has taken longer than 19 in 20 do. At most
+//! one request in twenty is repeated.
 //!
-//! If an owner fails, its replicas replace it without this limit, as long as most of them answer.
+//! If an owner fails, its replicas replace it without this limit, as long as most of them respond.
 //! If they fail too, the cluster is overloaded, and the limit applies.
 
 /// The estimate before anything was measured, in microseconds.
 const FIRST_US: u64 = 5_000;
-/// The bounds of the estimate, in microseconds. An answer faster than the lower one is not worth a
+/// The bounds of the estimate, in microseconds. A response faster than the lower one is not worth a
 /// second request.
 const LEAST_US: u64 = 500;
 const MOST_US: u64 = 30_000;
@@ -15,7 +15,7 @@ const MOST_US: u64 = 30_000;
 const EARN: u32 = 20;
 /// Number of second requests that can be saved up.
 const SAVED_MAX: u32 = 10;
-/// After this many failures of replicas, less their answers, failed owners use the budget too.
+/// After this many failures of replicas, less their responses, failed owners use the budget too.
 const TRUST_MAX: u32 = 10;
 
 /// The response time of requests, and the budget for second requests.
@@ -25,7 +25,7 @@ pub struct Hedge {
     p95_us: u64,
     /// Number of requests that count for the next second requests.
     earned: u32,
-    /// Rises with each answer of replicas, and falls with each failure.
+    /// Rises with each response of replicas, and falls with each failure.
     trust: u32,
 }
 
@@ -38,15 +38,15 @@ impl Default for Hedge {
 impl Hedge {
     /// Counts a request. Returns how long to wait before sending it to a second owner, in
     /// microseconds.
-    pub fn asked(&mut self) -> u64 {
+    pub fn requested(&mut self) -> u64 {
         self.earned = (self.earned + 1).min(EARN * SAVED_MAX);
         self.p95_us
     }
 
-    /// Counts the response time of a request, in microseconds. For an answer that was not awaited,
+    /// Counts the response time of a request, in microseconds. For a response that was not awaited,
     /// it is the time until then. The estimate rises by 19 parts for each time above it, and falls
     /// by one for each below. So it settles where one in twenty is above.
-    pub fn answered(&mut self, took_us: u64) {
+    pub fn responded(&mut self, took_us: u64) {
         let part = (self.p95_us / 400).max(1);
         let next = match took_us > self.p95_us {
             true => self.p95_us + 19 * part,
@@ -64,15 +64,15 @@ impl Hedge {
         may
     }
 
-    /// Returns true if replicas may be asked in place of a failed owner. Takes it from the budget
+    /// Returns true if replicas may be queried in place of a failed owner. Takes it from the budget
     /// only if most replicas have failed too.
     pub fn replace_owner(&mut self) -> bool {
         self.trust > 0 || self.spend()
     }
 
-    /// Counts a request to replicas, and whether they answered it.
-    pub fn replicas_answered(&mut self, answered: bool) {
-        self.trust = match answered {
+    /// Counts a request to replicas, and whether they responded.
+    pub fn replicas_responded(&mut self, responded: bool) {
+        self.trust = match responded {
             true => (self.trust + 1).min(TRUST_MAX),
             false => self.trust.saturating_sub(1),
         };
@@ -91,18 +91,18 @@ mod tests {
         let mut above = 0;
         for round in 0..40_000 {
             let took_us = rng.random_range(1_000..11_000);
-            let wait_us = hedge.asked();
+            let wait_us = hedge.requested();
             above += u32::from(round >= 20_000 && took_us > wait_us);
-            hedge.answered(took_us);
+            hedge.responded(took_us);
         }
         assert!((600..1_500).contains(&above), "{above} of 20,000 were above, 1,000 should be");
     }
 
     #[test]
-    fn with_one_slow_answer_in_thirty_the_tail_is_cut_for_a_twentieth_more_questions() {
+    fn with_one_slow_response_in_thirty_the_tail_is_cut_for_a_twentieth_more_requests() {
         let mut rng = ChaCha8Rng::seed_from_u64(5);
         let mut hedge = Hedge::default();
-        let mut answer = || match rng.random_range(0..30) {
+        let mut respond = || match rng.random_range(0..30) {
             0 => 50_000,
             _ => rng.random_range(800..1_500_u64),
         };
@@ -110,17 +110,17 @@ mod tests {
         let mut hedged = Vec::new();
         let mut second = 0;
         for _ in 0..20_000 {
-            let took_us = answer();
-            let wait_us = hedge.asked();
+            let took_us = respond();
+            let wait_us = hedge.requested();
             plain.push(took_us);
             let took_us = if took_us > wait_us && hedge.spend() {
                 second += 1;
-                took_us.min(wait_us + answer())
+                took_us.min(wait_us + respond())
             } else {
                 took_us
             };
             hedged.push(took_us);
-            hedge.answered(took_us);
+            hedge.responded(took_us);
         }
         let p99 = |mut all: Vec<u64>| {
             all.sort_unstable();
@@ -135,14 +135,14 @@ mod tests {
     #[test]
     fn replicas_replace_a_failed_owner_unless_they_fail_too() {
         let mut hedge = Hedge::default();
-        // Each owner fails. Returns for how many of 1,000 requests the replicas are asked.
-        let mut replaced = |replicas_answer: bool| {
+        // Each owner fails. Returns for how many of 1,000 requests the replicas are queried.
+        let mut replaced = |replicas_response: bool| {
             let mut count = 0;
             for _ in 0..1_000 {
-                hedge.asked();
+                hedge.requested();
                 if hedge.replace_owner() {
                     count += 1;
-                    hedge.replicas_answered(replicas_answer);
+                    hedge.replicas_responded(replicas_response);
                 }
             }
             count
@@ -157,10 +157,10 @@ mod tests {
     #[test]
     fn the_estimate_stays_within_bounds() {
         let mut hedge = Hedge::default();
-        (0..10_000).for_each(|_| hedge.answered(0));
-        assert_eq!(hedge.asked(), LEAST_US);
-        (0..10_000).for_each(|_| hedge.answered(u64::MAX));
-        assert_eq!(hedge.asked(), MOST_US);
+        (0..10_000).for_each(|_| hedge.responded(0));
+        assert_eq!(hedge.requested(), LEAST_US);
+        (0..10_000).for_each(|_| hedge.responded(u64::MAX));
+        assert_eq!(hedge.requested(), MOST_US);
         assert_eq!((0..1_000).filter(|_| hedge.spend()).count(), 0, "two requests are too few");
     }
 }

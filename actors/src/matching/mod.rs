@@ -1,6 +1,6 @@
-//! Which driver is offered a booking. [`dispatch`] is the search of one booking, [`claim`] settles a
-//! contest for one driver, [`reassign`] changes to a better driver, and [`queue`] orders the drivers
-//! at an airport.
+//! Which driver is offered a booking. [`dispatch`] is the search of one booking, [`claim`] settles
+//! a contest for one driver, [`reassign`] changes to a better driver, and [`queue`] orders the
+//! drivers at an airport.
 
 pub mod claim;
 pub mod dispatch;

@@ -2,7 +2,7 @@
 //!
 //! * This file: the register. The order is one record in the partition of the zone's id. So the
 //!   order of arrival is the order of one log, and it survives every failure that the log survives.
-//! * [`zone`]: the areas that are queue zones. They are a value of the policy.
+//! * [`zone`](crate::policy::zone): the areas that are queue zones. They are a value of the policy.
 //! * [`tracker`]: the leader's view of the drivers in a zone, and the steps that follow from it:
 //!   arrivals, departures, refusals and the next driver. Soft state.
 //!

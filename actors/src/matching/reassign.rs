@@ -5,15 +5,15 @@
 //! off, since the released driver is free for other bookings.
 //!
 //! A booking also changes to a later driver if a stranded booking can be reached in time only by
-//! its current one. [`ReassignSearch`] is then asked to *yield* that driver. The other driver must
-//! not arrive much later, and must arrive in time.
+//! its current one. [`ReassignSearch`] then gets a request to *yield* that driver. The other driver
+//! must not arrive much later, and must arrive in time.
 //!
 //! This core only decides. The change itself is a command of the booking (`Reassign`). It assigns
 //! the new driver before it releases the old one, so the booking always has a driver.
 
 mod search;
 
-pub use search::{Effect, Event, ReassignSearch, Seen, Start};
+pub use search::{CheckResult, Effect, Event, ReassignSearch, Start};
 
 use crate::matching::dispatch::{Prospect, cost};
 use crate::policy::Policy;
@@ -41,8 +41,8 @@ pub fn better<'a>(
 }
 
 /// Maximum number of drivers on the way to other riders that could reach a stranded booking in
-/// time. If there are more, one of them becomes free soon, and no booking is asked to yield. In a
-/// prototype, this served as many riders with some 40 % of the changes (docs/matching.md).
+/// time. If there are more, one of them becomes free soon, and no booking gets a request to yield.
+/// In a prototype, this served as many riders with some 40 % of the changes (docs/matching.md).
 pub const FETCHING_MAX: usize = 16;
 
 /// Weight of the yielded driver's time to the stranded rider, in percent. The delay of the driver's

@@ -1,5 +1,5 @@
 //! Which notifications follow from an event, as a function without I/O. The caller reads the
-//! records that [`sources`] names, and sends the notices that [`notices`] returns.
+//! records that [`sources`] names, and sends the notifications that [`notifications`] returns.
 //!
 //! | event | recipient | way |
 //! |---|---|---|
@@ -23,16 +23,16 @@ use proto::record::payments::{Card, Method, PaymentState};
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::{Bill, Currency, money};
 use proto::record::rides::driver::{DriverStatus, OfferEnd};
-use proto::record::{Actor, Booking, Key, Offer, Payment, Place, Trip, TripState, Vehicle};
+use proto::record::{Booking, Initiator, Key, Offer, Payment, Place, Trip, TripState, Vehicle};
 use proto::{BookingId, DriverId, OfferId, PaymentId, TripId};
 use std::collections::BTreeMap;
 
 /// How long a push to a driver about an offer is valid, in milliseconds. Phones show an offer for
 /// not much longer.
 const OFFER_MS: u64 = 10_000;
-/// How long a notice about a driver on the way is valid, in milliseconds.
+/// How long a notification about a driver on the way is valid, in milliseconds.
 const RIDE_MS: u64 = 60_000;
-/// How long a notice about the end of a booking is valid, in milliseconds.
+/// How long a notification about the end of a booking is valid, in milliseconds.
 const END_MS: u64 = 5 * 60_000;
 /// How long the request for a rating is valid, in milliseconds.
 const RATING_MS: u64 = 60 * 60_000;
@@ -41,12 +41,12 @@ const RATING_MS: u64 = 60 * 60_000;
 const PAYMENT_MS: u64 = 24 * 60 * 60_000;
 /// How long a mail may wait for its server, in milliseconds. The log keeps the events for so long.
 const MAIL_MS: u64 = 72 * 60 * 60_000;
-/// The longest address in a notice, in characters.
+/// The longest address in a notification, in characters.
 const ADDRESS_MAX: usize = 100;
 
-/// How a notice reaches its recipient.
+/// How a notification reaches its recipient.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Way {
+pub enum Medium {
     /// A push to each device.
     Push,
     Sms,
@@ -55,7 +55,8 @@ pub enum Way {
 
 macro_rules! messages {
     ($($(#[doc = $doc:literal])* $kind:ident = $name:literal, [$($value:literal),*];)*) => {
-        /// What a notice says. Its title and text are templates in the language of the recipient.
+        /// What a notification says. Its title and text are templates in the language of the
+        /// recipient.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Message { $($(#[doc = $doc])* $kind,)* }
 
@@ -131,7 +132,7 @@ messages! {
     Emergency = "emergency", ["name", "place", "car"];
 }
 
-/// The record that the notices of an event need.
+/// The record that the notifications of an event need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
     /// None.
@@ -165,13 +166,13 @@ impl Records {
     }
 }
 
-/// A notice that has no text yet.
+/// A notification that has no text yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Draft {
     /// The recipient.
     pub to: Party,
     /// How it is sent.
-    pub way: Way,
+    pub medium: Medium,
     /// What it says.
     pub message: Message,
     /// The values for the places of the template.
@@ -188,10 +189,10 @@ pub struct Draft {
 }
 
 impl Draft {
-    fn new(to: Party, way: Way, message: Message, valid_ms: u64) -> Self {
+    fn new(to: Party, medium: Medium, message: Message, valid_ms: u64) -> Self {
         Self {
             to,
-            way,
+            medium,
             message,
             values: BTreeMap::new(),
             valid_ms,
@@ -210,7 +211,7 @@ impl Draft {
     fn about(mut self, trip: &Trip) -> Self {
         self.ids.insert("booking_id", trip.booking.to_string());
         self.ids.insert("trip_id", trip.id.to_string());
-        if self.way == Way::Push {
+        if self.medium == Medium::Push {
             self.topic = Some(trip.booking.to_string());
         }
         self
@@ -237,25 +238,26 @@ pub fn described(vehicle: &Vehicle) -> String {
     }
 }
 
-/// Returns false for frequent commands that never lead to notices. Their events need not be read.
+/// Returns false for frequent commands that never lead to notifications. Their events need not be
+/// read.
 pub const fn may_follow(command: &Command) -> bool {
     !matches!(
         command,
         Command::TrailBatch { .. }
             | Command::Sighted { .. }
             | Command::MoveQueue { .. }
-            | Command::SetMarket { .. }
+            | Command::SetSurge { .. }
             | Command::Rehearse { .. }
     )
 }
 
-/// Returns the events of one command that lead to notices. Each has its number within the command
-/// and the record that its notices need.
+/// Returns the events of one command that lead to notifications. Each has its number within the
+/// command and the record that its notifications need.
 pub fn sources(events: &[Event]) -> Vec<(usize, Source)> {
     // Drivers know an offer that only moves up, because another one ends in the same command. They
     // also know one that is accepted at once, because their phone has brought back its trip.
     let knows = |event: &Event| {
-        let accepted = EventKind::Standing(DriverStatus::Accepted);
+        let accepted = EventKind::Availability(DriverStatus::Accepted);
         event.what == accepted || matches!(event.what, EventKind::OfferEnded { .. })
     };
     let is_known = |offer: &Event| {
@@ -301,8 +303,8 @@ fn source(event: &Event) -> Option<Source> {
     }
 }
 
-/// Returns the notices of an event, with the record that [`sources`] has named.
-pub fn notices(event: &Event, records: &Records) -> Vec<Draft> {
+/// Returns the notifications of an event, with the record that [`sources`] has named.
+pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
     match (event.subject, &event.what, records) {
         (
             _,
@@ -322,7 +324,7 @@ pub fn notices(event: &Event, records: &Records) -> Vec<Draft> {
         }
         (_, EventKind::BookingExpired, Records::Booking(booking)) => {
             let rider = Party::Rider(booking.rider);
-            let mut draft = Draft::new(rider, Way::Push, Message::Expired, END_MS);
+            let mut draft = Draft::new(rider, Medium::Push, Message::Expired, END_MS);
             draft.topic = Some(booking.id.to_string());
             draft.ids.insert("booking_id", booking.id.to_string());
             match booking.replaces {
@@ -350,12 +352,13 @@ pub fn notices(event: &Event, records: &Records) -> Vec<Draft> {
         (_, EventKind::PaymentRefunded { minor, .. }, Records::Payment(paid)) => {
             let (trip, payment) = &**paid;
             let rider = Party::Rider(trip.rider);
-            let refund = Draft::new(rider, Way::Mail, Message::Refund, MAIL_MS).about(trip).with([
-                ("amount", amount(*minor, payment.currency)),
-                ("rider", trip.rider_card.name.clone()),
-                ("total", amount(payment.total_minor, payment.currency)),
-                ("trip", trip.id.to_string()),
-            ]);
+            let refund =
+                Draft::new(rider, Medium::Mail, Message::Refund, MAIL_MS).about(trip).with([
+                    ("amount", amount(*minor, payment.currency)),
+                    ("rider", trip.rider_card.name.clone()),
+                    ("total", amount(payment.total_minor, payment.currency)),
+                    ("trip", trip.id.to_string()),
+                ]);
             vec![refund]
         }
         _ => Vec::new(),
@@ -366,7 +369,7 @@ pub fn notices(event: &Event, records: &Records) -> Vec<Draft> {
 fn put(offer: &Offer, booking: &Booking) -> Draft {
     let quote = &booking.quote;
     let valid_ms = OFFER_MS.min(offer.shown_ms.into());
-    let draft = Draft::new(Party::Driver(offer.driver), Way::Push, Message::Offer, valid_ms);
+    let draft = Draft::new(Party::Driver(offer.driver), Medium::Push, Message::Offer, valid_ms);
     of_offer(draft, offer.id).with([
         ("fare", amount(quote.total_minor, quote.tariff.currency)),
         ("km", km(quote.distance_m)),
@@ -376,7 +379,7 @@ fn put(offer: &Offer, booking: &Booking) -> Draft {
 }
 
 fn taken(driver: DriverId, offer: OfferId) -> Draft {
-    of_offer(Draft::new(Party::Driver(driver), Way::Push, Message::OfferTaken, OFFER_MS), offer)
+    of_offer(Draft::new(Party::Driver(driver), Medium::Push, Message::OfferTaken, OFFER_MS), offer)
 }
 
 fn of_offer(mut draft: Draft, offer: OfferId) -> Draft {
@@ -387,22 +390,22 @@ fn of_offer(mut draft: Draft, offer: OfferId) -> Draft {
 }
 
 fn to_rider(trip: &Trip, message: Message, valid_ms: u64) -> Draft {
-    Draft::new(Party::Rider(trip.rider), Way::Push, message, valid_ms).about(trip)
+    Draft::new(Party::Rider(trip.rider), Medium::Push, message, valid_ms).about(trip)
 }
 
 /// Returns a push to a rider, and the same as an SMS. The first SMS of a ride names the driver who
 /// comes. So another one follows whenever that driver does not come.
 fn with_sms(push: Draft) -> Vec<Draft> {
-    let sms = Draft { way: Way::Sms, topic: None, ..push.clone() };
+    let sms = Draft { medium: Medium::Sms, topic: None, ..push.clone() };
     vec![push, sms]
 }
 
 fn to_driver(trip: &Trip, message: Message) -> Draft {
-    Draft::new(Party::Driver(trip.driver), Way::Push, message, END_MS).about(trip)
+    Draft::new(Party::Driver(trip.driver), Medium::Push, message, END_MS).about(trip)
 }
 
-/// Returns the notices after a change of a trip's state.
-fn moved(trip: &Trip, to: TripState, by: Actor) -> Vec<Draft> {
+/// Returns the notifications after a change of a trip's state.
+fn moved(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
     if last_reason(trip) == trip::SETTLED {
         return Vec::new(); // The region that ended the trip has informed both parties.
     }
@@ -412,7 +415,7 @@ fn moved(trip: &Trip, to: TripState, by: Actor) -> Vec<Draft> {
         TripState::Assigned | TripState::Paused => Vec::new(),
         TripState::Arrived => {
             let push = to_rider(trip, Message::Arrived, RIDE_MS).with_driver(trip);
-            let sms = Draft { way: Way::Sms, topic: None, if_away: true, ..push.clone() };
+            let sms = Draft { medium: Medium::Sms, topic: None, if_away: true, ..push.clone() };
             vec![push, sms]
         }
         TripState::InProgress => {
@@ -427,12 +430,12 @@ fn moved(trip: &Trip, to: TripState, by: Actor) -> Vec<Draft> {
     }
 }
 
-/// Returns the notices to those who have not cancelled the trip themselves.
-fn cancelled(trip: &Trip, by: Actor) -> Vec<Draft> {
+/// Returns the notifications to those who have not cancelled the trip themselves.
+fn cancelled(trip: &Trip, by: Initiator) -> Vec<Draft> {
     let rider = || [("rider", trip.rider_card.name.clone())];
     match by {
-        Actor::Rider => vec![to_driver(trip, Message::RiderCancelled).with(rider())],
-        Actor::Driver => {
+        Initiator::Rider => vec![to_driver(trip, Message::RiderCancelled).with(rider())],
+        Initiator::Driver => {
             let message = match trip.replaced_by {
                 Some(_) => Message::SearchesAgain,
                 None => Message::DriverCancelled,
@@ -440,7 +443,7 @@ fn cancelled(trip: &Trip, by: Actor) -> Vec<Draft> {
             let driver = ("driver", trip.driver_card.name.clone());
             with_sms(to_rider(trip, message, END_MS).with([driver]))
         }
-        Actor::System => match last_reason(trip) {
+        Initiator::System => match last_reason(trip) {
             trip::REASSIGNED => vec![to_driver(trip, Message::TakenOver).with(rider())],
             // The rider is on another trip.
             trip::RESTORED => vec![to_driver(trip, Message::Cancelled)],
@@ -476,7 +479,7 @@ fn bill(trip: &Trip, card: Option<&Card>) -> Option<Draft> {
     let bill = trip.bill.as_ref().filter(|bill| bill.total_minor() > 0)?;
     let mail = |message| {
         let rider = Party::Rider(trip.rider);
-        Draft::new(rider, Way::Mail, message, MAIL_MS).about(trip).with([
+        Draft::new(rider, Medium::Mail, message, MAIL_MS).about(trip).with([
             ("rider", trip.rider_card.name.clone()),
             ("total", amount(bill.total_minor(), currency)),
             ("trip", trip.id.to_string()),

@@ -21,7 +21,7 @@
 //! Each hash slot has accounts of its own. So a partition needs no record that all its riders and
 //! drivers share, and its slots can move to another partition.
 
-use proto::record::payments::{Account, Adjustment, AdjustmentKind, Books, Method};
+use proto::record::payments::{Account, Accounts, Adjustment, AdjustmentKind, Method};
 use proto::record::pricing::fare::{Bill, Currency, Fare};
 use proto::record::rides::trip::Earned;
 
@@ -44,11 +44,11 @@ impl Posting {
 }
 
 /// Posts an amount.
-pub fn post(books: &mut Books, currency: Currency, posting: Posting) {
+pub fn post(accounts: &mut Accounts, currency: Currency, posting: Posting) {
     let Posting { debit, credit, minor } = posting;
     let minor = signed(minor); // both accounts get the same amount
-    add(books, debit, currency, minor);
-    add(books, credit, currency, -minor);
+    add(accounts, debit, currency, minor);
+    add(accounts, credit, currency, -minor);
 }
 
 /// Converts an amount. No currency has larger ones than the limit.
@@ -57,19 +57,19 @@ fn signed(minor: u64) -> i64 {
 }
 
 /// Adds the sums of other accounts.
-pub fn merge(books: &mut Books, other: &Books) {
+pub fn merge(accounts: &mut Accounts, other: &Accounts) {
     for ((account, currency), minor) in &other.sums {
-        add(books, *account, *currency, *minor);
+        add(accounts, *account, *currency, *minor);
     }
 }
 
 /// An account without a balance is left out.
-fn add(books: &mut Books, account: Account, currency: Currency, minor: i64) {
-    let sum = books.sums.entry((account, currency)).or_default();
+fn add(accounts: &mut Accounts, account: Account, currency: Currency, minor: i64) {
+    let sum = accounts.sums.entry((account, currency)).or_default();
     // Even after an overflow, the sums are 0 together.
     *sum = sum.wrapping_add(minor);
     if *sum == 0 {
-        books.sums.remove(&(account, currency));
+        accounts.sums.remove(&(account, currency));
     }
 }
 
@@ -90,7 +90,8 @@ pub fn of_bill(bill: &Bill, payer: Account) -> [Posting; 3] {
 }
 
 /// Returns the posting of a driver's release, and the change of the driver's balance. Earnings by
-/// card are held. A driver with cash owes what belongs to others. `None` if others collect the fare.
+/// card are held. A driver with cash owes what belongs to others. `None` if others collect the
+/// fare.
 pub fn of_release(earned: &Earned) -> Option<(Posting, i64)> {
     let Earned { total_minor, driver_minor, method, .. } = *earned;
     match method {
@@ -172,14 +173,14 @@ mod tests {
         fn the_sums_of_a_currency_are_0_together(
             postings in prop::collection::vec((0..10_usize, 0..10_usize, any::<u64>(), any::<bool>()), 0..50)
         ) {
-            let mut books = Books::default();
+            let mut accounts = Accounts::default();
             for (debit, credit, minor, euros) in postings {
                 let currency = if euros { "EUR" } else { "USD" }.parse().unwrap();
-                post(&mut books, currency, Posting::new(ACCOUNTS[debit], ACCOUNTS[credit], minor));
+                post(&mut accounts, currency, Posting::new(ACCOUNTS[debit], ACCOUNTS[credit], minor));
             }
             for currency in ["EUR", "USD"] {
                 let currency: Currency = currency.parse().unwrap();
-                let own = books.sums.iter().filter(|((_, of), _)| *of == currency);
+                let own = accounts.sums.iter().filter(|((_, of), _)| *of == currency);
                 let total = own.fold(0_i64, |total, (_, sum)| total.wrapping_add(*sum));
                 prop_assert_eq!(total, 0);
             }

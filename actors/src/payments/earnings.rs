@@ -4,11 +4,11 @@
 //! The earnings of each ride that the cluster charges begin as a [`Hold`]. They move to the balance
 //! in one of two ways:
 //!
-//! * The rider pays, and the bill has no [`Doubt`](proto::record::pricing::fare::Doubt). For a plain ride by
-//!   card, that takes a second.
+//! * The rider pays, and the bill has no [`Doubt`](proto::record::pricing::fare::Doubt). For a
+//!   plain ride by card, that takes a second.
 //! * Staff release them. Staff can also withhold them for good.
 //!
-//! Each function returns the posting that the caller adds to the books.
+//! Each function returns the posting that the caller adds to the accounts.
 
 use crate::payments::accounts;
 use crate::payments::accounts::Posting;

@@ -1,4 +1,5 @@
-//! The payment register: one payment for each charged trip, and its refunds.
+//! Charges and refunds are decided here. The payment register has one payment for each charged
+//! trip, and its refunds.
 //!
 //! | state | charged | declined, current attempt | pay again | write off |
 //! |---|---|---|---|---|
@@ -218,11 +219,11 @@ pub fn no_refunds(payment: &Payment) -> Refunds {
     }
 }
 
-/// Returns the refunds with the provider's sums. The provider was asked after `asked` was read. If
-/// a refund was under way then or has begun since, its sum may or may not contain that one, so only
-/// the disputes count.
-pub fn corrected(current: Refunds, asked: &Refunds, returned: Returned) -> Refunds {
-    let is_comparable = current == *asked && asked.state != RefundState::Processing;
+/// Returns the refunds with the provider's sums. The provider was queried after `asked` was read.
+/// If a refund was under way then or has begun since, its sum may or may not contain that one, so
+/// only the disputes count.
+pub fn corrected(current: Refunds, requested: &Refunds, returned: Returned) -> Refunds {
+    let is_comparable = current == *requested && requested.state != RefundState::Processing;
     let refunded_minor =
         if is_comparable { returned.refunded_minor } else { current.refunded_minor };
     Refunds { refunded_minor, disputed_minor: returned.disputed_minor, ..current }

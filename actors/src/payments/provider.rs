@@ -1,4 +1,4 @@
-//! The payment service, as the payment shells need it. `node` implements [`Provider`] over HTTPS,
+//! The payment service, as the payment actors need it. `node` implements [`Provider`] over HTTPS,
 //! and the simulation in memory.
 //!
 //! A service must have *payment intents*: objects that create at most one charge each, however
@@ -43,7 +43,8 @@ pub trait Provider: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<Option<RefundState>, ProviderError>>;
     /// Returns the sums of the refunds and disputes of an intent's charge.
     fn returned(&self, intent: IntentRef) -> BoxFuture<'_, Result<Returned, ProviderError>>;
-    /// Returns the payment for which an intent was created. `None` if the cluster did not create it.
+    /// Returns the payment for which an intent was created. `None` if the cluster did not create
+    /// it.
     fn payment_of(
         &self,
         intent: IntentRef,
@@ -209,12 +210,12 @@ pub enum ProviderError {
     /// The amount is below the least that the provider charges.
     #[error("the provider does not charge so small an amount")]
     TooSmall,
-    /// The provider answered that it failed (status 5xx). It may return the same answer for the
+    /// The provider responded that it failed (status 5xx). It may return the same response for the
     /// same idempotency key, so a repeat needs another one.
     #[error("the provider failed: {0}")]
     Failed(String),
-    /// No answer came in time. The request may still take effect.
-    #[error("the provider did not answer: {0}")]
+    /// No response came in time. The request may still take effect.
+    #[error("the provider did not respond: {0}")]
     Lost(String),
     /// The provider has too many requests (status 429). This one had no effect, and a later one can
     /// succeed.

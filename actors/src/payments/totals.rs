@@ -7,7 +7,7 @@ use proto::record::payments::DayTotal;
 use proto::record::pricing::fare::Currency;
 use std::collections::BTreeMap;
 
-/// Maximum number of days in one answer.
+/// Maximum number of days in one response.
 pub const DAYS_MAX: u16 = 31;
 
 /// Consecutive days, oldest first.
@@ -46,7 +46,8 @@ impl Days {
 pub struct Totals(BTreeMap<(u16, Currency), DayTotal>);
 
 impl Totals {
-    /// Adds the amount and the refunds of a ride that ended at `at`, if that is one of the days. `bounds` are as in [`Days`].
+    /// Adds the amount and the refunds of a ride that ended at `at`, if that is one of the days.
+    /// `bounds` are as in [`Days`].
     pub fn add(
         &mut self,
         bounds: &[WallMs],

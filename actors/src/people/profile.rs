@@ -3,7 +3,7 @@
 use crate::rides::driver;
 use proto::record::command::{DriverChanges, RiderChanges};
 use proto::record::events::event::EventKind;
-use proto::record::{Actor, Driver, Rider};
+use proto::record::{Driver, Initiator, Rider};
 use proto::{Code, WallMs};
 
 /// Changes the named details of a rider.
@@ -26,9 +26,9 @@ pub fn change_rider(rider: &mut Rider, changes: RiderChanges) {
 pub fn change_driver(
     driver: &mut Driver,
     changes: DriverChanges,
-    by: Actor,
+    by: Initiator,
     now: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let DriverChanges { name, phone, locale, vehicle, city } = changes;
     let vehicle = vehicle.filter(|vehicle| *vehicle != driver.vehicle);
@@ -49,12 +49,12 @@ pub fn change_driver(
             && old.seats == new.seats
             && old.capabilities == new.capabilities
             && old.plate == new.plate;
-        if by == Actor::Driver && !verified {
-            driver::set_kyc(driver, None, now, what);
+        if by == Initiator::Driver && !verified {
+            driver::set_kyc(driver, None, now, events);
         }
     }
     if matters {
-        driver::stand(driver, what);
+        driver::stand(driver, events);
     }
     Ok(())
 }

@@ -13,7 +13,7 @@
 use crate::rides::driver;
 use proto::record::events::event::EventKind;
 use proto::record::rides::trip::Transition;
-use proto::record::{Actor, Ban, BookingState, Driver, Duty, Rider, TripState};
+use proto::record::{Ban, BookingState, Driver, Duty, Initiator, Rider, TripState};
 use proto::{Code, WallMs};
 
 /// The reason of a ban for strikes.
@@ -53,7 +53,7 @@ pub fn is_for_driver(steps: &[Transition], was_away: bool) -> bool {
     let Some(last) = steps.last() else { return false };
     let arrived = steps.iter().find(|step| step.to == TripState::Arrived);
     let has_waited = arrived.is_some_and(|arrived| last.at.since(arrived.at) >= WAIT_MS);
-    last.to == TripState::Cancelled && last.by == Actor::Driver && (was_away || !has_waited)
+    last.to == TripState::Cancelled && last.by == Initiator::Driver && (was_away || !has_waited)
 }
 
 /// Adds a strike.
@@ -69,9 +69,9 @@ pub fn make_up(strikes: &mut u8) {
 /// Counts how a rider's booking has ended.
 pub fn count_booking(rider: &mut Rider, ended: &BookingState) {
     match ended {
-        BookingState::Cancelled { by: Actor::Rider, .. } => add(&mut rider.strikes),
+        BookingState::Cancelled { by: Initiator::Rider, .. } => add(&mut rider.strikes),
         BookingState::Completed | BookingState::Paid => make_up(&mut rider.strikes),
-        BookingState::Cancelled { by: Actor::Driver | Actor::System, .. }
+        BookingState::Cancelled { by: Initiator::Driver | Initiator::System, .. }
         | BookingState::Expired
         | BookingState::Open
         | BookingState::Offering
@@ -92,10 +92,10 @@ pub fn count_refusal(driver: &mut Driver, refused_before: u32, now: WallMs) {
 pub fn end_silent_duty(
     driver: &mut Driver,
     now: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let was_on_duty = driver.duty == Duty::Online;
-    driver::set_duty(driver, false, now, what)?;
+    driver::set_duty(driver, false, now, events)?;
     if was_on_duty {
         add(&mut driver.strikes);
     }
@@ -115,10 +115,10 @@ pub fn penalise_driver(
     driver: &mut Driver,
     penalty: Penalty,
     now: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) {
     if let Some(ban) = ban_for(driver.strikes, driver.ban.as_ref(), penalty) {
-        driver::ban(driver, Some(ban), now, what);
+        driver::ban(driver, Some(ban), now, events);
         driver.strikes = 0;
     }
 }
@@ -148,17 +148,20 @@ mod tests {
             at: WallMs(at),
             region: RegionId::FIRST,
         };
-        let arrived = step(TripState::Arrived, Actor::Driver, 7);
+        let arrived = step(TripState::Arrived, Initiator::Driver, 7);
         let after = |by, waited_ms: u64| {
             let cancelled = step(TripState::Cancelled, by, 7 + waited_ms);
             is_for_driver(&[arrived.clone(), cancelled], false)
         };
-        assert!(after(Actor::Driver, WAIT_MS - 1) && !after(Actor::Driver, WAIT_MS));
-        assert!(!after(Actor::Rider, 0) && !after(Actor::System, 0));
-        assert!(is_for_driver(&[step(TripState::Cancelled, Actor::Driver, 2 * WAIT_MS)], false));
-        let waited = [arrived.clone(), step(TripState::Cancelled, Actor::Driver, 2 * WAIT_MS)];
+        assert!(after(Initiator::Driver, WAIT_MS - 1) && !after(Initiator::Driver, WAIT_MS));
+        assert!(!after(Initiator::Rider, 0) && !after(Initiator::System, 0));
+        assert!(is_for_driver(
+            &[step(TripState::Cancelled, Initiator::Driver, 2 * WAIT_MS)],
+            false
+        ));
+        let waited = [arrived.clone(), step(TripState::Cancelled, Initiator::Driver, 2 * WAIT_MS)];
         assert!(is_for_driver(&waited, true), "the car was somewhere else");
-        assert!(!is_for_driver(&[step(TripState::Completed, Actor::Driver, 0)], false));
+        assert!(!is_for_driver(&[step(TripState::Completed, Initiator::Driver, 0)], false));
     }
 
     #[test]

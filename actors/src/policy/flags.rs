@@ -38,7 +38,7 @@ pub struct Flag {
     pub variants: BTreeMap<String, Value>,
     /// The variant that applies unless a rule selects another one.
     pub default: String,
-    /// Who answers for the flag.
+    /// Who is responsible for the flag.
     pub owner: String,
     /// The last day of the flag (UTC), as in `2027-03-31`. After it, the default applies.
     pub expires: String,
@@ -91,7 +91,7 @@ pub enum Reason {
 
 /// The value of a flag.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Answer<'a> {
+pub struct Evaluation<'a> {
     /// The name of the variant.
     pub variant: &'a str,
     pub value: &'a Value,
@@ -163,7 +163,7 @@ impl Checked {
         Ok(Self { variants, default, until, by, rules: checked, seed })
     }
 
-    fn answer(&self, subject: &Subject, person: Option<u64>) -> Result<Answer<'_>, Missing> {
+    fn respond(&self, subject: &Subject, person: Option<u64>) -> Result<Evaluation<'_>, Missing> {
         let here = pickup_cell(subject);
         let holds = |test: &Test| test.holds(subject, &here, |_, _| false);
         let matching = self.rules.iter().rev().find(|(test, _)| holds(test));
@@ -193,10 +193,10 @@ impl Checked {
         Ok(frozen_hash(&[self.seed, group].map(u64::to_be_bytes).concat()) % RANGE)
     }
 
-    fn give<'a>(&'a self, variant: &'a str, reason: Reason) -> Answer<'a> {
+    fn give<'a>(&'a self, variant: &'a str, reason: Reason) -> Evaluation<'a> {
         // Default and rules name only variants that exist.
         let value = self.variants.get(variant).unwrap_or(&Value::Null);
-        Answer { variant, value, reason }
+        Evaluation { variant, value, reason }
     }
 }
 
@@ -276,17 +276,17 @@ impl Flags {
 
     /// Returns the value of a flag. `None` if there is no such flag. `person` is the hash of the
     /// person's id.
-    pub fn answer(
+    pub fn respond(
         &self,
         key: &str,
         subject: &Subject,
         person: Option<u64>,
-    ) -> Option<Result<Answer<'_>, Missing>> {
+    ) -> Option<Result<Evaluation<'_>, Missing>> {
         let flag = self.all.get(key)?;
         if self.off.contains(key) {
             return Some(Ok(flag.give(&flag.default, Reason::Disabled)));
         }
-        Some(flag.answer(subject, person))
+        Some(flag.respond(subject, person))
     }
 
     /// Returns the keys of all flags.
@@ -296,8 +296,8 @@ impl Flags {
 
     /// Returns true if a flag has this variant for a booking.
     pub(super) fn has(&self, key: &str, variant: &str, subject: &Subject) -> bool {
-        let answer = self.answer(key, subject, None);
-        answer.is_some_and(|found| found.is_ok_and(|found| found.variant == variant))
+        let response = self.respond(key, subject, None);
+        response.is_some_and(|found| found.is_ok_and(|found| found.variant == variant))
     }
 
     /// Checks the condition `flag` of a rule of the policy.
@@ -353,7 +353,7 @@ mod tests {
     }
 
     fn variant(flags: &Flags, subject: &Subject, person: u64) -> String {
-        flags.answer("f", subject, Some(person)).unwrap().unwrap().variant.to_owned()
+        flags.respond("f", subject, Some(person)).unwrap().unwrap().variant.to_owned()
     }
 
     #[test]
@@ -361,19 +361,19 @@ mod tests {
         let rules = json!([{ "variant": "on" }, { "where": { "cities": [7] }, "variant": "new" }]);
         let flags = flags("person", rules).unwrap();
         let seven = subject(7, NOW);
-        let expected = Answer { variant: "new", value: &json!(7), reason: Reason::Targeted };
-        assert_eq!(flags.answer("f", &seven, None), Some(Ok(expected)));
+        let expected = Evaluation { variant: "new", value: &json!(7), reason: Reason::Targeted };
+        assert_eq!(flags.respond("f", &seven, None), Some(Ok(expected)));
         assert_eq!(variant(&flags, &subject(8, NOW), 1), "on");
         assert_eq!(variant(&flags, &Subject { city: None, ..seven }, 1), "on");
-        assert_eq!(flags.answer("g", &seven, None), None);
+        assert_eq!(flags.respond("g", &seven, None), None);
     }
 
     #[test]
     fn a_flag_that_is_off_or_expired_has_its_default() {
         let on = flags("person", json!([{ "variant": "on" }])).unwrap();
         let reason = |flags: &Flags, at| {
-            let answer = flags.answer("f", &subject(7, at), None).unwrap().unwrap();
-            (answer.variant.to_owned(), answer.reason)
+            let response = flags.respond("f", &subject(7, at), None).unwrap().unwrap();
+            (response.variant.to_owned(), response.reason)
         };
         assert_eq!(reason(&on, NOW), ("on".to_owned(), Reason::Targeted));
         // 2028-01-01T00:00Z
@@ -390,8 +390,8 @@ mod tests {
         let nowhere = Subject { city: None, ..subject(7, NOW) };
         let [by_person, by_city] =
             ["person", "city-hour"].map(|by| flags(by, rules.clone()).unwrap());
-        assert_eq!(by_person.answer("f", &nowhere, None), Some(Err(Missing::Person)));
-        assert_eq!(by_city.answer("f", &nowhere, Some(1)), Some(Err(Missing::City)));
+        assert_eq!(by_person.respond("f", &nowhere, None), Some(Err(Missing::Person)));
+        assert_eq!(by_city.respond("f", &nowhere, Some(1)), Some(Err(Missing::City)));
     }
 
     #[test]

@@ -53,7 +53,7 @@ const BAN_MOST_S: u32 = 30 * 24 * 60 * 60;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Policy {
-    /// How long a driver has to answer an offer, in milliseconds.
+    /// How long a driver has to respond to an offer, in milliseconds.
     pub offer_ttl_ms: u32,
     /// How long the driver's phone shows an offer, in milliseconds. At most `offer_ttl_ms`.
     pub offer_shown_ms: u32,

@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_is_gone_only_if_somebody_said_so() {
+    fn a_zone_is_gone_only_if_it_was_removed() {
         let lot = zone("lot", &ELL);
         let unheard = QueueZones::default();
         assert!(unheard.get(lot.id()).is_none() && !unheard.is_none(lot.id()));

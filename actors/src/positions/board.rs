@@ -126,24 +126,24 @@ impl Board {
     pub fn wake(
         &self,
         car: &Candidate,
-        standing: &DriverAvailability,
+        availability: &DriverAvailability,
         eta_ms: impl Fn(u32) -> u64,
         max: usize,
         now: MonoMs,
     ) -> Vec<(BookingId, Candidate)> {
-        if standing.status != DriverStatus::Free {
+        if availability.status != DriverStatus::Free {
             return Vec::new();
         }
         let flat = Flat::around(car.point);
         let mut woken: Vec<(i64, BookingId, u32, u8)> = self
             .living(now)
-            .filter(|post| meets(standing, &post.demand.need))
+            .filter(|post| meets(availability, &post.demand.need))
             .filter_map(|post| {
                 let Demand { booking, pickup, radius_m, need, priority_ms, .. } = post.demand;
                 let distance_m = flat.distance_within(pickup, radius_m)?;
                 let eta_ms = i64::try_from(eta_ms(distance_m)).unwrap_or(i64::MAX);
                 let cost_ms = eta_ms.saturating_sub(priority_ms);
-                let spare = spare_of(standing, &need);
+                let spare = spare_of(availability, &need);
                 Some((cost_ms, booking, distance_m, spare))
             })
             .collect();

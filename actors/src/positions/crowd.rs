@@ -70,7 +70,7 @@ mod tests {
 
     fn demand(number: u16, age_ms: u32) -> Demand {
         Demand {
-            booking: BookingId::mint(Slot(number), WallMs(1), number.into()),
+            booking: BookingId::generate(Slot(number), WallMs(1), number.into()),
             pickup: Point::from_degrees(40.758, -73.9855).unwrap(),
             need: Need::seat(VehicleType::Sedan),
             age_ms,
@@ -83,7 +83,7 @@ mod tests {
         fn search(&mut self, demand: &Demand, now: u64) -> (u32, u32) {
             let now = MonoMs(now);
             if self.board.post(*demand, now) {
-                self.riders.asked(demand, cell_of(demand.pickup), now);
+                self.riders.requested(demand, cell_of(demand.pickup), now);
             }
             let Self { riders, board, counter } = self;
             let Crowd { recent, waiting } = counter.others(demand, TTL_MS, riders, board, now);

@@ -15,9 +15,9 @@
 //! any time. A position that is not newer does not move the driver, but it proves that the driver
 //! is there: a parked phone repeats its last position.
 //!
-//! A search returns a driver only if their standing is known. The standing is the availability that
-//! the driver's partition reports: see `standing.rs`. The search is in `search.rs`, and the counts
-//! per r7 cell are in `areas.rs`.
+//! A search returns a driver only if their availability is known. That is what
+//! the driver's partition reports: see `availability.rs`. The search is in `search.rs`, and the
+//! counts per r7 cell are in `areas.rs`.
 //!
 //! # Memory
 //! An entry takes 64 bytes and 4 beside it. The sweep's heap takes 16, the bucket 4, and the map by
@@ -49,11 +49,11 @@ mod quality;
 mod search;
 mod view;
 
-pub use areas::{Area, SEARCH_LOAD, Tally};
-pub use availability::{ASK_AGAIN_MS, LOOKS_MAX, Restood};
+pub use areas::{Area, AreaCounts, SEARCH_LOAD};
+pub use availability::{AvailabilityChange, LOOKS_MAX, RETRY_AFTER_MS};
 pub use search::{ENDING_MAX, Hits, Query};
 
-use availability::Known;
+use availability::IndexedAvailability;
 use quality::Quality;
 
 /// Maximum number of drivers and ghosts in one ring key. It allows 3,600 for each of the 36 square
@@ -75,10 +75,10 @@ pub enum PingOutcome {
     Applied {
         /// The driver is new here or changed cells, so the index was written.
         moved: bool,
-        /// The driver's standing is unknown, and the caller should request it from the driver's
+        /// The driver's availability is unknown, and the caller should request it from the driver's
         /// partition now. Until it arrives, no search returns the driver. This is true at most once
-        /// every [`ASK_AGAIN_MS`]. [`Supply::unverified`] repeats the request.
-        ask: bool,
+        /// every [`RETRY_AFTER_MS`]. [`Supply::unverified`] repeats the request.
+        request: bool,
     },
     /// The ping is not newer than the known position, which stays.
     Stale {
@@ -131,9 +131,9 @@ struct Entry {
     point: Point,
     at: WallMs,
     seen: MonoMs,
-    /// The earliest time of the next request for the driver's standing.
-    ask_at: MonoMs,
-    known: Option<Known>,
+    /// The earliest time of the next request for the driver's availability.
+    request_at: MonoMs,
+    known: Option<IndexedAvailability>,
     quality: Quality,
     /// Index in `buckets`, or [`NOWHERE`].
     bucket: u16,
@@ -155,7 +155,7 @@ struct Bucket {
 /// The drivers of one ring key. See the module's text.
 #[derive(Debug)]
 pub struct Supply {
-    /// How long a standing is valid before it is requested again, in milliseconds.
+    /// How long an availability is valid before it is requested again, in milliseconds.
     verify_ms: u64,
     /// The hash needs no secret. Ids are hashes themselves, and a client that invents ids fills one
     /// ring key at most. No code iterates over the map.
@@ -185,7 +185,7 @@ pub struct Supply {
 }
 
 impl Supply {
-    /// Returns an empty supply, in which a standing is valid for at most `verify_ms`.
+    /// Returns an empty supply, in which an availability is valid for at most `verify_ms`.
     pub fn new(verify_ms: u64) -> Self {
         Self {
             verify_ms,
@@ -359,7 +359,7 @@ impl Supply {
         (entry.point, entry.at, entry.quality) = (ping.point, ping.at, Quality::of(ping));
         let now = entry.seen;
         self.counts.applied += 1;
-        PingOutcome::Applied { moved: false, ask: entry.should_ask(now) }
+        PingOutcome::Applied { moved: false, request: entry.should_request(now) }
     }
 
     /// Moves the driver of a ping that is not stale into the bucket of `cell`.
@@ -385,14 +385,14 @@ impl Supply {
         (entry.point, entry.at, entry.seen) = (ping.point, ping.at, now);
         entry.quality = Quality::of(ping);
         if old_bucket == NOWHERE {
-            entry.ask_at = now; // the driver's partition needs the new cell at once
+            entry.request_at = now; // the driver's partition needs the new cell at once
             self.len += 1;
         }
         self.enter_bucket(slot, bucket);
         self.buckets[bucket as usize].load += 1;
         self.counts.applied += 1;
-        let ask = self.entries[slot as usize].should_ask(now);
-        PingOutcome::Applied { moved: true, ask }
+        let request = self.entries[slot as usize].should_request(now);
+        PingOutcome::Applied { moved: true, request }
     }
 
     /// Returns a slot for a new driver, as a ghost. `None` if there is no room.
@@ -403,7 +403,7 @@ impl Supply {
         let known = None;
         let quality = Quality::of(ping);
         let entry =
-            Entry { driver, point, at, seen: now, ask_at: now, known, quality, bucket, place };
+            Entry { driver, point, at, seen: now, request_at: now, known, quality, bucket, place };
         let slot = if let Some(slot) = self.vacant.pop() {
             self.entries[slot as usize] = entry;
             slot
@@ -473,12 +473,12 @@ impl Entry {
         now.since(self.seen) + self.quality.held_ms()
     }
 
-    /// Returns true if the standing is missing and a request is due, at most once every
-    /// [`ASK_AGAIN_MS`].
-    fn should_ask(&mut self, now: MonoMs) -> bool {
-        let due = self.known.is_none() && self.ask_at <= now;
+    /// Returns true if the availability is missing and a request is due, at most once every
+    /// [`RETRY_AFTER_MS`].
+    fn should_request(&mut self, now: MonoMs) -> bool {
+        let due = self.known.is_none() && self.request_at <= now;
         if due {
-            self.ask_at = now.plus_ms(ASK_AGAIN_MS);
+            self.request_at = now.plus_ms(RETRY_AFTER_MS);
         }
         due
     }

@@ -20,21 +20,21 @@ pub mod demand;
 pub mod index;
 pub mod recent;
 
-/// Returns true if a driver of this standing can serve `need`, busy or not. The driver works in the
-/// city of the booking, and their vehicle has one of the accepted types.
-pub fn meets(standing: &DriverAvailability, need: &Need) -> bool {
-    unmet(standing, need).is_none()
+/// Returns true if a driver with this availability can serve `need`, busy or not. The driver works
+/// in the city of the booking, and their vehicle has one of the accepted types.
+pub fn meets(availability: &DriverAvailability, need: &Need) -> bool {
+    unmet(availability, need).is_none()
 }
 
-/// Returns what a driver of this standing lacks for `need`, if anything.
-pub fn unmet(standing: &DriverAvailability, need: &Need) -> Option<Filter> {
-    if standing.city != need.city {
+/// Returns what a driver with this availability lacks for `need`, if anything.
+pub fn unmet(availability: &DriverAvailability, need: &Need) -> Option<Filter> {
+    if availability.city != need.city {
         Some(Filter::City)
-    } else if standing.kind != need.kind && !need.also.contains(standing.kind) {
+    } else if availability.kind != need.kind && !need.also.contains(availability.kind) {
         Some(Filter::Vehicle)
-    } else if !standing.capabilities.cover(need.capabilities) {
+    } else if !availability.capabilities.cover(need.capabilities) {
         Some(Filter::Capability)
-    } else if standing.seats_free < need.seats {
+    } else if availability.seats_free < need.seats {
         Some(Filter::Seats)
     } else {
         None
@@ -43,7 +43,7 @@ pub fn unmet(standing: &DriverAvailability, need: &Need) -> Option<Filter> {
 
 /// Returns how many of a driver's capabilities a booking does not need. A vehicle of another type
 /// than the requested one counts as one more. So it stays free for its own riders if it can.
-pub fn spare_of(standing: &DriverAvailability, need: &Need) -> u8 {
-    let spare = (standing.capabilities.0 & !need.capabilities.0).count_ones();
-    u8::try_from(spare + u32::from(standing.kind != need.kind)).unwrap_or(u8::MAX)
+pub fn spare_of(availability: &DriverAvailability, need: &Need) -> u8 {
+    let spare = (availability.capabilities.0 & !need.capabilities.0).count_ones();
+    u8::try_from(spare + u32::from(availability.kind != need.kind)).unwrap_or(u8::MAX)
 }

@@ -68,7 +68,7 @@ pub type RecentRiders = Recent<Slot, Rider>;
 impl RecentRiders {
     /// Counts the rider of a waiting booking with its pickup in this area. Of several bookings, the
     /// newest one counts.
-    pub fn asked(&mut self, demand: &Demand, area: CellIndex, now: MonoMs) {
+    pub fn requested(&mut self, demand: &Demand, area: CellIndex, now: MonoMs) {
         let Demand { booking, need, age_ms, .. } = *demand;
         let at = MonoMs(now.0.saturating_sub(age_ms.into()));
         let slot = booking.slot();
@@ -126,7 +126,7 @@ mod tests {
 
     fn demand(slot: u16, number: u64, age_ms: u32) -> Demand {
         Demand {
-            booking: BookingId::mint(Slot(slot), WallMs(1), number),
+            booking: BookingId::generate(Slot(slot), WallMs(1), number),
             pickup: pickup(),
             need: Need::seat(VehicleType::Suv),
             age_ms,
@@ -136,25 +136,25 @@ mod tests {
     }
 
     fn counts(riders: &RecentRiders, now: u64) -> (usize, usize) {
-        let asked = riders.values(MonoMs(now)).count();
-        (asked, riders.values(MonoMs(now)).filter(|rider| rider.found).count())
+        let requested = riders.values(MonoMs(now)).count();
+        (requested, riders.values(MonoMs(now)).filter(|rider| rider.found).count())
     }
 
     #[test]
     fn a_rider_counts_once_and_by_the_newest_booking() {
         let mut riders = RecentRiders::default();
         let [first, second, other] = [demand(1, 1, 0), demand(1, 2, 0), demand(2, 3, 0)];
-        riders.asked(&first, area(), MonoMs(1_000));
-        riders.asked(&other, area(), MonoMs(1_000));
+        riders.requested(&first, area(), MonoMs(1_000));
+        riders.requested(&other, area(), MonoMs(1_000));
         riders.found(first.booking);
         assert_eq!(counts(&riders, 1_000), (2, 1));
         // A post that was delayed, after the booking has got its driver.
-        riders.asked(&Demand { age_ms: 2_000, ..first }, area(), MonoMs(3_000));
+        riders.requested(&Demand { age_ms: 2_000, ..first }, area(), MonoMs(3_000));
         assert_eq!(counts(&riders, 3_000), (2, 1));
-        riders.asked(&second, area(), MonoMs(4_000));
+        riders.requested(&second, area(), MonoMs(4_000));
         assert_eq!(counts(&riders, 4_000), (2, 0), "the driver has cancelled");
         riders.found(first.booking);
-        riders.asked(&Demand { age_ms: 9_000, ..first }, area(), MonoMs(9_000));
+        riders.requested(&Demand { age_ms: 9_000, ..first }, area(), MonoMs(9_000));
         assert_eq!(counts(&riders, 9_000), (2, 0), "messages about the earlier booking are late");
         riders.found(second.booking);
         assert_eq!(counts(&riders, 9_000), (2, 1));
@@ -164,7 +164,7 @@ mod tests {
     fn a_rider_counts_for_five_minutes_from_the_booking() {
         let mut riders = RecentRiders::default();
         // The booking has waited for 20 s when this node becomes the owner of the cell.
-        riders.asked(&demand(1, 1, 20_000), area(), MonoMs(50_000));
+        riders.requested(&demand(1, 1, 20_000), area(), MonoMs(50_000));
         assert_eq!(counts(&riders, 30_000 + WINDOW_MS - 1), (1, 0));
         assert_eq!(counts(&riders, 30_000 + WINDOW_MS), (0, 0));
         riders.expire(MonoMs(30_000 + WINDOW_MS));

@@ -28,7 +28,7 @@ use crate::pricing::meter;
 use proto::record::pricing::fare::{Bill, Currency, Doubt, Fare, Measure, ONE_BP, Quote, Tariff};
 use proto::record::rides::trail::Meter;
 use proto::record::rides::trip::{Ending, TRIES_MAX, Transition, Trip};
-use proto::record::{Actor, Booking, TripState};
+use proto::record::{Booking, Initiator, TripState};
 use proto::{Point, WallMs};
 
 /// A kilometre in millimetres.
@@ -181,7 +181,7 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     let known = |meter| covers(meter, trip, ended_at).then_some(meter.settled_mm);
     // A driver who ends a forgotten ride is no longer where the rider got out.
     let dropoff = trip.ending.and_then(|ending| ending.dropoff).filter(|_| !is_silent);
-    let Way { distance_mm, measure, doubt } = way(Evidence {
+    let BilledDistance { distance_mm, measure, doubt } = way(Evidence {
         quoted_mm,
         estimated_mm: dropoff.map_or(quoted_mm, |dropoff| part_of_quote(trip, quoted_mm, dropoff)),
         reach_mm: meter::reach_mm(trip.top_speed_kmh, ended_at.since(started_at)),
@@ -232,8 +232,8 @@ fn part_of_quote(trip: &Trip, quoted_mm: u64, dropoff: Point) -> u64 {
 }
 
 /// Returns the fee for cancelling a trip this long after its driver was assigned.
-pub fn cancellation_fee(tariff: &Tariff, by: Actor, since_assigned_ms: u64) -> u64 {
-    match since_assigned_ms > u64::from(tariff.cancel_free_ms) && by == Actor::Rider {
+pub fn cancellation_fee(tariff: &Tariff, by: Initiator, since_assigned_ms: u64) -> u64 {
+    match since_assigned_ms > u64::from(tariff.cancel_free_ms) && by == Initiator::Rider {
         true => tariff.cancel_fee_minor.into(),
         false => 0,
     }
@@ -270,7 +270,7 @@ struct Evidence {
 
 /// The distance that is billed.
 #[derive(Debug, PartialEq, Eq)]
-struct Way {
+struct BilledDistance {
     distance_mm: u64,
     measure: Measure,
     doubt: Option<Doubt>,
@@ -280,9 +280,9 @@ struct Way {
 /// it. Both are too short where positions are missing, so the longer one counts. They come from one
 /// phone, so they can contradict each other, but never confirm each other. A trail that is
 /// contradicted or impossible is no evidence, and the estimate takes its place.
-fn way(evidence: Evidence) -> Way {
+fn way(evidence: Evidence) -> BilledDistance {
     let Evidence { quoted_mm, estimated_mm, reach_mm, upload_mm, live_mm } = evidence;
-    let estimate = |doubt: Option<Doubt>| Way {
+    let estimate = |doubt: Option<Doubt>| BilledDistance {
         distance_mm: estimated_mm.min(reach_mm),
         measure: Measure::Quote,
         doubt: doubt.or((estimated_mm > reach_mm).then_some(Doubt::TooFast)),
@@ -295,7 +295,7 @@ fn way(evidence: Evidence) -> Way {
         None => estimate(None),
         Some(trail_mm) if trail_mm > reach_mm => estimate(Some(Doubt::TooFast)),
         Some(_) if is_contradicted => estimate(Some(Doubt::Contradicted)),
-        Some(trail_mm) => Way {
+        Some(trail_mm) => BilledDistance {
             distance_mm: trail_mm.min(DISTANCE_MAX.over(quoted_mm)),
             measure: Measure::Trail,
             doubt: (trail_mm > DISTANCE_DOUBTED.over(quoted_mm)).then_some(Doubt::TooLong),

@@ -14,7 +14,7 @@
 use h3o::CellIndex;
 use proto::WallMs;
 use proto::record::pricing::fare::ONE_BP;
-use proto::record::pricing::surge::{Market, MarketRow, ROWS_MAX};
+use proto::record::pricing::surge::{ROWS_MAX, SurgeRow, SurgeTable};
 use proto::record::{CityId, VehicleType};
 use proto::rpc::AreaCount;
 use std::cmp::Reverse;
@@ -30,7 +30,7 @@ pub const MINUTE_MS: u64 = 60_000;
 pub const COUNT_AT_MS: u64 = 45_000;
 /// How long the owner of a cell must have counted until its counts are complete, in milliseconds.
 pub const COUNTED_MS: u64 = 300_000;
-/// The most hotspots of one answer.
+/// The most hotspots of one response.
 pub const HOTSPOTS_MAX: usize = 10;
 
 /// A tenth, in basis points: the unit of a shown surge, and the fall in a minute without counts.
@@ -53,7 +53,7 @@ const PARTS: u64 = 2 * NEIGHBOURS;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Count {
     /// Riders who booked here in the last five minutes, each once.
-    pub asked: u32,
+    pub requested: u32,
     /// Those of them who got a driver.
     pub found: u32,
     /// Free drivers, and drivers who went off duty here in the last five minutes.
@@ -65,16 +65,16 @@ pub struct Count {
 pub struct Census {
     /// The counts by vehicle type and r7 cell. A missing pair has no riders and no cars.
     pub counts: BTreeMap<(VehicleType, u64), Count>,
-    /// The r7 cells with an owner who did not answer, or has counted for less than [`COUNTED_MS`].
+    /// The r7 cells with an owner who did not respond, or has counted for less than [`COUNTED_MS`].
     pub incomplete: BTreeSet<u64>,
 }
 
 impl Census {
     /// Adds what a node has counted in an area.
     pub fn add(&mut self, count: &AreaCount) {
-        let AreaCount { area, kind, drivers, busy, asked, found, left, is_new, .. } = *count;
+        let AreaCount { area, kind, drivers, busy, requested, found, left, is_new, .. } = *count;
         let sum = self.counts.entry((kind, area)).or_default();
-        sum.asked = sum.asked.saturating_add(asked);
+        sum.requested = sum.requested.saturating_add(requested);
         sum.found = sum.found.saturating_add(found);
         let free = drivers.saturating_sub(busy).saturating_add(left);
         sum.free = sum.free.saturating_add(free);
@@ -116,7 +116,7 @@ pub struct Hotspot {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Smoothed {
     /// Riders who booked.
-    pub asked: u64,
+    pub requested: u64,
     /// Riders who got a driver.
     pub found: u64,
     /// Free drivers.
@@ -126,72 +126,77 @@ pub struct Smoothed {
 /// Returns the table of a minute. `last` is the table before it. If that one no longer applies, all
 /// levels start again.
 pub fn next(
-    last: Option<&Market>,
+    last: Option<&SurgeTable>,
     city: CityId,
     minute: u64,
     census: &Census,
     limits: impl Fn(VehicleType, u64) -> Limits,
-) -> Market {
+) -> SurgeTable {
     let last = last.filter(|last| applies(last, minute));
     let known = last.into_iter().flat_map(|last| &last.rows).map(|row| (row.kind, row.area));
     let keys: BTreeSet<(VehicleType, u64)> = census.counts.keys().copied().chain(known).collect();
     let row = |(kind, area)| {
-        let Count { asked, found, free } =
+        let Count { requested, found, free } =
             census.counts.get(&(kind, area)).copied().unwrap_or_default();
         // A new row continues from what riders were shown.
         let surge_bp = last.map_or(ONE_BP, |last| shown_bp(last, kind, area));
         let level_bp =
             last.and_then(|last| last.row(kind, area)).map_or(surge_bp, |it| it.level_bp);
-        MarketRow { kind, area, asked, found, free, level_bp, surge_bp }
+        SurgeRow { kind, area, requested, found, free, level_bp, surge_bp }
     };
-    let mut market = Market { city, minute, rows: keys.into_iter().map(row).collect() };
-    let levels = market.rows.iter().map(|row| {
-        let level_bp = level_bp(row, smoothed(&market, row.kind, row.area), &census.incomplete);
+    let mut surge_table = SurgeTable { city, minute, rows: keys.into_iter().map(row).collect() };
+    let levels = surge_table.rows.iter().map(|row| {
+        let level_bp =
+            level_bp(row, smoothed(&surge_table, row.kind, row.area), &census.incomplete);
         limits(row.kind, row.area).apply(level_bp)
     });
     let levels: Vec<u32> = levels.collect();
-    for (row, level_bp) in market.rows.iter_mut().zip(levels) {
+    for (row, level_bp) in surge_table.rows.iter_mut().zip(levels) {
         row.level_bp = level_bp;
     }
-    market.rows.retain(|row| {
+    surge_table.rows.retain(|row| {
         let Limits { min_bp, .. } = limits(row.kind, row.area);
-        row.level_bp > min_bp || row.asked > 0 || row.found > 0 || row.free > 0
+        row.level_bp > min_bp || row.requested > 0 || row.found > 0 || row.free > 0
     });
-    if market.rows.len() > ROWS_MAX {
-        market.rows.sort_by_key(|row| Reverse(row.asked));
-        market.rows.truncate(ROWS_MAX);
-        market.rows.sort_by_key(|row| (row.kind, row.area));
+    if surge_table.rows.len() > ROWS_MAX {
+        surge_table.rows.sort_by_key(|row| Reverse(row.requested));
+        surge_table.rows.truncate(ROWS_MAX);
+        surge_table.rows.sort_by_key(|row| (row.kind, row.area));
     }
-    let surges = market.rows.iter().map(|row| {
+    let surges = surge_table.rows.iter().map(|row| {
         let limits = limits(row.kind, row.area);
-        limits.apply(rounded_bp(row.surge_bp, limits.apply(sloped_bp(&market, row))))
+        limits.apply(rounded_bp(row.surge_bp, limits.apply(sloped_bp(&surge_table, row))))
     });
     let surges: Vec<u32> = surges.collect();
-    for (row, surge_bp) in market.rows.iter_mut().zip(surges) {
+    for (row, surge_bp) in surge_table.rows.iter_mut().zip(surges) {
         row.surge_bp = surge_bp;
     }
-    market
+    surge_table
 }
 
-/// Returns the surge for a pickup in an area, in basis points. `market` is the newest known table,
-/// and `limits` are those of the booking.
+/// Returns the surge for a pickup in an area, in basis points. `surge_table` is the newest known
+/// table, and `limits` are those of the booking.
 pub fn surge_bp(
-    market: Option<&Market>,
+    surge_table: Option<&SurgeTable>,
     minute: u64,
     kind: VehicleType,
     area: u64,
     limits: Limits,
 ) -> u32 {
-    let market = market.filter(|market| applies(market, minute));
-    limits.apply(market.map_or(ONE_BP, |market| shown_bp(market, kind, area)))
+    let surge_table = surge_table.filter(|surge_table| applies(surge_table, minute));
+    limits.apply(surge_table.map_or(ONE_BP, |surge_table| shown_bp(surge_table, kind, area)))
 }
 
 /// Returns the areas with the highest scores among those that `within` selects, the highest first,
 /// at most [`HOTSPOTS_MAX`].
-pub fn hotspots(market: &Market, kind: VehicleType, within: impl Fn(u64) -> bool) -> Vec<Hotspot> {
-    let rows = market.rows.iter().filter(|row| row.kind == kind && within(row.area));
+pub fn hotspots(
+    surge_table: &SurgeTable,
+    kind: VehicleType,
+    within: impl Fn(u64) -> bool,
+) -> Vec<Hotspot> {
+    let rows = surge_table.rows.iter().filter(|row| row.kind == kind && within(row.area));
     let scored =
-        rows.map(|row| Hotspot { area: row.area, score_bp: score_bp(market, kind, row.area) });
+        rows.map(|row| Hotspot { area: row.area, score_bp: score_bp(surge_table, kind, row.area) });
     let mut hotspots: Vec<Hotspot> = scored.filter(|it| it.score_bp > 0).collect();
     hotspots.sort_by_key(|it| (Reverse(it.score_bp), it.area));
     hotspots.truncate(HOTSPOTS_MAX);
@@ -200,34 +205,34 @@ pub fn hotspots(market: &Market, kind: VehicleType, within: impl Fn(u64) -> bool
 
 /// Returns the estimated share of riders in an area who find no car in the next ten minutes, in
 /// basis points.
-pub fn score_bp(market: &Market, kind: VehicleType, area: u64) -> u32 {
-    let Smoothed { asked, free, .. } = smoothed(market, kind, area);
+pub fn score_bp(surge_table: &SurgeTable, kind: VehicleType, area: u64) -> u32 {
+    let Smoothed { requested, free, .. } = smoothed(surge_table, kind, area);
     // Ten minutes bring twice the riders of five.
-    let left_over = (2 * asked).saturating_sub(free);
-    share_bp(left_over, 2 * asked + 5 * PARTS)
+    let left_over = (2 * requested).saturating_sub(free);
+    share_bp(left_over, 2 * requested + 5 * PARTS)
 }
 
 /// Returns when the riders and cars of a table were counted, at the earliest.
-pub const fn counted_at(market: &Market) -> WallMs {
-    let begins_ms = market.minute.saturating_mul(MINUTE_MS);
+pub const fn counted_at(surge_table: &SurgeTable) -> WallMs {
+    let begins_ms = surge_table.minute.saturating_mul(MINUTE_MS);
     WallMs(begins_ms.saturating_sub(MINUTE_MS - COUNT_AT_MS))
 }
 
 /// Returns the smoothed counts of an area.
-pub fn smoothed(market: &Market, kind: VehicleType, area: u64) -> Smoothed {
+pub fn smoothed(surge_table: &SurgeTable, kind: VehicleType, area: u64) -> Smoothed {
     let mut sum = Smoothed::default();
     for (near, rings) in around(area, 1) {
-        let Some(row) = market.row(kind, near) else { continue };
+        let Some(row) = surge_table.row(kind, near) else { continue };
         let weight = if rings == 0 { NEIGHBOURS } else { 1 };
-        sum.asked += weight * u64::from(row.asked);
+        sum.requested += weight * u64::from(row.requested);
         sum.found += weight * u64::from(row.found);
         sum.free += weight * u64::from(row.free);
     }
     sum
 }
 
-fn applies(market: &Market, minute: u64) -> bool {
-    minute.saturating_sub(market.minute) <= VALID_MINUTES
+fn applies(surge_table: &SurgeTable, minute: u64) -> bool {
+    minute.saturating_sub(surge_table.minute) <= VALID_MINUTES
 }
 
 /// Returns the cells up to some rings around an area, each with its distance in rings.
@@ -240,19 +245,19 @@ fn around(area: u64, rings: u32) -> Vec<(u64, u32)> {
 /// Returns what riders in an area are shown while the table applies, in basis points. An area
 /// without a row has nobody. Its surge follows from the areas nearby, so riders gain little from
 /// moving their pickup there.
-fn shown_bp(market: &Market, kind: VehicleType, area: u64) -> u32 {
-    if let Some(row) = market.row(kind, area) {
+fn shown_bp(surge_table: &SurgeTable, kind: VehicleType, area: u64) -> u32 {
+    if let Some(row) = surge_table.row(kind, area) {
         return row.surge_bp;
     }
     let near = around(area, RINGS).into_iter().filter_map(|(near, rings)| {
-        Some(market.row(kind, near)?.surge_bp.saturating_sub(SLOPE_BP * rings))
+        Some(surge_table.row(kind, near)?.surge_bp.saturating_sub(SLOPE_BP * rings))
     });
     near.max().map_or(ONE_BP, |surge_bp| surge_bp.max(ONE_BP))
 }
 
 /// Returns the next level of an area, in basis points and without limits. The level falls if the
 /// counts of the area are incomplete. It does not rise if those of a neighbour are.
-fn level_bp(row: &MarketRow, counts: Smoothed, incomplete: &BTreeSet<u64>) -> u32 {
+fn level_bp(row: &SurgeRow, counts: Smoothed, incomplete: &BTreeSet<u64>) -> u32 {
     if incomplete.contains(&row.area) {
         return row.level_bp.saturating_sub(TENTH_BP);
     }
@@ -267,23 +272,23 @@ fn level_bp(row: &MarketRow, counts: Smoothed, incomplete: &BTreeSet<u64>) -> u3
     if may_rise { row.level_bp.saturating_add(change_bp) } else { row.level_bp }
 }
 
-/// Returns the riders for each car, in basis points: `(1.1 asked + 3) / (found + free + 3.5)`,
+/// Returns the riders for each car, in basis points: `(1.1 requested + 3) / (found + free + 3.5)`,
 /// limited to 0.5 to 2. The constants let the level of a quiet area fall. So two riders and no car
 /// at night do not raise a price.
 fn ratio_bp(counts: Smoothed) -> u32 {
-    let Smoothed { asked, found, free } = counts;
-    let riders = 11 * asked + 30 * PARTS;
+    let Smoothed { requested, found, free } = counts;
+    let riders = 11 * requested + 30 * PARTS;
     let cars = 10 * (found + free) + 35 * PARTS;
     share_bp(riders, cars).clamp(ONE_BP / 2, 2 * ONE_BP)
 }
 
 /// Returns the level of an area, lowered to the slope from the areas around it, in basis points.
-fn sloped_bp(market: &Market, row: &MarketRow) -> u32 {
+fn sloped_bp(surge_table: &SurgeTable, row: &SurgeRow) -> u32 {
     if row.level_bp <= ONE_BP + SLOPE_BP {
         return row.level_bp; // no other level is below one
     }
     let near = around(row.area, RINGS).into_iter().filter_map(|(near, rings)| {
-        Some(market.row(row.kind, near)?.level_bp.saturating_add(SLOPE_BP * rings))
+        Some(surge_table.row(row.kind, near)?.level_bp.saturating_add(SLOPE_BP * rings))
     });
     near.min().unwrap_or(row.level_bp)
 }
@@ -325,8 +330,8 @@ mod tests {
         around(middle.into(), 3).into_iter().map(|(area, _)| area).collect()
     }
 
-    fn count(asked: u32, found: u32, free: u32) -> Count {
-        Count { asked, found, free }
+    fn count(requested: u32, found: u32, free: u32) -> Count {
+        Count { requested, found, free }
     }
 
     /// Returns counts of areas in the order of [`areas`].
@@ -336,16 +341,16 @@ mod tests {
     }
 
     /// Returns the tables of so many minutes with the same counts.
-    fn tables(census: &Census, minutes: u64) -> Vec<Market> {
-        let mut tables: Vec<Market> = Vec::new();
+    fn tables(census: &Census, minutes: u64) -> Vec<SurgeTable> {
+        let mut tables: Vec<SurgeTable> = Vec::new();
         for minute in 0..minutes {
             tables.push(next(tables.last(), CITY, minute, census, |_, _| OPEN));
         }
         tables
     }
 
-    fn middle(market: &Market) -> MarketRow {
-        *market.row(KIND, areas()[0]).unwrap()
+    fn middle(surge_table: &SurgeTable) -> SurgeRow {
+        *surge_table.row(KIND, areas()[0]).unwrap()
     }
 
     #[test]
@@ -381,8 +386,9 @@ mod tests {
         let last = tables(&short, 3).pop().unwrap();
         short.incomplete.insert(areas()[0]);
         let after = next(Some(&last), CITY, 3, &short, |_, _| OPEN);
-        let levels =
-            |market: &Market| [0, 1, 7].map(|at| market.row(KIND, areas()[at]).unwrap().level_bp);
+        let levels = |surge_table: &SurgeTable| {
+            [0, 1, 7].map(|at| surge_table.row(KIND, areas()[at]).unwrap().level_bp)
+        };
         assert_eq!((levels(&last), levels(&after)), ([16_000; 3], [15_000, 16_000, 18_000]));
     }
 
@@ -414,28 +420,31 @@ mod tests {
         let rows = areas.iter().map(|(area, rings)| ((KIND, *area), count(100 - rings, 0, 0)));
         let census = Census { counts: rows.collect(), ..Census::default() };
         assert_eq!(census.counts.len(), 4_921);
-        let market = next(None, CITY, 0, &census, |_, _| OPEN);
-        assert_eq!(market.rows.len(), ROWS_MAX);
-        assert!(market.rows.is_sorted_by_key(|row| (row.kind, row.area)));
-        assert!(market.rows.iter().all(|row| row.asked >= 63), "36 rings have 3,997 cells");
-        assert!(proto::codec::encode(&market).len() < 90_000);
+        let surge_table = next(None, CITY, 0, &census, |_, _| OPEN);
+        assert_eq!(surge_table.rows.len(), ROWS_MAX);
+        assert!(surge_table.rows.is_sorted_by_key(|row| (row.kind, row.area)));
+        assert!(
+            surge_table.rows.iter().all(|row| row.requested >= 63),
+            "36 rings have 3,997 cells"
+        );
+        assert!(proto::codec::encode(&surge_table).len() < 90_000);
     }
 
     #[test]
     fn hotspots_are_where_riders_will_find_no_car() {
         let mut counts = vec![count(10, 10, 200); 37];
         counts[0] = count(90, 30, 0);
-        let market = next(None, CITY, 0, &census(&counts), |_, _| OPEN);
-        let all = hotspots(&market, KIND, |_| true);
-        // Asked 45 + 5 and free 100 in the middle: nobody is left over.
+        let surge_table = next(None, CITY, 0, &census(&counts), |_, _| OPEN);
+        let all = hotspots(&surge_table, KIND, |_| true);
+        // Requested 45 + 5 and free 100 in the middle: nobody is left over.
         assert_eq!(all, []);
         counts[0] = count(300, 30, 0);
-        let market = next(None, CITY, 0, &census(&counts), |_, _| OPEN);
-        // Asked 155, free 100: 210 of 310 riders, and 5 more in the divisor.
+        let surge_table = next(None, CITY, 0, &census(&counts), |_, _| OPEN);
+        // Requested 155, free 100: 210 of 310 riders, and 5 more in the divisor.
         let hotspot = Hotspot { area: areas()[0], score_bp: 6_666 };
-        assert_eq!(hotspots(&market, KIND, |_| true), [hotspot]);
-        assert_eq!(hotspots(&market, KIND, |area| area != areas()[0]), []);
-        assert_eq!(hotspots(&market, VehicleType::Suv, |_| true), []);
+        assert_eq!(hotspots(&surge_table, KIND, |_| true), [hotspot]);
+        assert_eq!(hotspots(&surge_table, KIND, |area| area != areas()[0]), []);
+        assert_eq!(hotspots(&surge_table, VehicleType::Suv, |_| true), []);
     }
 
     #[test]
@@ -446,7 +455,7 @@ mod tests {
             kind: KIND,
             drivers: 9,
             busy: 4,
-            asked: 3,
+            requested: 3,
             found: 2,
             left: 1,
             ..AreaCount::default()
@@ -456,21 +465,24 @@ mod tests {
         assert_eq!(census.incomplete, BTreeSet::new());
         // The other node has only just become an owner.
         census.add(&AreaCount { is_new: true, ..count });
-        let sum = Count { asked: 6, found: 4, free: 12 };
+        let sum = Count { requested: 6, found: 4, free: 12 };
         assert_eq!(census.counts, BTreeMap::from([((KIND, area), sum)]));
         assert_eq!(census.incomplete, BTreeSet::from([area]));
     }
 
     #[test]
     fn a_table_was_counted_before_its_minute() {
-        let market = Market { city: CITY, minute: 7, rows: Vec::new() };
-        assert_eq!(counted_at(&market), WallMs(405_000));
+        let surge_table = SurgeTable { city: CITY, minute: 7, rows: Vec::new() };
+        assert_eq!(counted_at(&surge_table), WallMs(405_000));
     }
 
     fn some_counts() -> impl Strategy<Value = Vec<Count>> {
-        let count = (0_u32..200, 0_u32..=100, 0_u32..100).prop_map(|(asked, found_pct, free)| {
-            Count { asked, found: asked * found_pct / 100, free }
-        });
+        let count =
+            (0_u32..200, 0_u32..=100, 0_u32..100).prop_map(|(requested, found_pct, free)| Count {
+                requested,
+                found: requested * found_pct / 100,
+                free,
+            });
         let count = prop_oneof![1 => Just(Count::default()), 3 => count];
         prop::collection::vec(count, 37)
     }
@@ -484,16 +496,16 @@ mod tests {
         ) {
             let ratios = |counts: &[Count]| -> Vec<u32> {
                 let rows = areas().into_iter().zip(counts).map(|(area, it)| {
-                    let Count { asked, found, free } = *it;
-                    MarketRow { kind: KIND, area, asked, found, free, level_bp: 0, surge_bp: 0 }
+                    let Count { requested, found, free } = *it;
+                    SurgeRow { kind: KIND, area, requested, found, free, level_bp: 0, surge_bp: 0 }
                 });
-                let mut market = Market { city: CITY, minute: 0, rows: rows.collect() };
-                market.rows.sort_by_key(|row| row.area);
-                areas().into_iter().map(|area| ratio_bp(smoothed(&market, KIND, area))).collect()
+                let mut surge_table = SurgeTable { city: CITY, minute: 0, rows: rows.collect() };
+                surge_table.rows.sort_by_key(|row| row.area);
+                areas().into_iter().map(|area| ratio_bp(smoothed(&surge_table, KIND, area))).collect()
             };
             let before = ratios(&counts);
             let mut riders = counts.clone();
-            riders[at].asked += more;
+            riders[at].requested += more;
             prop_assert!(ratios(&riders).iter().zip(&before).all(|(new, old)| new >= old));
             let mut cars = counts;
             cars[at].free += more;
@@ -504,15 +516,15 @@ mod tests {
         fn neighbours_differ_by_four_tenths_at_most(
             minutes in prop::collection::vec(some_counts(), 1..12)
         ) {
-            let mut last: Option<Market> = None;
+            let mut last: Option<SurgeTable> = None;
             for (minute, counts) in (0..).zip(minutes) {
                 last = Some(next(last.as_ref(), CITY, minute, &census(&counts), |_, _| OPEN));
             }
-            let market = last.unwrap();
+            let surge_table = last.unwrap();
             // Riders may also set their pickup where nobody is.
             let areas = around(areas()[0], 9).into_iter().map(|(area, _)| area);
             let shown: BTreeMap<u64, u32> =
-                areas.map(|area| (area, shown_bp(&market, KIND, area))).collect();
+                areas.map(|area| (area, shown_bp(&surge_table, KIND, area))).collect();
             for (area, surge_bp) in &shown {
                 for neighbour in around(*area, 1).iter().filter_map(|(it, _)| shown.get(it)) {
                     let apart_bp = surge_bp.abs_diff(*neighbour);

@@ -21,7 +21,7 @@ pub mod restore;
 use proto::record::command::OfferFate;
 use proto::record::events::event::{EventKind, OfferClose};
 use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, OfferState};
-use proto::record::{Actor, Attempt, TripState};
+use proto::record::{Attempt, Initiator, TripState};
 use proto::{BookingId, Code, DriverId, OfferId, TripId, WallMs};
 
 /// Maximum number of replacements of a booking whose drivers cancelled.
@@ -32,7 +32,7 @@ pub const REPLACEMENTS_MAX: u8 = 5;
 pub enum Decision {
     /// The booking takes this driver. The caller creates a trip with the first id. The second id is
     /// the booking's former trip, which ends.
-    Born(TripId, Option<TripId>),
+    Created(TripId, Option<TripId>),
     /// The booking took this driver before. This is the trip.
     Again(TripId),
 }
@@ -43,7 +43,7 @@ pub fn offer_start(
     booking: &mut Booking,
     offer: &Offer,
     attempts: &[Attempt],
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     searching(booking)?;
     if let Some((known, _)) = booking.offers.iter().find(|(known, _)| known.driver == offer.driver)
@@ -56,11 +56,11 @@ pub fn offer_start(
     booking.attempt = offer.attempt;
     booking.offers.push((offer.clone(), OfferState::Pending));
     booking.state = BookingState::Offering;
-    attempts::note(booking, attempts, what);
+    attempts::note(booking, attempts, events);
     attempts::offered(booking, offer.attempt);
     let Offer { id, driver, attempt, .. } = *offer;
     let row = booking.attempts.iter().rfind(|row| row.number == attempt);
-    what.push(EventKind::OfferMade {
+    events.push(EventKind::OfferMade {
         offer: id,
         driver,
         attempt,
@@ -75,7 +75,7 @@ pub fn offer_end(
     booking: &mut Booking,
     offer: OfferId,
     fate: OfferFate,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let (state, why) = match fate {
         OfferFate::Declined => (OfferState::Declined, OfferClose::Declined),
@@ -86,7 +86,7 @@ pub fn offer_end(
     let (made, known) = entry.ok_or(Code::OfferNotFound)?;
     if *known == OfferState::Pending {
         *known = state;
-        what.push(closed(made, why));
+        events.push(closed(made, why));
     }
     if booking.state == BookingState::Offering && pending(booking).next().is_none() {
         booking.state = BookingState::Open;
@@ -100,13 +100,13 @@ pub fn assign(
     offer: OfferId,
     driver: DriverId,
     trip: TripId,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<Decision, Code> {
     // The decision stays after the trip has ended, because the same accept may arrive again.
     let won = accepted(booking).zip(booking.trip);
     let before = reassign::former(booking).chain(won).find(|(known, _)| *known == offer);
-    if let Some((_, born)) = before {
-        return Ok(Decision::Again(born));
+    if let Some((_, created)) = before {
+        return Ok(Decision::Again(created));
     }
     let searches = booking.state.is_searching();
     let has = won.map(|(_, trip)| trip);
@@ -125,14 +125,14 @@ pub fn assign(
                 OfferState::Accepted
             }
             (OfferState::Pending, _) => {
-                what.push(closed(known, OfferClose::Assigned));
+                events.push(closed(known, OfferClose::Assigned));
                 OfferState::Cancelled
             }
             (OfferState::Accepted, Some(trip)) => OfferState::Reassigned { trip },
             (other, _) => other,
         };
     }
-    what.push(match has {
+    events.push(match has {
         None => {
             attempts::won(booking, attempt);
             EventKind::BookingAssigned { driver, trip }
@@ -141,17 +141,17 @@ pub fn assign(
     });
     booking.state = BookingState::Assigned { offer, driver, trip };
     booking.trip = Some(trip);
-    Ok(Decision::Born(trip, has))
+    Ok(Decision::Created(trip, has))
 }
 
 /// Cancels a booking before it has a driver. A second call changes nothing.
 pub fn cancel(
     booking: &mut Booking,
-    by: Actor,
+    by: Initiator,
     reason: &str,
     attempts: &[Attempt],
     at: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     match booking.state {
         // Another booking has replaced this one. The rider must cancel that one.
@@ -159,7 +159,7 @@ pub fn cancel(
             return Err(Code::BookingEnded);
         }
         BookingState::Cancelled { .. } => return Ok(()),
-        BookingState::Promised { .. } => promise::lapse(booking, at, OfferClose::Cancelled, what),
+        BookingState::Promised { .. } => promise::lapse(booking, at, OfferClose::Cancelled, events),
         BookingState::Open
         | BookingState::Offering
         | BookingState::Assigned { .. }
@@ -167,22 +167,22 @@ pub fn cancel(
         | BookingState::Completed
         | BookingState::Paid => searching(booking)?,
     }
-    end_offers(booking, OfferClose::Cancelled, what);
-    attempts::note(booking, attempts, what);
+    end_offers(booking, OfferClose::Cancelled, events);
+    attempts::note(booking, attempts, events);
     attempts::called_off(booking);
     booking.state = BookingState::Cancelled { by, reason: reason.into() };
-    what.push(EventKind::BookingCancelled { by });
+    events.push(EventKind::BookingCancelled { by });
     Ok(())
 }
 
 /// Ends the search without a driver. A booking that has a driver or has ended does not change.
-pub fn expire(booking: &mut Booking, attempts: &[Attempt], what: &mut Vec<EventKind>) {
+pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<EventKind>) {
     if booking.state.is_searching() {
-        end_offers(booking, OfferClose::Expired, what);
-        attempts::note(booking, attempts, what);
+        end_offers(booking, OfferClose::Expired, events);
+        attempts::note(booking, attempts, events);
         attempts::gave_up(booking);
         booking.state = BookingState::Expired;
-        what.push(EventKind::BookingExpired);
+        events.push(EventKind::BookingExpired);
     }
 }
 
@@ -191,9 +191,9 @@ pub fn expire(booking: &mut Booking, attempts: &[Attempt], what: &mut Vec<EventK
 pub fn follow(
     booking: &mut Booking,
     trip: TripState,
-    by: Actor,
+    by: Initiator,
     reason: &str,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) {
     let why = match trip {
         TripState::Cancelled => OfferClose::Cancelled,
@@ -203,34 +203,34 @@ pub fn follow(
         | TripState::Paused
         | TripState::Completed => OfferClose::Assigned,
     };
-    end_offers(booking, why, what);
+    end_offers(booking, why, events);
     match trip {
         TripState::Completed => {
             booking.state = BookingState::Completed;
-            what.push(EventKind::BookingCompleted);
+            events.push(EventKind::BookingCompleted);
         }
         TripState::Cancelled => {
             booking.state = BookingState::Cancelled { by, reason: reason.into() };
-            what.push(EventKind::BookingCancelled { by });
+            events.push(EventKind::BookingCancelled { by });
         }
         TripState::Assigned | TripState::Arrived | TripState::InProgress | TripState::Paused => {}
     }
 }
 
-/// Returns a new booking with the same wishes, for one whose driver cancelled. It is not offered to
-/// that driver again. `None` after [`REPLACEMENTS_MAX`] replacements.
+/// Returns a new booking with the same booking request, for one whose driver cancelled. It is not
+/// offered to that driver again. `None` after [`REPLACEMENTS_MAX`] replacements.
 pub fn replace(
     booking: &mut Booking,
     id: BookingId,
     driver: DriverId,
     at: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Option<Booking> {
     if booking.replacements >= REPLACEMENTS_MAX {
         return None;
     }
     booking.replaced_by = Some(id);
-    what.push(EventKind::BookingReplaced { by: id });
+    events.push(EventKind::BookingReplaced { by: id });
     let mut next = Booking {
         id,
         state: BookingState::Open,
@@ -280,11 +280,11 @@ pub fn searching(booking: &Booking) -> Result<(), Code> {
 }
 
 /// Ends the pending offers of a booking that needs them no more.
-fn end_offers(booking: &mut Booking, why: OfferClose, what: &mut Vec<EventKind>) {
+fn end_offers(booking: &mut Booking, why: OfferClose, events: &mut Vec<EventKind>) {
     for (offer, state) in &mut booking.offers {
         if *state == OfferState::Pending {
             *state = OfferState::Cancelled;
-            what.push(closed(offer, why));
+            events.push(closed(offer, why));
         }
     }
 }

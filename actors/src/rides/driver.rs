@@ -4,7 +4,7 @@
 //! driver cannot be on two trips. Beside a trip it may hold a second offer, `next`, for the ride
 //! after it. That ride has no trip before the first one has ended.
 //!
-//! A timer frees a driver that is *held*. Only the booking's answer or the trip's end frees one
+//! A timer frees a driver that is *held*. Only the booking's response or the trip's end frees one
 //! that is *taken*. Every command names its offer. A command that arrives late, twice or out of
 //! order finds the offer in `outcomes` and changes nothing.
 //!
@@ -27,7 +27,7 @@ mod idle;
 
 pub use idle::noting_idle;
 
-use crate::seeded_bugs::{Fault, Faults};
+use crate::seeded_bugs::{SeededBug, SeededBugs};
 use proto::record::events::event::EventKind;
 use proto::record::people::party::{Rating, is_banned};
 use proto::record::people::vehicle::Vehicle;
@@ -87,13 +87,13 @@ pub fn newcomer(details: Newcomer) -> Driver {
 pub fn register(
     known: Option<&Driver>,
     newcomer: Driver,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<Driver, Code> {
     match known {
         Some(driver) if driver.external_id == newcomer.external_id => Ok(driver.clone()),
         Some(_) => Err(Code::NameTaken),
         None => {
-            what.push(EventKind::Registered);
+            events.push(EventKind::Registered);
             Ok(newcomer)
         }
     }
@@ -115,7 +115,7 @@ pub fn set_duty(
     driver: &mut Driver,
     online: bool,
     now: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let wanted = if online { Duty::Online } else { Duty::Offline };
     if driver.duty == wanted {
@@ -129,12 +129,12 @@ pub fn set_duty(
         (Some(Commitment::Accepted { .. }), Duty::Offline) => return Err(Code::DriverBusy),
         (Some(Commitment::Offered { offer }), Duty::Offline) => {
             let held = offer.id;
-            end(driver, held, OfferEnd::Declined, what);
+            end(driver, held, OfferEnd::Declined, events);
         }
         (None, Duty::Offline) | (_, Duty::Online) => {}
     }
     driver.duty = wanted;
-    stand(driver, what);
+    stand(driver, events);
     Ok(())
 }
 
@@ -143,29 +143,29 @@ pub fn set_duty(
 /// A driver that is free or held goes off duty at once, which declines the offer. A driver on a
 /// trip goes off duty when it ends. The booking cancels an accepted next ride, unless it is a trip
 /// by then.
-pub fn ban(driver: &mut Driver, ban: Option<Ban>, now: WallMs, what: &mut Vec<EventKind>) {
+pub fn ban(driver: &mut Driver, ban: Option<Ban>, now: WallMs, events: &mut Vec<EventKind>) {
     driver.ban = ban;
     if is_banned(driver.ban.as_ref(), now)
         && let Some(Commitment::Offered { offer }) = &driver.next
     {
         let held = offer.id;
-        end_next(driver, held, OfferEnd::Declined, what);
+        end_next(driver, held, OfferEnd::Declined, events);
     }
-    leave_if_unfit(driver, now, what);
+    leave_if_unfit(driver, now, events);
 }
 
 /// Verifies a driver, or ends the verification. A driver who is not verified goes off duty as if
 /// they were banned.
-pub fn set_kyc(driver: &mut Driver, kyc: Option<Kyc>, now: WallMs, what: &mut Vec<EventKind>) {
+pub fn set_kyc(driver: &mut Driver, kyc: Option<Kyc>, now: WallMs, events: &mut Vec<EventKind>) {
     driver.kyc = kyc;
-    leave_if_unfit(driver, now, what);
+    leave_if_unfit(driver, now, events);
 }
 
 /// Takes a driver off duty who is banned or not verified.
-fn leave_if_unfit(driver: &mut Driver, now: WallMs, what: &mut Vec<EventKind>) {
+fn leave_if_unfit(driver: &mut Driver, now: WallMs, events: &mut Vec<EventKind>) {
     if is_unfit(driver, now) {
         // This is refused during a trip. [`release`] calls it again when the trip ends.
-        let _on_a_trip = set_duty(driver, false, now, what);
+        let _on_a_trip = set_duty(driver, false, now, events);
     }
 }
 
@@ -191,7 +191,7 @@ fn day_of(at: WallMs) -> u32 {
 }
 
 /// Holds a driver for an offer, if they are on duty and free.
-pub fn hold(driver: &mut Driver, offer: &Offer, what: &mut Vec<EventKind>) -> Result<(), Code> {
+pub fn hold(driver: &mut Driver, offer: &Offer, events: &mut Vec<EventKind>) -> Result<(), Code> {
     if driver.commitment(offer.id).is_some() {
         return Ok(());
     }
@@ -205,8 +205,8 @@ pub fn hold(driver: &mut Driver, offer: &Offer, what: &mut Vec<EventKind>) -> Re
         return Err(Code::DriverOffline);
     }
     driver.current = Some(Commitment::Offered { offer: offer.clone() });
-    what.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
-    stand(driver, what);
+    events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
+    stand(driver, events);
     Ok(())
 }
 
@@ -216,7 +216,7 @@ pub fn hold_next(
     driver: &mut Driver,
     offer: &Offer,
     now: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let rides = match &driver.current {
         Some(Commitment::Accepted { offer: current, trip: Some(_), .. }) => {
@@ -225,7 +225,7 @@ pub fn hold_next(
         Some(Commitment::Offered { .. } | Commitment::Accepted { .. }) | None => false,
     };
     if !rides || driver.is_next(offer.id) {
-        return hold(driver, offer, what);
+        return hold(driver, offer, events);
     }
     if outcome(driver, offer.id).is_some() {
         return Err(Code::OfferExpired);
@@ -235,33 +235,42 @@ pub fn hold_next(
     }
     driver.next = Some(Commitment::Offered { offer: offer.clone() });
     driver.version += 1;
-    what.push(EventKind::NextPut { offer: Box::new(offer.clone()) });
+    events.push(EventKind::NextPut { offer: Box::new(offer.clone()) });
     Ok(())
 }
 
 /// Frees the driver if they hold this offer, because its time ran out.
-pub fn expire_hold(driver: &mut Driver, offer: OfferId, faults: Faults, what: &mut Vec<EventKind>) {
+pub fn expire_hold(
+    driver: &mut Driver,
+    offer: OfferId,
+    seeded_bugs: SeededBugs,
+    events: &mut Vec<EventKind>,
+) {
     if holds_next(driver, offer) {
-        return end_next(driver, offer, OfferEnd::Expired, what);
+        return end_next(driver, offer, OfferEnd::Expired, events);
     }
     match &driver.current {
         Some(Commitment::Offered { offer: held }) if held.id == offer => {
-            end(driver, offer, OfferEnd::Expired, what);
+            end(driver, offer, OfferEnd::Expired, events);
         }
         Some(Commitment::Accepted { offer: taken, .. })
-            if taken.id == offer && faults.make(Fault::TtlFreesTaken) =>
+            if taken.id == offer && seeded_bugs.has(SeededBug::TtlFreesTaken) =>
         {
-            end(driver, offer, OfferEnd::Expired, what);
+            end(driver, offer, OfferEnd::Expired, events);
         }
         Some(Commitment::Offered { .. } | Commitment::Accepted { .. }) | None => {}
     }
 }
 
 /// Declines an offer. Declining it twice is no error.
-pub fn decline(driver: &mut Driver, offer: OfferId, what: &mut Vec<EventKind>) -> Result<(), Code> {
+pub fn decline(
+    driver: &mut Driver,
+    offer: OfferId,
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
     match driver.commitment(offer) {
         Some(Commitment::Offered { .. }) => {
-            end_either(driver, offer, OfferEnd::Declined, what);
+            end_either(driver, offer, OfferEnd::Declined, events);
             return Ok(());
         }
         Some(Commitment::Accepted { .. }) => return Err(Code::OfferAlreadyAccepted),
@@ -281,7 +290,7 @@ pub fn accept(
     driver: &mut Driver,
     offer: OfferId,
     key: Option<u64>,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     if let Some(next) = driver.next.as_mut().filter(|next| next.offer().id == offer) {
         return match next {
@@ -299,7 +308,7 @@ pub fn accept(
         Some(Commitment::Offered { offer: held }) if held.id == offer => {
             let offer = held.clone();
             driver.current = Some(Commitment::Accepted { offer, accept_key: key, trip: None });
-            stand(driver, what);
+            stand(driver, events);
             return Ok(());
         }
         Some(Commitment::Accepted { offer: taken, accept_key, .. }) => {
@@ -335,7 +344,7 @@ pub fn readmit(
     driver: &mut Driver,
     offer: &Offer,
     trip: TripId,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     if outcome(driver, offer.id) == Some(OfferEnd::Done) {
         return Err(Code::TripAlreadyEnded);
@@ -350,14 +359,14 @@ pub fn readmit(
         None => None,
     };
     if let Some(held) = held.filter(|held| *held != offer.id) {
-        end(driver, held, OfferEnd::Taken, what);
+        end(driver, held, OfferEnd::Taken, events);
     }
     driver.duty = Duty::Online;
     let offer = offer.clone();
     // A phone whose socket is open learns from the log which booking it has to follow.
-    what.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
+    events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
     driver.current = Some(Commitment::Accepted { offer, accept_key: None, trip: Some(trip) });
-    stand(driver, what);
+    stand(driver, events);
     Ok(())
 }
 
@@ -371,7 +380,7 @@ pub fn release(
     offer: OfferId,
     ended: Option<TripState>,
     now: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Option<Offer> {
     let Some(left) = driver.commitment(offer).map(|held| held.offer().clone()) else {
         if ended.is_none() && outcome(driver, offer).is_none() {
@@ -380,14 +389,14 @@ pub fn release(
         return None;
     };
     let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
-    end_either(driver, offer, how, what);
+    end_either(driver, offer, how, events);
     if ended == Some(TripState::Completed) {
         driver.driven = (day_of(now), trips_today(driver, now) + 1);
     }
     if ended.is_some() && idle::waits(driver) {
         driver.idle_since = now;
     }
-    leave_if_unfit(driver, now, what);
+    leave_if_unfit(driver, now, events);
     Some(left)
 }
 
@@ -397,9 +406,9 @@ pub fn outcome(driver: &Driver, offer: OfferId) -> Option<OfferEnd> {
 }
 
 /// Gives up an accepted next ride, after the booking has released the driver.
-pub fn call_off(driver: &mut Driver, offer: OfferId, what: &mut Vec<EventKind>) {
+pub fn call_off(driver: &mut Driver, offer: OfferId, events: &mut Vec<EventKind>) {
     if driver.is_next(offer) {
-        end_next(driver, offer, OfferEnd::Declined, what);
+        end_next(driver, offer, OfferEnd::Declined, events);
     }
 }
 
@@ -407,34 +416,34 @@ fn holds_next(driver: &Driver, offer: OfferId) -> bool {
     matches!(&driver.next, Some(Commitment::Offered { offer: held }) if held.id == offer)
 }
 
-fn end_either(driver: &mut Driver, offer: OfferId, how: OfferEnd, what: &mut Vec<EventKind>) {
+fn end_either(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<EventKind>) {
     if driver.is_next(offer) {
-        end_next(driver, offer, how, what);
+        end_next(driver, offer, how, events);
     } else {
-        end(driver, offer, how, what);
+        end(driver, offer, how, events);
     }
 }
 
 /// Ends the offer that was to follow the current trip.
-fn end_next(driver: &mut Driver, offer: OfferId, how: OfferEnd, what: &mut Vec<EventKind>) {
+fn end_next(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<EventKind>) {
     let Some(left) = driver.next.take() else { return };
     count(driver, how);
     remember(driver, offer, how);
     driver.version += 1;
-    what.push(EventKind::NextEnded { offer, booking: left.offer().booking, how });
+    events.push(EventKind::NextEnded { offer, booking: left.offer().booking, how });
 }
 
 /// Ends the current offer, and `next` becomes the current one. If the driver has accepted it, its
 /// trip can be created now.
-fn end(driver: &mut Driver, offer: OfferId, how: OfferEnd, what: &mut Vec<EventKind>) {
+fn end(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<EventKind>) {
     driver.current = driver.next.take();
     count(driver, how);
     remember(driver, offer, how);
-    what.push(EventKind::OfferEnded { offer, how });
+    events.push(EventKind::OfferEnded { offer, how });
     if let Some(next) = &driver.current {
-        what.push(EventKind::OfferPut { offer: Box::new(next.offer().clone()) });
+        events.push(EventKind::OfferPut { offer: Box::new(next.offer().clone()) });
     }
-    stand(driver, what);
+    stand(driver, events);
 }
 
 fn count(driver: &mut Driver, how: OfferEnd) {
@@ -451,7 +460,7 @@ fn remember(driver: &mut Driver, offer: OfferId, how: OfferEnd) {
 }
 
 /// Reports the new availability as an event.
-pub(crate) fn stand(driver: &mut Driver, what: &mut Vec<EventKind>) {
+pub(crate) fn stand(driver: &mut Driver, events: &mut Vec<EventKind>) {
     driver.version += 1;
-    what.push(EventKind::Standing(driver.standing().status));
+    events.push(EventKind::Availability(driver.availability().status));
 }

@@ -32,13 +32,13 @@ pub fn newcomer(id: RiderId, external_id: Option<String>, name: String, profile:
 pub fn register(
     known: Option<&Rider>,
     newcomer: Rider,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<Rider, Code> {
     match known {
         Some(rider) if rider.external_id == newcomer.external_id => Ok(rider.clone()),
         Some(_) => Err(Code::NameTaken),
         None => {
-            what.push(EventKind::Registered);
+            events.push(EventKind::Registered);
             Ok(newcomer)
         }
     }

@@ -13,7 +13,7 @@
 
 use crate::payments::payment;
 use crate::pricing::{fare, meter};
-use proto::record::Actor;
+use proto::record::Initiator;
 use proto::record::command::{CodeRule, TripStep};
 use proto::record::events::event::EventKind;
 use proto::record::payments::Method;
@@ -55,12 +55,12 @@ pub struct Parties {
 
 /// Creates the trip for the accepted offer of a booking. `None` if the booking has no accepted
 /// offer.
-pub fn born(
+pub fn create(
     booking: &Booking,
     id: TripId,
     parties: Parties,
     at: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Option<Trip> {
     let pin = match parties.code {
         CodeRule::None => None,
@@ -93,7 +93,7 @@ pub fn born(
         top_speed_kmh: parties.top_speed_kmh,
         was_away: false,
     };
-    note(&mut trip, None, Actor::Driver, "", Stamp { at, region: id.region() }, what);
+    note(&mut trip, None, Initiator::Driver, "", Stamp { at, region: id.region() }, events);
     Some(trip)
 }
 
@@ -145,7 +145,7 @@ pub fn next(from: TripState, step: &TripStep) -> Result<TripState, Code> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mover {
     /// The role.
-    pub by: Actor,
+    pub by: Initiator,
     /// The driver's id, if a driver takes the step.
     pub driver: Option<DriverId>,
     /// The rider's id, if a rider takes the step.
@@ -171,19 +171,19 @@ pub fn step(
     step: &TripStep,
     mover: Mover,
     stamp: Stamp,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let own = match mover.by {
-        Actor::Driver => mover.driver == Some(trip.driver),
-        Actor::Rider => mover.rider == Some(trip.rider),
-        Actor::System => true,
+        Initiator::Driver => mover.driver == Some(trip.driver),
+        Initiator::Rider => mover.rider == Some(trip.rider),
+        Initiator::System => true,
     };
     match (own, mover.by, step) {
-        (false, Actor::Driver, _) => return Err(Code::UnauthorizedDriver),
-        (false, Actor::Rider | Actor::System, _) => return Err(Code::Unauthorized),
-        (true, Actor::Driver | Actor::System, _)
-        | (true, Actor::Rider, TripStep::Cancel { .. }) => {}
-        (true, Actor::Rider, _) => return Err(Code::UnauthorizedDriver),
+        (false, Initiator::Driver, _) => return Err(Code::UnauthorizedDriver),
+        (false, Initiator::Rider | Initiator::System, _) => return Err(Code::Unauthorized),
+        (true, Initiator::Driver | Initiator::System, _)
+        | (true, Initiator::Rider, TripStep::Cancel { .. }) => {}
+        (true, Initiator::Rider, _) => return Err(Code::UnauthorizedDriver),
     }
     let to = next(trip.state, step)?;
     if let TripStep::Cash { paid } = step {
@@ -196,7 +196,7 @@ pub fn step(
         return Err(Code::TripAlreadyPaused);
     }
     if let TripStep::Start { pin } = step
-        && mover.by == Actor::Driver
+        && mover.by == Initiator::Driver
     {
         unlock(trip, *pin)?;
     }
@@ -219,7 +219,7 @@ pub fn step(
         | TripStep::Resume
         | TripStep::Cash { .. } => "",
     };
-    note(trip, Some(from), mover.by, reason, stamp, what);
+    note(trip, Some(from), mover.by, reason, stamp, events);
     if to.is_over() {
         meter::finish(&mut trip.meter, trip.top_speed_kmh);
         trip.bill = fare::bill(trip);
@@ -231,8 +231,8 @@ pub fn step(
 }
 
 /// Ends a trip whose booking changed to a better driver. It has no bill.
-pub fn leave(trip: &mut Trip, stamp: Stamp, what: &mut Vec<EventKind>) {
-    close(trip, TripState::Cancelled, REASSIGNED, stamp, what);
+pub fn leave(trip: &mut Trip, stamp: Stamp, events: &mut Vec<EventKind>) {
+    close(trip, TripState::Cancelled, REASSIGNED, stamp, events);
 }
 
 /// Ends a trip without a step of its parties, in any state. It has no bill.
@@ -241,11 +241,11 @@ pub fn close(
     to: TripState,
     reason: &str,
     stamp: Stamp,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) {
     let from = trip.state;
     (trip.state, trip.release_due) = (to, true);
-    note(trip, Some(from), Actor::System, reason, stamp, what);
+    note(trip, Some(from), Initiator::System, reason, stamp, events);
 }
 
 /// Checks the code that starts the trip. A wrong code uses up one try.
@@ -312,7 +312,7 @@ pub fn cancellation_fee(
     car: Option<Point>,
     stamp: Stamp,
 ) -> Result<u64, Code> {
-    let mover = Mover { by: Actor::Rider, driver: None, rider: Some(trip.rider), car };
+    let mover = Mover { by: Initiator::Rider, driver: None, rider: Some(trip.rider), car };
     let cancel = TripStep::Cancel { reason: String::new() };
     step(&mut trip, &cancel, mover, stamp, &mut Vec::new())?;
     let bill = trip.bill.filter(|_| !fare::was_driver_late(&trip, booking));
@@ -331,14 +331,14 @@ pub fn earned(trip: &Trip) -> Option<Earned> {
 fn note(
     trip: &mut Trip,
     from: Option<TripState>,
-    by: Actor,
+    by: Initiator,
     reason: &str,
     Stamp { at, region }: Stamp,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) {
     let to = trip.state;
     let sequence = u32::try_from(trip.transitions.len() + 1).unwrap_or(u32::MAX);
     let reason = reason.into();
     trip.transitions.push(Transition { sequence, from, to, by, reason, at, region });
-    what.push(EventKind::TripMoved { from, to, by });
+    events.push(EventKind::TripMoved { from, to, by });
 }

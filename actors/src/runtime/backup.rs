@@ -18,7 +18,7 @@ mod ride;
 pub(crate) use phones::Backups;
 
 use super::{Runtime, RuntimeDeps};
-use exchange::{Exchange, Held};
+use exchange::{Exchange, PhoneCopy};
 use proto::TripId;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{BackupOrders, PhoneState};
@@ -31,9 +31,9 @@ impl Runtime {
     ///
     /// A trip that fails does not delay the others: the phone gets the orders for them first, and
     /// the refusal with its next exchange.
-    pub(crate) async fn back_up(&self, ask: BackUp) -> Result<BackupOrders, Refusal> {
-        let BackUp { driver, app, keys, mut values } = ask;
-        let RuntimeDeps { vault, clock, .. } = self.world();
+    pub(crate) async fn back_up(&self, request: BackUp) -> Result<BackupOrders, Refusal> {
+        let BackUp { driver, app, keys, mut values } = request;
+        let RuntimeDeps { vault, clock, .. } = self.deps();
         if !vault.has_keys() {
             return Ok(BackupOrders::default());
         }
@@ -54,7 +54,7 @@ impl Runtime {
         let mut refused = None;
         for trip in trips {
             let keys = keys.iter().filter(|key| key.trip == trip).cloned().collect();
-            let held = Held { keys, values: values.remove(&trip) };
+            let held = PhoneCopy { keys, values: values.remove(&trip) };
             if let Err(refusal) = exchange.compare(trip, held).await {
                 refused.get_or_insert(refusal);
             }

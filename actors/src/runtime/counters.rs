@@ -1,4 +1,4 @@
-//! The counters of the shells. To add one, add a row to the table below: its help text and its
+//! The counters of the actors. To add one, add a row to the table below: its help text and its
 //! name. The node shows all rows on `/metrics`, as `hansom_<name>_total`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -72,13 +72,13 @@ counters! {
     pings_applied;
     /// Pings older than the known position of the driver.
     pings_stale;
-    /// Searches for which some owner did not answer in time.
+    /// Searches for which some owner did not respond in time.
     searches_partial;
     /// Searches of waiting bookings that were delayed because the node was overloaded.
     searches_deferred;
     /// Searches sent to a copy of cells because their owner was slow or gone.
     searches_hedged;
-    /// Searches that a copy of cells answered in time.
+    /// Searches that a copy of cells responded to in time.
     hedges_won;
     /// Requests refused because of too many in progress, or an overloaded node.
     overloaded;

@@ -1,15 +1,15 @@
-//! Traits for what the shells need from outside. `node` implements them over sockets, and the
+//! Traits for what the actors need from outside. `node` implements them over sockets, and the
 //! simulation over a simulated network.
 
 use crate::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::Refusal;
-use proto::envelope::{Subject, decode_answer};
+use proto::envelope::{Subject, decode_response};
 use proto::record::Trip;
 use proto::record::backup::{Backup, BackupKey};
 use proto::record::matching::explain::Explanation;
 use proto::record::notifications::EmergencyContact;
-use proto::rpc::{Ask, LastPosition, Push, Request, Session};
+use proto::rpc::{LastPosition, Push, Request, Rpc, Session};
 use proto::{BookingId, DriverId, GroupId, IncidentId, TripId};
 
 /// Who a request is for, its trace, and its deadline.
@@ -30,18 +30,22 @@ impl Context {
     }
 }
 
-/// Sends a request to its owner and returns the answer. The request is served here, forwarded or
+/// Sends a request to its owner and returns the response. The request is served here, forwarded or
 /// refused.
 pub trait Router: Send + Sync + 'static {
-    /// Returns the encoded answer to a request.
+    /// Returns the encoded response to a request.
     fn send(&self, request: Request, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>>;
 }
 
 impl dyn Router {
-    /// Returns the typed answer to a request.
-    pub async fn ask<A: Ask>(&self, ask: A, context: Context) -> Result<A::Answer, Refusal> {
-        let bytes = self.send(ask.wrap(), context).await?;
-        decode_answer(&bytes)
+    /// Returns the typed response to a request.
+    pub async fn request<A: Rpc>(
+        &self,
+        request: A,
+        context: Context,
+    ) -> Result<A::Response, Refusal> {
+        let bytes = self.send(request.wrap(), context).await?;
+        decode_response(&bytes)
     }
 }
 
@@ -60,14 +64,14 @@ pub trait Sockets: Send + Sync + 'static {
 pub trait Explanations: Send + Sync + 'static {
     /// Stores an explanation of a booking. Never waits: if too many wait to be written, it is
     /// dropped and counted.
-    fn keep(&self, booking: BookingId, story: Explanation);
+    fn keep(&self, booking: BookingId, explanation: Explanation);
     /// Returns the explanations of a booking that this node still has, oldest term first.
     fn kept(&self, booking: BookingId) -> BoxFuture<'_, Vec<Explanation>>;
 }
 
 /// Notifies riders and drivers.
-pub trait Notices: Send + Sync + 'static {
-    /// Notes that a command of this node was committed, at this index of the group's log. Never
+pub trait Notifications: Send + Sync + 'static {
+    /// Notes that a command of this node was committed, at this index of the partition's log. Never
     /// waits: if too many commands wait, it is dropped and counted. Nobody else notes the command,
     /// so no notification is sent twice.
     fn committed(&self, group: GroupId, index: u64);
@@ -123,7 +127,8 @@ pub enum Restoration {
 
 /// Seals copies of trips for drivers' phones, and counts what comes back.
 pub trait Vault: Send + Sync + 'static {
-    /// Returns true if this cluster has seal keys. Without them, every phone gets an empty answer.
+    /// Returns true if this cluster has seal keys. Without them, every phone gets an empty
+    /// response.
     fn has_keys(&self) -> bool;
     /// Seals a copy for one phone and one key. `None` if this cluster has no seal keys.
     fn seal(&self, driver: DriverId, key: &BackupKey, value: &Backup) -> Option<Vec<u8>>;

@@ -1,4 +1,5 @@
-//! Finds candidates for a booking: the search at the owners of cells, and the actors of queue zones.
+//! Finds candidates for a booking: the search at the owners of cells, and the actors of queue
+//! zones.
 
 pub mod eta;
 pub(crate) mod queue;

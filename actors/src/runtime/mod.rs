@@ -1,30 +1,30 @@
-//! The shells: ractor actors around the pure cores, and the runtime that spawns them on demand.
+//! The ractor actors around the pure cores, and the runtime that spawns them on demand.
 //!
-//! A shell receives a message, calls its core, stores the result in the ledger, and only then acts.
-//! Shells decide nothing: every guard is in `apply`, and every choice is in a core.
+//! An actor receives a message, calls its core, stores the result in the ledger, and only then
+//! acts. Actors decide nothing: every guard is in `apply`, and every choice is in a core.
 //!
-//! | shell | key | state | spawned by | stops when |
+//! | actor | key | state | spawned by | stops when |
 //! |---|---|---|---|---|
 //! | driver | driver id | claims, the offer timer, accepts in progress | first message | idle for a while |
 //! | booking | booking id | the dispatch | creation, takeover | the booking is settled |
-//! | watch (`booking/reassign.rs`) | booking id | the search for a better driver, or for a replacement | assignment, takeover, a yield request | the driver has arrived or nearly has |
+//! | watch (`rides/booking/reassign.rs`) | booking id | the search for a better driver, or for a replacement | assignment, takeover, a yield request | the driver has arrived or nearly has |
 //! | promise | booking id | none: it waits for a driver on another ride | the driver's accept, takeover | the driver comes, or the promise ends |
 //! | trip | trip id | the release in progress | first step, takeover | the driver is released, or it is idle |
-//! | trail | group | points of its trips for the next batch | first point | idle |
+//! | trail | partition | points of its trips for the next batch | first point | idle |
 //! | cell | ring key | positions, the demand board | first ping or search | empty for a while, or owned by another node |
 //! | payment | payment id | none | the end of a trip, a request, takeover | its result is known |
 //! | queue | zone id | the drivers in a queue zone | leadership, checked twice a second | another node leads, or the zone was removed |
 //!
-//! Surge tables need no shell: the task in `market.rs` computes them once a minute.
+//! Surge tables need no actor: the task in `pricing.rs` computes them once a minute.
 //!
-//! **Ordering.** Messages from one sender to one shell arrive in order. A shell handles one message
-//! at a time. Work that takes a network round trip runs in a task, and its result comes back as a
-//! message.
+//! **Ordering.** Messages from one sender to one actor arrive in order. An actor handles one
+//! message at a time. Work that takes a network round trip runs in a task, and its result comes
+//! back as a message.
 //!
 //! **Admission** is limited before a request reaches a mailbox ([`IN_FLIGHT_MAX`]), because
 //! ractor's mailboxes are unbounded.
 //!
-//! **A crash** of a shell loses soft state only. The next message spawns the shell again from the
+//! **A crash** of an actor loses soft state only. The next message spawns the actor again from the
 //! ledger.
 
 mod backup;
@@ -56,10 +56,10 @@ pub use store::refusal;
 use crate::load_shedding::Overload;
 use crate::payments::provider::Provider;
 use crate::policy::rulebook::Rulebook;
-use crate::seeded_bugs::Faults;
+use crate::seeded_bugs::SeededBugs;
 use arc_swap::ArcSwap;
 use counters::Counters;
-use deps::{Alarms, Context, Explanations, Notices, RandomSource, Router, Sockets, Vault};
+use deps::{Alarms, Context, Explanations, Notifications, RandomSource, Router, Sockets, Vault};
 use futures_util::stream::{self, StreamExt};
 use ledger::{Leadership, Partitions, TaskMonitor, restarted};
 use membership::Membership;
@@ -68,7 +68,7 @@ use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
 use proto::record::admin::map::NodeFigures;
 use proto::record::{CityId, Key, Trip};
-use proto::rpc::{ActorRequest, Ask};
+use proto::rpc::{ActorRequest, Rpc};
 use proto::units::Clock;
 use proto::{BookingId, GroupId, NodeId, OfferId, RegionId, Slot, TripId, WallMs};
 use std::collections::BTreeSet;
@@ -85,18 +85,18 @@ const BATCH_MAX: usize = 8_192;
 /// kilobytes. Beyond this limit the node returns `OVERLOADED` within microseconds, instead of
 /// serving every request slowly.
 pub const IN_FLIGHT_MAX: usize = 4_096;
-/// Timeout of a request that a shell makes for itself, in milliseconds.
+/// Timeout of a request that an actor makes for itself, in milliseconds.
 const BACKGROUND_MS: u32 = 1_000;
 /// The first pause between retries of a step that must complete, in milliseconds.
 const REDRIVE_FIRST_MS: u64 = 50;
 /// The longest pause between such retries, in milliseconds.
 const REDRIVE_MAX_MS: u64 = 1_000;
-/// Interval between scans for open work without a shell.
+/// Interval between scans for open work without an actor.
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
-/// Pause before the open work of a group is read again after a failed read.
+/// Pause before the open work of a partition is read again after a failed read.
 const TAKE_OVER_AGAIN: Duration = Duration::from_millis(200);
-/// Number of groups that are taken over at once. Each waits for a quorum, which takes a quarter of
-/// a second on a busy machine, and the death of a node brings dozens of groups.
+/// Number of partitions that are taken over at once. Each waits for a quorum, which takes a quarter
+/// of a second on a busy machine, and the death of a node brings dozens of partitions.
 const TAKE_OVERS_MAX: usize = 16;
 
 /// What the runtime gets from outside: settings, and handles to the other parts of the node.
@@ -114,9 +114,9 @@ pub struct RuntimeDeps {
     /// The client sockets of this node.
     pub sockets: Arc<dyn Sockets>,
     /// Stores explanations of how bookings were dispatched.
-    pub stories: Arc<dyn Explanations>,
+    pub explanations: Arc<dyn Explanations>,
     /// Notifies riders and drivers of what was committed.
-    pub notices: Arc<dyn Notices>,
+    pub notifications: Arc<dyn Notifications>,
     /// The emergency service of this node. Nothing is read from it.
     pub alarms: Arc<dyn Alarms>,
     /// The payment services.
@@ -129,7 +129,7 @@ pub struct RuntimeDeps {
     /// Estimates driving times.
     pub eta: Arc<dyn eta::Eta>,
     /// The source of randomness.
-    pub mint: Arc<dyn RandomSource>,
+    pub rng: Arc<dyn RandomSource>,
     /// The current policy, which an operator may change at any time. A decision that is made at
     /// once reads it only once. A search keeps the policy that it began with.
     pub policy: Arc<ArcSwap<Rulebook>>,
@@ -137,44 +137,44 @@ pub struct RuntimeDeps {
     pub off: Arc<ArcSwap<BTreeSet<String>>>,
     /// Number of members that keep each cell, including its owner.
     pub cell_replicas: usize,
-    /// Threads without long queues, even while the shells are overloaded.
-    pub urgent: Handle,
+    /// Threads without long queues, even while the actors are overloaded.
+    pub control_runtime: Handle,
     /// Gets the tasks that end although the node needs them.
     pub monitor: TaskMonitor,
     /// Returns true if the drivers of a city may be in another region.
     pub may_have_left: Arc<dyn Fn(CityId) -> bool + Send + Sync>,
     /// Returns the figures of this node that the actors do not have, for the live map.
     pub figures: Arc<dyn Fn() -> NodeFigures + Send + Sync>,
-    /// Deliberate faults. None are set outside tests.
-    pub faults: Faults,
+    /// Seeded bugs. None are set outside tests.
+    pub seeded_bugs: SeededBugs,
 }
 
 impl RuntimeDeps {
     /// Creates the id of a booking that is made now.
     fn booking_id(&self, slot: Slot) -> BookingId {
-        BookingId::mint(slot, self.clock.wall(), self.mint.random()).made_in(self.region)
+        BookingId::generate(slot, self.clock.wall(), self.rng.random()).made_in(self.region)
     }
     /// Creates the id of a trip that begins now.
     fn trip_id(&self, slot: Slot) -> TripId {
-        TripId::mint(slot, self.clock.wall(), self.mint.random()).made_in(self.region)
+        TripId::generate(slot, self.clock.wall(), self.rng.random()).made_in(self.region)
     }
     /// Creates the id of an offer.
     fn offer_id(&self, slot: Slot, at: WallMs) -> OfferId {
-        OfferId::mint(slot, at, self.mint.random()).made_in(self.region)
+        OfferId::generate(slot, at, self.rng.random()).made_in(self.region)
     }
 }
 
 /// Numbers that rise and fall, for the metrics page.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Gauges {
-    /// Number of driver shells.
-    pub driver_shells: u64,
+    /// Number of driver actors.
+    pub driver_actors: u64,
     /// Number of dispatches in progress.
-    pub booking_shells: u64,
-    /// Number of trip shells. A trip has one only while it has work to do.
-    pub trip_shells: u64,
+    pub booking_actors: u64,
+    /// Number of trip actors. A trip has one only while it has work to do.
+    pub trip_actors: u64,
     /// Number of cells on this node.
-    pub cell_shells: u64,
+    pub cell_actors: u64,
     /// Number of drivers in the queues that this node manages.
     pub queued_drivers: u64,
     /// Mean time that ready work waited for a thread, in microseconds.
@@ -183,18 +183,18 @@ pub struct Gauges {
     pub payment_open_ms: u64,
 }
 
-/// The groups that this node leads, with their terms.
+/// The partitions that this node leads, with their terms.
 #[derive(Default)]
 struct Led {
-    /// As of the last look. The node serves requests about a group as soon as it leads it, so these
-    /// groups may have shells.
+    /// As of the last look. The node serves requests about a partition as soon as it leads it, so
+    /// these partitions may have actors.
     seen: Leadership,
-    /// The groups whose open work was recovered.
+    /// The partitions whose open work was recovered.
     recovered: Leadership,
 }
 
 impl Led {
-    /// Stores the current leadership. Before that, `stop` gets the groups whose former term has
+    /// Stores the current leadership. Before that, `stop` gets the partitions whose former term has
     /// ended since the last look. If it panics, the next look has them again.
     fn look(&mut self, now: &Leadership, stop: impl FnOnce(&BTreeSet<GroupId>)) {
         let lost = self.seen.iter().filter(|(group, term)| now.get(group) != Some(*term));
@@ -207,10 +207,10 @@ impl Led {
     }
 }
 
-/// What the shells and requests of this node share. The fields of a folder's struct are visible in
+/// What the actors and requests of this node share. The fields of a folder's struct are visible in
 /// that folder only. Other modules call the struct's methods.
 struct Inner {
-    world: RuntimeDeps,
+    deps: RuntimeDeps,
     backups: backup::Backups,
     bookings: booking::Bookings,
     cells: positions::Cells,
@@ -224,25 +224,25 @@ struct Inner {
     turns: turns::Turns,
     overload: Mutex<Overload>,
     counters: Counters,
-    /// Survives a panic of [`Runtime::follow_leadership`], as the shells do.
+    /// Survives a panic of [`Runtime::follow_leadership`], as the actors do.
     led: Mutex<Led>,
-    /// Runs the shells and the requests.
+    /// Runs the actors and the requests.
     threads: Handle,
-    /// Tasks that run beside the shells. [`Runtime::stop`] ends them.
+    /// Tasks that run beside the actors. [`Runtime::stop`] ends them.
     tasks: Mutex<JoinSet<()>>,
 }
 
-/// The runtime of one node's shells. Cheap to clone.
+/// The runtime of one node's actors. Cheap to clone.
 #[derive(Clone)]
 pub struct Runtime(Arc<Inner>);
 
 impl Runtime {
     /// Starts the runtime. It serves requests at once, and recovers open work whenever this node
-    /// becomes the leader of a group.
-    pub fn start(world: RuntimeDeps) -> Self {
+    /// becomes the leader of a partition.
+    pub fn start(deps: RuntimeDeps) -> Self {
         let (cells, questions) = positions::Cells::new();
         let runtime = Self(Arc::new(Inner {
-            world,
+            deps,
             backups: backup::Backups::default(),
             bookings: booking::Bookings::default(),
             cells,
@@ -261,25 +261,25 @@ impl Runtime {
             tasks: Mutex::new(JoinSet::new()),
         }));
         let verifying = runtime.clone().verify(questions);
-        runtime.0.tasks.lock().spawn(runtime.world().monitor.must_run("availability", verifying));
+        runtime.0.tasks.lock().spawn(runtime.deps().monitor.must_run("availability", verifying));
         runtime.keep("takeovers", Self::follow_leadership);
         runtime.keep("leaders", Self::follow_leaders);
         runtime.keep("open work", Self::sweep);
         runtime.keep("live positions", Self::follow_cars);
         runtime.keep("safety checks", Self::check_rides);
         runtime.keep("owners of cells", Self::follow_ring);
-        runtime.keep("queue zones", Self::tend_queues);
-        runtime.keep("surge", Self::tend_markets);
+        runtime.keep("queue zones", Self::run_queues);
+        runtime.keep("surge", Self::run_surge);
         runtime.keep("silent drivers", Self::end_silent_duties);
-        if runtime.world().cell_replicas > 1 {
+        if runtime.deps().cell_replicas > 1 {
             runtime.keep("copies of cells", Self::mirror);
         }
-        let measuring = runtime.world().monitor.must_run("overload", runtime.clone().feel_lag());
-        runtime.0.tasks.lock().spawn_on(measuring, &runtime.world().urgent);
+        let measuring = runtime.deps().monitor.must_run("overload", runtime.clone().measure_lag());
+        runtime.0.tasks.lock().spawn_on(measuring, &runtime.deps().control_runtime);
         runtime
     }
 
-    /// Runs a task beside the shells until the runtime stops.
+    /// Runs a task beside the actors until the runtime stops.
     fn keep<F>(&self, name: &'static str, task: impl Fn(Self) -> F + Send + 'static)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -294,39 +294,39 @@ impl Runtime {
     /// A request that has started runs to its end even if the caller disconnects, so no state
     /// change is left half done. A request that is still queued is dropped with its caller.
     pub async fn serve(&self, request: ActorRequest, context: Context) -> Result<Vec<u8>, Refusal> {
-        if let ActorRequest::CreateBooking(ask) = &request {
+        if let ActorRequest::CreateBooking(rpc) = &request {
             // A refusal must not wait for a thread, behind the work that overloads the node.
-            self.may_book(ask)?;
+            self.may_book(rpc)?;
         }
         let Ok(place) = Arc::clone(&self.0.admission).try_acquire_owned() else {
             self.0.counters.overloaded.add(1);
             return Err(Code::Overloaded.into());
         };
-        let (answer, answered) = oneshot::channel();
+        let (response, responded) = oneshot::channel();
         let runtime = self.clone();
-        let came_at = runtime.world().clock.mono();
+        let came_at = runtime.deps().clock.mono();
         let came_us = runtime.stage_begins();
         self.0.turns.add(Box::pin(async move {
-            let waited_ms = runtime.world().clock.mono().since(came_at);
-            if answer.is_closed() || waited_ms > u64::from(context.deadline_ms) {
+            let waited_ms = runtime.deps().clock.mono().since(came_at);
+            if response.is_closed() || waited_ms > u64::from(context.deadline_ms) {
                 runtime.0.counters.stale.add(1);
                 let detail =
                     "the deadline passed while the request was queued; it was not executed";
-                let _caller_gone = answer.send(Err(Refusal::new(Code::Retry, detail)));
+                let _caller_gone = response.send(Err(Refusal::new(Code::Retry, detail)));
                 return;
             }
-            let _caller_gone = answer.send(requests::serve(&runtime, request, came_us).await);
+            let _caller_gone = response.send(requests::serve(&runtime, request, came_us).await);
             drop(place);
         }));
         let runtime = self.clone();
-        // Uses the threads of the shells, not those reserved for the ledger.
+        // Uses the threads of the actors, not those reserved for the ledger.
         self.0.threads.spawn(async move {
             let newest_first = runtime.overload().is_behind();
             if let Some(job) = runtime.0.turns.next(newest_first) {
                 job.await;
             }
         });
-        registry::answer_of("the request's task", answered).await
+        registry::response_of("the request's task", responded).await
     }
 
     /// Returns the counters.
@@ -334,14 +334,14 @@ impl Runtime {
         &self.0.counters
     }
 
-    /// Returns the numbers of shells and of queued drivers, and the lag.
+    /// Returns the numbers of actors and of queued drivers, and the lag.
     pub fn gauges(&self) -> Gauges {
         let Inner { drivers, bookings, trips, cells, queues, .. } = &*self.0;
         Gauges {
-            driver_shells: drivers.len(),
-            booking_shells: bookings.len(),
-            trip_shells: trips.len(),
-            cell_shells: cells.len(),
+            driver_actors: drivers.len(),
+            booking_actors: bookings.len(),
+            trip_actors: trips.len(),
+            cell_actors: cells.len(),
             queued_drivers: queues.drivers(),
             lag_us: self.overload().mean_us(),
             payment_open_ms: self.payment_open_ms(),
@@ -354,7 +354,7 @@ impl Runtime {
         self.overload().back_in_ms()
     }
 
-    /// Stops every shell. No durable state depends on them.
+    /// Stops every actor. No durable state depends on them.
     pub fn stop(&self) {
         self.0.tasks.lock().abort_all();
         self.0.drivers.stop();
@@ -365,34 +365,34 @@ impl Runtime {
         self.0.payments.stop();
     }
 
-    fn world(&self) -> &RuntimeDeps {
-        &self.0.world
+    fn deps(&self) -> &RuntimeDeps {
+        &self.0.deps
     }
 
-    /// Returns the context of a request that a shell makes for itself.
+    /// Returns the context of a request that an actor makes for itself.
     fn background(&self) -> Context {
-        let RuntimeDeps { node, mint, .. } = self.world();
-        let trace = u128::from(mint.random()) << 64 | u128::from(mint.random());
+        let RuntimeDeps { node, rng, .. } = self.deps();
+        let trace = u128::from(rng.random()) << 64 | u128::from(rng.random());
         Context { trace, subject: Subject::Node(*node), deadline_ms: BACKGROUND_MS }
     }
 
     /// Sends a request in a task, once. The caller must not depend on its effect.
-    fn send_once<A: Ask>(&self, ask: A) {
+    fn send_once<A: Rpc>(&self, request: A) {
         let runtime = self.clone();
         tokio::spawn(async move {
-            let _lost = runtime.world().router.ask(ask, runtime.background()).await;
+            let _lost = runtime.deps().router.request(request, runtime.background()).await;
         });
     }
 
     /// Makes all cells check their owner when the ring or the split table changes.
     async fn follow_ring(self) {
-        let mut views = self.world().membership.watch();
+        let mut views = self.deps().membership.watch();
         let mut known = None;
         loop {
             let view = Arc::clone(&views.borrow_and_update());
             let versions = Some((view.ring_version(), view.split_version()));
             if known != versions {
-                self.0.cells.check_owners(&view, self.world().clock.mono());
+                self.0.cells.check_owners(&view, self.deps().clock.mono());
             }
             known = versions;
             if views.changed().await.is_err() {
@@ -401,11 +401,11 @@ impl Runtime {
         }
     }
 
-    /// Recovers the open work of every group that this node starts to lead. Until then, nobody
-    /// searches drivers for the bookings of the group.
+    /// Recovers the open work of every partition that this node starts to lead. Until then, nobody
+    /// searches drivers for the bookings of the partition.
     async fn follow_leadership(self) {
         let runtime = &self;
-        let mut leadership = self.world().partitions.ledger().leadership();
+        let mut leadership = self.deps().partitions.ledger().leadership();
         loop {
             let now = leadership.borrow_and_update().clone();
             self.0.led.lock().look(&now, |lost| self.stop_lost_groups(lost));
@@ -432,11 +432,11 @@ impl Runtime {
         }
     }
 
-    /// Stops the shells of groups that this node no longer leads, or leads in a new term. Their
+    /// Stops the actors of partitions that this node no longer leads, or leads in a new term. Their
     /// state belongs to a term that has ended.
     fn stop_lost_groups(&self, lost: &BTreeSet<GroupId>) {
-        let world = self.world();
-        let of = |slot| lost.contains(&world.partitions.group(slot));
+        let deps = self.deps();
+        let of = |slot| lost.contains(&deps.partitions.group(slot));
         self.0.drivers.stop_those(|driver| of(driver.slot()));
         self.0.backups.forget_those(|driver| of(driver.slot()));
         self.0.bookings.stop_those(|booking| of(booking.slot()));
@@ -446,9 +446,9 @@ impl Runtime {
         self.0.payments.stop_those(|payment| of(payment.slot()));
     }
 
-    /// Recovers the open work of a group. Returns false if it could not be read.
+    /// Recovers the open work of a partition. Returns false if it could not be read.
     async fn take_over(&self, group: GroupId) -> bool {
-        let open = match self.world().partitions.ledger().open_work(group).await {
+        let open = match self.deps().partitions.ledger().open_work(group).await {
             Ok(open) => open,
             Err(error) => {
                 warn!(%group, %error, "failed to read open work, retrying");
@@ -477,12 +477,12 @@ impl Runtime {
         }
     }
 
-    /// Scans every few seconds for open work without a shell. A command may be committed long after
-    /// its proposer gave up on it, and then no shell received a message.
+    /// Scans every few seconds for open work without an actor. A command may be committed long
+    /// after its proposer gave up on it, and then no actor received a message.
     async fn sweep(self) {
         loop {
             tokio::time::sleep(SWEEP_EVERY).await;
-            let ledger = self.world().partitions.ledger();
+            let ledger = self.deps().partitions.ledger();
             let led: Vec<GroupId> = ledger.leadership().borrow().keys().copied().collect();
             for group in led {
                 let Ok(open) = ledger.open_work(group).await else { continue };
@@ -496,12 +496,12 @@ impl Runtime {
     fn is_attended(&self, key: &[u8]) -> bool {
         match Key::from_bytes(key) {
             Ok(Key::Booking(id)) => self.0.bookings.has(id),
-            // A driver's shell checks by itself whether work is missing, so it always gets the
+            // A driver's actor checks by itself whether work is missing, so it always gets the
             // message. It runs while there is work.
             Ok(Key::Driver(_)) => false,
             // Each scan sends again what the rider's outbox still has.
             Ok(Key::Rider(_)) => false,
-            // A trip in progress needs no shell. A trip that has ended needs one until its driver
+            // A trip in progress needs no actor. A trip that has ended needs one until its driver
             // is released.
             Ok(Key::Trip(id)) => {
                 let due = || self.applied(Key::Trip(id)).is_none_or(|trip: Trip| trip.release_due);
@@ -526,7 +526,7 @@ mod tests {
         Leadership::from([(GROUP, Term(term))])
     }
 
-    /// Returns the groups whose shells are stopped.
+    /// Returns the partitions whose actors are stopped.
     fn stopped(led: &mut Led, now: &Leadership) -> BTreeSet<GroupId> {
         let mut stopped = BTreeSet::new();
         led.look(now, |lost| stopped.clone_from(lost));
@@ -534,7 +534,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shells_of_a_short_lead_are_stopped_although_its_open_work_was_never_read() {
+    fn the_actors_of_a_short_lead_are_stopped_although_its_open_work_was_never_read() {
         let mut led = Led::default();
         assert_eq!(stopped(&mut led, &leads(5)), BTreeSet::new());
         assert_eq!(stopped(&mut led, &Leadership::new()), BTreeSet::from([GROUP]));
@@ -547,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_group_is_not_forgotten_if_stopping_its_shells_panics() {
+    fn a_lost_partition_is_not_forgotten_if_stopping_its_actors_panics() {
         let mut led = Led::default();
         led.look(&leads(5), |_| {});
         let stopping = AssertUnwindSafe(|| led.look(&leads(6), |_| panic!("for this test")));

@@ -7,7 +7,7 @@ use proto::record::notifications::Reach;
 use proto::record::people::party::{Party, Profile};
 use proto::rpc::HasSocket;
 
-/// Timeout for the node that has the driver's socket, in milliseconds. If it does not answer, the
+/// Timeout for the node that has the driver's socket, in milliseconds. If it does not respond, the
 /// driver gets nothing through that socket either.
 const SOCKET_MS: u32 = 500;
 
@@ -31,6 +31,6 @@ impl Runtime {
     async fn is_connected(&self, driver: DriverId) -> bool {
         let Some(session) = self.0.drivers.session(driver) else { return false };
         let context = self.background().within_ms(SOCKET_MS);
-        self.world().router.ask(HasSocket { session }, context).await.unwrap_or(false)
+        self.deps().router.request(HasSocket { session }, context).await.unwrap_or(false)
     }
 }

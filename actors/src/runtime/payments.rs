@@ -1,22 +1,22 @@
-//! The payment shells: one for each payment whose card is being charged, and for each refund under
-//! way. A shell calls the provider, and stores each result before it takes the next step.
+//! The payment actors: one for each payment whose card is being charged, and for each refund under
+//! way. An actor calls the provider, and stores each result before it takes the next step.
 //!
 //! A charge has these steps. Only the fourth one moves money.
 //!
 //! 1. The entry that ends the trip opens the payment.
-//! 2. The shell creates a payment intent with the card.
+//! 2. The actor creates a payment intent with the card.
 //! 3. It commits the reference of the intent. If the payment has one already, that one counts.
 //! 4. It confirms the committed intent, and the provider charges the card.
 //! 5. It commits the result.
 //!
-//! After a lost answer or a change of the leader, the next shell looks up the committed intent. An
-//! intent succeeds at most once, so even a shell of a former leader does no harm.
+//! After a lost response or a change of the leader, the next actor looks up the committed intent.
+//! An intent succeeds at most once, so even an actor of a former leader does no harm.
 
 mod collect;
 mod refund;
 pub(crate) mod totals;
 
-use super::registry::{Registry, Reply, answer_of};
+use super::registry::{Registry, Reply, response_of};
 use super::{IN_FLIGHT_MAX, Runtime, RuntimeDeps};
 use crate::payments::provider::ProviderError;
 use collect::Progress;
@@ -38,26 +38,26 @@ use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-/// Maximum number of shells, besides those that requests start. While a provider is down, their
-/// number grows. The payments beyond it wait in the state, and a later scan finds them. A shell
+/// Maximum number of actors, besides those that requests start. While a provider is down, their
+/// number grows. The payments beyond it wait in the state, and a later scan finds them. An actor
 /// takes some kilobytes.
-const SHELLS_MAX: u64 = 16_384;
+const ACTORS_MAX: u64 = 16_384;
 /// Maximum number of calls to providers at once. At one second each, that is 20 times the rides of
 /// a partition in a large city.
 const CALLS_MAX: usize = 512;
-/// Maximum number of callers that wait for a shell at once: a quarter of the requests in progress.
+/// Maximum number of callers that wait for an actor at once: a quarter of the requests in progress.
 /// Requests about rides can use the rest, however slow a provider is.
 const CALLERS_MAX: usize = IN_FLIGHT_MAX / 4;
-/// A caller gets an answer after this time, even if the provider has not answered yet.
-const ANSWER_WITHIN: Duration = Duration::from_secs(8);
+/// A caller gets a response after this time, even if the provider has not responded yet.
+const RESPONSE_WITHIN: Duration = Duration::from_secs(8);
 /// A caller whose request is queued behind others of the same payment gives up after this time.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(9);
-/// Maximum number of payments or bills in one answer.
+/// Maximum number of payments or bills in one response.
 const PAGE_MAX: usize = 50;
 
-/// The shells of the payments whose partitions this node leads.
+/// The actors of the payments whose partitions this node leads.
 pub(crate) struct Payments {
-    shells: Registry<PaymentId, Message>,
+    actors: Registry<PaymentId, Message>,
     /// When the current attempts of the payments without a result began.
     open: Mutex<BTreeMap<PaymentId, WallMs>>,
     calls: Semaphore,
@@ -67,14 +67,14 @@ pub(crate) struct Payments {
 impl Payments {
     pub(crate) fn new() -> Self {
         Self {
-            shells: Registry::default(),
+            actors: Registry::default(),
             open: Mutex::default(),
             calls: Semaphore::new(CALLS_MAX),
             callers: Semaphore::new(CALLERS_MAX),
         }
     }
 
-    /// Takes a place for a caller that waits for a shell. Refuses the caller if too many wait.
+    /// Takes a place for a caller that waits for an actor. Refuses the caller if too many wait.
     fn enter(&self) -> Result<SemaphorePermit<'_>, Refusal> {
         self.callers.try_acquire().map_err(|_| Code::Overloaded.into())
     }
@@ -85,9 +85,9 @@ impl Payments {
         self.open.lock().insert(payment.id, payment.tried_at);
     }
 
-    /// Returns true if the payment's shell is running, or if no more shells may start.
+    /// Returns true if the payment's actor is running, or if no more actors may start.
     pub(crate) fn is_attended(&self, payment: PaymentId) -> bool {
-        self.shells.has(payment) || self.shells.len() >= SHELLS_MAX
+        self.actors.has(payment) || self.actors.len() >= ACTORS_MAX
     }
 
     /// Returns how long the oldest payment has no result, in milliseconds; 0 if there is none.
@@ -95,13 +95,13 @@ impl Payments {
         self.open.lock().values().min().map_or(0, |tried_at| now.since(*tried_at))
     }
 
-    /// Stops the shells of some payments.
+    /// Stops the actors of some payments.
     pub(crate) fn stop_those(&self, which: impl Fn(&PaymentId) -> bool) {
-        self.shells.stop_those(&which);
+        self.actors.stop_those(&which);
         self.open.lock().retain(|payment, _| !which(payment));
     }
 
-    /// Stops all shells.
+    /// Stops all actors.
     pub(crate) fn stop(&self) {
         self.stop_those(|_| true);
     }
@@ -121,7 +121,7 @@ pub(crate) enum Message {
     Work,
     /// Charge the card again after a failure.
     Pay { rider: RiderId, idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
-    /// Ask the provider for the state. With `audit`, also for the refunds and disputes.
+    /// Query the provider for the state. With `audit`, also for the refunds and disputes.
     LookUp { audit: bool, reply: Reply<PaymentReply> },
     /// Cancel the intent and give up the amount.
     WriteOff { idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
@@ -142,7 +142,7 @@ impl Message {
     }
 }
 
-struct Shell {
+struct PaymentActor {
     runtime: Runtime,
     id: PaymentId,
 }
@@ -157,8 +157,8 @@ struct State {
     is_reported: bool,
     /// The last request with an idempotency key.
     request: String,
-    /// How often the provider has answered it with status 5xx. Each needs a new key for the next
-    /// try.
+    /// How often the provider has responded to it with status 5xx. Each needs a new key for the
+    /// next try.
     failures: u16,
 }
 
@@ -166,13 +166,13 @@ struct State {
 type Pause = Option<u64>;
 
 /// Returns a time from half of a pause to all of it, different for each payment. A new leader
-/// starts thousands of shells at once, and a provider refuses most calls of one moment.
+/// starts thousands of actors at once, and a provider refuses most calls of one moment.
 fn spread(payment: PaymentId, looks: u32, pause_ms: u64) -> u64 {
     let look = [&payment.to_raw().to_be_bytes()[..], &looks.to_be_bytes()].concat();
     pause_ms / 2 + frozen_hash(&look) % (pause_ms / 2 + 1)
 }
 
-impl Actor for Shell {
+impl Actor for PaymentActor {
     type Msg = Message;
     type State = State;
     type Arguments = ();
@@ -194,14 +194,14 @@ impl Actor for Shell {
             return Ok(());
         }
         // Each message looks at the provider, so the last look decides when the next one is due.
-        // After a lost answer, that is sooner than while the payer authenticates.
+        // After a lost response, that is sooner than while the payer authenticates.
         if let Some(timer) = state.timer.take() {
             timer.abort();
         }
         let pause = match message {
             Message::Work => self.work(state).await,
             Message::Pay { rider, idempotency, reply } => {
-                self.answer(reply, self.pay(state, rider, idempotency)).await
+                self.respond(reply, self.pay(state, rider, idempotency)).await
             }
             Message::LookUp { audit, reply } => {
                 let work = async {
@@ -211,13 +211,13 @@ impl Actor for Shell {
                     }
                     Ok(progress)
                 };
-                self.answer(reply, work).await
+                self.respond(reply, work).await
             }
             Message::WriteOff { idempotency, reply } => {
-                self.answer(reply, self.write_off(state, idempotency)).await
+                self.respond(reply, self.write_off(state, idempotency)).await
             }
             Message::Refund { minor, idempotency, reply } => {
-                self.answer_refund(state, minor, idempotency, reply).await
+                self.respond_to_refund(state, minor, idempotency, reply).await
             }
         };
         match pause {
@@ -232,13 +232,13 @@ impl Actor for Shell {
     }
 }
 
-impl Shell {
-    /// Ends this shell. If something is under way all the same, the next scan for open work finds
+impl PaymentActor {
+    /// Ends this actor. If something is under way all the same, the next scan for open work finds
     /// it.
     fn retire(&self, myself: &ActorRef<Message>) {
         let payments = &self.runtime.0.payments;
         payments.open.lock().remove(&self.id);
-        payments.shells.retire(self.id, myself);
+        payments.actors.retire(self.id, myself);
     }
 
     /// Continues the charge or the refund that is under way.
@@ -256,13 +256,13 @@ impl Shell {
 
     /// Sends the result of some work to a caller. If the work takes long, the caller gets the
     /// payment as it is, and the work continues.
-    async fn answer(
+    async fn respond(
         &self,
         reply: Reply<PaymentReply>,
         work: impl Future<Output = Result<Progress, Refusal>>,
     ) -> Pause {
         let mut work = pin!(work);
-        let Ok(done) = timeout(ANSWER_WITHIN, &mut work).await else {
+        let Ok(done) = timeout(RESPONSE_WITHIN, &mut work).await else {
             let payment = self.runtime.payment(self.id).await;
             let _caller_gone = reply.send(match payment {
                 Ok(payment) => self.runtime.with_refunds(payment, None).await,
@@ -270,19 +270,19 @@ impl Shell {
             });
             return work.await.ok()?.pause;
         };
-        let (answer, pause) = match done {
+        let (response, pause) = match done {
             Ok(Progress { payment, client_secret, pause }) => {
                 (self.runtime.with_refunds(payment, client_secret).await, pause)
             }
             Err(refusal) => (Err(refusal), None),
         };
-        let _caller_gone = reply.send(answer);
+        let _caller_gone = reply.send(response);
         pause
     }
 }
 
 impl Runtime {
-    /// Charges the card of a payment or continues its refund, unless its shell does so already.
+    /// Charges the card of a payment or continues its refund, unless its actor does so already.
     pub(crate) fn work_on_payment(&self, id: PaymentId) {
         if !self.0.payments.is_attended(id) {
             self.tell_payment(id, Message::Work);
@@ -290,37 +290,43 @@ impl Runtime {
     }
 
     fn tell_payment(&self, id: PaymentId, message: Message) {
-        self.0.payments.shells.tell(id, message, || (Shell { runtime: self.clone(), id }, ()));
+        self.0
+            .payments
+            .actors
+            .tell(id, message, || (PaymentActor { runtime: self.clone(), id }, ()));
     }
 
     /// Sends a message with a reply channel, and waits for the reply. Refuses the caller if too
     /// many wait already.
-    pub(crate) async fn ask_payment<T>(
+    pub(crate) async fn call_payment<T>(
         &self,
         id: PaymentId,
         message: impl FnOnce(Reply<T>) -> Message,
     ) -> Result<T, Refusal> {
         let _place = self.0.payments.enter()?;
-        // A payment that does not exist needs no shell.
+        // A payment that does not exist needs no actor.
         self.payment(id).await?;
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.tell_payment(id, message(reply));
-        let answer = timeout(GIVE_UP_AFTER, answer_of("the payment's shell", answer)).await;
-        let answer = answer.unwrap_or_else(|_| {
+        let response = timeout(GIVE_UP_AFTER, response_of("the payment's actor", response)).await;
+        let response = response.unwrap_or_else(|_| {
             let detail = "other requests for this payment take long, so the result is unknown; \
                           send the request again to see it";
             Err(Refusal::new(Code::Retry, detail))
         });
         // A part of the work may be done.
-        answer.map_err(Refusal::after_effect)
+        response.map_err(Refusal::after_effect)
     }
 
     /// Returns some payments of a rider, without those that do not exist.
-    pub(crate) async fn payments(&self, ask: GetPayments) -> Result<Vec<PaymentReply>, Refusal> {
-        if ask.payments.len() > PAGE_MAX {
+    pub(crate) async fn payments(
+        &self,
+        request: GetPayments,
+    ) -> Result<Vec<PaymentReply>, Refusal> {
+        if request.payments.len() > PAGE_MAX {
             return Err(Code::TooLarge.into());
         }
-        let read = ask.payments.into_iter().map(|id| async move {
+        let read = request.payments.into_iter().map(|id| async move {
             match self.payment(id).await {
                 Ok(payment) => self.with_refunds(payment, None).await.map(Some),
                 Err(refusal) if refusal.code == Code::PaymentNotFound => Ok(None),
@@ -332,11 +338,11 @@ impl Runtime {
     }
 
     /// Returns what a rider pays for some of their trips, without those that have no bill.
-    pub(crate) async fn bills(&self, ask: GetBills) -> Result<Vec<(TripId, u64)>, Refusal> {
-        if ask.trips.len() > PAGE_MAX {
+    pub(crate) async fn bills(&self, request: GetBills) -> Result<Vec<(TripId, u64)>, Refusal> {
+        if request.trips.len() > PAGE_MAX {
             return Err(Code::TooLarge.into());
         }
-        let read = ask.trips.into_iter().map(|id| self.trip(id));
+        let read = request.trips.into_iter().map(|id| self.trip(id));
         let trips: Result<Vec<Trip>, Refusal> = join_all(read).await.into_iter().collect();
         let total = |trip: Trip| trip.bill.map(|bill| (trip.id, bill.total_minor()));
         Ok(trips?.into_iter().filter_map(total).collect())
@@ -357,7 +363,7 @@ impl Runtime {
 
     /// Returns how long the oldest payment has no result, in milliseconds.
     pub(crate) fn payment_open_ms(&self) -> u64 {
-        let RuntimeDeps { clock, .. } = self.world();
+        let RuntimeDeps { clock, .. } = self.deps();
         self.0.payments.open_ms(clock.wall())
     }
 }
@@ -418,10 +424,10 @@ mod tests {
         assert!(seconds.len() <= 61 && seconds.values().all(|calls| *calls < 400), "{seconds:?}");
     }
 
-    /// A request without an answer may still take effect. With another key, the provider would
+    /// A request without a response may still take effect. With another key, the provider would
     /// refund a second time.
     #[test]
-    fn only_an_answer_that_the_provider_has_failed_leads_to_another_key() {
+    fn only_a_response_that_the_provider_has_failed_leads_to_another_key() {
         let mut state = State::default();
         assert_eq!(state.key("refund 1"), "refund 1");
         let mut key_after = |error: fn(String) -> ProviderError| {
@@ -437,10 +443,10 @@ mod tests {
 
     #[test]
     fn a_request_is_dropped_if_its_caller_has_given_up() {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let request = Message::LookUp { audit: false, reply };
         assert!(!request.is_abandoned() && !Message::Work.is_abandoned());
-        drop(answer);
+        drop(response);
         assert!(request.is_abandoned());
     }
 }

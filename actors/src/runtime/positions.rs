@@ -1,11 +1,11 @@
-//! Cells: the supply and the demand board of each ring key that this node owns, and their shells.
+//! Cells: the supply and the demand board of each ring key that this node owns, and their actors.
 //!
 //! Pings and searches come up to a million times a second, so they bypass the mailbox. They lock
 //! the cell and call the core directly, and a ping is acknowledged after that. A message would cost
 //! more than its content: a bare call to a ractor actor takes some 500 ns, and a whole ping takes
 //! 300 to 700.
 //!
-//! The shell does what is rare, takes time or must be ordered. It removes old entries, requests the
+//! The actor does what is rare, takes time or must be ordered. It removes old entries, requests the
 //! availability of drivers from their partitions, and wakes bookings when a driver becomes free. It
 //! also hands the cell over when the ring assigns it to another node.
 
@@ -27,7 +27,9 @@ use crate::policy::Policy;
 use crate::positions::board::{Board, WAITING_MAX, WAKE_MAX};
 use crate::positions::crowd::CrowdCounter;
 use crate::positions::demand::DemandCounts;
-use crate::positions::index::{self, Hits, PingOutcome, Query, Restood, Supply, Tally};
+use crate::positions::index::{
+    self, AreaCounts, AvailabilityChange, Hits, PingOutcome, Query, Supply,
+};
 use crate::positions::recent::{RecentRiders, Rider};
 use availability_lookup::{AvailabilityLookup, Question};
 use h3o::{CellIndex, Resolution};
@@ -110,8 +112,8 @@ impl Cells {
     }
 
     /// Sends a driver's new availability to the cell that last saw them.
-    pub(crate) fn update_availability(&self, ring_key: u64, standing: DriverAvailability) {
-        self.registry.send_if_running(ring_key, Message::Restand(vec![standing]));
+    pub(crate) fn update_availability(&self, ring_key: u64, availability: DriverAvailability) {
+        self.registry.send_if_running(ring_key, Message::Restand(vec![availability]));
     }
 
     /// Removes a driver who was seen in another cell at this time.
@@ -135,13 +137,13 @@ impl Cells {
         ring.1
     }
 
-    /// Stops all shells.
+    /// Stops all actors.
     pub(crate) fn stop(&self) {
         self.registry.stop();
     }
 }
 
-/// Messages to the shell of a cell.
+/// Messages to the actor of a cell.
 enum Message {
     /// The booking no longer waits. True if it got a driver.
     Withdraw(BookingId, bool),
@@ -149,7 +151,7 @@ enum Message {
     /// Availability from replicas that do not lead, so it may be stale.
     StaleAvailability(Vec<DriverAvailability>),
     /// Availability that the cell's owner has received, for a copy.
-    CopyStanding(DriverAvailability),
+    CopyAvailability(DriverAvailability),
     Forget(DriverId, Option<WallMs>),
     /// The ring or the split table has changed.
     Reowned,
@@ -160,7 +162,7 @@ enum Message {
 /// microseconds. A batch of 4,096 pings that all lie in this cell holds it for two milliseconds.
 pub(crate) struct Cell {
     ring_key: u64,
-    born: MonoMs,
+    created_at: MonoMs,
     state: Mutex<State>,
 }
 
@@ -192,11 +194,11 @@ impl State {
 struct Left;
 
 /// Stores a driver's availability: [`Supply::restand`] or [`Supply::hearsay`].
-type Take = fn(&mut Supply, &DriverAvailability, MonoMs) -> Restood;
+type Take = fn(&mut Supply, &DriverAvailability, MonoMs) -> AvailabilityChange;
 
 impl Cell {
     /// Creates an empty cell. `owner_since` is since when this node owns it, if it does.
-    fn new(ring_key: u64, born: MonoMs, owner_since: MonoMs) -> Arc<Self> {
+    fn new(ring_key: u64, created_at: MonoMs, owner_since: MonoMs) -> Arc<Self> {
         let supply = Supply::new(VERIFY_MS);
         let board = Board::new();
         let pressure = DemandCounts::default();
@@ -206,21 +208,21 @@ impl Cell {
         let whose = Whose::since(owner_since);
         let left = false;
         let state = State { supply, board, pressure, riders, crowd, empty_ticks, whose, left };
-        Arc::new(Self { ring_key, born, state: Mutex::new(state) })
+        Arc::new(Self { ring_key, created_at, state: Mutex::new(state) })
     }
 
     /// Returns true if a copy is old enough to contain everything that its owner has.
     pub(crate) const fn is_warm(&self, now: MonoMs) -> bool {
-        now.since(self.born) >= WARM_MS
+        now.since(self.created_at) >= WARM_MS
     }
 
     /// Requests the availability of those drivers whose last confirmation is too old. A cell that
     /// this node no longer keeps must not claim the drivers that it has handed over. If the request
     /// queue is full, the cell requests the driver again soon.
     fn verify(&self, runtime: &Runtime, state: &mut State, now: MonoMs) {
-        let asked = if state.whose.is_kept() { SWEEP_MAX } else { 0 };
-        for (driver, at) in state.supply.unverified(now, asked) {
-            runtime.0.cells.lookup.ask(driver, self.ring_key, at);
+        let requested = if state.whose.is_kept() { SWEEP_MAX } else { 0 };
+        for (driver, at) in state.supply.unverified(now, requested) {
+            runtime.0.cells.lookup.request(driver, self.ring_key, at);
         }
     }
 
@@ -235,7 +237,7 @@ impl Cell {
         fates: &mut [PingFate],
         as_owner: bool,
     ) -> Result<(PingCounts, Vec<u32>), Left> {
-        let now = runtime.world().clock.mono();
+        let now = runtime.deps().clock.mono();
         let mut state = self.state.lock();
         if state.left {
             return Err(Left);
@@ -244,10 +246,10 @@ impl Cell {
         let mut signs = Vec::new();
         state.supply.ping_all(pings, items, now, |item, outcome| {
             let fate = match outcome {
-                PingOutcome::Applied { ask, .. } => {
-                    if ask {
+                PingOutcome::Applied { request, .. } => {
+                    if request {
                         let Ping { driver, at, .. } = pings[item as usize];
-                        runtime.0.cells.lookup.ask(driver, self.ring_key, at);
+                        runtime.0.cells.lookup.request(driver, self.ring_key, at);
                     }
                     PingFate::Applied
                 }
@@ -275,7 +277,7 @@ impl Cell {
         if board.post(demand, now)
             && let Some(area) = self.area_of(pickup)
         {
-            riders.asked(&demand, area, now);
+            riders.requested(&demand, area, now);
             if age_ms < NEW_MS {
                 pressure.count(area, need.kind, now);
             }
@@ -310,9 +312,9 @@ impl Cell {
         let state = self.state.lock();
         let none = AreaCount { is_new: state.whose.is_new(now), ..AreaCount::default() };
         for area in state.supply.areas() {
-            for (kind, tally) in VehicleType::ALL.into_iter().zip(&area.by_kind) {
-                let Tally { drivers, busy, accepts_pct, .. } = *tally;
-                let silent_ms = tally.silent_ms(now) * u64::from(drivers);
+            for (kind, counts) in VehicleType::ALL.into_iter().zip(&area.by_kind) {
+                let AreaCounts { drivers, busy, accepts_pct, .. } = *counts;
+                let silent_ms = counts.silent_ms(now) * u64::from(drivers);
                 show(area.cell, kind, AreaCount { drivers, busy, accepts_pct, silent_ms, ..none });
             }
         }
@@ -320,7 +322,7 @@ impl Cell {
             show(area, kind, AreaCount { bookings_5m, ..none });
         }
         for Rider { area, kind, found, .. } in state.riders.values(now) {
-            show(*area, *kind, AreaCount { asked: 1, found: u32::from(*found), ..none });
+            show(*area, *kind, AreaCount { requested: 1, found: u32::from(*found), ..none });
         }
         for (area, kind) in state.supply.left(now) {
             show(area, kind, AreaCount { left: 1, ..none });
@@ -338,25 +340,27 @@ impl Cell {
     ///
     /// A driver whose phone is silent wakes none, as searches do not return them either. Such a
     /// driver lets each offer expire, and would then wake the next booking.
-    fn restand(
+    fn update_availability(
         &self,
-        standing: &DriverAvailability,
+        availability: &DriverAvailability,
         take: Take,
         policy: &Policy,
         now: MonoMs,
     ) -> Vec<(BookingId, Candidate)> {
         let mut state = self.state.lock();
-        let Restood::Freed(car) = take(&mut state.supply, standing, now) else { return Vec::new() };
+        let AvailabilityChange::Freed(car) = take(&mut state.supply, availability, now) else {
+            return Vec::new();
+        };
         let is_silent = |fix: index::Fix| now.since(fix.seen) > u64::from(policy.fresh_ms);
         if state.supply.fix(car.driver).is_none_or(is_silent) {
             return Vec::new();
         }
         let eta_ms = |distance_m| geo::eta_ms(distance_m, policy.speed_cms, policy.detour_pct);
-        state.board.wake(&car, standing, eta_ms, WAKE_MAX, now)
+        state.board.wake(&car, availability, eta_ms, WAKE_MAX, now)
     }
 
     /// Returns the last known positions of those drivers who are in this cell.
-    pub(crate) fn fixes(&self, drivers: &[DriverId]) -> Vec<LastPosition> {
+    pub(crate) fn positions(&self, drivers: &[DriverId]) -> Vec<LastPosition> {
         let state = self.state.lock();
         let fix = |driver: &DriverId| {
             let index::Fix { point, at, accuracy_m, .. } = state.supply.fix(*driver)?;
@@ -366,12 +370,12 @@ impl Cell {
     }
 }
 
-struct Shell {
+struct CellActor {
     runtime: Runtime,
     cell: Arc<Cell>,
 }
 
-impl Actor for Shell {
+impl Actor for CellActor {
     type Msg = Message;
     type State = ();
     type Arguments = ();
@@ -397,14 +401,20 @@ impl Actor for Shell {
                     state.riders.found(booking);
                 }
             }
-            Message::Restand(standings) => {
-                standings.iter().for_each(|standing| self.restand(standing, Supply::restand));
-                self.runtime.mirror_standings(self.cell.ring_key, &standings);
+            Message::Restand(availabilities) => {
+                availabilities.iter().for_each(|availability| {
+                    self.update_availability(availability, Supply::update_availability)
+                });
+                self.runtime.mirror_availabilities(self.cell.ring_key, &availabilities);
             }
-            Message::StaleAvailability(standings) => {
-                standings.iter().for_each(|standing| self.restand(standing, Supply::hearsay));
+            Message::StaleAvailability(availabilities) => {
+                availabilities.iter().for_each(|availability| {
+                    self.update_availability(availability, Supply::hearsay)
+                });
             }
-            Message::CopyStanding(standing) => self.restand(&standing, Supply::restand),
+            Message::CopyAvailability(availability) => {
+                self.update_availability(&availability, Supply::update_availability)
+            }
             Message::Forget(driver, at) => {
                 self.cell.state.lock().supply.forget(driver, at);
             }
@@ -415,13 +425,15 @@ impl Actor for Shell {
     }
 }
 
-impl Shell {
-    fn restand(&self, standing: &DriverAvailability, take: Take) {
-        let world = self.runtime.world();
-        let now = world.clock.mono();
+impl CellActor {
+    fn update_availability(&self, availability: &DriverAvailability, take: Take) {
+        let deps = self.runtime.deps();
+        let now = deps.clock.mono();
         let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
-        for (booking, candidate) in self.cell.restand(standing, take, &world.policy.load(), now) {
-            if let Some(node) = world.partitions.leader(booking.slot()) {
+        for (booking, candidate) in
+            self.cell.update_availability(availability, take, &deps.policy.load(), now)
+        {
+            if let Some(node) = deps.partitions.leader(booking.slot()) {
                 by_node.entry(node).or_default().push((booking, candidate));
             }
         }
@@ -432,7 +444,7 @@ impl Shell {
     }
 
     fn tick(&self, myself: &ActorRef<Message>) {
-        let now = self.runtime.world().clock.mono();
+        let now = self.runtime.deps().clock.mono();
         let mut state = self.cell.state.lock();
         state.supply.expire(now, EXPIRE_MS, SWEEP_MAX);
         state.board.expire(now);
@@ -466,14 +478,14 @@ mod tests {
         let kind = VehicleType::Sedan;
         let point = Point::from_degrees(40.758, -73.9855).unwrap();
         let demand = Demand {
-            booking: BookingId::mint(Slot(1), WallMs(1), 1),
+            booking: BookingId::generate(Slot(1), WallMs(1), 1),
             pickup: point,
             need: Need::seat(kind),
             age_ms: 0,
             radius_m: 1_000,
             priority_ms: 0,
         };
-        let standing = |status, version| DriverAvailability {
+        let availability = |status, version| DriverAvailability {
             driver,
             status,
             city: CityId(1),
@@ -492,12 +504,15 @@ mod tests {
             let at = WallMs(1);
             let ping = Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 5, at };
             cell.state.lock().supply.ping(&ping, MonoMs(0));
-            let offered = standing(DriverStatus::Offered, 1);
-            assert!(cell.restand(&offered, Supply::restand, &policy, MonoMs(0)).is_empty());
+            let offered = availability(DriverStatus::Offered, 1);
+            assert!(
+                cell.update_availability(&offered, Supply::update_availability, &policy, MonoMs(0))
+                    .is_empty()
+            );
             let now = MonoMs(silent_ms);
             cell.state.lock().board.post(demand, now);
-            let free = standing(DriverStatus::Free, 2);
-            cell.restand(&free, Supply::restand, &policy, now).len()
+            let free = availability(DriverStatus::Free, 2);
+            cell.update_availability(&free, Supply::update_availability, &policy, now).len()
         };
         let fresh_ms = u64::from(policy.fresh_ms);
         assert_eq!([woken(fresh_ms), woken(fresh_ms + 1)], [1, 0]);

@@ -1,6 +1,6 @@
 //! The surge tables of the cities. At second 45 of each minute, the leader of a city's partition
-//! asks all nodes what they have counted, and commits the table of the next minute. The next leader
-//! continues from the last table.
+//! queries all nodes for what they have counted, and commits the table of the next minute. The next
+//! leader continues from the last table.
 
 use super::Runtime;
 use crate::geo::center_of;
@@ -11,9 +11,9 @@ use crate::pricing::surge::{COUNT_AT_MS, Census, Limits, MINUTE_MS};
 use futures_util::future::join_all;
 use h3o::{CellIndex, Resolution};
 use proto::record::command::Command;
-use proto::record::pricing::surge::Market;
+use proto::record::pricing::surge::SurgeTable;
 use proto::record::{CityId, VehicleType};
-use proto::rpc::{AreaSet, Areas, GetMarkets};
+use proto::rpc::{AreaSet, Areas, GetSurgeTables};
 use proto::{NodeId, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,25 +30,25 @@ const COUNT_WITHIN_MS: u32 = 500;
 
 impl Runtime {
     /// Commits the tables of all cities whose partitions this node leads, until the runtime stops.
-    pub(crate) async fn tend_markets(self) {
+    pub(crate) async fn run_surge(self) {
         // The last minute with a table, by city.
         let mut done: BTreeMap<CityId, u64> = BTreeMap::new();
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
-            let world = self.world();
-            let now = world.clock.wall();
+            let deps = self.deps();
+            let now = deps.clock.wall();
             if now.0 % MINUTE_MS < COUNT_AT_MS {
                 continue;
             }
             let minute = now.0 / MINUTE_MS + 1;
-            let book = world.policy.load_full();
+            let book = deps.policy.load_full();
             let is_due = |city: &CityId| {
-                let leads = world.partitions.leader(city.slot()) == Some(world.node);
+                let leads = deps.partitions.leader(city.slot()) == Some(deps.node);
                 leads && done.get(city) != Some(&minute)
             };
             let due: Vec<CityId> = book.cities().ids().into_iter().filter(is_due).collect();
             for cities in due.chunks(AT_ONCE) {
-                let tables = cities.iter().map(|city| self.tend_market(&book, *city, minute));
+                let tables = cities.iter().map(|city| self.update_surge(&book, *city, minute));
                 let ready = join_all(tables).await;
                 let ready = cities.iter().zip(ready).filter(|(_, ready)| *ready);
                 done.extend(ready.map(|(city, _)| (*city, minute)));
@@ -57,10 +57,10 @@ impl Runtime {
     }
 
     /// Commits the table of a minute. Returns false if that must be tried again.
-    async fn tend_market(&self, book: &Rulebook, city: CityId, minute: u64) -> bool {
+    async fn update_surge(&self, book: &Rulebook, city: CityId, minute: u64) -> bool {
         // Later tables come from a leader whose clock was ahead, and must not delay this one.
         let before = Some(minute);
-        let last = match self.markets(GetMarkets { city, before, max: 1 }).await {
+        let last = match self.surge_tables(GetSurgeTables { city, before, max: 1 }).await {
             Ok(tables) => tables.into_iter().next(),
             Err(refusal) => {
                 debug!(city = city.0, %refusal, "failed to read a surge table");
@@ -69,11 +69,11 @@ impl Runtime {
         };
         let census = self.census(city, last.as_ref()).await;
         let limits = self.limits(book, city, minute);
-        let market = surge::next(last.as_ref(), city, minute, &census, limits);
-        if market.rows.is_empty() && last.is_none_or(|last| last.rows.is_empty()) {
+        let surge_table = surge::next(last.as_ref(), city, minute, &census, limits);
+        if surge_table.rows.is_empty() && last.is_none_or(|last| last.rows.is_empty()) {
             return true; // a city without riders and cars needs no table
         }
-        match self.commit(None, Command::SetMarket { market }).await {
+        match self.commit(None, Command::SetSurge { surge_table }).await {
             Ok(_) => true,
             Err(refusal) => {
                 debug!(city = city.0, %refusal, "failed to commit a surge table");
@@ -89,7 +89,7 @@ impl Runtime {
         city: CityId,
         minute: u64,
     ) -> impl Fn(VehicleType, u64) -> Limits {
-        let is_off = self.world().off.load().contains("surge");
+        let is_off = self.deps().off.load().contains("surge");
         let at = WallMs(minute.saturating_mul(MINUTE_MS));
         let known = book.subject_at(Some(city), at);
         move |kind, area| {
@@ -99,19 +99,19 @@ impl Runtime {
     }
 
     /// Returns what all nodes have counted in a city.
-    async fn census(&self, city: CityId, last: Option<&Market>) -> Census {
-        let world = self.world();
-        let view = world.membership.view();
-        let asks = view.members().iter().map(|member| {
+    async fn census(&self, city: CityId, last: Option<&SurgeTable>) -> Census {
+        let deps = self.deps();
+        let view = deps.membership.view();
+        let requests = view.members().iter().map(|member| {
             let node = member.id;
-            let ask = Areas { node, of: AreaSet::City(city) };
+            let request = Areas { node, of: AreaSet::City(city) };
             let context = self.background().within_ms(COUNT_WITHIN_MS);
-            async move { (node, world.router.ask(ask, context).await) }
+            async move { (node, deps.router.request(request, context).await) }
         });
         let mut census = Census::default();
         let mut silent: BTreeSet<NodeId> = BTreeSet::new();
-        for (node, answer) in join_all(asks).await {
-            match answer {
+        for (node, response) in join_all(requests).await {
+            match response {
                 Ok(counts) => counts.iter().for_each(|count| census.add(count)),
                 Err(refusal) => {
                     debug!(city = city.0, %node, %refusal, "no counts for a surge table");
@@ -145,7 +145,7 @@ fn widest_limits(book: &Rulebook, known: Subject, area: CellIndex, is_off: bool)
 }
 
 /// Returns the areas of a table and of new counts, and their neighbours.
-fn around(census: &Census, last: Option<&Market>) -> BTreeSet<CellIndex> {
+fn around(census: &Census, last: Option<&SurgeTable>) -> BTreeSet<CellIndex> {
     let counted = census.counts.keys().map(|(_, area)| *area);
     let known = last.into_iter().flat_map(|last| &last.rows).map(|row| row.area);
     let areas: BTreeSet<u64> = counted.chain(known).collect();

@@ -1,4 +1,4 @@
-//! The shells that run on this node. This is not ractor's own table, which is one per process: two
+//! The actors that run on this node. This is not ractor's own table, which is one per process: two
 //! nodes in one simulation would collide there.
 
 use parking_lot::Mutex;
@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 use tracing::error;
 
-/// A shell that allocates memory for each message separately. An actor's task has room for the
-/// largest future of its `handle` for as long as it lives. Thousands of shells are alive, and few
+/// An actor that allocates memory for each message separately. An actor's task has room for the
+/// largest future of its `handle` for as long as it lives. Thousands of actors are alive, and few
 /// of them are working.
 struct Lean<A>(A);
 
@@ -44,31 +44,31 @@ impl<A: Actor> Actor for Lean<A> {
     }
 }
 
-/// Waits for the answer of a shell or task. If `who` stops without one, what was asked may have
+/// Waits for the response of an actor or task. If `who` stops without one, the request may have
 /// happened, so the result is `RETRY`.
-pub(crate) async fn answer_of<T>(
+pub(crate) async fn response_of<T>(
     who: &'static str,
-    answer: oneshot::Receiver<Result<T, Refusal>>,
+    response: oneshot::Receiver<Result<T, Refusal>>,
 ) -> Result<T, Refusal> {
-    answer.await.unwrap_or_else(|_| {
+    response.await.unwrap_or_else(|_| {
         let detail = format!("{who} stopped; the outcome is unknown");
         Err(Refusal::new(Code::Retry, detail))
     })
 }
 
-/// The shells of one kind, by key.
+/// The actors of one kind, by key.
 pub(crate) struct Registry<K, M: Send + 'static> {
-    shells: Mutex<BTreeMap<K, ActorRef<M>>>,
+    actors: Mutex<BTreeMap<K, ActorRef<M>>>,
 }
 
 impl<K, M: Send + 'static> Default for Registry<K, M> {
     fn default() -> Self {
-        Self { shells: Mutex::default() }
+        Self { actors: Mutex::default() }
     }
 }
 
 impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
-    /// Sends a message to the shell of `key`, and spawns the shell if there is none. The message is
+    /// Sends a message to the actor of `key`, and spawns the actor if there is none. The message is
     /// dropped, with any reply channel in it, only if the runtime shuts down.
     pub(crate) fn tell<A: Actor<Msg = M>>(
         &self,
@@ -76,9 +76,9 @@ impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
         message: M,
         spawn: impl FnOnce() -> (A, A::Arguments),
     ) {
-        let mut shells = self.shells.lock();
-        let message = match shells.get(&key) {
-            Some(shell) => match shell.cast(message) {
+        let mut actors = self.actors.lock();
+        let message = match actors.get(&key) {
+            Some(handle) => match handle.cast(message) {
                 Ok(()) => return,
                 Err(ractor::MessagingErr::SendErr(message)) => message,
                 Err(
@@ -91,58 +91,58 @@ impl<K: Ord + Copy, M: Send + 'static> Registry<K, M> {
         };
         let (actor, arguments) = spawn();
         match ActorRuntime::spawn_instant(None, Lean(actor), arguments) {
-            Ok((shell, _join)) => {
-                if shell.cast(message).is_ok() {
-                    shells.insert(key, shell);
+            Ok((handle, _join)) => {
+                if handle.cast(message).is_ok() {
+                    actors.insert(key, handle);
                 }
             }
-            Err(error) => error!(%error, "failed to spawn a shell"),
+            Err(error) => error!(%error, "failed to spawn an actor"),
         }
     }
 
-    /// Sends a message to the shell of `key`. Returns false if none is running.
+    /// Sends a message to the actor of `key`. Returns false if none is running.
     pub(crate) fn send_if_running(&self, key: K, message: M) -> bool {
-        self.shells.lock().get(&key).is_some_and(|shell| shell.cast(message).is_ok())
+        self.actors.lock().get(&key).is_some_and(|handle| handle.cast(message).is_ok())
     }
 
-    /// Returns true if a shell of `key` is running.
+    /// Returns true if an actor of `key` is running.
     pub(crate) fn has(&self, key: K) -> bool {
-        let running = |shell: &ActorRef<M>| shell.get_status() <= ActorStatus::Running;
-        self.shells.lock().get(&key).is_some_and(running)
+        let running = |handle: &ActorRef<M>| handle.get_status() <= ActorStatus::Running;
+        self.actors.lock().get(&key).is_some_and(running)
     }
 
-    /// Removes a shell from the table. It still handles the messages that were sent before.
-    pub(crate) fn retire(&self, key: K, shell: &ActorRef<M>) {
-        let mut shells = self.shells.lock();
-        if shells.get(&key).is_some_and(|known| known.get_id() == shell.get_id()) {
-            shells.remove(&key);
+    /// Removes an actor from the table. It still handles the messages that were sent before.
+    pub(crate) fn retire(&self, key: K, handle: &ActorRef<M>) {
+        let mut actors = self.actors.lock();
+        if actors.get(&key).is_some_and(|known| known.get_id() == handle.get_id()) {
+            actors.remove(&key);
         }
-        drop(shells);
-        // An error means that the shell has already stopped.
-        let _stopped = shell.drain();
+        drop(actors);
+        // An error means that the actor has already stopped.
+        let _stopped = handle.drain();
     }
 
-    /// Stops some shells at once and drops their queued messages. Callers that wait for them get an
+    /// Stops some actors at once and drops their queued messages. Callers that wait for them get an
     /// error.
     pub(crate) fn stop_those(&self, which: impl Fn(&K) -> bool) {
-        self.shells.lock().retain(|key, shell| {
+        self.actors.lock().retain(|key, handle| {
             let stays = !which(key);
             if !stays {
-                shell.stop(None);
+                handle.stop(None);
             }
             stays
         });
     }
 
     pub(crate) fn len(&self) -> u64 {
-        self.shells.lock().len() as u64
+        self.actors.lock().len() as u64
     }
 
-    /// Stops all shells and drops their queued messages.
+    /// Stops all actors and drops their queued messages.
     pub(crate) fn stop(&self) {
         self.stop_those(|_| true);
     }
 }
 
-/// Where an answer goes. It is no error if the caller has gone.
+/// Where a response goes. It is no error if the caller has gone.
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, Refusal>>;

@@ -1,4 +1,4 @@
-//! Serves the requests that this node owns. Each request has a short arm that names the shell or
+//! Serves the requests that this node owns. Each request has a short arm that names the actor or
 //! the command.
 
 use super::matching::search::{NearbyResult, merge};
@@ -13,10 +13,10 @@ use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Entity};
 use proto::record::positions::cell::{Demand, Ping, PingFate, PingFates};
 use proto::record::positions::pings::{BadPing, PingBatch};
-use proto::record::{Actor, Booking, Commitment, Driver, Key, Trip};
+use proto::record::{Booking, Commitment, Driver, Initiator, Key, Trip};
 use proto::rpc::{
-    Accept, ActorRequest, Ask, AvailabilityReply, Found, GetAvailability, Moved, PromiseBooking,
-    Push, Search, Session, Submit,
+    Accept, ActorRequest, AvailabilityReply, Found, GetAvailability, Moved, PromiseBooking, Push,
+    Rpc, Search, Session, Submit,
 };
 use proto::{DriverId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,119 +29,119 @@ pub(crate) async fn serve(
     came_us: u64,
 ) -> Result<Vec<u8>, Refusal> {
     match request {
-        ActorRequest::Submit(ask) => ask.responder().encode(runtime.submit(ask).await),
-        ActorRequest::GetDriver(ask) => {
-            let responder = ask.responder();
-            let driver = runtime.driver(ask.driver).await;
+        ActorRequest::Submit(rpc) => rpc.responder().encode(runtime.submit(rpc).await),
+        ActorRequest::GetDriver(rpc) => {
+            let responder = rpc.responder();
+            let driver = runtime.driver(rpc.driver).await;
             responder.encode(driver.map(|driver| runtime.with_times_left(driver)))
         }
-        ActorRequest::Claim(ask) => {
-            let responder = ask.responder();
+        ActorRequest::Claim(rpc) => {
+            let responder = rpc.responder();
             let message = |reply| driver::Message::Claim {
-                booking: ask.booking,
-                score_ms: ask.cost_ms.saturating_sub(ask.priority_ms),
-                contended: ask.contended,
-                soon: ask.soon,
+                booking: rpc.booking,
+                score_ms: rpc.cost_ms.saturating_sub(rpc.priority_ms),
+                contended: rpc.contended,
+                soon: rpc.soon,
                 reply,
             };
-            responder.encode(runtime.ask_driver(ask.driver, message).await)
+            responder.encode(runtime.call_driver(rpc.driver, message).await)
         }
-        ActorRequest::HoldDriver(ask) => {
-            let responder = ask.responder();
-            let driver = ask.offer.driver;
-            let message = |reply| driver::Message::Hold { offer: Box::new(ask.offer), reply };
-            responder.encode(runtime.ask_driver(driver, message).await)
+        ActorRequest::HoldDriver(rpc) => {
+            let responder = rpc.responder();
+            let driver = rpc.offer.driver;
+            let message = |reply| driver::Message::Hold { offer: Box::new(rpc.offer), reply };
+            responder.encode(runtime.call_driver(driver, message).await)
         }
-        ActorRequest::HoldNext(ask) => {
-            let responder = ask.responder();
-            let driver = ask.offer.driver;
-            let message = |reply| driver::Message::HoldNext { offer: Box::new(ask.offer), reply };
-            responder.encode(runtime.ask_driver(driver, message).await)
+        ActorRequest::HoldNext(rpc) => {
+            let responder = rpc.responder();
+            let driver = rpc.offer.driver;
+            let message = |reply| driver::Message::HoldNext { offer: Box::new(rpc.offer), reply };
+            responder.encode(runtime.call_driver(driver, message).await)
         }
-        ActorRequest::Accept(ask) => {
-            let responder = ask.responder();
-            let Accept { driver, offer, idempotency } = ask;
+        ActorRequest::Accept(rpc) => {
+            let responder = rpc.responder();
+            let Accept { driver, offer, idempotency } = rpc;
             let message = |reply| driver::Message::Accept { offer, idempotency, reply };
-            responder.encode(runtime.ask_driver(driver, message).await)
+            responder.encode(runtime.call_driver(driver, message).await)
         }
-        ActorRequest::Decline(ask) => {
-            let responder = ask.responder();
+        ActorRequest::Decline(rpc) => {
+            let responder = rpc.responder();
             let message = |reply| driver::Message::Decline {
-                offer: ask.offer,
-                idempotency: ask.idempotency,
+                offer: rpc.offer,
+                idempotency: rpc.idempotency,
                 reply,
             };
-            responder.encode(runtime.ask_driver(ask.driver, message).await)
+            responder.encode(runtime.call_driver(rpc.driver, message).await)
         }
-        ActorRequest::ReleaseDriver(ask) => {
-            let responder = ask.responder();
+        ActorRequest::ReleaseDriver(rpc) => {
+            let responder = rpc.responder();
             let message = |reply| driver::Message::Release {
-                offer: ask.offer,
-                ended: ask.ended,
-                with_strike: ask.with_strike,
+                offer: rpc.offer,
+                ended: rpc.ended,
+                with_strike: rpc.with_strike,
                 reply,
             };
-            responder.encode(runtime.ask_driver(ask.driver, message).await)
+            responder.encode(runtime.call_driver(rpc.driver, message).await)
         }
-        ActorRequest::DriverAdjustments(ask) => {
-            ask.responder().encode(runtime.adjustments_of(ask).await)
+        ActorRequest::DriverAdjustments(rpc) => {
+            rpc.responder().encode(runtime.adjustments_of(rpc).await)
         }
-        ActorRequest::GetCancellationFee(ask) => {
-            ask.responder().encode(Box::pin(runtime.cancellation_fee(ask.trip)).await)
+        ActorRequest::GetCancellationFee(rpc) => {
+            rpc.responder().encode(Box::pin(runtime.cancellation_fee(rpc.trip)).await)
         }
-        ActorRequest::RegisterSession(ask) => {
-            let responder = ask.responder();
-            let now = runtime.world().clock.mono();
-            runtime.0.drivers.set_session(ask.driver, ask.session, now);
-            let driver = runtime.driver(ask.driver).await;
+        ActorRequest::RegisterSession(rpc) => {
+            let responder = rpc.responder();
+            let now = runtime.deps().clock.mono();
+            runtime.0.drivers.set_session(rpc.driver, rpc.session, now);
+            let driver = runtime.driver(rpc.driver).await;
             responder.encode(driver.map(|driver| before(&runtime.with_times_left(driver))))
         }
-        ActorRequest::RefreshSessions(ask) => {
-            ask.responder().encode(sessions(runtime, ask.sessions))
+        ActorRequest::RefreshSessions(rpc) => {
+            rpc.responder().encode(sessions(runtime, rpc.sessions))
         }
-        ActorRequest::GetAvailability(ask) => ask.responder().encode(standings(runtime, ask)),
+        ActorRequest::GetAvailability(rpc) => rpc.responder().encode(availabilities(runtime, rpc)),
 
-        ActorRequest::GetPayments(ask) => ask.responder().encode(runtime.payments(ask).await),
-        ActorRequest::PayAgain(ask) => {
-            let responder = ask.responder();
-            let rider = ask.rider;
-            let idempotency = ask.idempotency;
+        ActorRequest::GetPayments(rpc) => rpc.responder().encode(runtime.payments(rpc).await),
+        ActorRequest::PayAgain(rpc) => {
+            let responder = rpc.responder();
+            let rider = rpc.rider;
+            let idempotency = rpc.idempotency;
             let message = |reply| payments::Message::Pay { rider, idempotency, reply };
-            responder.encode(runtime.ask_payment(ask.payment, message).await)
+            responder.encode(runtime.call_payment(rpc.payment, message).await)
         }
-        ActorRequest::LookUpPayment(ask) => {
-            let responder = ask.responder();
-            let message = |reply| payments::Message::LookUp { audit: ask.audit, reply };
-            responder.encode(runtime.ask_payment(ask.payment, message).await)
+        ActorRequest::LookUpPayment(rpc) => {
+            let responder = rpc.responder();
+            let message = |reply| payments::Message::LookUp { audit: rpc.audit, reply };
+            responder.encode(runtime.call_payment(rpc.payment, message).await)
         }
-        ActorRequest::WriteOff(ask) => {
-            let responder = ask.responder();
-            let idempotency = ask.idempotency;
+        ActorRequest::WriteOff(rpc) => {
+            let responder = rpc.responder();
+            let idempotency = rpc.idempotency;
             let message = |reply| payments::Message::WriteOff { idempotency, reply };
-            responder.encode(runtime.ask_payment(ask.payment, message).await)
+            responder.encode(runtime.call_payment(rpc.payment, message).await)
         }
-        ActorRequest::RefundPayment(ask) => {
-            let responder = ask.responder();
-            let minor = ask.minor;
-            let idempotency = ask.idempotency;
+        ActorRequest::RefundPayment(rpc) => {
+            let responder = rpc.responder();
+            let minor = rpc.minor;
+            let idempotency = rpc.idempotency;
             let message = |reply| payments::Message::Refund { minor, idempotency, reply };
-            responder.encode(runtime.ask_payment(ask.payment, message).await)
+            responder.encode(runtime.call_payment(rpc.payment, message).await)
         }
-        ActorRequest::GetBooks(ask) => ask.responder().encode(runtime.books(ask.slot).await),
-        ActorRequest::GetTotals(ask) => ask.responder().encode(runtime.totals(ask).await),
-        ActorRequest::GetBills(ask) => ask.responder().encode(runtime.bills(ask).await),
-        ActorRequest::GetRider(ask) => ask.responder().encode(runtime.rider(ask.rider).await),
-        ActorRequest::CreateBooking(ask) => {
-            let responder = ask.responder();
-            let world = runtime.world();
-            let slot = ask.rider.slot();
+        ActorRequest::GetAccounts(rpc) => rpc.responder().encode(runtime.accounts(rpc.slot).await),
+        ActorRequest::GetTotals(rpc) => rpc.responder().encode(runtime.totals(rpc).await),
+        ActorRequest::GetBills(rpc) => rpc.responder().encode(runtime.bills(rpc).await),
+        ActorRequest::GetRider(rpc) => rpc.responder().encode(runtime.rider(rpc.rider).await),
+        ActorRequest::CreateBooking(rpc) => {
+            let responder = rpc.responder();
+            let deps = runtime.deps();
+            let slot = rpc.rider.slot();
             let command = Command::CreateBooking {
-                booking: world.booking_id(slot),
-                rider: ask.rider,
-                details: ask.details,
-                terms: ask.terms,
+                booking: deps.booking_id(slot),
+                rider: rpc.rider,
+                details: rpc.details,
+                terms: rpc.terms,
             };
-            let (booking, at) = runtime.commit(ask.idempotency, command).await?;
+            let (booking, at) = runtime.commit(rpc.idempotency, command).await?;
             let booking = Booking::try_from(booking)?;
             if booking.created_at == at {
                 // This command has created the booking. A repeat returns an old snapshot.
@@ -154,21 +154,21 @@ pub(crate) async fn serve(
             }
             responder.encode(Ok(booking))
         }
-        ActorRequest::GetBooking(ask) => ask.responder().encode(runtime.booking(ask.booking).await),
-        ActorRequest::CancelBooking(ask) => ask.responder().encode(runtime.cancel(ask).await),
-        ActorRequest::OfferTo(ask) => ask.responder().encode(runtime.offer_to(ask).await),
-        ActorRequest::AssignBooking(ask) => {
-            let responder = ask.responder();
-            let world = runtime.world();
-            let slot = ask.booking.slot();
-            let minted = world.trip_id(slot);
-            let booking = ask.booking;
-            let offer = ask.offer;
-            let driver = ask.driver;
-            let card = ask.card;
+        ActorRequest::GetBooking(rpc) => rpc.responder().encode(runtime.booking(rpc.booking).await),
+        ActorRequest::CancelBooking(rpc) => rpc.responder().encode(runtime.cancel(rpc).await),
+        ActorRequest::OfferTo(rpc) => rpc.responder().encode(runtime.offer_to(rpc).await),
+        ActorRequest::AssignBooking(rpc) => {
+            let responder = rpc.responder();
+            let deps = runtime.deps();
+            let slot = rpc.booking.slot();
+            let new_id = deps.trip_id(slot);
+            let booking = rpc.booking;
+            let offer = rpc.offer;
+            let driver = rpc.driver;
+            let card = rpc.card;
             let (code, top_speed_kmh) = runtime.trip_rules(booking);
             let command =
-                Command::Assign { booking, offer, driver, trip: minted, card, code, top_speed_kmh };
+                Command::Assign { booking, offer, driver, trip: new_id, card, code, top_speed_kmh };
             let assigned = runtime.propose::<Trip>(None, command).await;
             if let Ok(trip) = &assigned {
                 runtime.watch_trip(trip);
@@ -176,141 +176,144 @@ pub(crate) async fn serve(
             }
             responder.encode(assigned)
         }
-        ActorRequest::PromiseBooking(ask) => {
-            let responder = ask.responder();
-            let PromiseBooking { booking, offer, driver } = ask;
+        ActorRequest::PromiseBooking(rpc) => {
+            let responder = rpc.responder();
+            let PromiseBooking { booking, offer, driver } = rpc;
             let command = Command::Promise { booking, offer, driver };
             responder.encode(runtime.promise(command, booking, offer).await)
         }
-        ActorRequest::EndPromise(ask) => ask.responder().encode(runtime.end_promise(ask).await),
-        ActorRequest::YieldDriver(ask) => {
-            let responder = ask.responder();
-            runtime.ask_to_yield(ask.booking, ask.driver);
+        ActorRequest::EndPromise(rpc) => rpc.responder().encode(runtime.end_promise(rpc).await),
+        ActorRequest::YieldDriver(rpc) => {
+            let responder = rpc.responder();
+            runtime.yield_driver(rpc.booking, rpc.driver);
             responder.encode(Ok(()))
         }
-        ActorRequest::TellBooking(ask) => {
-            let responder = ask.responder();
-            runtime.0.bookings.offer_ended(ask.booking, ask.offer, ask.news);
+        ActorRequest::TellBooking(rpc) => {
+            let responder = rpc.responder();
+            runtime.0.bookings.offer_ended(rpc.booking, rpc.offer, rpc.news);
             responder.encode(Ok(()))
         }
-        ActorRequest::Wake(ask) => {
-            let responder = ask.responder();
-            for (booking, car) in ask.woken {
+        ActorRequest::Wake(rpc) => {
+            let responder = rpc.responder();
+            for (booking, car) in rpc.woken {
                 runtime.0.bookings.wake(booking, car);
             }
             responder.encode(Ok(()))
         }
-        ActorRequest::GetTrip(ask) => ask.responder().encode(runtime.trip(ask.trip).await),
-        ActorRequest::DriverStep(ask) => {
-            let responder = ask.responder();
+        ActorRequest::GetTrip(rpc) => rpc.responder().encode(runtime.trip(rpc.trip).await),
+        ActorRequest::DriverStep(rpc) => {
+            let responder = rpc.responder();
             let mover =
-                Mover { by: Actor::Driver, driver: Some(ask.driver), rider: None, car: None };
-            responder.encode(runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await)
+                Mover { by: Initiator::Driver, driver: Some(rpc.driver), rider: None, car: None };
+            responder.encode(runtime.step_trip(rpc.trip, rpc.step, mover, rpc.idempotency).await)
         }
-        ActorRequest::RiderStep(ask) => {
-            let responder = ask.responder();
-            let mover = Mover { by: Actor::Rider, driver: None, rider: Some(ask.rider), car: None };
-            let stepped = runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await;
+        ActorRequest::RiderStep(rpc) => {
+            let responder = rpc.responder();
+            let mover =
+                Mover { by: Initiator::Rider, driver: None, rider: Some(rpc.rider), car: None };
+            let stepped = runtime.step_trip(rpc.trip, rpc.step, mover, rpc.idempotency).await;
             if let Ok(trip) = &stepped {
                 // The only step of riders is to cancel.
                 runtime.penalise_rider(trip.booking);
             }
             responder.encode(stepped)
         }
-        ActorRequest::RateTrip(ask) => ask.responder().encode(runtime.rate(ask).await),
-        ActorRequest::OperatorStep(ask) => {
-            let responder = ask.responder();
-            let mover = Mover { by: Actor::System, driver: None, rider: None, car: None };
-            responder.encode(runtime.step_trip(ask.trip, ask.step, mover, ask.idempotency).await)
+        ActorRequest::RateTrip(rpc) => rpc.responder().encode(runtime.rate(rpc).await),
+        ActorRequest::OperatorStep(rpc) => {
+            let responder = rpc.responder();
+            let mover = Mover { by: Initiator::System, driver: None, rider: None, car: None };
+            responder.encode(runtime.step_trip(rpc.trip, rpc.step, mover, rpc.idempotency).await)
         }
-        ActorRequest::AddTrail(ask) => ask.responder().encode(runtime.add_trail(ask).await),
-        ActorRequest::ReadTrail(ask) => ask.responder().encode(runtime.trail(ask).await),
+        ActorRequest::AddTrail(rpc) => rpc.responder().encode(runtime.add_trail(rpc).await),
+        ActorRequest::ReadTrail(rpc) => rpc.responder().encode(runtime.trail(rpc).await),
 
-        ActorRequest::Pings(ask) => ask.responder().encode(pings(runtime, &ask.pings)),
-        ActorRequest::Search(ask) => {
-            let responder = ask.responder();
+        ActorRequest::Pings(rpc) => rpc.responder().encode(pings(runtime, &rpc.pings)),
+        ActorRequest::Search(rpc) => {
+            let responder = rpc.responder();
             let began_us = runtime.stage_begins();
-            let post = ask.post;
-            let found = search(runtime, ask);
+            let post = rpc.post;
+            let found = search(runtime, rpc);
             if let Some(Demand { booking, age_ms, .. }) = post {
-                let part = Part::Cells { age_ms, node: runtime.world().node };
+                let part = Part::Cells { age_ms, node: runtime.deps().node };
                 runtime.stage_ended(booking, part, began_us, outcome(&found));
             }
             responder.encode(found)
         }
-        ActorRequest::ReplicateCells(ask) => {
-            let responder = ask.responder();
-            runtime.take_copies(ask);
+        ActorRequest::ReplicateCells(rpc) => {
+            let responder = rpc.responder();
+            runtime.take_copies(rpc);
             responder.encode(Ok(()))
         }
-        ActorRequest::Withdraw(ask) => {
-            let responder = ask.responder();
-            let view = runtime.world().membership.view();
-            for ring_key in view.owners_within(ask.pickup, ask.radius_m).into_values().flatten() {
-                runtime.0.cells.withdraw(ring_key, ask.booking, ask.found);
+        ActorRequest::Withdraw(rpc) => {
+            let responder = rpc.responder();
+            let view = runtime.deps().membership.view();
+            for ring_key in view.owners_within(rpc.pickup, rpc.radius_m).into_values().flatten() {
+                runtime.0.cells.withdraw(ring_key, rpc.booking, rpc.found);
             }
             responder.encode(Ok(()))
         }
-        ActorRequest::UpdateAvailability(ask) => {
-            let responder = ask.responder();
-            runtime.0.cells.update_availability(ask.ring_key, ask.standing);
+        ActorRequest::UpdateAvailability(rpc) => {
+            let responder = rpc.responder();
+            runtime.0.cells.update_availability(rpc.ring_key, rpc.availability);
             responder.encode(Ok(()))
         }
-        ActorRequest::Moved(ask) => {
-            let responder = ask.responder();
-            for (ring_key, driver, at) in ask.moved {
+        ActorRequest::Moved(rpc) => {
+            let responder = rpc.responder();
+            for (ring_key, driver, at) in rpc.moved {
                 runtime.0.cells.forget(ring_key, driver, at);
             }
             responder.encode(Ok(()))
         }
-        ActorRequest::ListRecords(ask) => ask.responder().encode(runtime.list(&ask.query).await),
-        ActorRequest::FindPeople(ask) => {
-            ask.responder().encode(runtime.find_people(&ask.text).await)
+        ActorRequest::ListRecords(rpc) => rpc.responder().encode(runtime.list(&rpc.query).await),
+        ActorRequest::FindPeople(rpc) => {
+            rpc.responder().encode(runtime.find_people(&rpc.text).await)
         }
-        ActorRequest::RiderBookings(ask) => ask.responder().encode(runtime.bookings_of(ask).await),
-        ActorRequest::DriverTrips(ask) => ask.responder().encode(runtime.trips_of(ask).await),
-        ActorRequest::PushDown(ask) => {
-            ask.responder().encode(Ok(runtime.world().sockets.show(ask.session, ask.push).await))
+        ActorRequest::RiderBookings(rpc) => rpc.responder().encode(runtime.bookings_of(rpc).await),
+        ActorRequest::DriverTrips(rpc) => rpc.responder().encode(runtime.trips_of(rpc).await),
+        ActorRequest::PushDown(rpc) => {
+            rpc.responder().encode(Ok(runtime.deps().sockets.show(rpc.session, rpc.push).await))
         }
-        ActorRequest::Follow(ask) => ask.responder().encode(runtime.follow(ask.follows).await),
-        ActorRequest::GetDriverCells(ask) => {
-            ask.responder().encode(runtime.whereabouts(&ask.drivers))
+        ActorRequest::Follow(rpc) => rpc.responder().encode(runtime.follow(rpc.follows).await),
+        ActorRequest::GetDriverCells(rpc) => {
+            rpc.responder().encode(runtime.driver_cells(&rpc.drivers))
         }
-        ActorRequest::GetPositions(ask) => ask.responder().encode(runtime.fixes(ask.sought)),
-        ActorRequest::Areas(ask) => ask.responder().encode(runtime.areas(ask.of)),
-        ActorRequest::GetMarkets(ask) => ask.responder().encode(runtime.markets(ask).await),
-        ActorRequest::Loads(ask) => ask.responder().encode(Ok(runtime.heaviest())),
-        ActorRequest::GetMapView(ask) => {
-            ask.responder().encode(Ok(runtime.map_view(ask.query).await))
+        ActorRequest::GetPositions(rpc) => rpc.responder().encode(runtime.positions(rpc.sought)),
+        ActorRequest::Areas(rpc) => rpc.responder().encode(runtime.areas(rpc.of)),
+        ActorRequest::GetSurgeTables(rpc) => {
+            rpc.responder().encode(runtime.surge_tables(rpc).await)
         }
-        ActorRequest::GetReach(ask) => ask.responder().encode(runtime.reach(ask.party).await),
-        ActorRequest::HasSocket(ask) => {
-            ask.responder().encode(Ok(runtime.world().sockets.has(ask.session)))
+        ActorRequest::Loads(rpc) => rpc.responder().encode(Ok(runtime.heaviest())),
+        ActorRequest::GetMapView(rpc) => {
+            rpc.responder().encode(Ok(runtime.map_view(rpc.query).await))
         }
-        ActorRequest::SetRiderAboard(ask) => {
-            let responder = ask.responder();
-            runtime.note_aboard(ask);
+        ActorRequest::GetReach(rpc) => rpc.responder().encode(runtime.reach(rpc.party).await),
+        ActorRequest::HasSocket(rpc) => {
+            rpc.responder().encode(Ok(runtime.deps().sockets.has(rpc.session)))
+        }
+        ActorRequest::SetRiderAboard(rpc) => {
+            let responder = rpc.responder();
+            runtime.note_aboard(rpc);
             responder.encode(Ok(()))
         }
-        ActorRequest::NextInQueue(ask) => ask.responder().encode(runtime.next_in_queue(ask).await),
-        ActorRequest::GetQueue(ask) => ask.responder().encode(runtime.queue(ask.zone).await),
-        ActorRequest::Explain(ask) => {
-            ask.responder().encode(Ok(runtime.explain(ask.booking).await))
+        ActorRequest::NextInQueue(rpc) => rpc.responder().encode(runtime.next_in_queue(rpc).await),
+        ActorRequest::GetQueue(rpc) => rpc.responder().encode(runtime.queue(rpc.zone).await),
+        ActorRequest::Explain(rpc) => {
+            rpc.responder().encode(Ok(runtime.explain(rpc.booking).await))
         }
         // An exchange holds several records, for which other requests need no memory.
-        ActorRequest::ExchangeCopies(ask) => {
-            ask.responder().encode(Box::pin(runtime.back_up(ask.phone)).await)
+        ActorRequest::ExchangeCopies(rpc) => {
+            rpc.responder().encode(Box::pin(runtime.back_up(rpc.phone)).await)
         }
-        ActorRequest::GetPhone(ask) => {
-            ask.responder().encode(Ok(runtime.0.backups.phone(ask.driver)))
+        ActorRequest::GetPhone(rpc) => {
+            rpc.responder().encode(Ok(runtime.0.backups.phone(rpc.driver)))
         }
-        ActorRequest::GetRideCopy(ask) => ask.responder().encode(runtime.ride_copy(ask.trip).await),
-        ActorRequest::RestoreTrip(ask) => {
-            ask.responder().encode(runtime.restore_trip(ask.copy).await)
+        ActorRequest::GetRideCopy(rpc) => rpc.responder().encode(runtime.ride_copy(rpc.trip).await),
+        ActorRequest::RestoreTrip(rpc) => {
+            rpc.responder().encode(runtime.restore_trip(rpc.copy).await)
         }
-        ActorRequest::SettleTrip(ask) => ask.responder().encode(runtime.settle_trip(ask).await),
-        ActorRequest::AnswerSafetyCheck(ask) => {
-            ask.responder().encode(Box::pin(runtime.answer_safety_check(ask)).await)
+        ActorRequest::SettleTrip(rpc) => rpc.responder().encode(runtime.settle_trip(rpc).await),
+        ActorRequest::AnswerSafetyCheck(rpc) => {
+            rpc.responder().encode(Box::pin(runtime.answer_safety_check(rpc)).await)
         }
     }
 }
@@ -335,7 +338,7 @@ impl Runtime {
     }
 }
 
-/// Returns what a phone must show when it connects: the offer that waits for an answer.
+/// Returns what a phone must show when it connects: the offer that waits for a response.
 fn before(driver: &Driver) -> Vec<Push> {
     match &driver.current {
         Some(Commitment::Offered { offer }) => vec![Push::Offer(offer.clone())],
@@ -343,7 +346,7 @@ fn before(driver: &Driver) -> Vec<Push> {
     }
 }
 
-/// Stores the sockets of a node, and returns the offer that waits for each driver's answer.
+/// Stores the sockets of a node, and returns the offer that waits for each driver's response.
 fn sessions(
     runtime: &Runtime,
     sessions: Vec<(DriverId, Session)>,
@@ -352,14 +355,14 @@ fn sessions(
         return Err(Code::TooLarge.into());
     }
     let mut pushes = Vec::new();
-    let now = runtime.world().clock.mono();
+    let now = runtime.deps().clock.mono();
     for (driver, session) in sessions {
         runtime.0.drivers.set_session(driver, session, now);
-        // The driver's shell pushes what this replica applies from now on, so the applied record is
+        // The driver's actor pushes what this replica applies from now on, so the applied record is
         // enough. If the driver is not registered, or another node leads the partition, there is
         // nothing to push here. A new leader receives the socket as well.
-        let world = runtime.world();
-        if world.partitions.leader(driver.slot()) == Some(world.node)
+        let deps = runtime.deps();
+        if deps.partitions.leader(driver.slot()) == Some(deps.node)
             && let Some(record) = runtime.applied::<Driver>(Key::Driver(driver))
         {
             let record = runtime.with_times_left(record);
@@ -371,23 +374,28 @@ fn sessions(
 
 /// Stores where drivers were seen, sends a message to cells with old positions, and returns the
 /// drivers' availability.
-fn standings(runtime: &Runtime, ask: GetAvailability) -> Result<AvailabilityReply, Refusal> {
-    if ask.seen.len() > BATCH_MAX {
+fn availabilities(
+    runtime: &Runtime,
+    request: GetAvailability,
+) -> Result<AvailabilityReply, Refusal> {
+    if request.seen.len() > BATCH_MAX {
         return Err(Code::TooLarge.into());
     }
-    let view = runtime.world().membership.view();
+    let view = runtime.deps().membership.view();
     let mut stand = AvailabilityReply::default();
     let mut moved: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
-    let now = runtime.world().clock.mono();
-    for (driver, ring_key, at) in ask.seen {
-        match runtime.standing(driver) {
-            Some(LocalAvailability::Authoritative(standing)) => stand.standings.push(standing),
+    let now = runtime.deps().clock.mono();
+    for (driver, ring_key, at) in request.seen {
+        match runtime.availability(driver) {
+            Some(LocalAvailability::Authoritative(availability)) => {
+                stand.availabilities.push(availability)
+            }
             Some(LocalAvailability::Unregistered) => {
                 stand.unregistered.push(driver);
                 continue;
             }
-            Some(LocalAvailability::Stale(standing)) => {
-                stand.heard.push(standing);
+            Some(LocalAvailability::Stale(availability)) => {
+                stand.heard.push(availability);
                 continue; // only the leader stores where drivers are
             }
             None => continue,
@@ -425,13 +433,14 @@ fn pings(runtime: &Runtime, batch: &PingBatch) -> Result<PingFates, Refusal> {
 /// posted to every cell that the ring assigns to this node, even to one without any pings. Other
 /// waiting bookings are counted in the nearest of these cells. Its board contains every booking
 /// that searches this far.
-fn search(runtime: &Runtime, ask: Search) -> Result<Found, Refusal> {
-    let world = runtime.world();
-    let now = world.clock.mono();
-    let Search { center, radius_m, need, seek, max, fresh_ms, ending_m, post, copies, .. } = ask;
+fn search(runtime: &Runtime, request: Search) -> Result<Found, Refusal> {
+    let deps = runtime.deps();
+    let now = deps.clock.mono();
+    let Search { center, radius_m, need, seek, max, fresh_ms, ending_m, post, copies, .. } =
+        request;
     let query = Query { center, radius_m, need, seek, fresh_ms, max, ending_m };
     // Both nodes may have different rings for a moment, so the ring keys of either count.
-    let mut ring_keys: BTreeSet<u64> = ask.ring_keys.into_iter().collect();
+    let mut ring_keys: BTreeSet<u64> = request.ring_keys.into_iter().collect();
     let mut owned = Vec::new();
     if copies {
         let warm = |key: &u64| runtime.0.cells.find(*key).is_some_and(|cell| cell.is_warm(now));
@@ -439,8 +448,8 @@ fn search(runtime: &Runtime, ask: Search) -> Result<Found, Refusal> {
             return Err(Refusal::new(Code::NotOwner, "copies are missing or too new"));
         }
     } else {
-        let near = world.membership.view().keys_within(center, radius_m);
-        let mine = near.into_iter().filter(|key| key.owner == world.node);
+        let near = deps.membership.view().keys_within(center, radius_m);
+        let mine = near.into_iter().filter(|key| key.owner == deps.node);
         owned.extend(mine.map(|key| key.ring_key));
         ring_keys.extend(&owned);
     }
@@ -451,7 +460,7 @@ fn search(runtime: &Runtime, ask: Search) -> Result<Found, Refusal> {
     let nearest = owned.first().copied().and_then(cell_of);
     let waiting = nearest.zip(post).map_or(0, |(cell, demand)| cell.waiting_near(&demand, now));
     // Older bookings have expired, unless a rule lets some of them search for longer.
-    let within_ms = u64::from(world.policy.load().booking_ttl_ms);
+    let within_ms = u64::from(deps.policy.load().booking_ttl_ms);
     let found = ring_keys.into_iter().filter_map(|ring_key| {
         let cell = cell_of(ring_key)?;
         let Hits { candidates, ending, dropped } = cell.search(&query, post, now);

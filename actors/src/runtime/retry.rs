@@ -1,4 +1,4 @@
-//! Repeats a refused call after a pause.
+//! Retry with backoff: repeats a refused call after a pause.
 
 use super::REDRIVE_FIRST_MS;
 use std::iter::successors;

@@ -44,7 +44,7 @@ impl Checks {
         self.0.lock().iter().filter(|(_, check)| check.is_open()).map(|(trip, _)| *trip).collect()
     }
 
-    /// Returns why the rider of a trip was asked, if they have not answered.
+    /// Returns why the rider of a trip was queried, if they have not answered.
     fn asked_for(&self, trip: TripId) -> Option<Sign> {
         self.0.lock().get(&trip)?.asked_for()
     }
@@ -74,15 +74,15 @@ impl Runtime {
     pub(crate) async fn check_rides(self) {
         loop {
             sleep(EVERY).await;
-            let answer_ms = self.world().policy.load().safety_answer_ms;
-            match answer_ms {
+            let response_ms = self.deps().policy.load().safety_answer_ms;
+            match response_ms {
                 0 => self.0.trips.checks.0.lock().clear(),
-                _ => self.check_rides_once(answer_ms).await,
+                _ => self.check_rides_once(response_ms).await,
             }
         }
     }
 
-    async fn check_rides_once(&self, answer_ms: u32) {
+    async fn check_rides_once(&self, response_ms: u32) {
         let checks = &self.0.trips.checks;
         let mut ids: BTreeSet<TripId> = self.0.trips.live.under_way().into_keys().collect();
         // A question stays open if the driver ends the ride.
@@ -92,15 +92,15 @@ impl Runtime {
         let trips: Vec<Trip> = trips.collect();
         let drivers: Vec<DriverId> = trips.iter().map(|trip| trip.driver).collect();
         let cars = self.find_cars(drivers).await;
-        let now = self.world().clock.mono();
-        let wall = self.world().clock.wall();
+        let now = self.deps().clock.mono();
+        let wall = self.deps().clock.wall();
         let mut all = Vec::new();
         for trip in trips {
             let car = cars.get(&trip.driver).copied();
             // After the ride there are no signs. Then the place only shows that the car is there.
             let counts = |car: &LastPosition| trip.state.is_over() || is_accurate(car);
             let place = car.filter(counts).map(|car| car.point);
-            let due = checks.with(trip.id, |check| check.due(&trip, place, now, wall, answer_ms));
+            let due = checks.with(trip.id, |check| check.due(&trip, place, now, wall, response_ms));
             all.extend(due.map(|due| (trip, car, due)));
         }
         let acting =
@@ -117,8 +117,8 @@ impl Runtime {
     async fn ask_rider(&self, trip: &Trip, sign: Sign) {
         let command = Command::AskRider { trip: trip.id, sign };
         if self.propose::<Trip>(None, command).await.is_ok() {
-            let now = self.world().clock.mono();
-            self.0.trips.checks.with(trip.id, |check| check.asked(sign, now));
+            let now = self.deps().clock.mono();
+            self.0.trips.checks.with(trip.id, |check| check.requested(sign, now));
             self.0.counters.safety_questions.add(1);
         }
     }
@@ -149,15 +149,15 @@ impl Runtime {
         let language = reach.as_ref().and_then(|reach| reach.locale.clone()).unwrap_or_default();
         let contacts = reach.map(|reach| reach.contacts.contact.emergency).unwrap_or_default();
         let alarm = Alarm { trip, car, sign, wants_help, contacts, language };
-        self.world().alarms.raise(alarm).await
+        self.deps().alarms.raise(alarm).await
     }
 
     /// Takes the answer of a rider. If they need help, begins an incident and returns it.
     pub(crate) async fn answer_safety_check(
         &self,
-        ask: AnswerSafetyCheck,
+        request: AnswerSafetyCheck,
     ) -> Result<Option<IncidentId>, Refusal> {
-        let AnswerSafetyCheck { trip: id, rider, safe } = ask;
+        let AnswerSafetyCheck { trip: id, rider, safe } = request;
         let trip = self.trip(id).await?;
         if trip.rider != rider {
             return Err(Code::Unauthorized.into());
@@ -165,12 +165,12 @@ impl Runtime {
         let checks = &self.0.trips.checks;
         if safe {
             checks.end(id);
-            self.world().alarms.is_safe(id).await;
+            self.deps().alarms.is_safe(id).await;
             return Ok(None);
         }
         let sign = checks.asked_for(id);
         let moved_at = trip.transitions.last().map(|last| last.at).unwrap_or_default();
-        let is_near = is_rider_near(trip.state, moved_at, self.world().clock.wall());
+        let is_near = is_rider_near(trip.state, moved_at, self.deps().clock.wall());
         // While the question is open, the driver may have ended the ride with the rider aboard.
         let car = (sign.is_some() || is_near).then_some(trip.driver);
         let car = self.find_cars(car).await.remove(&trip.driver);
@@ -188,7 +188,7 @@ mod tests {
     async fn a_question_stays_open_until_support_knows_that_the_rider_needs_help() {
         let checks = Checks::default();
         let trip = TripId::from_raw(1);
-        checks.with(trip, |check| check.asked(Sign::Detour, MonoMs(0)));
+        checks.with(trip, |check| check.requested(Sign::Detour, MonoMs(0)));
         let full: Result<(), Refusal> = Err(Code::Overloaded.into());
         assert!(checks.end_after(trip, ready(full)).await.is_err());
         assert_eq!((checks.asked_for(trip), checks.open()), (Some(Sign::Detour), vec![trip]));

@@ -1,4 +1,4 @@
-//! The stages of a dispatch: how long each part takes, for histograms and traces. The shells report
+//! The stages of a dispatch: how long each part takes, for histograms and traces. The actors report
 //! them, and `node` implements the trait. No core knows of it.
 
 use super::Runtime;
@@ -18,7 +18,7 @@ pub enum Part {
         /// The booking's age at the beginning. It distinguishes the searches of a booking.
         age_ms: u32,
     },
-    /// The answer of one owner of cells, as a part of the search with this age.
+    /// The response of one owner of cells, as a part of the search with this age.
     Owner {
         /// As in [`Self::Search`].
         age_ms: u32,
@@ -37,11 +37,11 @@ pub enum Part {
         /// As in [`Self::Search`].
         age_ms: u32,
     },
-    /// From the question to the driver's leader until its answer to the claim.
+    /// From the request to the driver's leader until its response to the claim.
     Claim(DriverId),
     /// From the proposal of the offer until it is committed.
     Record(DriverId),
-    /// From the question to the driver's leader until the driver's record has the offer.
+    /// From the request to the driver's leader until the driver's record has the offer.
     Hold(DriverId),
     /// From sending the offer until it was written to the driver's socket.
     Push(DriverId),
@@ -82,7 +82,7 @@ pub(crate) fn outcome<T>(result: &Result<T, Refusal>) -> &'static str {
 impl Runtime {
     /// Returns the time at which a stage begins.
     pub(crate) fn stage_begins(&self) -> u64 {
-        self.world().clock.wall_us()
+        self.deps().clock.wall_us()
     }
 
     /// Reports a stage that ends now.
@@ -93,7 +93,7 @@ impl Runtime {
         began_us: u64,
         outcome: &'static str,
     ) {
-        let ended_us = self.world().clock.wall_us();
-        self.world().stages.ended(Stage { booking, part, began_us, ended_us, outcome });
+        let ended_us = self.deps().clock.wall_us();
+        self.deps().stages.ended(Stage { booking, part, began_us, ended_us, outcome });
     }
 }

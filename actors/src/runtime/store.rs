@@ -1,4 +1,4 @@
-//! The ledger's interface for the shells: typed commands, typed entities, and one kind of refusal.
+//! The ledger's interface for the actors: typed commands, typed entities, and one kind of refusal.
 
 use super::Runtime;
 use crate::admin::listing;
@@ -7,28 +7,28 @@ use crate::machine::idempotency::RETENTION_MS;
 use crate::notifications;
 use crate::payments::accounts;
 use crate::rides::booking::reassign;
-use crate::seeded_bugs::Fault;
+use crate::seeded_bugs::SeededBug;
 use futures_util::future::join_all;
 use ledger::Refused;
 use proto::code::{Code, Refusal};
 use proto::record::admin::list::{ListPage, ListQuery};
-use proto::record::command::{Answer, Command, Entity, Idempotency, Outcome, Proposal};
+use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, StoredResponse};
 use proto::record::notifications::Contacts;
-use proto::record::payments::{Books, PastAdjustment};
+use proto::record::payments::{Accounts, PastAdjustment};
 use proto::record::people::party::Party;
-use proto::record::pricing::surge::Market;
+use proto::record::pricing::surge::SurgeTable;
 use proto::record::rides::driver::DriverAvailability;
 use proto::record::rides::trail::TrailPiece;
 use proto::record::rides::trip::PastTrip;
 use proto::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
-use proto::rpc::{DriverAdjustments, DriverTrips, GetMarkets, RiderBookings};
+use proto::rpc::{DriverAdjustments, DriverTrips, GetSurgeTables, RiderBookings};
 use proto::{BookingId, DriverId, PaymentId, RiderId, Slot, TripId, WallMs, ZoneId, codec};
 use serde::de::DeserializeOwned;
 
 /// Maximum number of entries in one page, for any request. With 64 offers each they still fit a
 /// frame.
 const PAGE_MAX: usize = 50;
-/// Maximum number of surge tables in one answer: 720 KB if all are full.
+/// Maximum number of surge tables in one response: 720 KB if all are full.
 const TABLES_MAX: u16 = 8;
 
 /// Converts a refusal of the ledger to one that clients get.
@@ -45,7 +45,7 @@ pub fn refusal(refused: Refused) -> Refusal {
 }
 
 fn malformed(error: impl std::fmt::Display) -> Refusal {
-    Refusal::new(Code::Retry, format!("unexpected answer from the ledger: {error}"))
+    Refusal::new(Code::Retry, format!("unexpected response from the ledger: {error}"))
 }
 
 /// Decodes a piece of a trail from the archive.
@@ -83,32 +83,32 @@ impl Runtime {
         idempotency: Option<Idempotency>,
         command: Command,
     ) -> Result<(Entity, WallMs), Refusal> {
-        let partitions = &self.world().partitions;
+        let partitions = &self.deps().partitions;
         let group = partitions.group(command.subject().slot());
         let proposal = Proposal { idempotency, command };
         let bytes = codec::encode(&proposal);
         let committed = partitions.ledger().propose(group, bytes).await.map_err(refusal)?;
         if notifications::may_follow(&proposal.command) {
-            self.world().notices.committed(group, committed.index);
-            if self.world().faults.make(Fault::NoticesTwice) {
-                self.world().notices.committed(group, committed.index);
+            self.deps().notifications.committed(group, committed.index);
+            if self.deps().seeded_bugs.has(SeededBug::NotificationsTwice) {
+                self.deps().notifications.committed(group, committed.index);
             }
         }
         let outcome: Outcome = codec::decode(&committed.outcome).map_err(malformed)?;
         let outcome = match outcome {
             Ok(Entity::Kept(key)) => self.read(key, Code::Retry).await?,
             Err(Code::BookingNotFound | Code::TripNotFound) => {
-                self.answer_from_history(committed.at, proposal).await?
+                self.respond_from_history(committed.at, proposal).await?
             }
             outcome => outcome,
         };
         Ok((outcome?, committed.at))
     }
 
-    /// Answers a command about an archived booking. The answer is the one stored under its
+    /// Responds to a command about an archived booking. The response is the one stored under its
     /// idempotency key, or the result of the command on a copy of the record.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only rides are archived and changed")]
-    async fn answer_from_history(
+    async fn respond_from_history(
         &self,
         at: WallMs,
         proposal: Proposal,
@@ -120,8 +120,8 @@ impl Runtime {
             _ => return Err(malformed("not a booking")),
         };
         let booking = self.booking(booking).await?;
-        if let Some(asked) = idempotency
-            && let Some(outcome) = self.answered_before(booking.rider, asked, at).await?
+        if let Some(requested) = idempotency
+            && let Some(outcome) = self.responded_before(booking.rider, requested, at).await?
         {
             return Ok(outcome);
         }
@@ -129,41 +129,48 @@ impl Runtime {
         for trip in reassign::trips(&booking) {
             trips.push(self.trip(trip).await?);
         }
-        Ok(Machine::answer_from_history(at, booking, trips, command))
+        Ok(Machine::respond_from_history(at, booking, trips, command))
     }
 
-    /// Returns the first answer to a rider's idempotency key. The state machine would return the
+    /// Returns the first response to a rider's idempotency key. The state machine would return the
     /// same if it still had the booking.
-    pub(crate) async fn answered_before(
+    pub(crate) async fn responded_before(
         &self,
         rider: RiderId,
-        asked: Idempotency,
+        requested: Idempotency,
         at: WallMs,
     ) -> Result<Option<Outcome>, Refusal> {
-        let answer: Option<Answer> = self.find(Key::RiderAnswer(rider, asked.key)).await?;
-        let Some(answer) = answer.filter(|answer| at.since(answer.at) <= RETENTION_MS) else {
+        let response: Option<StoredResponse> =
+            self.find(Key::RiderResponse(rider, requested.key)).await?;
+        let Some(response) = response.filter(|response| at.since(response.at) <= RETENTION_MS)
+        else {
             return Ok(None);
         };
-        Ok(Some(match (answer.body == asked.body, answer.outcome) {
+        Ok(Some(match (response.body == requested.body, response.outcome) {
             (false, _) => Err(Code::KeyReused),
             (true, Some(outcome)) => outcome,
-            (true, None) => self.read(Key::OldRiderAnswer(rider, asked.key), Code::Retry).await?,
+            (true, None) => {
+                self.read(Key::OldRiderResponse(rider, requested.key), Code::Retry).await?
+            }
         }))
     }
 
     /// Returns a page of a partition's live records.
     pub(crate) async fn list(&self, query: &ListQuery) -> Result<ListPage, Refusal> {
-        let partitions = &self.world().partitions;
+        let partitions = &self.deps().partitions;
         let group = partitions.group(query.slot);
         let live = partitions.ledger().live(group).await.map_err(refusal)?;
         let records = live.starting_at(listing::first_key(query).to_bytes());
-        let now = self.world().clock.wall();
+        let now = self.deps().clock.wall();
         listing::page(query, now, records, |key| live.get(&key.to_bytes())).map_err(malformed)
     }
 
     /// Returns a rider's bookings, newest first.
-    pub(crate) async fn bookings_of(&self, ask: RiderBookings) -> Result<Vec<Booking>, Refusal> {
-        let RiderBookings { rider, before, max } = ask;
+    pub(crate) async fn bookings_of(
+        &self,
+        request: RiderBookings,
+    ) -> Result<Vec<Booking>, Refusal> {
+        let RiderBookings { rider, before, max } = request;
         self.rider(rider).await?;
         let before = before.map(|before| Key::RiderBooking(rider, before).to_bytes());
         let page = self.archived(rider.slot(), Key::of_rider(rider), before, max).await?;
@@ -177,8 +184,8 @@ impl Runtime {
     }
 
     /// Returns the trips that a driver has ended, newest first.
-    pub(crate) async fn trips_of(&self, ask: DriverTrips) -> Result<Vec<PastTrip>, Refusal> {
-        let DriverTrips { driver, before, max } = ask;
+    pub(crate) async fn trips_of(&self, request: DriverTrips) -> Result<Vec<PastTrip>, Refusal> {
+        let DriverTrips { driver, before, max } = request;
         self.driver(driver).await?;
         let before = before.map(|(at, trip)| Key::DriverTrip(driver, at, trip).to_bytes());
         let page = self.archived(driver.slot(), Key::of_driver(driver), before, max).await?;
@@ -188,9 +195,9 @@ impl Runtime {
     /// Returns the adjustments of a driver's balance, newest first.
     pub(crate) async fn adjustments_of(
         &self,
-        ask: DriverAdjustments,
+        request: DriverAdjustments,
     ) -> Result<Vec<PastAdjustment>, Refusal> {
-        let DriverAdjustments { driver, before, max } = ask;
+        let DriverAdjustments { driver, before, max } = request;
         self.driver(driver).await?;
         let before = before.map(|number| Key::Adjustment(driver, number).to_bytes());
         let page = self.archived(driver.slot(), Key::of_adjustments(driver), before, max).await?;
@@ -198,9 +205,12 @@ impl Runtime {
     }
 
     /// Returns surge tables of a city, newest first.
-    pub(crate) async fn markets(&self, ask: GetMarkets) -> Result<Vec<Market>, Refusal> {
-        let GetMarkets { city, before, max } = ask;
-        let before = before.map(|minute| Key::Market(city, minute).to_bytes());
+    pub(crate) async fn surge_tables(
+        &self,
+        request: GetSurgeTables,
+    ) -> Result<Vec<SurgeTable>, Refusal> {
+        let GetSurgeTables { city, before, max } = request;
+        let before = before.map(|minute| Key::SurgeTable(city, minute).to_bytes());
         let page = self.archived(city.slot(), Key::of_city(city), before, max.min(TABLES_MAX));
         let tables = page.await?.into_iter();
         tables.map(|(_, table)| codec::decode(&table).map_err(malformed)).collect()
@@ -213,7 +223,7 @@ impl Runtime {
         before: Option<Vec<u8>>,
         max: u16,
     ) -> Result<Vec<ledger::Pair>, Refusal> {
-        let partitions = &self.world().partitions;
+        let partitions = &self.deps().partitions;
         let max = usize::from(max).min(PAGE_MAX);
         let page = partitions.ledger().page(partitions.group(slot), prefix, before, max);
         page.await.map_err(refusal)
@@ -233,11 +243,11 @@ impl Runtime {
     }
 
     /// Returns the accounts of a partition.
-    pub(crate) async fn books(&self, slot: Slot) -> Result<Books, Refusal> {
-        let partitions = &self.world().partitions;
+    pub(crate) async fn accounts(&self, slot: Slot) -> Result<Accounts, Refusal> {
+        let partitions = &self.deps().partitions;
         let live = partitions.ledger().live(partitions.group(slot)).await.map_err(refusal)?;
-        let first = Key::of_books();
-        let mut all = Books::default();
+        let first = Key::of_accounts();
+        let mut all = Accounts::default();
         let own = live.starting_at(first.clone()).take_while(|(key, _)| key.starts_with(&first));
         for (_, value) in own {
             accounts::merge(&mut all, &codec::decode(value).map_err(malformed)?);
@@ -253,19 +263,19 @@ impl Runtime {
     /// older than what was acknowledged, but never older than an event that the caller has read
     /// here before.
     pub(crate) fn applied<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
-        let partitions = &self.world().partitions;
+        let partitions = &self.deps().partitions;
         let group = partitions.group(key.slot());
         let bytes = partitions.ledger().read_stale(group, &key.to_bytes()).ok()??;
         codec::decode(&bytes).ok()
     }
 
-    /// Returns true if this node's replica has an answer to a rider's idempotency key.
-    pub(crate) fn has_answered(&self, rider: RiderId, asked: Idempotency) -> bool {
-        self.applied::<Answer>(Key::RiderAnswer(rider, asked.key)).is_some()
+    /// Returns true if this node's replica has a response to a rider's idempotency key.
+    pub(crate) fn has_responded(&self, rider: RiderId, requested: Idempotency) -> bool {
+        self.applied::<StoredResponse>(Key::RiderResponse(rider, requested.key)).is_some()
     }
 
     async fn find<T: DeserializeOwned>(&self, key: Key) -> Result<Option<T>, Refusal> {
-        let partitions = &self.world().partitions;
+        let partitions = &self.deps().partitions;
         let group = partitions.group(key.slot());
         let bytes = partitions.ledger().read(group, key.to_bytes()).await.map_err(refusal)?;
         bytes.map(|bytes| codec::decode(&bytes).map_err(malformed)).transpose()
@@ -278,16 +288,16 @@ impl Runtime {
     /// Returns a driver's availability, as this node's replica has applied it, or `None` if it has
     /// no replica. The value may be older than what was acknowledged, even if this node has not yet
     /// received that it lost the lead. Receivers compare its version.
-    pub(crate) fn standing(&self, id: DriverId) -> Option<LocalAvailability> {
-        let partitions = &self.world().partitions;
+    pub(crate) fn availability(&self, id: DriverId) -> Option<LocalAvailability> {
+        let partitions = &self.deps().partitions;
         let key = Key::Driver(id);
         let group = partitions.group(id.slot());
-        let leads = partitions.leader(id.slot()) == Some(self.world().node);
+        let leads = partitions.leader(id.slot()) == Some(self.deps().node);
         let bytes = partitions.ledger().read_stale(group, &key.to_bytes()).ok()?;
         let Some(bytes) = bytes else { return leads.then_some(LocalAvailability::Unregistered) };
         let driver: Driver = codec::decode(&bytes).ok()?;
         if !leads {
-            return Some(LocalAvailability::Stale(driver.standing()));
+            return Some(LocalAvailability::Stale(driver.availability()));
         }
         self.learn_aboard(&driver);
         Some(LocalAvailability::Authoritative(self.stands(&driver)))

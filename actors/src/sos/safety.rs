@@ -99,8 +99,8 @@ pub struct Check {
 }
 
 impl Check {
-    /// Returns what is due. `car` is where the car was last seen, if anywhere, and `answer_ms` how
-    /// long the rider has to answer. Returns the same again until [`Check::asked`] or
+    /// Returns what is due. `car` is where the car was last seen, if anywhere, and `response_ms`
+    /// how long the rider has to answer. Returns the same again until [`Check::requested`] or
     /// [`Check::end`].
     pub fn due(
         &mut self,
@@ -108,7 +108,7 @@ impl Check {
         car: Option<Point>,
         now: MonoMs,
         wall: WallMs,
-        answer_ms: u32,
+        response_ms: u32,
     ) -> Option<Due> {
         let is_away = |car: &Point| geo::distance_m(*car, trip.destination.point) > PARKING_M;
         if trip.state.is_over() && car.is_some_and(|car| !is_away(&car)) {
@@ -122,7 +122,7 @@ impl Check {
         match self.question {
             Question::NotAsked => sign.map(Due::Question),
             Question::Asked { sign, at } => {
-                (now.since(at) >= u64::from(answer_ms)).then_some(Due::Alarm(sign))
+                (now.since(at) >= u64::from(response_ms)).then_some(Due::Alarm(sign))
             }
             Question::Over => None,
         }
@@ -159,7 +159,7 @@ impl Check {
     }
 
     /// Notes that the app asks the rider, unless they have answered already.
-    pub fn asked(&mut self, sign: Sign, at: MonoMs) {
+    pub fn requested(&mut self, sign: Sign, at: MonoMs) {
         if self.question == Question::NotAsked {
             self.question = Question::Asked { sign, at };
         }

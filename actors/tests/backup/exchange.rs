@@ -1,7 +1,7 @@
-//! The phone, and the leader that answers it.
+//! The phone, and the leader that responds to it.
 
-use crate::World;
-use actors::backup::{Known, OnPhone, Step, decide, driver_copy, ride_copy};
+use crate::Model;
+use actors::backup::{OnPhone, RegionTrip, Step, decide, driver_copy, ride_copy};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, Version};
 use proto::record::command::{Command, Entity};
 use proto::record::rides::trip::{Ended, Transition};
@@ -46,12 +46,12 @@ impl Phone {
     }
 }
 
-impl World {
-    /// Lets the phone exchange with its region, until the answer is empty or gets lost.
+impl Model {
+    /// Lets the phone exchange with its region, until the response is empty or gets lost.
     pub(crate) fn exchange(&mut self) -> Result<(), String> {
         let mut sent = BTreeMap::new();
         for _ in 0..REQUESTS_MAX {
-            let Some(orders) = self.answer(&sent)? else { return Ok(()) };
+            let Some(orders) = self.respond(&sent)? else { return Ok(()) };
             if self.one_in(4) {
                 return Ok(());
             }
@@ -75,8 +75,8 @@ impl World {
         Err("the exchange does not end".into())
     }
 
-    /// Returns the answer to a phone that sends these values. `None` if the leader dies before.
-    fn answer(
+    /// Returns the response to a phone that sends these values. `None` if the leader dies before.
+    fn respond(
         &mut self,
         sent: &BTreeMap<TripId, Vec<BackupKey>>,
     ) -> Result<Option<BackupOrders>, String> {
@@ -125,7 +125,7 @@ impl World {
         Ok(Some(orders))
     }
 
-    fn known(&self, trip: TripId) -> Known {
+    fn known(&self, trip: TripId) -> RegionTrip {
         self.regions[self.uses].known(trip)
     }
 
@@ -164,7 +164,7 @@ impl World {
         };
         let trip = from.trip;
         let before = self.known(trip);
-        if before == Known::Unknown {
+        if before == RegionTrip::Unknown {
             let offer = Box::new(ride.booking.offers[0].0.clone());
             let bound = self.commit(self.uses, Command::Readmit { driver, offer, trip })?;
             if bound.is_err() || self.one_in(6) {
@@ -177,9 +177,9 @@ impl World {
             other => return Err(format!("{from} was refused: {other:?}")),
         };
         match before {
-            Known::Unknown if over => self.tally.refused += 1,
-            Known::Unknown => self.tally.restored += 1,
-            Known::UnderWay(_) | Known::Over(_) => self.tally.joined += 1,
+            RegionTrip::Unknown if over => self.counters.refused += 1,
+            RegionTrip::Unknown => self.counters.restored += 1,
+            RegionTrip::UnderWay(_) | RegionTrip::Over(_) => self.counters.joined += 1,
         }
         Ok(!self.one_in(8))
     }
@@ -190,27 +190,27 @@ impl World {
             return Err(format!("{from} has no end"));
         };
         let (_, region) = from.version.last().unwrap();
-        self.tally.settled += 1;
+        self.counters.settled += 1;
         let _ended = self.commit(self.uses, Command::Settle { ended, region })?;
         Ok(())
     }
 
-    /// Checks the laws about a phone whose exchange is complete.
+    /// Checks the invariants about a phone whose exchange is complete.
     fn check_exchange(&self) -> Result<(), String> {
         let region = &self.regions[self.uses];
         for key in self.phone.keys() {
             let steps = |version: &Version| version.last().map(|(step, _)| step);
             let has = match region.known(key.trip) {
-                Known::Unknown => false,
-                Known::UnderWay(version) => steps(&version) >= steps(&key.version),
-                Known::Over(_) => true,
+                RegionTrip::Unknown => false,
+                RegionTrip::UnderWay(version) => steps(&version) >= steps(&key.version),
+                RegionTrip::Over(_) => true,
             };
             if !has {
                 return Err(format!("B1: the phone has {key}, and the region does not"));
             }
         }
         let mut ended = self.phone.values.keys().filter(|key| key.over);
-        match ended.find(|key| matches!(region.known(key.trip), Known::UnderWay(_))) {
+        match ended.find(|key| matches!(region.known(key.trip), RegionTrip::UnderWay(_))) {
             Some(key) => Err(format!("B2: the phone has {key}, but the trip is under way")),
             None => Ok(()),
         }

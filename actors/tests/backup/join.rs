@@ -4,12 +4,12 @@
 use crate::region::Region;
 use actors::backup::{Which, join};
 use actors::rides::trip::{self, Mover, Stamp};
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proto::record::backup::Version;
 use proto::record::command::TripStep;
-use proto::record::{Actor, Trip, TripState};
+use proto::record::{Initiator, Trip, TripState};
 use proto::{RegionId, WallMs};
 use samples::{ada, assign, create_booking, dee, nth_offer, register, start_offer, terms, trip_id};
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ fn assigned() -> Trip {
     let trip = trip_id(1);
     let create = create_booking(offer.booking, ada(), terms());
     let ride = [create, start_offer(&offer), assign(&offer, trip)];
-    let mut region = Region::new(RegionId::FIRST, Faults::default());
+    let mut region = Region::new(RegionId::FIRST, SeededBugs::default());
     for command in register(ada(), dee()).into_iter().chain(ride) {
         region.commit(WallMs(1), command).unwrap().unwrap();
     }
@@ -61,7 +61,7 @@ proptest! {
             let steps = ours.transitions.len();
             if moves {
                 let region = [1, 2, 3].map(|number| RegionId::new(number).unwrap())[place];
-                let mover = Mover { by: Actor::System, driver: None, rider: None, car: None };
+                let mover = Mover { by: Initiator::System, driver: None, rider: None, car: None };
                 let stamp = Stamp { at: WallMs(at), region };
                 let next = step(ours.state, starts);
                 trip::step(ours, &next, mover, stamp, &mut Vec::new()).unwrap();

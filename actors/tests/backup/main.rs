@@ -1,8 +1,9 @@
 //! Random test of two regions and the phone of one driver. Regions fail and come back, with or
 //! without their disks. The phone moves between them, and brings back the driver's trip. Leaders
-//! die between their commands, answers are lost, and commands arrive again. These laws hold:
+//! die between their commands, responses are lost, and commands arrive again. These invariants
+//! hold:
 //!
-//! * B0: an answered trip is stored. It never loses a step, and no end is undone.
+//! * B0: an acknowledged trip is stored. It never loses a step, and no end is undone.
 //! * B1: after an exchange, the region has each step that the phone has, or a later one.
 //! * B2: after an exchange, no trip is under way whose end the phone has.
 //! * B3: in no region does a driver have two trips, or a booking two drivers.
@@ -16,7 +17,7 @@ mod join;
 mod region;
 
 use actors::backup::{driver_copy, ride_copy};
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 use exchange::Phone;
 use proto::record::backup::{Backup, RideCopy};
 use proto::record::command::{Command, OfferFate, Outcome, TripStep};
@@ -25,7 +26,7 @@ use proto::record::pricing::fare::{Bill, Measure};
 use proto::record::rides::booking::BookingState;
 use proto::record::rides::trail::TrailPoint;
 use proto::record::rides::trip::{Ended, Ending, Trip};
-use proto::record::{Actor, Booking, Key, Rider, TripState};
+use proto::record::{Booking, Initiator, Key, Rider, TripState};
 use proto::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, WallMs, codec};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
@@ -39,14 +40,14 @@ const PAUSES_MS: [u64; 2] = [11 * 60 * 1_000, (24 * 60 + 30) * 60 * 1_000];
 
 /// How often something happened.
 #[derive(Debug, Default)]
-struct Tally {
+struct Counts {
     restored: usize,
     refused: usize,
     joined: usize,
     settled: usize,
 }
 
-struct World {
+struct Model {
     regions: [Region; 2],
     /// The phone of the driver [`dee`].
     phone: Phone,
@@ -54,26 +55,26 @@ struct World {
     uses: usize,
     /// The number of the next region that is founded.
     next: u16,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
     rng: ChaCha8Rng,
     now: WallMs,
     ids: u64,
-    tally: Tally,
+    counters: Counts,
 }
 
-impl World {
-    fn new(seed: u64, faults: Faults) -> Self {
-        let region = |number| Region::new(RegionId::new(number).unwrap(), faults);
+impl Model {
+    fn new(seed: u64, seeded_bugs: SeededBugs) -> Self {
+        let region = |number| Region::new(RegionId::new(number).unwrap(), seeded_bugs);
         Self {
             regions: [region(1), region(2)],
             phone: Phone::default(),
             uses: 0,
             next: 3,
-            faults,
+            seeded_bugs,
             rng: ChaCha8Rng::seed_from_u64(seed),
             now: WallMs(1_000),
             ids: 0,
-            tally: Tally::default(),
+            counters: Counts::default(),
         }
     }
 
@@ -146,7 +147,7 @@ impl World {
         self.regions[place].is_up = true;
         if self.one_in(4) {
             let number = RegionId::new(self.next).unwrap();
-            self.regions[place] = Region::new(number, self.faults);
+            self.regions[place] = Region::new(number, self.seeded_bugs);
             self.next += 1;
         }
     }
@@ -174,12 +175,12 @@ impl World {
         let active = self.active(place, rider);
         let booking = match active {
             Some(booking) => booking,
-            None => BookingId::mint(SLOT, self.now, self.next_id()).made_in(region),
+            None => BookingId::generate(SLOT, self.now, self.next_id()).made_in(region),
         };
         if active.is_none() {
             let _new = self.commit(place, create_booking(booking, rider, samples::terms()))?;
         }
-        let id = OfferId::mint(SLOT, self.now, self.next_id()).made_in(region);
+        let id = OfferId::generate(SLOT, self.now, self.next_id()).made_in(region);
         let offer = samples::offer(id, booking, driver);
         if self.commit(place, start_offer(&offer))?.is_err() {
             return Ok(());
@@ -190,7 +191,7 @@ impl World {
             return Ok(());
         }
         let _taken = self.commit(place, Command::Accept { driver, offer: id, key: None })?;
-        let trip = TripId::mint(SLOT, self.now, self.next_id()).made_in(region);
+        let trip = TripId::generate(SLOT, self.now, self.next_id()).made_in(region);
         let _assigned = self.commit(place, assign(&offer, trip))?;
         let _bound = self.commit(place, Command::Confirm { driver, offer: id, trip })?;
         Ok(())
@@ -234,9 +235,9 @@ impl World {
     /// Assigns a trip to the driver with the phone in the first region. The second one knows both
     /// parties, but not the rider's card.
     fn assigned(&mut self, rider: RiderId, method: Method) -> TripId {
-        let booking = BookingId::mint(SLOT, self.now, 1);
-        let trip = TripId::mint(SLOT, self.now, 1);
-        let offer = samples::offer(OfferId::mint(SLOT, self.now, 1), booking, dee());
+        let booking = BookingId::generate(SLOT, self.now, 1);
+        let trip = TripId::generate(SLOT, self.now, 1);
+        let offer = samples::offer(OfferId::generate(SLOT, self.now, 1), booking, dee());
         for place in 0..2 {
             for command in register(rider, dee()) {
                 self.commit(place, command).unwrap().unwrap();
@@ -266,7 +267,7 @@ impl World {
     /// Cancels a rider's search.
     fn cancel(&mut self, place: usize, rider: RiderId) -> Result<(), String> {
         let Some(booking) = self.active(place, rider) else { return Ok(()) };
-        let by = Actor::Rider;
+        let by = Initiator::Rider;
         let attempts = Vec::new();
         let cancel = Command::CancelBooking { booking, by, reason: String::new(), attempts };
         let _refused = self.commit(place, cancel)?;
@@ -291,35 +292,36 @@ impl World {
 }
 
 /// Runs one seed. The error names the first violation.
-fn run(seed: u64, faults: Faults) -> Result<Tally, String> {
-    let mut world = World::new(seed, faults);
+fn run(seed: u64, seeded_bugs: SeededBugs) -> Result<Counts, String> {
+    let mut model = Model::new(seed, seeded_bugs);
     for n in 0..STEPS {
-        world.step().map_err(|violation| format!("seed {seed} step {n}: {violation}"))?;
+        model.step().map_err(|violation| format!("seed {seed} step {n}: {violation}"))?;
     }
-    Ok(world.tally)
+    Ok(model.counters)
 }
 
 #[test]
 fn no_trip_of_a_phone_is_lost_or_revived() {
-    let mut all = Tally::default();
+    let mut all = Counts::default();
     for seed in 0..SEEDS {
-        let Tally { restored, refused, joined, settled } = run(seed, Faults::default()).unwrap();
+        let Counts { restored, refused, joined, settled } =
+            run(seed, SeededBugs::default()).unwrap();
         all.restored += restored;
         all.refused += refused;
         all.joined += joined;
         all.settled += settled;
     }
-    // A run in which nothing happens breaks no law either.
+    // A run in which nothing happens violates no invariant either.
     let enough = all.restored > 30 && all.refused > 10 && all.joined > 2 && all.settled > 5;
     assert!(enough, "{all:?}");
 }
 
-#[cfg(feature = "plant")]
+#[cfg(feature = "seeded-bugs")]
 #[test]
 fn each_mistake_of_a_restoration_is_found() {
     for name in ["phone-wins", "refusal-not-stored", "restore-revives"] {
-        let faults = Faults::named(name).unwrap();
-        let found = (0..SEEDS).find_map(|seed| run(seed, faults).err());
+        let seeded_bugs = SeededBugs::named(name).unwrap();
+        let found = (0..SEEDS).find_map(|seed| run(seed, seeded_bugs).err());
         assert!(found.is_some_and(|violation| violation.contains("B0")), "{name}");
     }
 }
@@ -327,68 +329,68 @@ fn each_mistake_of_a_restoration_is_found() {
 /// A trip that has come back can be driven, rated and archived like any other.
 #[test]
 fn a_restored_trip_is_a_trip_like_any_other() {
-    let mut world = World::new(0, Faults::default());
+    let mut model = Model::new(0, SeededBugs::default());
     let ada = ada();
-    while world.regions[0].trips().next().is_none() {
-        world.cancel(0, ada).unwrap();
-        world.ride(0, ada, dee()).unwrap();
+    while model.regions[0].trips().next().is_none() {
+        model.cancel(0, ada).unwrap();
+        model.ride(0, ada, dee()).unwrap();
     }
-    let trip = world.regions[0].trips().next().unwrap().id;
-    while world.phone.keys().is_empty() {
-        world.exchange().unwrap();
+    let trip = model.regions[0].trips().next().unwrap().id;
+    while model.phone.keys().is_empty() {
+        model.exchange().unwrap();
     }
-    world.uses = 1;
-    while world.regions[1].trip(trip).is_none() {
-        world.exchange().unwrap();
+    model.uses = 1;
+    while model.regions[1].trip(trip).is_none() {
+        model.exchange().unwrap();
     }
-    let booking = world.regions[1].trip(trip).unwrap().booking;
-    let state = |world: &World| {
-        let booking: Option<Booking> = world.regions[1].read(Key::Booking(booking));
+    let booking = model.regions[1].trip(trip).unwrap().booking;
+    let state = |model: &Model| {
+        let booking: Option<Booking> = model.regions[1].read(Key::Booking(booking));
         booking.map(|booking| booking.state)
     };
-    assert!(matches!(state(&world), Some(BookingState::Assigned { .. })));
-    assert_eq!(world.active(1, ada), Some(booking));
-    world.complete(1, trip);
-    assert!(world.regions[1].trip(trip).unwrap().bill.is_some());
-    assert_eq!(state(&world), Some(BookingState::Completed));
+    assert!(matches!(state(&model), Some(BookingState::Assigned { .. })));
+    assert_eq!(model.active(1, ada), Some(booking));
+    model.complete(1, trip);
+    assert!(model.regions[1].trip(trip).unwrap().bill.is_some());
+    assert_eq!(state(&model), Some(BookingState::Completed));
     for by_driver in [false, true] {
         let rate = Command::Rate { rider: ada, trip, by_driver, stars: 5 };
-        world.commit(1, rate).unwrap().unwrap();
+        model.commit(1, rate).unwrap().unwrap();
     }
-    while world.regions[1].trips().any(|trip| trip.release_due) {
-        world.release(1).unwrap();
+    while model.regions[1].trips().any(|trip| trip.release_due) {
+        model.release(1).unwrap();
     }
-    world.now = world.now.plus_ms(PAUSES_MS[0]);
+    model.now = model.now.plus_ms(PAUSES_MS[0]);
     let online = Command::SetDuty { driver: dee(), online: true };
-    world.commit(1, online).unwrap().unwrap();
-    assert_eq!(state(&world), None, "the booking is in the archive");
+    model.commit(1, online).unwrap().unwrap();
+    assert_eq!(state(&model), None, "the booking is in the archive");
 }
 
 /// The region that ends a trip charges it, also if it had no card of the rider.
 #[test]
 fn a_restored_trip_is_charged_where_it_ends() {
-    let mut world = World::new(0, Faults::default());
-    let trip = world.assigned(ada(), Method::Card);
-    world.carry(trip);
-    world.complete(1, trip);
-    let payment: Payment = world.regions[1].read(Key::Payment(PaymentId::of(trip))).unwrap();
+    let mut model = Model::new(0, SeededBugs::default());
+    let trip = model.assigned(ada(), Method::Card);
+    model.carry(trip);
+    model.complete(1, trip);
+    let payment: Payment = model.regions[1].read(Key::Payment(PaymentId::of(trip))).unwrap();
     assert_eq!((payment.state, payment.card), (PaymentState::Processing, Some(card())));
 }
 
 /// The region that ends a ride has not seen the way from before the loss of the other one.
 #[test]
 fn the_live_positions_of_the_rest_of_a_ride_are_not_its_distance() {
-    let mut world = World::new(0, Faults::default());
-    let trip = world.assigned(ada(), Method::External);
-    world.take(0, trip, TripStep::Start { pin: None });
-    world.carry(trip);
+    let mut model = Model::new(0, SeededBugs::default());
+    let trip = model.assigned(ada(), Method::External);
+    model.take(0, trip, TripStep::Start { pin: None });
+    model.carry(trip);
     for _ in 0..2 {
-        world.now = world.now.plus_ms(60_000);
-        let seen = TrailPoint { point: samples::point(), recorded_at: world.now, accuracy_m: 5 };
-        world.commit(1, Command::Sighted { seen: vec![(trip, seen)] }).unwrap().unwrap();
+        model.now = model.now.plus_ms(60_000);
+        let seen = TrailPoint { point: samples::point(), recorded_at: model.now, accuracy_m: 5 };
+        model.commit(1, Command::Sighted { seen: vec![(trip, seen)] }).unwrap().unwrap();
     }
-    world.take(1, trip, TripStep::End(Ending::default()));
-    let bill = world.regions[1].trip(trip).unwrap().bill;
+    model.take(1, trip, TripStep::End(Ending::default()));
+    let bill = model.regions[1].trip(trip).unwrap().bill;
     assert!(matches!(bill, Some(Bill::Ride { measure: Measure::Quote, .. })), "{bill:?}");
 }
 
@@ -396,9 +398,9 @@ fn the_live_positions_of_the_rest_of_a_ride_are_not_its_distance() {
 /// paid again, and the rider could never pay.
 #[test]
 fn a_copy_takes_no_money_to_another_region() {
-    let mut world = World::new(0, Faults::default());
-    let trip = world.assigned(ada(), Method::Card);
-    let Backup::UnderWay { mut driver, ride: copy } = codec::decode(&world.copy(trip).1).unwrap()
+    let mut model = Model::new(0, SeededBugs::default());
+    let trip = model.assigned(ada(), Method::Card);
+    let Backup::UnderWay { mut driver, ride: copy } = codec::decode(&model.copy(trip).1).unwrap()
     else {
         panic!("the trip is under way");
     };
@@ -406,22 +408,22 @@ fn a_copy_takes_no_money_to_another_region() {
     assert!(driver_copy(*driver).balances.is_empty());
     let RideCopy { mut rider, booking, trip } = *copy;
     let payment = PaymentId::of(trip.id);
-    rider.unpaid.push(Unpaid { payment, opened_at: world.now, failed: true });
+    rider.unpaid.push(Unpaid { payment, opened_at: model.now, failed: true });
     assert_eq!(ride_copy(rider, booking, trip).rider.unpaid, []);
 }
 
 #[test]
 fn a_trip_that_comes_back_too_late_brings_no_card() {
-    let mut world = World::new(0, Faults::default());
+    let mut model = Model::new(0, SeededBugs::default());
     let ada = ada();
-    let trip = world.assigned(ada, Method::Card);
-    let Backup::UnderWay { ride: copy, .. } = codec::decode(&world.copy(trip).1).unwrap() else {
+    let trip = model.assigned(ada, Method::Card);
+    let Backup::UnderWay { ride: copy, .. } = codec::decode(&model.copy(trip).1).unwrap() else {
         panic!("the trip is under way");
     };
-    world.now = world.now.plus_ms(PAUSES_MS[1]);
-    let region = world.regions[1].id;
-    world.commit(1, Command::Restore { copy, region }).unwrap().unwrap();
-    assert_eq!(world.regions[1].trip(trip).unwrap().state, TripState::Cancelled);
-    let rider: Rider = world.regions[1].read(Key::Rider(ada)).unwrap();
+    model.now = model.now.plus_ms(PAUSES_MS[1]);
+    let region = model.regions[1].id;
+    model.commit(1, Command::Restore { copy, region }).unwrap().unwrap();
+    assert_eq!(model.regions[1].trip(trip).unwrap().state, TripState::Cancelled);
+    let rider: Rider = model.regions[1].read(Key::Rider(ada)).unwrap();
     assert_eq!(rider.card, None, "they may have removed it");
 }

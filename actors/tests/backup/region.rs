@@ -1,8 +1,8 @@
-//! One region: a machine that plays all partitions, its archive, and the laws of its records.
+//! One region: a machine that plays all partitions, its archive, and the invariants of its records.
 
-use actors::backup::Known;
+use actors::backup::RegionTrip;
 use actors::machine::{Machine, system};
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 use proto::machine::{Level, StateMachine};
 use proto::record::backup::Version;
 use proto::record::command::{Command, Entity, Outcome};
@@ -26,18 +26,18 @@ pub(crate) struct Region {
 }
 
 impl Region {
-    pub(crate) fn new(id: RegionId, faults: Faults) -> Self {
+    pub(crate) fn new(id: RegionId, seeded_bugs: SeededBugs) -> Self {
         Self {
             id,
             is_up: true,
             late: Vec::new(),
-            machine: Machine::with_faults(faults),
+            machine: Machine::with_seeded_bugs(seeded_bugs),
             archive: BTreeMap::new(),
             seen: BTreeMap::new(),
         }
     }
 
-    /// Applies a command. The error names a law that it breaks.
+    /// Applies a command. The error names an invariant that it violates.
     pub(crate) fn commit(&mut self, at: WallMs, command: Command) -> Result<Outcome, String> {
         if matches!(
             command,
@@ -57,7 +57,7 @@ impl Region {
         if let Ok(Entity::Trip(trip)) = &outcome
             && self.trip(trip.id).is_none_or(|stored| stored.transitions != trip.transitions)
         {
-            return Err(format!("B0: the answer has another {} than the records", trip.id));
+            return Err(format!("B0: the response has another {} than the records", trip.id));
         }
         let changed = applied.changed.iter().map(|key| Key::from_bytes(key).unwrap());
         let changed: Vec<Key> = changed.filter(|key| matches!(key, Key::Trip(_))).collect();
@@ -113,11 +113,11 @@ impl Region {
         self.read(Key::Trip(id)).or_else(|| self.archive.get(&id).cloned())
     }
 
-    pub(crate) fn known(&self, id: TripId) -> Known {
+    pub(crate) fn known(&self, id: TripId) -> RegionTrip {
         match self.trip(id) {
-            None => Known::Unknown,
-            Some(trip) if trip.state.is_over() => Known::Over(Version::of(&trip)),
-            Some(trip) => Known::UnderWay(Version::of(&trip)),
+            None => RegionTrip::Unknown,
+            Some(trip) if trip.state.is_over() => RegionTrip::Over(Version::of(&trip)),
+            Some(trip) => RegionTrip::UnderWay(Version::of(&trip)),
         }
     }
 

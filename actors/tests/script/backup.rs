@@ -6,7 +6,7 @@ use super::names::{ended, shorten, trip};
 use super::stored::Stored;
 use actors::backup::{driver_copy, ride_copy};
 use actors::machine::{Machine, system};
-use actors::notifications::{Draft, Records, Source, notices, sources};
+use actors::notifications::{Draft, Records, Source, notifications, sources};
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::backup::{BackupKey, RideCopy};
 use proto::record::command::Command;
@@ -43,7 +43,7 @@ pub(crate) fn interpret(lines: &[&str]) -> Vec<Vec<String>> {
 }
 
 impl Stage {
-    /// Applies the command of a line. The error is the answer to a question, which is no command.
+    /// Applies the command of a line. The error is the response to a query, which is no command.
     fn apply(&mut self, line: &str) -> Result<Applied, Vec<String>> {
         let words: Vec<&str> = line.split_whitespace().collect();
         let at = WallMs(words[0].strip_suffix("ms").unwrap().parse().unwrap());
@@ -57,7 +57,7 @@ impl Stage {
             }
             // The phone stores a trip under a name of the script.
             ["copy", name, copy] => return Err(vec![self.copy(name, copy)]),
-            // Who gets a notice after the last command.
+            // Who gets a notification after the last command.
             ["told"] => return Err(self.told()),
             ["readmit", copy] => {
                 let (driver, ride) = self.copies[*copy].clone();
@@ -102,8 +102,8 @@ impl Stage {
     }
 
     fn told(&self) -> Vec<String> {
-        let brief = |Draft { to, way, message, .. }: Draft| {
-            shorten(format!("{way:?} to {to}: {}", message.name()))
+        let brief = |Draft { to, medium, message, .. }: Draft| {
+            shorten(format!("{medium:?} to {to}: {}", message.name()))
         };
         let told = sources(&self.events).into_iter().flat_map(|(n, source)| {
             let records = match source {
@@ -111,7 +111,7 @@ impl Stage {
                 Source::Booking(id) => Records::Booking(Box::new(self.read(Key::Booking(id)))),
                 Source::Trip(id) => Records::Trip(Box::new(self.read(Key::Trip(id)))),
             };
-            notices(&self.events[n], &records)
+            notifications(&self.events[n], &records)
         });
         told.map(brief).collect()
     }

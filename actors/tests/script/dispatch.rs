@@ -8,11 +8,11 @@ use proto::record::Offer;
 use proto::record::matching::explain::Searched;
 use proto::record::positions::cell::{Candidate, Crowd};
 use proto::record::rides::driver::DriverStatus;
-use proto::rpc::{ClaimAnswer, HoldAnswer, OfferNews};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{DriverId, MonoMs, WallMs};
 use std::collections::{BTreeSet, VecDeque};
 
-/// A dispatch, and the drivers of its unanswered requests.
+/// A dispatch, and the drivers of its pending requests.
 #[derive(Default)]
 struct Stage {
     dispatch: Option<Dispatch>,
@@ -113,13 +113,13 @@ impl Stage {
                     ..Findings::default()
                 })
             }
-            // Without a driver in the line, the answer belongs to the oldest claim.
-            ["claimed", answer] => {
-                Event::Claimed(self.claiming.pop_front().unwrap(), claim_answer(answer))
+            // Without a driver in the line, the response belongs to the oldest claim.
+            ["claimed", response] => {
+                Event::Claimed(self.claiming.pop_front().unwrap(), claim_response(response))
             }
-            ["claimed", who, answer] => {
+            ["claimed", who, response] => {
                 self.claiming.retain(|claimed| *claimed != driver(who));
-                Event::Claimed(driver(who), claim_answer(answer))
+                Event::Claimed(driver(who), claim_response(response))
             }
             ["taken", who] => {
                 self.claiming.retain(|claimed| *claimed != driver(who));
@@ -132,8 +132,8 @@ impl Stage {
             }
             // An operator has chosen this driver.
             ["chosen", id, to] => Event::Chosen(Offer { rank: 0, ..offer(id, "b1", to, 1) }),
-            ["held", id, "held"] => Event::Held(offer_id(id), Some(HoldAnswer::Held)),
-            ["held", id, "busy"] => Event::Held(offer_id(id), Some(HoldAnswer::Busy)),
+            ["held", id, "held"] => Event::Held(offer_id(id), Some(HoldResponse::Held)),
+            ["held", id, "busy"] => Event::Held(offer_id(id), Some(HoldResponse::Busy)),
             ["held", id, "nothing"] => Event::Held(offer_id(id), None),
             ["news", id, "declined"] => Event::News(offer_id(id), OfferNews::Declined),
             ["news", id, "expired"] => Event::News(offer_id(id), OfferNews::Expired),
@@ -149,13 +149,13 @@ impl Stage {
     }
 }
 
-fn claim_answer(word: &str) -> Option<ClaimAnswer> {
+fn claim_response(word: &str) -> Option<ClaimResponse> {
     match word {
-        "granted" => Some(ClaimAnswer::Granted),
-        "lost" => Some(ClaimAnswer::Lost(None)),
-        "busy" => Some(ClaimAnswer::Busy(None)),
+        "granted" => Some(ClaimResponse::Granted),
+        "lost" => Some(ClaimResponse::Lost(None)),
+        "busy" => Some(ClaimResponse::Busy(None)),
         "nothing" => None,
-        other => panic!("no answer {other}"),
+        other => panic!("no response {other}"),
     }
 }
 

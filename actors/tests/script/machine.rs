@@ -13,14 +13,14 @@ use proto::record::events::event::Event;
 use proto::record::notifications::{ContactsChange, Device, DeviceKind, Private};
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Bill;
-use proto::record::pricing::surge::{Market, MarketRow};
+use proto::record::pricing::surge::{SurgeRow, SurgeTable};
 use proto::record::rides::booking::Terms;
 use proto::record::rides::rider::OwedRating;
 use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{Ended, Ending};
 use proto::record::sos::safety::Sign;
 use proto::record::{
-    Actor, Attempt, AttemptStatus, Ban, Booking, Commitment, Driver, Key, Offer, Phone, Rider,
+    Attempt, AttemptStatus, Ban, Booking, Commitment, Driver, Initiator, Key, Offer, Phone, Rider,
     TripState,
 };
 use proto::{Code, NodeId, Point, RegionId, WallMs, codec};
@@ -42,7 +42,7 @@ pub(crate) fn interpret(lines: &[&str]) -> Vec<Vec<String>> {
     outputs
 }
 
-/// Applies the command of a line. The error is the answer to a question, which is no command.
+/// Applies the command of a line. The error is the response to a query, which is no command.
 pub(super) fn apply(
     machine: &mut Machine,
     offers: &mut BTreeMap<String, Offer>,
@@ -61,7 +61,7 @@ pub(super) fn apply(
         return Err(vec![show(machine, words[1])]);
     }
     if words[0] == "markets" {
-        return Err(markets(machine));
+        return Err(surge_tables(machine));
     }
     if words[0] == "conduct" {
         return Err(vec![conduct(machine, words[1])]);
@@ -100,8 +100,8 @@ pub(super) fn say(applied: &Applied) -> Vec<String> {
         out.push(format!("  {:?} {:?}", event.subject, event.what));
     }
     let archived = applied.archived.iter().map(|(key, _)| Key::from_bytes(key).unwrap());
-    let markets = archived.filter(|key| matches!(key, Key::Market(..)));
-    out.extend(markets.map(|key| format!("  {key:?} goes to the archive")));
+    let surge_tables = archived.filter(|key| matches!(key, Key::SurgeTable(..)));
+    out.extend(surge_tables.map(|key| format!("  {key:?} goes to the archive")));
     out.into_iter().map(shorten).collect()
 }
 
@@ -153,7 +153,12 @@ fn parse(
         ["cancel", of] => {
             let booking = booking(of);
             let attempts = Vec::new();
-            Command::CancelBooking { booking, by: Actor::Rider, reason: "late".into(), attempts }
+            Command::CancelBooking {
+                booking,
+                by: Initiator::Rider,
+                reason: "late".into(),
+                attempts,
+            }
         }
         // Optionally with the code that starts the trip.
         ["assign", id, as_trip, code @ ..] => Command::Assign {
@@ -167,10 +172,10 @@ fn parse(
         },
         ["released", name] => Command::Released { trip: trip(name) },
         ["market", city, minute, riders] => {
-            let row = MarketRow {
+            let row = SurgeRow {
                 kind: proto::record::VehicleType::Sedan,
                 area: 7,
-                asked: riders.parse().unwrap(),
+                requested: riders.parse().unwrap(),
                 found: 0,
                 free: 0,
                 level_bp: 10_000,
@@ -178,7 +183,7 @@ fn parse(
             };
             let city = proto::record::CityId(city.parse().unwrap());
             let minute = minute.parse().unwrap();
-            Command::SetMarket { market: Market { city, minute, rows: vec![row] } }
+            Command::SetSurge { surge_table: SurgeTable { city, minute, rows: vec![row] } }
         }
         ["hold", id] => Command::Hold { offer: held(id) },
         ["hold-next", id] => Command::HoldNext { offer: held(id) },
@@ -195,7 +200,7 @@ fn parse(
         ["accept", id] => Command::Accept {
             driver: held(id).driver,
             offer: offer_id(id),
-            key: idempotency.map(|asked| asked.key),
+            key: idempotency.map(|requested| requested.key),
         },
         ["confirm", id, name] => {
             Command::Confirm { driver: held(id).driver, offer: offer_id(id), trip: trip(name) }
@@ -225,8 +230,8 @@ fn parse(
             let changes = RiderChanges { phone, ..RiderChanges::default() };
             Command::ChangeRider { rider: rider(who), changes }
         }
-        ["quiet", who, wish] => {
-            let quiet_ride = Some(*wish == "yes");
+        ["quiet", who, wanted] => {
+            let quiet_ride = Some(*wanted == "yes");
             let changes = RiderChanges { quiet_ride, ..RiderChanges::default() };
             Command::ChangeRider { rider: rider(who), changes }
         }
@@ -286,7 +291,7 @@ fn parse(
                     "call-off" => TripStep::Cancel { reason: "changed mind".into() },
                     other => panic!("no step {other}"),
                 },
-                by: if is_driver { Actor::Driver } else { Actor::Rider },
+                by: if is_driver { Initiator::Driver } else { Initiator::Rider },
                 driver: is_driver.then(|| driver(who)),
                 rider: (!is_driver).then(|| rider(who)),
                 rebook: None,
@@ -450,13 +455,13 @@ fn trail_point(text: &str) -> TrailPoint {
 }
 
 /// Returns the surge tables of the state, each with the riders of its first row.
-fn markets(machine: &Machine) -> Vec<String> {
+fn surge_tables(machine: &Machine) -> Vec<String> {
     let all = machine.scan(None, usize::MAX).into_iter();
     let all = all.map(|(key, value)| (Key::from_bytes(&key).unwrap(), value));
-    let tables = all.filter(|(key, _)| matches!(key, Key::Market(..)));
+    let tables = all.filter(|(key, _)| matches!(key, Key::SurgeTable(..)));
     let line = |(key, value): (Key, Vec<u8>)| {
-        let table: Market = codec::decode(&value).unwrap();
-        format!("{key:?} {} riders", table.rows[0].asked)
+        let table: SurgeTable = codec::decode(&value).unwrap();
+        format!("{key:?} {} riders", table.rows[0].requested)
     };
     tables.map(line).collect()
 }

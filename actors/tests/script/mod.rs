@@ -5,7 +5,7 @@ pub(crate) mod dispatch;
 pub(crate) mod incident;
 pub(crate) mod machine;
 pub(crate) mod names;
-pub(crate) mod notice;
+pub(crate) mod notification;
 pub(crate) mod payment;
 pub(crate) mod safety;
 mod stored;

@@ -20,15 +20,15 @@ pub(crate) fn driver(name: &str) -> DriverId {
 }
 
 pub(crate) fn booking(name: &str) -> BookingId {
-    BookingId::mint(SLOT, WallMs(1), number(name))
+    BookingId::generate(SLOT, WallMs(1), number(name))
 }
 
 pub(crate) fn offer_id(name: &str) -> OfferId {
-    OfferId::mint(SLOT, WallMs(1), number(name))
+    OfferId::generate(SLOT, WallMs(1), number(name))
 }
 
 pub(crate) fn trip(name: &str) -> TripId {
-    TripId::mint(SLOT, WallMs(1), number(name))
+    TripId::generate(SLOT, WallMs(1), number(name))
 }
 
 /// Returns the quote of the default policy, so that the scripts show its prices.

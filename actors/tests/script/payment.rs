@@ -9,7 +9,7 @@ use actors::payments::accounts::merge;
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::command::{Command, Idempotency, Proposal, TripStep};
 use proto::record::payments::{
-    Adjustment, AdjustmentKind, BalanceChange, Books, Card, Charge, Failure, Method, Payment,
+    Accounts, Adjustment, AdjustmentKind, BalanceChange, Card, Charge, Failure, Method, Payment,
     Refunds, Signature,
 };
 use proto::record::rides::booking::Terms;
@@ -41,7 +41,7 @@ pub(crate) fn interpret(lines: &[&str]) -> Vec<Vec<String>> {
 }
 
 impl Stage {
-    /// Applies the command of a line. The error is the answer to a question, which is no command.
+    /// Applies the command of a line. The error is the response to a query, which is no command.
     pub(super) fn apply(&mut self, line: &str) -> Result<Applied, Vec<String>> {
         let words: Vec<&str> = line.split_whitespace().collect();
         let at = WallMs(words[0].strip_suffix("ms").unwrap().parse().unwrap());
@@ -50,7 +50,7 @@ impl Stage {
         let idempotency =
             key.map(|place| Idempotency { key: number(place + 1), body: number(place + 2) });
         match &words[1..key.unwrap_or(words.len())] {
-            ["books"] => Err(self.books()),
+            ["books"] => Err(self.accounts()),
             ["debts", who] => Err(vec![self.debts(who)]),
             ["balance", who] => {
                 let driver: Driver = self.read(Key::Driver(driver(who)));
@@ -160,10 +160,10 @@ impl Stage {
     }
 
     /// Returns the accounts of all slots together.
-    fn books(&self) -> Vec<String> {
-        let mut all = Books::default();
+    fn accounts(&self) -> Vec<String> {
+        let mut all = Accounts::default();
         for (key, value) in self.machine.scan(None, usize::MAX) {
-            if matches!(Key::from_bytes(&key), Ok(Key::Books(_))) {
+            if matches!(Key::from_bytes(&key), Ok(Key::Accounts(_))) {
                 merge(&mut all, &codec::decode(&value).unwrap());
             }
         }

@@ -8,7 +8,7 @@ use actors::sos::safety::{Check, Due};
 use proto::record::{Key, Trip};
 use proto::{MonoMs, Point, WallMs};
 
-const ANSWER_MS: u32 = 60_000;
+const RESPONSE_MS: u32 = 60_000;
 
 pub(crate) fn interpret(lines: &[&str]) -> Vec<Vec<String>> {
     let mut stage = Stage::default();
@@ -34,10 +34,10 @@ fn step(stage: &mut Stage, check: &mut Check, line: &str) -> Vec<String> {
         }
     };
     let ride: Trip = stage.read(Key::Trip(trip("t1")));
-    match check.due(&ride, car, MonoMs(ms), WallMs(ms), ANSWER_MS) {
+    match check.due(&ride, car, MonoMs(ms), WallMs(ms), RESPONSE_MS) {
         None => vec!["nothing".to_owned()],
         Some(Due::Question(sign)) => {
-            check.asked(sign, MonoMs(ms));
+            check.requested(sign, MonoMs(ms));
             vec![format!("ask the rider: {sign:?}")]
         }
         Some(Due::Alarm(sign)) => vec![format!("tell support: {sign:?}")],

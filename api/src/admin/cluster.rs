@@ -24,7 +24,7 @@ pub struct Cluster {
     #[serde(default)]
     #[schema(pattern = "^[0-9a-f]{16}$")]
     pub cluster_id: String,
-    /// The node that answers.
+    /// The node that responds.
     #[serde(with = "text")]
     pub node: NodeId,
     /// The checksum of the ring, in hex.
@@ -83,7 +83,7 @@ pub struct SplitCell {
 pub struct Addresses {
     /// The name of the cluster.
     pub cluster: String,
-    /// The node that answers.
+    /// The node that responds.
     #[serde(with = "text")]
     pub node: NodeId,
     /// True if new clients should use the node.
@@ -159,7 +159,7 @@ api_enum! {
 /// All partitions, as one node knows them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Partitions {
-    /// The node that answers.
+    /// The node that responds.
     #[serde(with = "text")]
     pub node: NodeId,
     /// Increases with every change of the cluster's configuration.
@@ -183,7 +183,7 @@ pub struct ListedNode {
     /// True if gossip considers the node live.
     pub alive: bool,
     /// The number of partitions in which the node votes, among those with a replica on the
-    /// answering node.
+    /// responding node.
     pub votes_in: usize,
     /// The highest feature level that its build supports, as last reported.
     pub level: u16,

@@ -110,7 +110,7 @@ pub struct BookingList {
     pub bookings: Vec<ListedBooking>,
     /// The `cursor` of the next page. `null` on the last one.
     pub next_cursor: Option<String>,
-    /// True if a part of the cluster did not answer, so that bookings may be missing.
+    /// True if a part of the cluster did not respond, so that bookings may be missing.
     pub partial: bool,
 }
 
@@ -121,7 +121,7 @@ pub struct TripList {
     pub trips: Vec<ListedTrip>,
     /// The `cursor` of the next page. `null` on the last one.
     pub next_cursor: Option<String>,
-    /// True if a part of the cluster did not answer, so that trips may be missing.
+    /// True if a part of the cluster did not respond, so that trips may be missing.
     pub partial: bool,
 }
 
@@ -132,6 +132,6 @@ pub struct DriverList {
     pub drivers: Vec<ListedDriver>,
     /// The `cursor` of the next page. `null` on the last one.
     pub next_cursor: Option<String>,
-    /// True if a part of the cluster did not answer, so that drivers may be missing.
+    /// True if a part of the cluster did not respond, so that drivers may be missing.
     pub partial: bool,
 }

@@ -32,7 +32,7 @@ pub struct LiveExtent {
 pub struct LiveCars {
     /// The share of the cars in the box that are in the lists, 0 to 1.
     pub share: f64,
-    /// True if an owner of cells did not answer in time.
+    /// True if an owner of cells did not respond in time.
     pub partial: bool,
     /// The ids of the drivers, without `drv_`.
     pub id: Vec<String>,
@@ -51,7 +51,7 @@ pub struct LiveCars {
 /// Data of the event `bookings`: the bookings that wait for a driver in the box.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LiveBookings {
-    /// True if there are more than the lists can have, or an owner did not answer in time.
+    /// True if there are more than the lists can have, or an owner did not respond in time.
     pub partial: bool,
     /// The ids of the bookings, without `bkg_`.
     pub id: Vec<String>,
@@ -66,7 +66,7 @@ pub struct LiveBookings {
 /// Data of the event `cells`: supply and demand by H3 cell.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LiveCells {
-    /// True if an owner of cells did not answer in time.
+    /// True if an owner of cells did not respond in time.
     pub partial: bool,
     /// The cells that touch the box, at most 500.
     pub cells: Vec<LiveCell>,
@@ -80,7 +80,7 @@ pub struct LiveCell {
     /// The corners.
     #[schema(value_type = Vec<Vec<i32>>)]
     pub outline: Vec<BoxPoint>,
-    /// The node that owns its centre. `null` if it does not answer.
+    /// The node that owns its centre. `null` if it does not respond.
     #[serde(default, with = "text::maybe")]
     pub owner: Option<NodeId>,
     /// Free cars.
@@ -94,9 +94,9 @@ pub struct LiveCell {
 /// Data of the event `nodes`: the state of the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct LiveNodes {
-    /// The time at the answering node, in milliseconds since 1970.
+    /// The time at the responding node, in milliseconds since 1970.
     pub at_ms: u64,
-    /// All nodes that the cluster lists, also those that do not answer.
+    /// All nodes that the cluster lists, also those that do not respond.
     pub nodes: Vec<LiveNode>,
     /// All partitions.
     pub partitions: Vec<LivePartition>,
@@ -119,7 +119,7 @@ pub struct LiveNode {
     /// The share of the hash ring, 0 to 1.
     pub share_of_ring: f64,
     /// How long work waits in the node, in milliseconds. This and the following fields are `null`
-    /// if the node did not answer.
+    /// if the node did not respond.
     pub lag_ms: Option<u32>,
     /// Drivers whose positions the node holds.
     pub cars: Option<u32>,
@@ -139,7 +139,7 @@ pub struct LivePartition {
     /// The node that reports to lead it. `null` if there is none.
     #[serde(default, with = "text::maybe")]
     pub leader: Option<NodeId>,
-    /// The replicas that answered.
+    /// The replicas that responded.
     pub replicas: Vec<LiveReplica>,
 }
 
@@ -242,7 +242,7 @@ pub struct NewSearch {
 /// The results of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SearchResults {
-    /// True if a partition did not answer in time, or there are more results.
+    /// True if a partition did not respond in time, or there are more results.
     pub partial: bool,
     /// The results, at most 20.
     pub results: Vec<SearchResult>,

@@ -1,4 +1,5 @@
-//! Calculates how long a call is tried, and the pauses between its tries.
+//! The retry policy: exponential backoff with jitter. Calculates how long a call is retried, and
+//! the pauses between its tries.
 
 /// How often and how long a call is tried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,16 +21,16 @@ impl Default for RetryPolicy {
     }
 }
 
-/// The longest pause, unless an answer asks for more.
+/// The longest pause, unless a response asks for more.
 const PAUSE_MAX_MS: u64 = 1_000;
 
 /// Returns the pause after `failed` failed tries. `first_ms` doubles with each try. Half of the
-/// pause is random, so that clients that failed together do not return together. The pause is never
-/// shorter than the answer asked for.
-pub(super) fn pause_ms(failed: u32, first_ms: u64, asked_ms: Option<u64>, chance: u64) -> u64 {
+/// pause is random (jitter), so that clients that failed together do not return together. The pause
+/// is never shorter than the response asked for.
+pub(super) fn pause_ms(failed: u32, first_ms: u64, sent_ms: Option<u64>, chance: u64) -> u64 {
     let doublings = failed.saturating_sub(1).min(16); // 65,536 times any first pause is too long
     let half = (first_ms << doublings).min(PAUSE_MAX_MS) / 2;
-    asked_ms.unwrap_or(0).max(half).saturating_add(chance % (half + 1))
+    sent_ms.unwrap_or(0).max(half).saturating_add(chance % (half + 1))
 }
 
 #[cfg(test)]
@@ -37,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_a_second_and_half_of_each_is_chance() {
+    fn pauses_double_up_to_a_second_and_half_of_each_is_jitter() {
         let bounds = |failed| {
             let pauses = (0..2_000).map(|chance| pause_ms(failed, 100, None, chance));
             (pauses.clone().min(), pauses.max())
@@ -61,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn eight_tries_fit_into_five_seconds_when_each_is_answered_with_the_usual_pause() {
+    fn eight_tries_fit_into_five_seconds_when_each_response_names_the_usual_pause() {
         let all: u64 = (1..8).map(|failed| pause_ms(failed, 100, Some(200), 499)).sum();
         assert!(all < RetryPolicy::default().within_ms, "{all}");
     }

@@ -49,7 +49,7 @@ pub struct StoreError(#[from] pub io::Error);
 /// Why an exchange ended early. The phone keeps its copies, and the next exchange continues.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The region refused a request, or did not answer.
+    /// The region refused a request, or did not respond.
     #[error(transparent)]
     Call(#[from] Failure),
     /// The phone could not read or write its copies.
@@ -100,11 +100,11 @@ impl Store for InMemory {
     }
 }
 
-/// An exchange without its network: what the phone sends, and what it does with the answer. For
+/// An exchange without its network: what the phone sends, and what it does with the response. For
 /// programs that send requests in their own way. Others call [`Client::back_up`].
 #[derive(Debug, Default)]
 pub struct Exchange {
-    /// The trips whose values the last answer asked for.
+    /// The trips whose values the last response asked for.
     wanted: Vec<String>,
 }
 
@@ -114,7 +114,7 @@ impl Exchange {
         let mut stored = store.list()?;
         // The region takes a limited number of keys, and the newest ones matter most. A phone has
         // more only if it could not delete the others. They follow after the next order.
-        stored.sort_by_key(|key| Reverse((key.trip.minted_at(), key.over, key.version.last())));
+        stored.sort_by_key(|key| Reverse((key.trip.created_at(), key.over, key.version.last())));
         // The phone may have stopped between storing the end of a trip and deleting its older
         // copies. With these, a region that has not learned of the end would let the trip go on.
         let ended: BTreeSet<TripId> =
@@ -143,8 +143,8 @@ impl Exchange {
         Ok(NewBackup { app: app.to_owned(), keys, values })
     }
 
-    /// Does what an answer orders, and returns the keys that it set. After an error, all keys that
-    /// the answer replaces are still there.
+    /// Does what a response orders, and returns the keys that it set. After an error, all keys that
+    /// the response replaces are still there.
     pub fn obey(
         &mut self,
         orders: BackupOrders,
@@ -164,7 +164,7 @@ impl Exchange {
     }
 }
 
-/// Parses a key of an answer.
+/// Parses a key of a response.
 fn parsed(key: &str) -> Result<BackupKey, Failure> {
     key.parse::<BackupKey>().map_err(|error| {
         let detail = format!("the key `{key}` {error}");
@@ -175,9 +175,9 @@ fn parsed(key: &str) -> Result<BackupKey, Failure> {
 /// Deletes the copies of finished trips that no region needs any more.
 fn forget(store: &dyn Store, now: WallMs) -> Result<(), StoreError> {
     let mut finished: Vec<BackupKey> = store.list()?.into_iter().filter(|key| key.over).collect();
-    finished.sort_unstable_by_key(|key| Reverse(key.trip.minted_at()));
+    finished.sort_unstable_by_key(|key| Reverse(key.trip.created_at()));
     for (newer, key) in finished.iter().enumerate() {
-        if newer >= FINISHED_MAX || now.since(key.trip.minted_at()) >= FINISHED_KEPT_MS {
+        if newer >= FINISHED_MAX || now.since(key.trip.created_at()) >= FINISHED_KEPT_MS {
             store.delete(key)?;
         }
     }
@@ -200,7 +200,7 @@ impl Client {
             let body = exchange.request(app, store)?;
             let request = Request::change(format!("/v1/drivers/{driver}/backup"), &body);
             let request = request.of(driver.slot()).by(Party::Driver(driver));
-            let orders: BackupOrders = self.call(request).ask().await?;
+            let orders: BackupOrders = self.call(request).send().await?;
             done.exchanges += 1;
             done.complete = orders.is_done();
             done.stored.extend(exchange.obey(orders, store)?);

@@ -92,19 +92,19 @@ impl Request {
 }
 
 /// A request to the cluster that returns a `T`. Nothing is sent before it is awaited or
-/// [asked](Self::ask). It can be repeated any number of times: under one key, a change is made
+/// [sent](Self::send). It can be repeated any number of times: under one key, a change is made
 /// once.
 #[derive(Debug)]
 #[must_use = "a call sends nothing until it is awaited"]
 pub struct Call<'a, T> {
     client: &'a Client,
     request: Request,
-    answer: PhantomData<fn() -> T>,
+    response: PhantomData<fn() -> T>,
 }
 
 impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
     pub(super) const fn new(client: &'a Client, request: Request) -> Self {
-        Self { client, request, answer: PhantomData }
+        Self { client, request, response: PhantomData }
     }
 
     /// Returns the idempotency key. It is created with the call.
@@ -131,8 +131,8 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
         Self { request: Request { within_ms: Some(within_ms), ..self.request }, ..self }
     }
 
-    /// Lets the first node that is tried answer from its own replica, if it has one. The answer may
-    /// be outdated, but no other node is involved. This affects records only: riders, drivers,
+    /// Lets the first node that is tried respond from its own replica, if it has one. The response
+    /// may be outdated, but no other node is involved. This affects records only: riders, drivers,
     /// bookings and trips.
     pub fn stale_ok(self) -> Self {
         let Request { path, .. } = self.request;
@@ -141,7 +141,7 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
         Self { request: Request { path, slot: None, ..self.request }, ..self }
     }
 
-    /// Returns the answer as another type, for example as `serde_json::Value` to see all of it.
+    /// Returns the response as another type, for example as `serde_json::Value` to see all of it.
     pub fn read_as<U: DeserializeOwned + Send>(self) -> Call<'a, U> {
         Call::new(self.client, self.request)
     }
@@ -157,12 +157,12 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
         format!("{} {}", self.request.method, self.request.path)
     }
 
-    /// Tries until the answer is definite or the timeout of the client has passed.
-    pub async fn ask(&self) -> Result<T, Failure> {
+    /// Tries until the response is definite or the timeout of the client has passed.
+    pub async fn send(&self) -> Result<T, Failure> {
         self.watched(&mut ()).await
     }
 
-    /// Works like [`Self::ask`], and reports each try to `watch`.
+    /// Works like [`Self::send`], and reports each try to `watch`.
     pub async fn watched(&self, watch: &mut dyn CallObserver) -> Result<T, Failure> {
         self.client.settle(&self.request, watch).await
     }
@@ -172,6 +172,6 @@ impl<'a, T: DeserializeOwned + Send + 'a> IntoFuture for Call<'a, T> {
     type Output = Result<T, Failure>;
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send + 'a>>;
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move { self.ask().await })
+        Box::pin(async move { self.send().await })
     }
 }

@@ -2,7 +2,7 @@
 //! frames of [`proto::edge`].
 //!
 //! [`EdgeClient`] sends one request at a time. After [`EdgeClient::split`], it sends without
-//! waiting for answers, as many frames as the node allows. Gateways forward the positions of many
+//! waiting for responses, as many frames as the node allows. Gateways forward the positions of many
 //! drivers this way.
 //!
 //! A broken connection does not reconnect. After any error except [`EdgeError::Refused`] for one
@@ -34,16 +34,16 @@ use tokio::time::timeout;
 
 /// How long it may take to connect and receive the node's welcome.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// How long one answer may take. A node waits up to a second for an owner. It waits for several
+/// How long one response may take. A node waits up to a second for an owner. It waits for several
 /// owners in a row if many frames are ahead of this one. A node that takes or sends nothing for so
-/// long is down. The operating system would notice it after a quarter of an hour.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// long is down. The operating system would detect it after a quarter of an hour.
+const RESPONSE_WITHIN: Duration = Duration::from_secs(10);
 /// Queued frames are written when they reach this size, in bytes.
 const QUEUE_BYTES: usize = 64 << 10;
-/// The most unanswered frames, even if a node allows more.
-const UNANSWERED_MAX: u32 = 65_536;
+/// The most frames in flight, even if a node allows more.
+const PENDING_MAX: u32 = 65_536;
 
-/// Why a request got no answer.
+/// Why a request got no response.
 #[derive(Debug, thiserror::Error)]
 pub enum EdgeError {
     /// The connection could not be opened, or broke.
@@ -61,17 +61,17 @@ pub enum EdgeError {
     /// The node closed the connection.
     #[error("the node closed the connection")]
     Closed,
-    /// The node did not answer in time.
-    #[error("the node did not answer in time")]
+    /// The node did not respond in time.
+    #[error("the node did not respond in time")]
     Timeout,
     /// The caller passed more pings or frames at once than the node accepts; nothing was sent.
     #[error("{0} at once exceed the limit of the node; nothing was sent")]
     TooMany(usize),
 }
 
-/// The answer of a node to a frame.
+/// The response of a node to a frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     /// The result of pings.
     Pinged(PingCounts),
     /// The drivers that a search found.
@@ -105,13 +105,13 @@ impl EdgeClient {
         let room = Arc::new(Semaphore::new(0));
         let mut receiver = EdgeReceiver { read, intake: Intake::default(), room, room_max: 0 };
         let welcome = receiver.welcome().await?;
-        let unanswered_max = welcome.unanswered_max.clamp(1, UNANSWERED_MAX);
-        receiver.room_max = usize::try_from(unanswered_max).unwrap_or(1);
+        let pending_max = welcome.pending_max.clamp(1, PENDING_MAX);
+        receiver.room_max = usize::try_from(pending_max).unwrap_or(1);
         receiver.room.add_permits(receiver.room_max);
         let room = Arc::clone(&receiver.room);
         let pings_max = usize::try_from(welcome.pings_max).unwrap_or(0).min(edge::PINGS_MAX);
         let queue = Vec::new();
-        let sender = EdgeSender { write, room, queue, next: 1, pings_max, unanswered_max };
+        let sender = EdgeSender { write, room, queue, next: 1, pings_max, pending_max };
         Ok(Self { sender, receiver, welcome })
     }
 
@@ -119,7 +119,7 @@ impl EdgeClient {
     pub const fn welcome(&self) -> Welcome {
         self.welcome
     }
-    /// Splits the connection into sender and receiver, so that many frames can be unanswered at
+    /// Splits the connection into sender and receiver, so that many frames can be in flight at
     /// once.
     pub fn split(self) -> (EdgeSender, EdgeReceiver) {
         (self.sender, self.receiver)
@@ -128,27 +128,27 @@ impl EdgeClient {
     pub async fn pings(&mut self, pings: &[Ping]) -> Result<PingCounts, EdgeError> {
         self.make_room().await?;
         let number = self.sender.send(pings).await?;
-        match self.answer(number).await? {
-            Answer::Pinged(counts) => Ok(counts),
-            Answer::Found(_) => Err(BadBody::Kind(Kind::Found as u8).into()),
-            Answer::Refused(refused) => Err(refused.into()),
+        match self.respond(number).await? {
+            Response::Pinged(counts) => Ok(counts),
+            Response::Found(_) => Err(BadBody::Kind(Kind::Found as u8).into()),
+            Response::Refused(refused) => Err(refused.into()),
         }
     }
     /// Searches for nearby drivers.
     pub async fn near(&mut self, near: &Near) -> Result<Found, EdgeError> {
         self.make_room().await?;
         let number = self.sender.near(near).await?;
-        match self.answer(number).await? {
-            Answer::Found(found) => Ok(found),
-            Answer::Pinged(_) => Err(BadBody::Kind(Kind::Pinged as u8).into()),
-            Answer::Refused(refused) => Err(refused.into()),
+        match self.respond(number).await? {
+            Response::Found(found) => Ok(found),
+            Response::Pinged(_) => Err(BadBody::Kind(Kind::Pinged as u8).into()),
+            Response::Refused(refused) => Err(refused.into()),
         }
     }
 
-    /// Receives answers to requests whose callers gave up, if there is no room for another request.
-    /// The sender waits for room, and nobody else receives.
+    /// Receives responses to requests whose callers gave up, if there is no room for another
+    /// request. The sender waits for room, and nobody else receives.
     async fn make_room(&mut self) -> Result<(), EdgeError> {
-        let receiving = timeout(ANSWER_WITHIN, async {
+        let receiving = timeout(RESPONSE_WITHIN, async {
             self.sender.flush().await?;
             while self.sender.room.available_permits() == 0 {
                 self.receiver.next().await?;
@@ -158,17 +158,17 @@ impl EdgeClient {
         receiving.await.map_err(|_| EdgeError::Timeout)?
     }
 
-    async fn answer(&mut self, number: u32) -> Result<Answer, EdgeError> {
-        let answering = timeout(ANSWER_WITHIN, async {
+    async fn respond(&mut self, number: u32) -> Result<Response, EdgeError> {
+        let responding = timeout(RESPONSE_WITHIN, async {
             loop {
-                let (of, answer) = self.receiver.next().await?;
-                // An answer with another number belongs to a request whose caller gave up.
+                let (of, response) = self.receiver.next().await?;
+                // A response with another number belongs to a request whose caller gave up.
                 if of == number {
-                    return Ok(answer);
+                    return Ok(response);
                 }
             }
         });
-        answering.await.map_err(|_| EdgeError::Timeout)?
+        responding.await.map_err(|_| EdgeError::Timeout)?
     }
 }
 
@@ -182,11 +182,11 @@ pub struct EdgeSender {
     queue: Vec<u8>,
     next: u32,
     pings_max: usize,
-    unanswered_max: u32,
+    pending_max: u32,
 }
 
 impl EdgeSender {
-    /// Sends positions and returns the frame's number. Waits while too many frames are unanswered,
+    /// Sends positions and returns the frame's number. Waits while too many frames are in flight,
     /// so another task must receive meanwhile.
     pub async fn send(&mut self, pings: &[Ping]) -> Result<u32, EdgeError> {
         let number = self.queue(pings).await?;
@@ -215,7 +215,7 @@ impl EdgeSender {
     }
     /// Sends `count` encoded frames in one write. The caller chooses their numbers.
     pub async fn send_encoded(&mut self, frames: &[u8], count: u32) -> Result<(), EdgeError> {
-        if count > self.unanswered_max {
+        if count > self.pending_max {
             return Err(EdgeError::TooMany(usize::try_from(count).unwrap_or(usize::MAX)));
         }
         self.make_room(count).await?;
@@ -226,7 +226,7 @@ impl EdgeSender {
     /// the node takes nothing for ten seconds.
     pub async fn flush(&mut self) -> Result<(), EdgeError> {
         while !self.queue.is_empty() {
-            let writing = timeout(ANSWER_WITHIN, self.write.write(&self.queue));
+            let writing = timeout(RESPONSE_WITHIN, self.write.write(&self.queue));
             let written = writing.await.map_err(|_| EdgeError::Timeout)??;
             if written == 0 {
                 return Err(EdgeError::Closed);
@@ -255,7 +255,7 @@ impl EdgeSender {
             Err(TryAcquireError::Closed) => return Err(EdgeError::Closed),
             Err(TryAcquireError::NoPermits) => {}
         }
-        // The missing answers may be those to the queued frames.
+        // The missing responses may be those to the queued frames.
         self.flush().await?;
         self.room.acquire_many(count).await.map_err(|_| EdgeError::Closed)?.forget();
         Ok(())
@@ -268,36 +268,36 @@ pub struct EdgeReceiver {
     read: OwnedReadHalf,
     intake: Intake,
     room: Arc<Semaphore>,
-    /// The number of permits if no frame is unanswered.
+    /// The number of permits if no frame is in flight.
     room_max: usize,
 }
 
 impl EdgeReceiver {
-    /// Returns the next answer and the number of its frame. Answers arrive in the order of the
+    /// Returns the next response and the number of its frame. Responses arrive in the order of the
     /// frames. Waits until there is one. Fails if nothing arrives for ten seconds although frames
-    /// are unanswered, or queued. Dropping the future loses nothing.
-    pub async fn next(&mut self) -> Result<(u32, Answer), EdgeError> {
+    /// are in flight, or queued. Dropping the future loses nothing.
+    pub async fn next(&mut self) -> Result<(u32, Response), EdgeError> {
         loop {
             if let Some(frame) = self.intake.take()? {
                 let number = frame.number;
-                let answer = match frame.kind()? {
-                    Kind::Pinged => Answer::Pinged(Pinged::get(frame.body)?.0),
-                    Kind::Found => Answer::Found(Found::get(frame.body)?),
-                    Kind::Refused => Answer::Refused(Refused::get(frame.body)?),
+                let response = match frame.kind()? {
+                    Kind::Pinged => Response::Pinged(Pinged::get(frame.body)?.0),
+                    Kind::Found => Response::Found(Found::get(frame.body)?),
+                    Kind::Refused => Response::Refused(Refused::get(frame.body)?),
                     Kind::Hello | Kind::Welcome | Kind::Pings | Kind::Near => {
                         return Err(BadBody::Kind(frame.kind_byte).into());
                     }
                 };
-                if let Answer::Refused(refused) = &answer
+                if let Response::Refused(refused) = &response
                     && number == CONNECTION
                 {
                     return Err(refused.clone().into());
                 }
                 self.room.add_permits(1);
-                return Ok((number, answer));
+                return Ok((number, response));
             }
             let is_owed = self.room.available_permits() < self.room_max;
-            match timeout(ANSWER_WITHIN, self.read()).await {
+            match timeout(RESPONSE_WITHIN, self.read()).await {
                 Ok(read) => read?,
                 Err(_) if is_owed => return Err(EdgeError::Timeout),
                 Err(_) => {} // frames that were sent meanwhile have the same time
@@ -346,13 +346,13 @@ mod tests {
     use tokio::net::TcpListener;
 
     /// Connects a client to a node that has sent its welcome and reads nothing yet.
-    async fn connected(unanswered_max: u32) -> (EdgeClient, TcpStream) {
+    async fn connected(pending_max: u32) -> (EdgeClient, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let to = listener.local_addr().unwrap();
         let welcoming = async {
             let (mut node, _) = listener.accept().await.unwrap();
             let mut welcome = Vec::new();
-            Welcome { node: NodeId(1), pings_max: 4_096, unanswered_max }.put(0, &mut welcome);
+            Welcome { node: NodeId(1), pings_max: 4_096, pending_max }.put(0, &mut welcome);
             node.write_all(&welcome).await.unwrap();
             node
         };
@@ -362,7 +362,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_next_write_continues_one_that_was_given_up() {
-        let (client, mut node) = connected(UNANSWERED_MAX).await;
+        let (client, mut node) = connected(PENDING_MAX).await;
         let (mut sender, receiver) = client.split();
         let ping = Ping {
             driver: DriverId::from_raw(7),
@@ -398,12 +398,12 @@ mod tests {
 
     /// A machine that loses its power or its network closes no connection.
     #[tokio::test]
-    async fn a_gateway_notices_that_its_node_is_down() {
+    async fn a_gateway_detects_that_its_node_is_down() {
         let minute = Duration::from_secs(60);
-        let (client, _node) = connected(UNANSWERED_MAX).await;
+        let (client, _node) = connected(PENDING_MAX).await;
         let (mut sender, mut receiver) = client.split();
         tokio::time::pause();
-        assert!(timeout(minute, receiver.next()).await.is_err(), "no answer is missing");
+        assert!(timeout(minute, receiver.next()).await.is_err(), "no response is missing");
         sender.send(&[]).await.unwrap();
         let missing = timeout(minute, receiver.next()).await.expect("it gives up");
         assert!(matches!(missing, Err(EdgeError::Timeout)), "{missing:?}");
@@ -426,11 +426,11 @@ mod tests {
         let given_up = timeout(Duration::from_millis(10), client.pings(&[])).await;
         assert!(given_up.is_err(), "{given_up:?}");
         let counts = PingCounts { applied: 1, ..PingCounts::default() };
-        let mut answers = Vec::new();
-        Pinged(PingCounts::default()).put(1, &mut answers);
-        Pinged(counts).put(2, &mut answers);
-        node.write_all(&answers).await.unwrap();
-        let answered = timeout(Duration::from_secs(5), client.pings(&[])).await;
-        assert_eq!(answered.expect("the connection has room again").unwrap(), counts);
+        let mut responses = Vec::new();
+        Pinged(PingCounts::default()).put(1, &mut responses);
+        Pinged(counts).put(2, &mut responses);
+        node.write_all(&responses).await.unwrap();
+        let response = timeout(Duration::from_secs(5), client.pings(&[])).await;
+        assert_eq!(response.expect("the connection has room again").unwrap(), counts);
     }
 }

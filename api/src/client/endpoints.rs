@@ -37,8 +37,8 @@ impl Client {
         self.call(Request::read(format!("/v1/riders/{rider}")).of(rider.slot()))
     }
     /// Books a ride.
-    pub fn book(&self, rider: RiderId, wish: &NewBooking) -> Call<'_, Booking> {
-        let request = Request::change("/v1/bookings", wish);
+    pub fn book(&self, rider: RiderId, new_booking: &NewBooking) -> Call<'_, Booking> {
+        let request = Request::change("/v1/bookings", new_booking);
         self.call(request.of(rider.slot()).by(Party::Rider(rider)))
     }
     /// Reads a booking.
@@ -102,8 +102,8 @@ impl Client {
         self.pings(&[DriverFix { driver_id: driver, fix }])
     }
     /// Reports the positions of several drivers, at most a thousand in one call.
-    pub fn pings(&self, fixes: &[DriverFix]) -> Call<'_, FixCounts> {
-        self.call(Request::report("/v1/drivers/location", &fixes))
+    pub fn pings(&self, positions: &[DriverFix]) -> Call<'_, FixCounts> {
+        self.call(Request::report("/v1/drivers/location", &positions))
     }
     /// Returns the past trips of a driver, newest first: the first page, or the page of a cursor.
     pub fn driven(&self, driver: DriverId, cursor: Option<&str>) -> Call<'_, TripsPage> {

@@ -1,7 +1,7 @@
 //! The errors of a call.
 
 use crate::client::key::Key;
-use crate::client::observer::NoAnswer;
+use crate::client::observer::NoResponse;
 use proto::code::Code;
 use std::fmt;
 
@@ -11,7 +11,7 @@ pub enum Failure {
     /// The request was refused. A retry does not help, and nothing was changed.
     #[error(transparent)]
     Refused(#[from] Refused),
-    /// The request was executed, but this client can't read the answer.
+    /// The request was executed, but this client can't read the response.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
     /// The outcome is unknown.
@@ -46,7 +46,7 @@ pub struct Refused {
 pub enum Reason {
     /// A code that this version of the client contains.
     Known(Code),
-    /// An unknown code: the cluster is newer, or another server answered. May be empty.
+    /// An unknown code: the cluster is newer, or another server responded. May be empty.
     Other(String),
 }
 
@@ -70,9 +70,9 @@ impl fmt::Display for Reason {
     }
 }
 
-/// An answer that this client can't read.
+/// A response that this client can't read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the answer with status {status} cannot be read: {detail}")]
+#[error("the response with status {status} cannot be read: {detail}")]
 pub struct Unreadable {
     /// The HTTP status.
     pub status: u16,
@@ -80,7 +80,7 @@ pub struct Unreadable {
     pub detail: String,
 }
 
-/// The timeout of the client passed before the answer was definite. Unless nodes
+/// The timeout of the client passed before the response was definite. Unless nodes
 /// [refused](Self::refused) all tries or [received](Self::not_received) none, a change may have
 /// been made, or may still be made. To find out, repeat the same call under the same key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -95,11 +95,11 @@ pub struct OutcomeUnknown {
     pub tries: u32,
     /// The result of the last try.
     pub last: String,
-    /// The least pause before the call is repeated, in milliseconds. `None` if the last answer
+    /// The least pause before the call is repeated, in milliseconds. `None` if the last response
     /// asked for none, or if there was none.
     pub retry_after_ms: Option<u64>,
     /// The last refusal, if no node has executed any of these tries. A busy cluster refuses with
-    /// [`Code::Overloaded`]. `None` if a try may have been executed, or if no node answered.
+    /// [`Code::Overloaded`]. `None` if a try may have been executed, or if no node responded.
     pub refused: Option<Code>,
     /// True if no node has received any of these tries. Then they have changed nothing.
     pub not_received: bool,
@@ -125,11 +125,13 @@ pub(super) enum Effect {
 }
 
 impl Effect {
-    /// Returns what a missing answer means.
-    pub(super) const fn without_answer(why: NoAnswer) -> Self {
+    /// Returns what a missing response means.
+    pub(super) const fn without_response(why: NoResponse) -> Self {
         match why {
-            NoAnswer::NoConnection | NoAnswer::NotSent | NoAnswer::Nowhere => Self::NotReceived,
-            NoAnswer::Lost | NoAnswer::Timeout | NoAnswer::TooLong => Self::Unknown,
+            NoResponse::NoConnection | NoResponse::NotSent | NoResponse::Nowhere => {
+                Self::NotReceived
+            }
+            NoResponse::Lost | NoResponse::Timeout | NoResponse::TooLong => Self::Unknown,
         }
     }
 

@@ -4,8 +4,8 @@ use super::call::Request;
 use super::{Client, Verdict, read};
 use crate::Problem;
 use crate::client::error::{Failure, Unreadable};
-use crate::client::http_transport::{Answered, Stream};
-use crate::client::observer::NoAnswer;
+use crate::client::http_transport::{HttpResponse, Stream};
+use crate::client::observer::NoResponse;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::pin::Pin;
 use std::time::Duration;
@@ -54,7 +54,7 @@ impl EventStream {
 
     /// Receives more text, or closes a connection that brings none. If none is open, opens one with
     /// `request`, after a pause unless it is the first. After a lost connection, there is always at
-    /// least a part of the pause. Returns an error if no node answers within the client's timeout.
+    /// least a part of the pause. Returns an error if no node responds within the client's timeout.
     pub(super) async fn receive(
         &mut self,
         client: &Client,
@@ -79,7 +79,7 @@ impl EventStream {
         let received = tokio::select! {
             biased; // a caller may have been busy while the text arrived
             received = open.stream.next() => received,
-            () = &mut open.silent => Err(NoAnswer::Timeout),
+            () = &mut open.silent => Err(NoResponse::Timeout),
         };
         match received {
             Ok(Some(piece)) if self.text.len() + piece.len() <= EVENT_MAX => {
@@ -106,19 +106,19 @@ impl EventStream {
 impl Client {
     /// Opens a stream at some node.
     async fn open(&self, request: &Request) -> Result<Stream, Failure> {
-        let opened = |answered: &mut Answered| match answered.stream.take() {
+        let opened = |response: &mut HttpResponse| match response.stream.take() {
             Some(stream) => (Problem::default(), Verdict::Settled(Ok(stream))),
             None => {
-                let (problem, verdict) = read::<IgnoredAny>(answered);
+                let (problem, verdict) = read::<IgnoredAny>(response);
                 let verdict = match verdict {
                     Verdict::Settled(Err(failure)) => Verdict::Settled(Err(failure)),
                     Verdict::Settled(Ok(_)) => Verdict::Settled(Err(Unreadable {
-                        status: answered.status,
-                        detail: "the answer is not an event stream".to_owned(),
+                        status: response.status,
+                        detail: "the response is not an event stream".to_owned(),
                     }
                     .into())),
-                    Verdict::Again { first_ms, asked_ms, why, effect } => {
-                        Verdict::Again { first_ms, asked_ms, why, effect }
+                    Verdict::Again { first_ms, sent_ms, why, effect } => {
+                        Verdict::Again { first_ms, sent_ms, why, effect }
                     }
                 };
                 (problem, verdict)

@@ -8,8 +8,8 @@ use proto::ids::EventId;
 /// Requests of consumers.
 impl Client {
     /// Reads messages of a partition after an id, oldest first, of one topic or of all. If there is
-    /// none, the answer comes after a second. A program that reads a topic from a broker fetches
-    /// missing messages with this, see [`judge`](proto::consumer::judge).
+    /// none, the response comes after a second. A program that reads a topic from a broker fetches
+    /// missing messages with this, see [`classify`](proto::consumer::classify).
     pub fn events(&self, after: EventId, topic: Option<&str>) -> Call<'_, EventsPage> {
         let topic = topic.map_or_else(String::new, |topic| format!("&topic={topic}"));
         self.call(Request::read(format!("/v1/events?after={after}&wait_s=1{topic}")))

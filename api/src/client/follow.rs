@@ -158,32 +158,32 @@ mod tests {
         }
     }
 
-    /// Starts a node whose answer depends on the number of requests so far. Returns the queries it
-    /// received.
+    /// Starts a node whose response depends on the number of requests so far. Returns the queries
+    /// it received.
     async fn node<R: IntoResponse>(
-        answer: impl Fn(usize) -> R + Clone + Send + Sync + 'static,
+        respond: impl Fn(usize) -> R + Clone + Send + Sync + 'static,
     ) -> (String, Arc<Mutex<Vec<String>>>) {
-        let asked = Arc::new(Mutex::new(Vec::new()));
-        let queries = Arc::clone(&asked);
+        let requested = Arc::new(Mutex::new(Vec::new()));
+        let queries = Arc::clone(&requested);
         let router = Router::new().fallback(move |uri: Uri| {
-            let answer = answer.clone();
-            let asked = Arc::clone(&asked);
+            let respond = respond.clone();
+            let requested = Arc::clone(&requested);
             async move {
                 let members = uri.path() == "/v1/cluster";
                 if members {
                     return StatusCode::NOT_FOUND.into_response();
                 }
                 let count = {
-                    let mut asked = asked.lock();
-                    asked.push(uri.query().unwrap_or("").to_owned());
-                    asked.len()
+                    let mut requested = requested.lock();
+                    requested.push(uri.query().unwrap_or("").to_owned());
+                    requested.len()
                 };
-                answer(count).into_response()
+                respond(count).into_response()
             }
         });
-        let door = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = door.local_addr().unwrap().to_string();
-        tokio::spawn(async move { axum::serve(door, router).await });
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move { axum::serve(listener, router).await });
         (address, queries)
     }
 
@@ -193,11 +193,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_stream_that_breaks_goes_on_where_it_was_and_ends_once() {
-        let booking = BookingId::mint(Slot(1), WallMs(1), 2);
+        let booking = BookingId::generate(Slot(1), WallMs(1), 2);
         let driver = DriverId::from_raw(3);
         let at =
             format!(r#"{{"driver_id":"{driver}","lat":1.5,"lng":2.0,"seen_at_ms":7,"eta_sec":9}}"#);
-        let (address, queries) = node(move |asked| match asked {
+        let (address, queries) = node(move |requested| match requested {
             // The connection breaks in the middle of an event.
             1 => {
                 let whole = event("booking", 4, r#"{"what":"SNAPSHOT"}"#);
@@ -237,19 +237,19 @@ mod tests {
     /// A process that hangs keeps its connections. A gateway also sends heartbeats to the phone.
     #[tokio::test]
     async fn a_silent_node_is_noticed_although_the_caller_stops_waiting_again_and_again() {
-        let door = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let seeds = vec![door.local_addr().unwrap().to_string()];
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let seeds = vec![listener.local_addr().unwrap().to_string()];
         let config = Config { way: Routing::AnySeed, ..Config::new(seeds, 7) };
         let client = Client::new(config, Arc::new(Still)).unwrap();
-        let mut follow = client.follow(BookingId::mint(Slot(1), WallMs(1), 2), None);
-        let answering = async {
-            let (mut node, _) = door.accept().await.unwrap();
+        let mut follow = client.follow(BookingId::generate(Slot(1), WallMs(1), 2), None);
+        let responding = async {
+            let (mut node, _) = listener.accept().await.unwrap();
             node.read_u8().await.unwrap();
-            let answer = format!("HTTP/1.1 200 OK\r\n\r\n{}", event("rain", 4, ""));
-            node.write_all(answer.as_bytes()).await.unwrap();
+            let response = format!("HTTP/1.1 200 OK\r\n\r\n{}", event("rain", 4, ""));
+            node.write_all(response.as_bytes()).await.unwrap();
             node
         };
-        let (news, _node) = tokio::join!(follow.next(), answering);
+        let (news, _node) = tokio::join!(follow.next(), responding);
         news.unwrap();
         tokio::time::pause();
         let heartbeat = Duration::from_secs(5);

@@ -3,7 +3,7 @@
 
 use super::call::{Party, Request, Verb};
 use crate::client::node_selector::IN_FLIGHT_PER_NODE;
-use crate::client::observer::NoAnswer;
+use crate::client::observer::NoResponse;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt};
@@ -16,10 +16,10 @@ use std::time::Duration;
 
 /// How long it may take to open a connection.
 const CONNECT_WITHIN: Duration = Duration::from_secs(1);
-/// The longest accepted answer, in bytes. A page of fifty bookings takes some 50 KB, as do two
+/// The longest accepted response, in bytes. A page of fifty bookings takes some 50 KB, as do two
 /// hundred drivers around a point. A node's metrics, which list partitions and peers, take a few
 /// hundred KB.
-const ANSWER_MAX: usize = 4 << 20;
+const RESPONSE_MAX: usize = 4 << 20;
 
 /// The HTTP client could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -53,9 +53,9 @@ impl fmt::Debug for Token {
     }
 }
 
-/// The answer of a node.
+/// The response of a node.
 #[derive(Debug)]
-pub(super) struct Answered {
+pub(super) struct HttpResponse {
     pub(super) status: u16,
     pub(super) served_by: Option<NodeId>,
     pub(super) hops: Option<u8>,
@@ -67,18 +67,18 @@ pub(super) struct Answered {
 }
 
 /// A response body that arrives piece by piece until the node ends it.
-pub struct Stream(BoxStream<'static, Result<Bytes, NoAnswer>>);
+pub struct Stream(BoxStream<'static, Result<Bytes, NoResponse>>);
 
 impl Stream {
     /// Creates a body from its pieces.
     pub fn new(
-        pieces: impl stream::Stream<Item = Result<Bytes, NoAnswer>> + Send + 'static,
+        pieces: impl stream::Stream<Item = Result<Bytes, NoResponse>> + Send + 'static,
     ) -> Self {
         Self(pieces.boxed())
     }
 
     /// Returns the next piece. `None` at the end.
-    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, NoAnswer> {
+    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, NoResponse> {
         self.0.next().await.transpose()
     }
 }
@@ -95,14 +95,14 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     fn send(
         &self,
         request: http::Request<Bytes>,
-    ) -> BoxFuture<'_, Result<http::Response<Stream>, NoAnswer>>;
+    ) -> BoxFuture<'_, Result<http::Response<Stream>, NoResponse>>;
 }
 
 impl Transport for reqwest::Client {
     fn send(
         &self,
         request: http::Request<Bytes>,
-    ) -> BoxFuture<'_, Result<http::Response<Stream>, NoAnswer>> {
+    ) -> BoxFuture<'_, Result<http::Response<Stream>, NoResponse>> {
         Box::pin(async move {
             let mut response = self.execute(request.try_into().map_err(why)?).await.map_err(why)?;
             let mut head = http::Response::new(());
@@ -151,7 +151,11 @@ impl HttpTransport {
     }
 
     /// Sends a request to a node once. The caller must set a timeout.
-    pub(super) async fn send(&self, to: &str, request: &Request) -> Result<Answered, NoAnswer> {
+    pub(super) async fn send(
+        &self,
+        to: &str,
+        request: &Request,
+    ) -> Result<HttpResponse, NoResponse> {
         let scheme = if to.starts_with("https://") { "" } else { "http://" };
         let mut sent = http::Request::builder()
             .method(&request.method)
@@ -173,11 +177,11 @@ impl HttpTransport {
         }
         let sent = sent.body(request.body.clone().unwrap_or_default());
         // An address that is no URI can't be connected to.
-        let response = self.http.send(sent.map_err(|_| NoAnswer::NoConnection)?).await?;
+        let response = self.http.send(sent.map_err(|_| NoResponse::NoConnection)?).await?;
         let (head, pieces) = response.into_parts();
         let header = |name: &str| head.headers.get(name)?.to_str().ok();
         let seconds = header(RETRY_AFTER.as_str()).and_then(|text| text.parse::<u64>().ok());
-        let mut answered = Answered {
+        let mut received = HttpResponse {
             status: head.status.as_u16(),
             served_by: header("x-hansom-served-by").and_then(|node| node.parse().ok()),
             hops: header("x-hansom-hops").and_then(|hops| hops.parse().ok()),
@@ -186,18 +190,18 @@ impl HttpTransport {
             stream: None,
         };
         if request.verb == Verb::Follow && head.status.is_success() {
-            answered.stream = Some(pieces);
+            received.stream = Some(pieces);
         } else {
-            answered.body = read(pieces).await?;
+            received.body = read(pieces).await?;
         }
-        Ok(answered)
+        Ok(received)
     }
 }
 
-async fn read(mut pieces: Stream) -> Result<Option<Vec<u8>>, NoAnswer> {
+async fn read(mut pieces: Stream) -> Result<Option<Vec<u8>>, NoResponse> {
     let mut body = Vec::new();
     while let Some(part) = pieces.next().await? {
-        if body.len() + part.len() > ANSWER_MAX {
+        if body.len() + part.len() > RESPONSE_MAX {
             return Ok(None);
         }
         body.extend_from_slice(&part);
@@ -205,12 +209,12 @@ async fn read(mut pieces: Stream) -> Result<Option<Vec<u8>>, NoAnswer> {
     Ok(Some(body))
 }
 
-fn why(error: reqwest::Error) -> NoAnswer {
+fn why(error: reqwest::Error) -> NoResponse {
     if error.is_connect() {
-        NoAnswer::NoConnection
+        NoResponse::NoConnection
     } else if error.is_timeout() {
-        NoAnswer::Timeout
+        NoResponse::Timeout
     } else {
-        NoAnswer::Lost
+        NoResponse::Lost
     }
 }

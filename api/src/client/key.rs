@@ -5,9 +5,9 @@ use proto::slot::frozen_hash;
 use std::fmt;
 use std::str::FromStr;
 
-/// The idempotency key of a call. The cluster executes each key once and repeats its first answer.
-/// The client also derives the call's random numbers from the key, so the key alone determines how
-/// the call was tried.
+/// The idempotency key of a call. The cluster executes each key once and repeats its first
+/// response. The client also derives the call's random numbers from the key, so the key alone
+/// determines how the call was tried.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(pub u128);
 

@@ -1,23 +1,23 @@
 //! The Rust client of a cluster, for the programs of riders, drivers, operators and gateways
-//! (feature `client`).
+//! (feature `client`). It can retry each call safely, and uses exponential backoff with jitter.
 //!
 //! The client starts with the addresses of some nodes and gets the others from them. It stores
 //! which node served each rider and driver last. So most requests go directly to the node that
 //! decides them.
 //!
-//! If an answer asks for a retry, or there is no answer, the client tries another node **under the
-//! same idempotency key**. It tries at most eight times in five seconds. The pauses double, and are
-//! never shorter than the answer asked for. So a call ends in one of four ways:
+//! If a response asks for a retry, or there is no response, the client tries another node **under
+//! the same idempotency key**. It tries at most eight times in five seconds. The pauses double, and
+//! are never shorter than the response asked for. So a call ends in one of four ways:
 //!
 //! * It returns its value.
 //! * [`Refused`]: the refusal is final.
-//! * [`Unreadable`]: this client can't read the answer.
+//! * [`Unreadable`]: this client can't read the response.
 //! * [`OutcomeUnknown`]: the outcome is unknown, or nodes refused the call until its time was over,
 //!   or none received it. The error says which, and contains the key for repeating the call.
 //!
 //! Retries must not keep an overloaded cluster overloaded. So each client has a retry budget: half
 //! the number of its calls in the last ten seconds, plus ten per second. Only retries without a
-//! final answer count. A call should end when its purpose ends. Set that time with
+//! final response count. A call should end when its purpose ends. Set that time with
 //! [`Call::within_ms`], for example to the remaining time of an offer when accepting it.
 //!
 //! After [`Client::with_regions`], each call also changes the region if the one in use is silent or
@@ -29,9 +29,9 @@
 //! # Example
 //!
 //! ```no_run
+//! use api::client::{Client, Config, Failure};
+//! use api::{BookingStatus, Fix, NewBooking, NewDriver, NewVehicle};
 //! use proto::Point;
-//! use crate::{BookingStatus, Fix, NewBooking, NewDriver, NewVehicle};
-//! use crate::client::{Client, Config, Failure};
 //! use proto::record::VehicleType;
 //! use proto::units::Clock;
 //! use std::sync::Arc;
@@ -53,12 +53,12 @@
 //!     client.ping(grace, Fix::at(here, clock.wall())).await?;
 //!
 //!     // The key is created with the call, so sending the same call again is always safe.
-//!     let wish = NewBooking::sedan(here, there);
-//!     let call = client.book(ada, &wish);
-//!     let booking = match call.ask().await {
+//!     let request = NewBooking::sedan(here, there);
+//!     let call = client.book(ada, &request);
+//!     let booking = match call.send().await {
 //!         Err(Failure::OutcomeUnknown(unknown)) => {
 //!             eprintln!("{unknown}");
-//!             call.ask().await?
+//!             call.send().await?
 //!         }
 //!         definite => definite?,
 //!     };
@@ -117,7 +117,7 @@ pub use http::Method;
 pub use http_transport::{BuildError, NoToken, Stream, Token, Transport};
 pub use key::Key;
 pub use node_selector::{Routing, Seeds};
-pub use observer::{AttemptResult, CallAttempt, CallObserver, NoAnswer};
+pub use observer::{AttemptResult, CallAttempt, CallObserver, NoResponse};
 pub use regions::RegionPolicy;
 pub use sos::support::IncidentWatch;
 pub use sos::{SosLog, SosRequest, SosSender};
@@ -125,7 +125,7 @@ pub use sos::{SosLog, SosRequest, SosSender};
 use crate::Problem;
 use call::Request;
 use error::Effect;
-use http_transport::{Answered, HttpTransport};
+use http_transport::{HttpResponse, HttpTransport};
 use node_selector::{Node, NodeSelector};
 use parking_lot::Mutex;
 use proto::slot::frozen_hash;
@@ -139,14 +139,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The first pause before a retry if the answer asks for none.
+/// The first pause before a retry if the response asks for none.
 const PAUSE_MS: u64 = 100;
 /// The first pause after a failed or broken connection. It is short, because another node is
 /// probably alive.
-const PAUSE_NO_ANSWER_MS: u64 = 20;
+const PAUSE_NO_RESPONSE_MS: u64 = 20;
 /// The shortest pause while the retry budget is used up. Thousands of calls may be waiting for it.
 const NO_BUDGET_PAUSE_MS: u64 = 200;
-/// The shortest time for a try. With less, the client would leave before the answer, and the node
+/// The shortest time for a try. With less, the client would leave before the response, and the node
 /// might execute what nobody waits for.
 const TRY_MIN_MS: u64 = 100;
 /// How long a node may take to return the list of members.
@@ -160,7 +160,7 @@ pub struct Config {
     /// How a node is chosen for a request.
     pub way: Routing,
     /// How often and how long a call is tried.
-    pub patience: RetryPolicy,
+    pub retry_policy: RetryPolicy,
     /// The random number from which idempotency keys are derived. Take it from the system's
     /// generator. If two clients use the same number, the cluster confuses their calls.
     pub chance: u128,
@@ -174,11 +174,11 @@ pub struct Config {
 impl Config {
     /// Returns the settings that suit most programs.
     pub fn new(seeds: impl Seeds + 'static, chance: u128) -> Self {
-        let patience = RetryPolicy::default();
+        let retry_policy = RetryPolicy::default();
         Self {
             seeds: Box::new(seeds),
             way: Routing::LastOwner,
-            patience,
+            retry_policy,
             chance,
             token: None,
             transport: None,
@@ -193,7 +193,7 @@ pub struct Client(Arc<Parts>);
 struct Parts {
     carrier: HttpTransport,
     regions: RegionSelector,
-    patience: RetryPolicy,
+    retry_policy: RetryPolicy,
     clock: Arc<dyn Clock>,
     chance: u128,
     calls: AtomicU64,
@@ -206,21 +206,21 @@ impl fmt::Debug for Client {
     }
 }
 
-/// What an answer means for the call.
+/// What a response means for the call.
 enum Verdict<T> {
     Settled(Result<T, Failure>),
-    Again { first_ms: u64, asked_ms: Option<u64>, why: String, effect: Effect },
+    Again { first_ms: u64, sent_ms: Option<u64>, why: String, effect: Effect },
 }
 
 impl Client {
     /// Creates a client of the cluster with these seeds. It does not connect yet.
     pub fn new(config: Config, clock: Arc<dyn Clock>) -> Result<Self, BuildError> {
-        let Config { seeds, way, patience, chance, token, transport } = config;
+        let Config { seeds, way, retry_policy, chance, token, transport } = config;
         let carrier = HttpTransport::new(transport, token)?;
         let regions = RegionSelector::new(seeds, way);
         let calls = AtomicU64::new(0);
         let budget = Mutex::default();
-        Ok(Self(Arc::new(Parts { carrier, regions, patience, clock, chance, calls, budget })))
+        Ok(Self(Arc::new(Parts { carrier, regions, retry_policy, clock, chance, calls, budget })))
     }
 
     /// Replaces the token, also for clones of this client, open streams and calls in progress. Call
@@ -231,12 +231,12 @@ impl Client {
 
     /// Reads a path of this node, such as `/metrics` or `/readyz`. Returns status and text. Tries
     /// only once.
-    pub async fn text_of(&self, node: &str, path: &str) -> Result<(u16, String), NoAnswer> {
+    pub async fn text_of(&self, node: &str, path: &str) -> Result<(u16, String), NoResponse> {
         let request = Request::read(path);
-        let within = Duration::from_millis(self.0.patience.try_ms);
+        let within = Duration::from_millis(self.0.retry_policy.try_ms);
         let sent = tokio::time::timeout(within, self.0.carrier.send(node, &request)).await;
-        let Answered { status, body, .. } = sent.unwrap_or(Err(NoAnswer::Timeout))?;
-        let body = body.ok_or(NoAnswer::TooLong)?;
+        let HttpResponse { status, body, .. } = sent.unwrap_or(Err(NoResponse::Timeout))?;
+        let body = body.ok_or(NoResponse::TooLong)?;
         Ok((status, String::from_utf8_lossy(&body).into_owned()))
     }
 
@@ -263,28 +263,28 @@ impl Client {
         Key(half(0) << 64 | half(1))
     }
 
-    /// Tries until the answer is definite or the timeout of the client has passed.
+    /// Tries until the response is definite or the timeout of the client has passed.
     async fn settle<T: DeserializeOwned>(
         &self,
         request: &Request,
         watch: &mut dyn CallObserver,
     ) -> Result<T, Failure> {
-        self.persist(request, watch, |answered| read(answered)).await
+        self.persist(request, watch, |response| read(response)).await
     }
 
-    /// Works like [`Self::settle`], but `read` converts the answer.
+    /// Works like [`Self::settle`], but `read` converts the response.
     async fn persist<T>(
         &self,
         request: &Request,
         watch: &mut dyn CallObserver,
-        read: impl Fn(&mut Answered) -> (Problem, Verdict<T>),
+        read: impl Fn(&mut HttpResponse) -> (Problem, Verdict<T>),
     ) -> Result<T, Failure> {
-        let Parts { regions, clock, patience, .. } = &*self.0;
+        let Parts { regions, clock, retry_policy, .. } = &*self.0;
         let began = clock.mono();
-        let within_ms = request.within_ms.unwrap_or(patience.within_ms);
+        let within_ms = request.within_ms.unwrap_or(retry_policy.within_ms);
         // The bounds of a call with its own timeout are that timeout and the pauses, which grow to
         // a second.
-        let tries_max = if request.within_ms.is_some() { u32::MAX } else { patience.tries };
+        let tries_max = if request.within_ms.is_some() { u32::MAX } else { retry_policy.tries };
         self.0.budget.lock().call(began);
         let mut last: Option<Arc<Node>> = None;
         let mut turn = Turn::of(request);
@@ -308,7 +308,7 @@ impl Client {
             let node = fleet.choose(request.slot, not, request.key.chance(2 * tries), now);
             let mut came = match &node {
                 Some(node) => self.once(node, request, left_ms, watch).await,
-                None => Err(NoAnswer::Nowhere),
+                None => Err(NoResponse::Nowhere),
             };
             tries += 1;
             let now = clock.mono();
@@ -318,21 +318,21 @@ impl Client {
                 watch.tried(&CallAttempt { node: address, after_ms, came });
             };
             let at = node.as_deref();
-            let (verdict, heard) = self.judge(&fleet, request, at, &mut came, &read, tell);
+            let (verdict, heard) = self.classify(&fleet, request, at, &mut came, &read, tell);
             let next = regions.tried(&mut turn, heard, now);
-            let (first_ms, asked_ms, why, effect) = match verdict {
+            let (first_ms, sent_ms, why, effect) = match verdict {
                 Verdict::Settled(result) => {
                     if tries > 1 {
                         self.0.budget.lock().settled(now);
                     }
                     return result;
                 }
-                Verdict::Again { first_ms, asked_ms, why, effect } => {
-                    (first_ms, asked_ms, why, effect)
+                Verdict::Again { first_ms, sent_ms, why, effect } => {
+                    (first_ms, sent_ms, why, effect)
                 }
             };
-            let (first_ms, asked_ms) = match next {
-                Next::Here => (first_ms, asked_ms),
+            let (first_ms, sent_ms) = match next {
+                Next::Here => (first_ms, sent_ms),
                 Next::There => (0, None),
                 Next::Later(ms) => (first_ms, Some(ms)),
             };
@@ -342,14 +342,14 @@ impl Client {
                 Effect::Unknown => may_have_run = true,
             }
             let chance = request.key.chance(2 * tries - 1);
-            let pause_ms = backoff::pause_ms(tries, first_ms, asked_ms, chance);
+            let pause_ms = backoff::pause_ms(tries, first_ms, sent_ms, chance);
             if tries >= tries_max || !self.may_retry(pause_ms, began, within_ms).await {
                 let key = request.key;
                 let unknown = OutcomeUnknown {
                     key,
                     tries,
                     last: why,
-                    retry_after_ms: asked_ms,
+                    retry_after_ms: sent_ms,
                     refused: refused.filter(|_| !may_have_run),
                     not_received: refused.is_none() && !may_have_run,
                 };
@@ -383,30 +383,30 @@ impl Client {
         request: &Request,
         left_ms: u64,
         watch: &mut dyn CallObserver,
-    ) -> Result<Answered, NoAnswer> {
-        let Parts { clock, patience, carrier, .. } = &*self.0;
+    ) -> Result<HttpResponse, NoResponse> {
+        let Parts { clock, retry_policy, carrier, .. } = &*self.0;
         let began = clock.mono();
-        let longest = Duration::from_millis(left_ms.min(patience.try_ms));
+        let longest = Duration::from_millis(left_ms.min(retry_policy.try_ms));
         // The semaphore is never closed, so this returns a permit or the time runs out.
         let Ok(_room) = tokio::time::timeout(longest, node.room.acquire()).await else {
-            return Err(NoAnswer::NotSent);
+            return Err(NoResponse::NotSent);
         };
         let left_ms = left_ms.saturating_sub(clock.mono().since(began));
-        let within = Duration::from_millis(left_ms.min(patience.try_ms));
+        let within = Duration::from_millis(left_ms.min(retry_policy.try_ms));
         watch.leaves(&node.address);
         let sent = tokio::time::timeout(within, carrier.send(&node.address, request)).await;
-        sent.unwrap_or(Err(NoAnswer::Timeout)).inspect(|_| node.answered())
+        sent.unwrap_or(Err(NoResponse::Timeout)).inspect(|_| node.responded())
     }
 
     /// Decides what the result of a try means for the call and for its region, and updates which
     /// node of the region to try next.
-    fn judge<T>(
+    fn classify<T>(
         &self,
         fleet: &NodeSelector,
         request: &Request,
         node: Option<&Node>,
-        came: &mut Result<Answered, NoAnswer>,
-        read: impl Fn(&mut Answered) -> (Problem, Verdict<T>),
+        came: &mut Result<HttpResponse, NoResponse>,
+        read: impl Fn(&mut HttpResponse) -> (Problem, Verdict<T>),
         tell: impl FnOnce(AttemptResult<'_>),
     ) -> (Verdict<T>, Heard) {
         let failed = |why| {
@@ -414,42 +414,42 @@ impl Client {
                 fleet.failed(request.slot, node, why, self.0.clock.mono());
             }
         };
-        let answered = match came {
-            Ok(answered) => answered,
+        let response = match came {
+            Ok(response) => response,
             Err(why) => {
                 tell(AttemptResult::Nothing(*why));
                 failed(Some(*why));
                 let first_ms = match why {
-                    NoAnswer::NoConnection | NoAnswer::Lost => PAUSE_NO_ANSWER_MS,
-                    NoAnswer::Timeout
-                    | NoAnswer::NotSent
-                    | NoAnswer::Nowhere
-                    | NoAnswer::TooLong => PAUSE_MS,
+                    NoResponse::NoConnection | NoResponse::Lost => PAUSE_NO_RESPONSE_MS,
+                    NoResponse::Timeout
+                    | NoResponse::NotSent
+                    | NoResponse::Nowhere
+                    | NoResponse::TooLong => PAUSE_MS,
                 };
                 let heard = Heard::nothing(*why);
-                let effect = Effect::without_answer(*why);
+                let effect = Effect::without_response(*why);
                 let why = why.to_string();
-                return (Verdict::Again { first_ms, asked_ms: None, why, effect }, heard);
+                return (Verdict::Again { first_ms, sent_ms: None, why, effect }, heard);
             }
         };
-        let (problem, mut verdict) = read(answered);
+        let (problem, mut verdict) = read(response);
         let settles = matches!(verdict, Verdict::Settled(_));
-        let heard = Heard::answer(answered.status, &problem, settles);
+        let heard = Heard::respond(response.status, &problem, settles);
         if matches!(heard, Heard::Elsewhere(_)) && self.0.regions.follows() {
-            let why = format!("{} {}: {}", answered.status, problem.code, problem.detail);
+            let why = format!("{} {}: {}", response.status, problem.code, problem.detail);
             let effect = Effect::of(&problem.code);
-            verdict = Verdict::Again { first_ms: PAUSE_MS, asked_ms: None, why, effect };
+            verdict = Verdict::Again { first_ms: PAUSE_MS, sent_ms: None, why, effect };
         }
-        tell(AttemptResult::Answer {
-            status: answered.status,
+        tell(AttemptResult::Response {
+            status: response.status,
             code: &problem.code,
             detail: &problem.detail,
-            served_by: answered.served_by,
-            hops: answered.hops,
+            served_by: response.served_by,
+            hops: response.hops,
             settles: matches!(verdict, Verdict::Settled(_)),
         });
         match &verdict {
-            Verdict::Settled(_) => fleet.settled(request.slot, answered.served_by),
+            Verdict::Settled(_) => fleet.settled(request.slot, response.served_by),
             Verdict::Again { .. } => failed(None),
         }
         (verdict, heard)
@@ -463,8 +463,8 @@ impl Client {
         if let Some(node) = fleet.choose(None, None, key.chance(0), now) {
             let request = Request { key, ..Request::read("/v1/cluster") };
             let mut came = self.once(&node, &request, LEARN_WITHIN_MS, &mut ()).await;
-            let read = |answered: &mut Answered| read(answered);
-            let (verdict, _) = self.judge(fleet, &request, Some(&node), &mut came, read, |_| {});
+            let read = |response: &mut HttpResponse| read(response);
+            let (verdict, _) = self.classify(fleet, &request, Some(&node), &mut came, read, |_| {});
             if let Verdict::Settled(Ok(said)) = verdict {
                 cluster = Some(said);
             }
@@ -473,12 +473,12 @@ impl Client {
     }
 }
 
-/// Parses an answer. Returns the problem, if any, and what it means for the call. A retry may solve
-/// problems of the cluster: status 429, and everything from 500 on. It does not solve problems of
-/// the request.
-fn read<T: DeserializeOwned>(answered: &Answered) -> (Problem, Verdict<T>) {
-    let status = answered.status;
-    let body = answered.body.as_deref();
+/// Parses a response. Returns the problem, if any, and what it means for the call. A retry may
+/// solve problems of the cluster: status 429, and everything from 500 on. It does not solve
+/// problems of the request.
+fn read<T: DeserializeOwned>(response: &HttpResponse) -> (Problem, Verdict<T>) {
+    let status = response.status;
+    let body = response.body.as_deref();
     if (200..300).contains(&status) {
         let read = body.ok_or_else(|| "the body is too long".to_owned());
         let read =
@@ -486,15 +486,15 @@ fn read<T: DeserializeOwned>(answered: &Answered) -> (Problem, Verdict<T>) {
         let result = read.map_err(|detail| Unreadable { status, detail }.into());
         return (Problem::default(), Verdict::Settled(result));
     }
-    // An answer without a problem body, perhaps from a proxy, is judged by its status alone.
+    // A response without a problem body, perhaps from a proxy, is classified by its status alone.
     let problem: Problem =
         body.and_then(|body| serde_json::from_slice(body).ok()).unwrap_or_default();
     let Problem { code, detail, retry_after_ms, .. } = &problem;
     let verdict = if status == 429 || status >= 500 {
-        let asked_ms = retry_after_ms.map(u64::from).or(answered.retry_after_ms);
+        let sent_ms = retry_after_ms.map(u64::from).or(response.retry_after_ms);
         let why = format!("{status} {code}: {detail}");
         let effect = Effect::of(code);
-        Verdict::Again { first_ms: PAUSE_MS, asked_ms, why, effect }
+        Verdict::Again { first_ms: PAUSE_MS, sent_ms, why, effect }
     } else {
         let code = Reason::of(code.clone());
         let detail = detail.clone();

@@ -2,7 +2,7 @@
 //! which node served each slot last.
 
 use crate::Addresses;
-use crate::client::observer::NoAnswer;
+use crate::client::observer::NoResponse;
 use parking_lot::Mutex;
 use proto::ids::NodeId;
 use proto::slot::Slot;
@@ -18,7 +18,7 @@ use tokio::sync::Semaphore;
 /// number is kept open when idle, because overloaded nodes have no time to open new ones.
 pub(super) const IN_FLIGHT_PER_NODE: usize = 512;
 /// How long a node is avoided after it refused a connection, if there are others. Then one request
-/// tests it, and the others avoid it for this time again, or until it answers.
+/// tests it, and the others avoid it for this time again, or until it responds.
 const SHUN_MS: u64 = 1_000;
 /// How often the client requests the list of members: after a failure, and otherwise.
 const LEARN_AFTER_MS: u64 = 1_000;
@@ -45,7 +45,7 @@ pub enum Routing {
     /// with its address for clients (`--http-advertised`). If a seed is a proxy with TLS, only the
     /// seeds are used, because the nodes behind it would get the token unencrypted.
     LastOwner,
-    /// Chooses a random seed each time, but not the last one. This proves that every node answers.
+    /// Chooses a random seed each time, but not the last one. This proves that every node responds.
     AnySeed,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct Node {
     pub(super) address: String,
     /// One permit for each concurrent request.
     pub(super) room: Semaphore,
-    /// 0 if the node has answered since it last refused a connection.
+    /// 0 if the node has responded since it last refused a connection.
     shunned_until: AtomicU64,
 }
 
@@ -81,8 +81,8 @@ impl Node {
         Arc::clone(self)
     }
 
-    /// Notes that the node has answered.
-    pub(super) fn answered(&self) {
+    /// Notes that the node has responded.
+    pub(super) fn responded(&self) {
         self.shunned_until.store(0, Ordering::Relaxed);
     }
 }
@@ -92,12 +92,12 @@ impl Node {
 pub(super) struct NodeSelector {
     seeds: Box<dyn Seeds>,
     way: Routing,
-    known: Mutex<Known>,
+    known: Mutex<KnownNodes>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
-    /// The members, from the last answer of a node that is ready.
+struct KnownNodes {
+    /// The members, from the last response of a node that is ready.
     members: BTreeMap<NodeId, String>,
     /// The nodes by address. Contains only current seeds and members.
     nodes: BTreeMap<String, Arc<Node>>,
@@ -105,7 +105,7 @@ struct Known {
     served: BTreeMap<Slot, NodeId>,
     learning: bool,
     /// When the list of members was last requested.
-    asked: Option<MonoMs>,
+    requested: Option<MonoMs>,
 }
 
 impl NodeSelector {
@@ -161,7 +161,7 @@ impl NodeSelector {
         &self,
         slot: Option<Slot>,
         node: &Node,
-        why: Option<NoAnswer>,
+        why: Option<NoResponse>,
         now: MonoMs,
     ) {
         let mut known = self.known.lock();
@@ -170,9 +170,9 @@ impl NodeSelector {
         {
             known.served.remove(&slot);
         }
-        if why == Some(NoAnswer::NoConnection) {
+        if why == Some(NoResponse::NoConnection) {
             node.shun(now);
-            let Known { members, served, .. } = &mut *known;
+            let KnownNodes { members, served, .. } = &mut *known;
             served.retain(|_, by| members.get(by) != Some(&node.address));
         }
     }
@@ -182,11 +182,11 @@ impl NodeSelector {
     pub(super) fn learn(&self, failed: bool, now: MonoMs) -> bool {
         let mut known = self.known.lock();
         let pause_ms = if failed { LEARN_AFTER_MS } else { LEARN_EVERY_MS };
-        let due = known.asked.is_none_or(|asked| now.since(asked) >= pause_ms);
+        let due = known.requested.is_none_or(|requested| now.since(requested) >= pause_ms);
         let proxy = || self.seeds.addresses().iter().any(|seed| seed.starts_with("https://"));
         let learns = self.way == Routing::LastOwner && due && !known.learning && !proxy();
         if learns {
-            (known.learning, known.asked) = (true, Some(now));
+            (known.learning, known.requested) = (true, Some(now));
         }
         learns
     }
@@ -203,7 +203,7 @@ impl NodeSelector {
     }
 }
 
-impl Known {
+impl KnownNodes {
     /// Returns the address of the node that served a slot last.
     fn straight(&self, slot: Slot) -> Option<&str> {
         self.members.get(self.served.get(&slot)?).map(String::as_str)
@@ -241,10 +241,10 @@ mod tests {
         };
         let dead = choose(0, 0);
         assert_eq!((dead.address.as_str(), shares(0)), ("a", [200; 3]));
-        selector.failed(None, &dead, Some(NoAnswer::NoConnection), MonoMs(0));
+        selector.failed(None, &dead, Some(NoResponse::NoConnection), MonoMs(0));
         assert_eq!(shares(999), [0, 300, 300]);
         assert_eq!([shares(1_000)[0], shares(1_999)[0], shares(2_000)[0]], [1, 0, 1]);
-        dead.answered();
+        dead.responded();
         assert_eq!(shares(2_000), [200; 3]);
     }
 

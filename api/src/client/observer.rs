@@ -25,52 +25,52 @@ pub struct CallAttempt<'a> {
     pub node: &'a str,
     /// The time since the call began, in milliseconds.
     pub after_ms: u64,
-    /// The answer, or why there is none.
+    /// The response, or why there is none.
     pub came: AttemptResult<'a>,
 }
 
-/// The answer to a try, or why there is none.
+/// The response to a try, or why there is none.
 #[derive(Debug, Clone, Copy)]
 pub enum AttemptResult<'a> {
-    /// The node answered.
-    Answer {
+    /// The node responded.
+    Response {
         /// The HTTP status.
         status: u16,
         /// The code of a refusal; empty on success.
         code: &'a str,
         /// The detail of a refusal, in a sentence.
         detail: &'a str,
-        /// The node that served the request, if the answer names it.
+        /// The node that served the request, if the response names it.
         served_by: Option<NodeId>,
         /// How often the request was forwarded.
         hops: Option<u8>,
-        /// Whether the answer settles the call. If not, the call is tried again.
+        /// Whether the response settles the call. If not, the call is tried again.
         settles: bool,
     },
-    /// There was no answer. The call is tried again.
-    Nothing(NoAnswer),
+    /// There was no response. The call is tried again.
+    Nothing(NoResponse),
 }
 
-/// Why a try got no answer. After [`NoAnswer::Lost`], [`NoAnswer::Timeout`] and
-/// [`NoAnswer::TooLong`], the request may have been executed.
+/// Why a try got no response. After [`NoResponse::Lost`], [`NoResponse::Timeout`] and
+/// [`NoResponse::TooLong`], the request may have been executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-pub enum NoAnswer {
+pub enum NoResponse {
     /// The connection could not be opened.
     NoConnection,
     /// The connection broke.
     Lost,
-    /// The answer took too long.
+    /// The response took too long.
     Timeout,
     /// The request was not sent, because the client had too many others in progress to this node.
     NotSent,
     /// No node's address is known.
     Nowhere,
-    /// The answer exceeds the size limit. Only [`Client::text_of`](super::Client::text_of) returns
-    /// this.
+    /// The response exceeds the size limit. Only [`Client::text_of`](super::Client::text_of)
+    /// returns this.
     TooLong,
 }
 
-impl NoAnswer {
+impl NoResponse {
     /// Returns a label for counters.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -79,12 +79,12 @@ impl NoAnswer {
             Self::Timeout => "timeout",
             Self::NotSent => "not sent",
             Self::Nowhere => "no node known",
-            Self::TooLong => "answer too long",
+            Self::TooLong => "response too long",
         }
     }
 }
 
-impl fmt::Display for NoAnswer {
+impl fmt::Display for NoResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }

@@ -3,14 +3,14 @@
 use super::Client;
 use super::call::{Call, Party, Request};
 use crate::{
-    Books, CardSetup, DriverBalances, Empty, NewAdjustment, NewRefund, Payment, Refund, Rider,
+    Accounts, CardSetup, DriverBalances, Empty, NewAdjustment, NewRefund, Payment, Refund, Rider,
     SavedCard,
 };
 use proto::ids::{DriverId, PaymentId, RiderId};
 
 /// Requests about payments by card.
 impl Client {
-    /// Starts to save a rider's card. The app gives the card to the provider with the answer, and
+    /// Starts to save a rider's card. The app gives the card to the provider with the response, and
     /// then calls [`Self::use_card`].
     pub fn set_up_card(&self, rider: RiderId) -> Call<'_, CardSetup> {
         let request = Request::change(format!("/v1/riders/{rider}/card"), &Empty {});
@@ -27,12 +27,12 @@ impl Client {
     pub fn payment(&self, payment: PaymentId) -> Call<'_, Payment> {
         self.call(Request::read(format!("/v1/payments/{payment}")).of(payment.slot()))
     }
-    /// Charges the rider's card again after a failure. If the answer has a `client_secret`, the
+    /// Charges the rider's card again after a failure. If the response has a `client_secret`, the
     /// rider must confirm the payment in the app.
     pub fn pay(&self, rider: RiderId, payment: PaymentId) -> Call<'_, Payment> {
         self.of_payer(rider, payment, "pay")
     }
-    /// Lets the cluster ask the provider for the state of a payment, and returns it.
+    /// Lets the cluster query the provider for the state of a payment, and returns it.
     pub fn look_up_payment(&self, rider: RiderId, payment: PaymentId) -> Call<'_, Payment> {
         self.of_payer(rider, payment, "look-up")
     }
@@ -56,7 +56,7 @@ impl Client {
         self.call(request.of(driver.slot()))
     }
     /// Returns the accounts of all partitions, for an operator.
-    pub fn books(&self) -> Call<'_, Books> {
+    pub fn accounts(&self) -> Call<'_, Accounts> {
         self.call(Request::read("/v1/books"))
     }
 }

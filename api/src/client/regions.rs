@@ -2,18 +2,18 @@
 //!
 //! Without [`Client::with_regions`], a client knows the region of its seeds only. With it:
 //!
-//! * A call stays in the region in use while any of its nodes answers.
-//! * If no node has answered for ten seconds, the call asks the other regions in turn. The client
+//! * A call stays in the region in use while any of its nodes responds.
+//! * If no node has responded for ten seconds, the call tries the other regions in turn. The client
 //!   moves to the first one that accepts it.
-//! * If the answer is `WRONG_REGION`, the call goes to the region that the answer names. The client
-//!   moves there too, unless the request was about one trip, booking, offer or payment.
+//! * If the response is `WRONG_REGION`, the call goes to the region that the response names. The
+//!   client moves there too, unless the request was about one trip, booking, offer or payment.
 //! * If no region accepts the call, it pauses for 5 s, and for 30 s after the first minute. A call
 //!   whose time ends earlier returns at once.
 
 use super::call::Request;
 use super::{Client, LEARN_WITHIN_MS, Verdict, read};
 use crate::client::node_selector::{NodeSelector, Routing, Seeds};
-use crate::client::observer::NoAnswer;
+use crate::client::observer::NoResponse;
 use crate::{Problem, RegionPlace, Regions};
 use parking_lot::Mutex;
 use proto::code::Code;
@@ -24,11 +24,11 @@ use std::sync::Arc;
 
 /// The region of the seeds, until it has said its number. No region has this number.
 const UNKNOWN: u16 = 0;
-/// A region whose nodes were all killed answers again within five seconds.
+/// A region whose nodes were all killed responds again within five seconds.
 const LEAVE_AFTER_MS: u64 = 10_000;
 /// After this pause, earlier failures say nothing about the region. The phone had no network.
 const FAILURES_KEPT_MS: u64 = 120_000;
-/// The pause after all regions were asked in vain: in the first minute, and then.
+/// The pause after all regions were tried in vain: in the first minute, and then.
 const ROUND_PAUSE_MS: u64 = 5_000;
 const ROUND_PAUSE_LATER_MS: u64 = 30_000;
 const LATER_AFTER_MS: u64 = 60_000;
@@ -42,7 +42,7 @@ pub struct RegionPolicy {
     /// What [`Client::regions`] returned before the app was closed. Without it, the client starts
     /// with its seeds.
     pub known: Option<Regions>,
-    /// The client leaves a region after this time without an answer, in milliseconds.
+    /// The client leaves a region after this time without a response, in milliseconds.
     pub leave_after_ms: u64,
 }
 
@@ -57,9 +57,9 @@ impl Default for RegionPolicy {
 pub(super) enum Heard {
     /// The request was not sent.
     Nothing,
-    /// There was no answer.
+    /// There was no response.
     Silence,
-    /// The region answers, but cannot settle the call now.
+    /// The region responds, but cannot settle the call now.
     Busy,
     /// The region settled the call.
     Settled,
@@ -68,17 +68,17 @@ pub(super) enum Heard {
 }
 
 impl Heard {
-    /// Returns what a missing answer says.
-    pub(super) fn nothing(why: NoAnswer) -> Self {
-        if why == NoAnswer::NotSent { Self::Nothing } else { Self::Silence }
+    /// Returns what a missing response says.
+    pub(super) fn nothing(why: NoResponse) -> Self {
+        if why == NoResponse::NotSent { Self::Nothing } else { Self::Silence }
     }
 
-    /// Returns what an answer says. `settles` is true if it settles the call.
-    pub(super) fn answer(status: u16, problem: &Problem, settles: bool) -> Self {
+    /// Returns what a response says. `settles` is true if it settles the call.
+    pub(super) fn respond(status: u16, problem: &Problem, settles: bool) -> Self {
         if problem.code == Code::WrongRegion.as_str() {
             return Self::Elsewhere(problem.region.unwrap_or(UNKNOWN));
         }
-        // A proxy answers too when all nodes behind it are dead, for example with 502 or 521.
+        // A proxy responds too when all nodes behind it are dead, for example with 502 or 521.
         let proxy = status >= 500 && problem.code.is_empty();
         match (settles, proxy) {
             (true, _) => Self::Settled,
@@ -95,11 +95,11 @@ pub(super) enum Next {
     Here,
     /// To another region, at once.
     There,
-    /// To the region in use, after this pause in milliseconds. All regions were asked in vain.
+    /// To the region in use, after this pause in milliseconds. All regions were tried in vain.
     Later(u64),
 }
 
-/// The regions that a call has asked.
+/// The regions that a call has tried.
 #[derive(Debug, Default)]
 pub(super) struct Turn {
     /// The region of the current try.
@@ -107,7 +107,7 @@ pub(super) struct Turn {
     /// The region of the next try. `None` for the one in use.
     next: Option<u16>,
     /// The regions that were silent or named another one, since the last pause.
-    asked: Vec<u16>,
+    requested: Vec<u16>,
     /// True if the request is about one record.
     one_record: bool,
     /// True if the client moves to the region that settles the call.
@@ -125,9 +125,9 @@ impl Turn {
 struct Choice {
     current: u16,
     leave_after_ms: u64,
-    /// The first and the last try without an answer, since the last answer of this region.
+    /// The first and the last try without a response, since the last response of this region.
     silent: Option<(MonoMs, MonoMs)>,
-    /// When all regions were first asked in vain, since the last settled call.
+    /// When all regions were first tried in vain, since the last settled call.
     alone_since: Option<MonoMs>,
 }
 
@@ -173,16 +173,17 @@ impl Choice {
         if all.len() < 2 {
             return Next::Here;
         }
-        turn.asked.push(turn.at);
+        turn.requested.push(turn.at);
         let later = all.iter().filter(|region| **region > turn.at);
         let earlier = all.iter().filter(|region| **region < turn.at);
         let mut in_turn = named.iter().chain(later).chain(earlier);
-        turn.next =
-            in_turn.find(|region| all.contains(region) && !turn.asked.contains(region)).copied();
+        turn.next = in_turn
+            .find(|region| all.contains(region) && !turn.requested.contains(region))
+            .copied();
         if turn.next.is_some() {
             return Next::There;
         }
-        turn.asked.clear();
+        turn.requested.clear();
         let alone_ms = now.since(*self.alone_since.get_or_insert(now));
         Next::Later(if alone_ms < LATER_AFTER_MS { ROUND_PAUSE_MS } else { ROUND_PAUSE_LATER_MS })
     }
@@ -194,11 +195,11 @@ pub(super) struct RegionSelector {
     /// The nodes of the seeds' region.
     home: Arc<NodeSelector>,
     way: Routing,
-    known: Mutex<Known>,
+    known: Mutex<KnownRegions>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct KnownRegions {
     /// False if the client stays in the seeds' region.
     chooses: bool,
     choice: Choice,
@@ -248,7 +249,7 @@ impl RegionSelector {
         let before = known.choice.current;
         let next = known.choice.tried(&all, turn, heard, now);
         let unknown = matches!(heard, Heard::Elsewhere(region) if !all.contains(&region));
-        // A region that was silent may have been founded again, under another number.
+        // A region that was silent may have been bootstrapped again, under another number.
         if unknown || heard == Heard::Silence || known.choice.current != before {
             known.fresh = false;
         }
@@ -282,14 +283,15 @@ impl RegionSelector {
                 known.choice.current = list.this;
             }
         }
-        // A region that was founded again has no list yet. The phone needs the one that it has.
+        // A region that was bootstrapped again has no list yet. The phone needs the one that it
+        // has.
         if !list.regions.is_empty() || known.list.is_none() {
             known.know(list, self.way);
         }
     }
 }
 
-impl Known {
+impl KnownRegions {
     /// Returns the numbers of all regions, in order.
     fn all(&self) -> Vec<u16> {
         let mut all: Vec<u16> = self.others.keys().copied().chain([self.home]).collect();
@@ -363,8 +365,8 @@ impl Client {
         if let Some(node) = fleet.choose(None, None, key.chance(0), self.0.clock.mono()) {
             let request = Request { key, ..Request::read("/v1/regions") };
             let came = self.once(&node, &request, LEARN_WITHIN_MS, &mut ()).await;
-            if let Ok(answered) = came
-                && let (_, Verdict::Settled(Ok(said))) = read::<Regions>(&answered)
+            if let Ok(response) = came
+                && let (_, Verdict::Settled(Ok(said))) = read::<Regions>(&response)
             {
                 list = Some(said);
             }
@@ -396,17 +398,17 @@ mod tests {
     }
 
     #[test]
-    fn a_region_is_left_after_ten_seconds_without_an_answer() {
+    fn a_region_is_left_after_ten_seconds_without_a_response() {
         use Heard::{Busy, Settled, Silence};
         let mut choice = first();
         let silent = [(0, 1, Silence), (5_000, 1, Busy), (6_000, 1, Silence)];
         assert_eq!(call(&mut choice, false, &silent), [Next::Here; 3]);
-        // The answer at 5 s counts, although it settled nothing.
+        // The response at 5 s counts, although it settled nothing.
         assert_eq!(call(&mut choice, false, &[(15_999, 1, Silence)]), [Next::Here]);
         let left = [(16_000, 1, Silence), (16_100, 2, Settled)];
         assert_eq!(call(&mut choice, true, &left), [Next::There, Next::Here]);
         assert_eq!(choice.current, 2);
-        // An answer of the old region that comes late changes nothing.
+        // A response of the old region that comes late changes nothing.
         let mut late = Turn { at: 1, ..Turn::default() };
         choice.tried(&BOTH, &mut late, Settled, MonoMs(16_200));
         assert_eq!(choice.current, 2);
@@ -461,17 +463,17 @@ mod tests {
     }
 
     #[test]
-    fn a_proxy_without_nodes_is_no_answer() {
+    fn a_proxy_without_nodes_is_no_response() {
         let none = Problem::default();
         let busy = Problem { code: "RETRY".into(), ..Problem::default() };
         for status in [502, 521, 530] {
-            assert_eq!(Heard::answer(status, &none, false), Heard::Silence, "{status}");
+            assert_eq!(Heard::respond(status, &none, false), Heard::Silence, "{status}");
         }
-        assert_eq!(Heard::answer(503, &busy, false), Heard::Busy);
-        assert_eq!(Heard::answer(429, &none, false), Heard::Busy);
+        assert_eq!(Heard::respond(503, &busy, false), Heard::Busy);
+        assert_eq!(Heard::respond(429, &none, false), Heard::Busy);
         let region = Some(7);
         let wrong = Problem { code: "WRONG_REGION".into(), region, ..Problem::default() };
-        assert_eq!(Heard::answer(421, &wrong, true), Heard::Elsewhere(7));
+        assert_eq!(Heard::respond(421, &wrong, true), Heard::Elsewhere(7));
     }
 
     #[test]
@@ -493,7 +495,7 @@ mod tests {
         assert!(Arc::ptr_eq(&before, &nodes()));
         selector.learnt(1, Some(list("a:2", "b:2")));
         assert!(!Arc::ptr_eq(&before, &nodes()));
-        // A region that was founded again has another number and no list.
+        // A region that was bootstrapped again has another number and no list.
         selector.learnt(1, Some(Regions { this: 3, ..Regions::default() }));
         assert_eq!(selector.known.lock().all(), [2, 3]);
         assert_eq!(selector.known.lock().choice.current, 3);

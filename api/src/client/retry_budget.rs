@@ -1,14 +1,15 @@
-//! Calculates how many retries a client may send.
+//! The retry budget: calculates how many retries a client may send.
 //!
 //! Retries help while few calls fail. When most fail, the nodes are overloaded, and each retry
 //! makes that worse. So the budget is a share of the calls of the last seconds, plus a few retries
-//! that are always allowed. A retry that gets a final answer does not count. With a share of 50 %,
-//! a client wastes at most half as many tries as it has calls, however long an outage lasts.
+//! that are always allowed. A retry that gets a final response does not count. With a share of 50
+//! %, a client wastes at most half as many tries as it has calls, however long an outage lasts.
 //! Source: "Handling Overload" in "Site Reliability Engineering", O'Reilly 2016, per-client retry
 //! budgets.
 //!
 //! An outage of all nodes can use up the share of ten seconds at once. The retries that are allowed
-//! in each second then find the end of the outage. Each of them that gets an answer allows another.
+//! in each second then find the end of the outage. Each of them that gets a response allows
+//! another.
 
 use proto::units::MonoMs;
 
@@ -27,7 +28,7 @@ struct Second {
     number: u64,
     calls: u64,
     retries: u64,
-    /// The retries that got a final answer.
+    /// The retries that got a final response.
     settled: u64,
 }
 
@@ -59,7 +60,7 @@ impl RetryBudget {
         may
     }
 
-    /// Counts a retry that got a final answer.
+    /// Counts a retry that got a final response.
     pub(super) fn settled(&mut self, now: MonoMs) {
         self.second(now).settled += 1;
     }

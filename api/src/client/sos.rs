@@ -1,9 +1,9 @@
 //! The phone's part of the emergency service. [`SosLog`] decides what to send to which listener and
 //! when. It has no clock, socket or chance, so that simulations use it too. [`SosSender`] sends it.
 //!
-//! * The app dials the emergency number itself, whether the cluster answers or not.
+//! * The app dials the emergency number itself, whether the cluster responds or not.
 //! * The phone numbers each entry and keeps it. It is the last copy if the nodes lose theirs.
-//! * A listener that does not answer in time is not waited for: the next one gets the entries too.
+//! * A listener that does not respond in time is not waited for: the next one gets the entries too.
 //! * As long as a single disk has the entries, the next request goes to another listener.
 //! * If no listener accepts the entries, the phone never gives up. Its pauses grow with the outage.
 
@@ -27,11 +27,11 @@ use tokio::time::{sleep, timeout};
 const ENTRIES_MAX: usize = 120;
 /// The most bytes of a request. A node reads 64 KiB.
 const BYTES_MAX: usize = 60 << 10;
-/// After this time without an answer, the next listener is asked too. It is three times the target
-/// for an answer.
+/// After this time without a response, the next listener is tried too. It is three times the target
+/// for a response.
 const NEXT_AFTER_MS: u64 = 300;
-/// The pause after all listeners were asked without an answer is the time without one, divided by
-/// this. It grows slowly, because a node that returns must soon get the tap. The law in
+/// The pause after all listeners were tried without a response is the time without one, divided by
+/// this. It grows slowly, because a node that returns must soon get the tap. The invariant in
 /// `sim/harness` allows 2 s, and the outages there take less than 10 s.
 const PAUSE_DIVISOR: u64 = 20;
 /// The bounds of that pause. The upper one is also the longest that a listener can ask for.
@@ -39,16 +39,16 @@ const PAUSE_MIN_MS: u64 = 500;
 const PAUSE_MAX_MS: u64 = 4_000;
 /// How long the phone waits before it looks for a second copy, if there is nothing to send.
 const SECOND_COPY_MS: u64 = 1_000;
-/// How often the phone asks for the state, if there is nothing to send.
+/// How often the phone requests the state, if there is nothing to send.
 const LOOK_MS: u64 = 5_000;
-/// The most requests without an answer.
+/// The most requests without a response.
 const IN_FLIGHT_MAX: u32 = 8;
 /// How often the phone records its position in the first hour, and then. The second saves battery.
 const POSITION_MS: u64 = 500;
 const POSITION_LATER_MS: u64 = 5_000;
 const LATER_AFTER_MS: u64 = 3_600_000;
-/// How long a request waits for its answer.
-const ANSWER_WITHIN: Duration = Duration::from_millis(2_500);
+/// How long a request waits for its response.
+const RESPONSE_WITHIN: Duration = Duration::from_millis(2_500);
 
 /// A request to send now.
 #[derive(Debug, Clone, PartialEq)]
@@ -66,25 +66,25 @@ pub struct SosLog {
     listeners: usize,
     /// The index is the number.
     entries: Vec<SosEntry>,
-    /// The numbers of the entries that no answer has confirmed.
+    /// The numbers of the entries that no response has confirmed.
     unsent: BTreeSet<u32>,
     /// The listener of the next request.
     next: usize,
     in_flight: u32,
     sent_at: Option<MonoMs>,
-    /// Requests since the last answer.
+    /// Requests since the last response.
     tries: usize,
     /// When the first of them was sent.
     silent_since: Option<MonoMs>,
     /// The shortest pause that a refusal of this round has asked for. 0 if one asked for none.
-    asked_ms: Option<u64>,
+    sent_ms: Option<u64>,
     receipt: Option<SosReceipt>,
     first_tap: Option<MonoMs>,
 }
 
 impl SosLog {
     /// Begins an incident. Its id must be random. `listeners` is the number of known listeners, at
-    /// least 1, and `first` the one that is asked first.
+    /// least 1, and `first` the one that is tried first.
     pub fn new(incident: IncidentId, listeners: usize, first: usize) -> Self {
         let listeners = listeners.max(1);
         Self {
@@ -97,7 +97,7 @@ impl SosLog {
             sent_at: None,
             tries: 0,
             silent_since: None,
-            asked_ms: None,
+            sent_ms: None,
             receipt: None,
             first_tap: None,
         }
@@ -120,7 +120,7 @@ impl SosLog {
         &self.entries
     }
 
-    /// Returns the last answer.
+    /// Returns the last response.
     pub const fn receipt(&self) -> Option<&SosReceipt> {
         self.receipt.as_ref()
     }
@@ -203,17 +203,18 @@ impl SosLog {
         Some(pause_ms.saturating_sub(now.since(sent_at)))
     }
 
-    /// Returns the pause after a round: all listeners were asked, the last one at `sent_at`, and
-    /// none has answered. Half of the pause is random, so that phones do not return together.
+    /// Returns the pause after a round: all listeners were tried, the last one at `sent_at`, and
+    /// none has responded. Half of the pause is random (jitter), so that phones do not return
+    /// together.
     fn round_pause_ms(&self, sent_at: MonoMs) -> u64 {
         let silent_ms = self.silent_since.map_or(0, |since| sent_at.since(since));
         let half = (silent_ms / PAUSE_DIVISOR).clamp(PAUSE_MIN_MS, PAUSE_MAX_MS) / 2;
         // A listener that is silent has not asked for a pause.
-        let asked_ms = self.asked_ms.filter(|_| self.in_flight == 0).unwrap_or(0);
+        let sent_ms = self.sent_ms.filter(|_| self.in_flight == 0).unwrap_or(0);
         // The id of the incident is random.
         let seed = self.incident.to_raw() ^ u128::from(sent_at.0);
         let random = frozen_hash(&seed.to_be_bytes());
-        asked_ms.min(PAUSE_MAX_MS).max(half) + random % (half + 1)
+        sent_ms.min(PAUSE_MAX_MS).max(half) + random % (half + 1)
     }
 
     /// Returns a request if one is due now.
@@ -222,7 +223,7 @@ impl SosLog {
             return None;
         }
         if self.tries.is_multiple_of(self.listeners) {
-            self.asked_ms = None;
+            self.sent_ms = None;
         }
         self.tries += 1;
         self.silent_since.get_or_insert(now);
@@ -233,9 +234,9 @@ impl SosLog {
         Some(SosRequest { listener, upload: self.upload() })
     }
 
-    /// Returns the most important entries that no answer has confirmed: all but positions, then the
-    /// newest position, then the others. Without any, it is the last entry, whose answer has the
-    /// state.
+    /// Returns the most important entries that no response has confirmed: all but positions, then
+    /// the newest position, then the others. Without any, it is the last entry, whose response has
+    /// the state.
     fn upload(&self) -> SosUpload {
         let unsent = || self.unsent.iter().filter_map(|n| self.entries.get(*n as usize));
         let is_position = |entry: &&SosEntry| entry.position.is_some();
@@ -257,8 +258,8 @@ impl SosLog {
         SosUpload { entries }
     }
 
-    /// Takes the answer to a request.
-    pub fn answered(&mut self, request: &SosRequest, receipt: SosReceipt) {
+    /// Takes the response to a request.
+    pub fn responded(&mut self, request: &SosRequest, receipt: SosReceipt) {
         self.in_flight = self.in_flight.saturating_sub(1);
         self.tries = 0;
         self.silent_since = None;
@@ -275,12 +276,13 @@ impl SosLog {
         self.receipt = Some(receipt);
     }
 
-    /// Notes that a request was refused or got no answer. `asked_ms` is the pause that the refusal
-    /// asks for, in milliseconds. The phone waits as long as all listeners ask, at most 4 s.
-    pub fn failed(&mut self, asked_ms: Option<u64>) {
+    /// Notes that a request was refused or got no response. `asked_ms` is the pause that the
+    /// refusal asks for, in milliseconds. The phone waits as long as all listeners ask, at most 4
+    /// s.
+    pub fn failed(&mut self, sent_ms: Option<u64>) {
         self.in_flight = self.in_flight.saturating_sub(1);
-        let asked_ms = asked_ms.unwrap_or(0);
-        self.asked_ms = Some(self.asked_ms.map_or(asked_ms, |least| least.min(asked_ms)));
+        let sent_ms = sent_ms.unwrap_or(0);
+        self.sent_ms = Some(self.sent_ms.map_or(sent_ms, |least| least.min(sent_ms)));
     }
 }
 
@@ -288,8 +290,8 @@ impl SosLog {
 #[derive(Debug)]
 struct Failed {
     why: String,
-    /// The pause that the answer asks for, in milliseconds.
-    asked_ms: Option<u64>,
+    /// The pause that the response asks for, in milliseconds.
+    sent_ms: Option<u64>,
 }
 
 /// Sends the entries of incidents to the listeners of the emergency service.
@@ -298,7 +300,7 @@ pub struct SosSender {
     http: Arc<HttpTransport>,
     listeners: Vec<String>,
     party: Option<Party>,
-    answers: JoinSet<(SosRequest, Result<SosReceipt, Failed>)>,
+    responses: JoinSet<(SosRequest, Result<SosReceipt, Failed>)>,
     trouble: String,
 }
 
@@ -317,17 +319,17 @@ impl SosSender {
             http: Arc::new(HttpTransport::new(None, token)?),
             listeners: listeners.iter().map(plain).collect(),
             party,
-            answers: JoinSet::new(),
+            responses: JoinSet::new(),
             trouble: String::new(),
         })
     }
 
-    /// Returns why the last request without an answer has failed; empty if none has.
+    /// Returns why the last request without a response has failed; empty if none has.
     pub fn trouble(&self) -> &str {
         &self.trouble
     }
 
-    /// Sends what is due and takes answers, until `for_ms` milliseconds have passed.
+    /// Sends what is due and takes responses, until `for_ms` milliseconds have passed.
     pub async fn exchange(&mut self, log: &mut SosLog, clock: &dyn Clock, for_ms: u64) {
         let until = clock.mono().plus_ms(for_ms);
         loop {
@@ -341,11 +343,11 @@ impl SosSender {
             }
             let wait_ms = log.wait_ms(now).unwrap_or(left_ms).clamp(1, left_ms);
             tokio::select! {
-                Some(ended) = self.answers.join_next() => match ended {
-                    Ok((request, Ok(receipt))) => log.answered(&request, receipt),
-                    Ok((_, Err(Failed { why, asked_ms }))) => {
+                Some(ended) = self.responses.join_next() => match ended {
+                    Ok((request, Ok(receipt))) => log.responded(&request, receipt),
+                    Ok((_, Err(Failed { why, sent_ms }))) => {
                         self.trouble = why;
-                        log.failed(asked_ms);
+                        log.failed(sent_ms);
                     }
                     Err(_) => {} // nobody aborts these tasks, and they do not panic
                 },
@@ -359,18 +361,18 @@ impl SosSender {
         let call = Request::change(format!("/v1/sos/{incident}"), &request.upload);
         let call = Request { party: self.party, ..call };
         let http = Arc::clone(&self.http);
-        self.answers.spawn(async move {
-            let failed = |why: String, asked_ms: Option<u64>| Err(Failed { why, asked_ms });
-            let answer = match timeout(ANSWER_WITHIN, http.send(&to, &call)).await {
-                Ok(Ok(answered)) => match read::<SosReceipt>(&answered).1 {
+        self.responses.spawn(async move {
+            let failed = |why: String, sent_ms: Option<u64>| Err(Failed { why, sent_ms });
+            let response = match timeout(RESPONSE_WITHIN, http.send(&to, &call)).await {
+                Ok(Ok(response)) => match read::<SosReceipt>(&response).1 {
                     Verdict::Settled(Ok(receipt)) => Ok(receipt),
                     Verdict::Settled(Err(failure)) => failed(failure.to_string(), None),
-                    Verdict::Again { why, asked_ms, .. } => failed(why, asked_ms),
+                    Verdict::Again { why, sent_ms, .. } => failed(why, sent_ms),
                 },
                 Ok(Err(why)) => failed(why.to_string(), None),
-                Err(_) => failed("no answer in time".to_owned(), None),
+                Err(_) => failed("no response in time".to_owned(), None),
             };
-            (request, answer)
+            (request, response)
         });
     }
 }
@@ -411,9 +413,9 @@ mod tests {
         assert_eq!((log.send(MonoMs(299)), log.wait_ms(MonoMs(299))), (None, Some(1)));
         let second = log.send(MonoMs(300)).unwrap();
         assert_eq!((second.listener, numbers(&second)), (1, vec![0]));
-        log.answered(&second, receipt(2, &[], IncidentState::Open));
+        log.responded(&second, receipt(2, &[], IncidentState::Open));
         log.position(AT, here().into());
-        // The first answer is still under way.
+        // The first response is still under way.
         let third = log.send(MonoMs(600)).unwrap();
         assert_eq!((third.listener, numbers(&third)), (1, vec![1]));
     }
@@ -461,7 +463,7 @@ mod tests {
         let mut log = raised(3);
         let mut sent: Vec<u64> = Vec::new();
         for ms in (0..180_000).step_by(10) {
-            // A request fails after 2.5 s without an answer.
+            // A request fails after 2.5 s without a response.
             if sent.iter().any(|at| at + 2_500 == ms) {
                 log.failed(None);
             }
@@ -476,11 +478,11 @@ mod tests {
 
     #[test]
     fn the_phone_waits_as_long_as_all_listeners_ask_within_a_bound() {
-        let pause_ms = |asked: [Option<u64>; 2]| {
+        let pause_ms = |requested: [Option<u64>; 2]| {
             let mut log = raised(2);
-            for asked_ms in asked {
+            for sent_ms in requested {
                 assert!(log.send(MonoMs(0)).is_some());
-                log.failed(asked_ms);
+                log.failed(sent_ms);
             }
             log.wait_ms(MonoMs(0)).unwrap()
         };
@@ -494,19 +496,19 @@ mod tests {
         let mut log = raised(3);
         let first = log.send(MonoMs(0)).unwrap();
         log.position(AT, here().into());
-        log.answered(&first, receipt(1, &[], IncidentState::Open));
+        log.responded(&first, receipt(1, &[], IncidentState::Open));
         let second = log.send(MonoMs(10)).unwrap();
         assert_eq!((second.listener, numbers(&second)), (1, vec![1]));
-        log.answered(&second, receipt(1, &[0], IncidentState::Open));
+        log.responded(&second, receipt(1, &[0], IncidentState::Open));
         let third = log.send(MonoMs(20)).unwrap();
         assert_eq!((third.listener, numbers(&third)), (2, vec![0]));
-        log.answered(&third, receipt(1, &[], IncidentState::Closed));
+        log.responded(&third, receipt(1, &[], IncidentState::Closed));
         assert!(log.is_closed() && !log.is_finished());
         // The last entry is enough to find a second copy.
         assert_eq!(log.wait_ms(MonoMs(20)), Some(1_000));
         let fourth = log.send(MonoMs(1_020)).unwrap();
         assert_eq!((fourth.listener, numbers(&fourth)), (0, vec![1]));
-        log.answered(&fourth, receipt(2, &[], IncidentState::Closed));
+        log.responded(&fourth, receipt(2, &[], IncidentState::Closed));
         assert!(log.is_finished());
         assert_eq!(log.wait_ms(MonoMs(9_999)), None);
     }
@@ -522,7 +524,7 @@ mod tests {
         let sent = numbers(&request);
         assert_eq!((sent.len(), sent[0], sent[1]), (ENTRIES_MAX, 0, 1));
         assert_eq!(sent[ENTRIES_MAX - 2..], [500, 501]);
-        log.answered(&request, receipt(2, &[], IncidentState::Open));
+        log.responded(&request, receipt(2, &[], IncidentState::Open));
         assert_eq!(numbers(&log.send(MonoMs(1)).unwrap())[0], 118);
         let restored =
             SosLog::new(log.incident(), 1, 0).restored(log.entries().to_vec(), MonoMs(5));

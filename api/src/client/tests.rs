@@ -1,4 +1,4 @@
-//! Tests the client against fake nodes. They count requests and return the answers that the test
+//! Tests the client against fake nodes. They count requests and return the responses that the test
 //! defines.
 
 use super::*;
@@ -48,13 +48,13 @@ struct Heard {
     rider: String,
 }
 
-type Answers = dyn Fn(usize, &str) -> Response + Send + Sync;
+type Responses = dyn Fn(usize, &str) -> Response + Send + Sync;
 
-/// Fake nodes, numbered from 1, whose answers come from one function.
+/// Fake nodes, numbered from 1, whose responses come from one function.
 struct Nodes {
     addresses: Vec<String>,
     heard: Mutex<Vec<Heard>>,
-    answers: Box<Answers>,
+    responses: Box<Responses>,
 }
 
 type Shared = Arc<Nodes>;
@@ -62,18 +62,19 @@ type Shared = Arc<Nodes>;
 impl Nodes {
     async fn start(
         nodes: usize,
-        answers: impl Fn(usize, &str) -> Response + Send + Sync + 'static,
+        responses: impl Fn(usize, &str) -> Response + Send + Sync + 'static,
     ) -> Shared {
-        let mut doors = Vec::new();
+        let mut listeners = Vec::new();
         for _ in 0..nodes {
-            doors.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
+            listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
         }
-        let addresses = doors.iter().map(|door| door.local_addr().unwrap().to_string()).collect();
+        let addresses =
+            listeners.iter().map(|listener| listener.local_addr().unwrap().to_string()).collect();
         let shared =
-            Arc::new(Self { addresses, heard: Mutex::default(), answers: Box::new(answers) });
-        for (door, node) in doors.into_iter().zip(1..) {
+            Arc::new(Self { addresses, heard: Mutex::default(), responses: Box::new(responses) });
+        for (listener, node) in listeners.into_iter().zip(1..) {
             let router = Router::new().fallback(take).with_state((Arc::clone(&shared), node));
-            tokio::spawn(async move { axum::serve(door, router).await });
+            tokio::spawn(async move { axum::serve(listener, router).await });
         }
         shared
     }
@@ -106,7 +107,7 @@ async fn take(State((nodes, node)): State<(Shared, usize)>, got: Got) -> Respons
     let token = header("authorization");
     let rider = header("x-user-id");
     nodes.heard.lock().push(Heard { node, what: what.clone(), key, token, rider });
-    if what == "GET /v1/cluster" { nodes.members() } else { (nodes.answers)(node, &what) }
+    if what == "GET /v1/cluster" { nodes.members() } else { (nodes.responses)(node, &what) }
 }
 
 fn ok(body: Value) -> Response {
@@ -156,7 +157,7 @@ async fn a_dead_node_is_routed_around_and_left_alone() {
     assert_eq!(refused, 1, "the client retried a node that had refused a connection");
     clock.move_ms(2_000);
     for _ in 0..20 {
-        client.register_rider("ada").ask().await.unwrap();
+        client.register_rider("ada").send().await.unwrap();
     }
     assert_eq!(nodes.heard().len(), 40);
 }
@@ -168,7 +169,7 @@ struct Tries(Vec<(String, String)>);
 impl CallObserver for Tries {
     fn tried(&mut self, tried: &CallAttempt<'_>) {
         let came = match tried.came {
-            AttemptResult::Answer { status, code, .. } => format!("{status} {code}"),
+            AttemptResult::Response { status, code, .. } => format!("{status} {code}"),
             AttemptResult::Nothing(none) => none.to_string(),
         };
         self.0.push((tried.node.to_owned(), came));
@@ -176,7 +177,7 @@ impl CallObserver for Tries {
 }
 
 #[tokio::test]
-async fn what_is_asked_again_is_asked_elsewhere_under_the_same_key_and_not_before_its_time() {
+async fn a_retry_goes_elsewhere_under_the_same_key_and_not_before_its_time() {
     let tries = AtomicU64::new(0);
     let nodes = Nodes::start(3, move |_, _| match tries.fetch_add(1, Ordering::Relaxed) {
         0 => problem(503, json!({ "code": "RETRY", "retry_after_ms": 300 })),
@@ -186,18 +187,18 @@ async fn what_is_asked_again_is_asked_elsewhere_under_the_same_key_and_not_befor
     .await;
     let client = client_of(nodes.addresses.clone(), &Arc::default());
     let call = client.register_rider("ada");
-    // Two answers ask for pauses of 1.3 seconds in total. A call with a shorter timeout fails, but
-    // may be repeated.
-    let hasty = tokio::time::timeout(Duration::from_millis(1_250), call.ask()).await;
+    // Two responses ask for pauses of 1.3 seconds in total. A call with a shorter timeout fails,
+    // but may be repeated.
+    let hasty = tokio::time::timeout(Duration::from_millis(1_250), call.send()).await;
     assert!(hasty.is_err(), "{hasty:?}");
-    assert_eq!(call.ask().await.unwrap().rider_id, RiderId::of_name("ada"));
+    assert_eq!(call.send().await.unwrap().rider_id, RiderId::of_name("ada"));
     let heard = nodes.heard();
     assert_ne!(heard[0].node, heard[1].node, "{heard:?}");
     let key = call.key().to_string();
     let keys = heard.iter().map(|heard| &heard.key);
     assert!(heard.len() == 3 && keys.clone().all(|heard| *heard == key), "{heard:?}");
     // Another call has another key.
-    client.register_rider("ada").ask().await.unwrap();
+    client.register_rider("ada").send().await.unwrap();
     assert_ne!(nodes.heard()[3].key, key);
 }
 
@@ -211,7 +212,7 @@ async fn a_call_is_given_up_after_eight_tries_or_five_seconds_and_says_its_key()
         let client = client.clone();
         async move {
             let call = client.rider(RiderId::of_name("ada"));
-            (call.key(), call.ask().await)
+            (call.key(), call.send().await)
         }
     };
     let client = client_of(nodes.addresses.clone(), &clock);
@@ -230,8 +231,8 @@ async fn a_call_is_given_up_after_eight_tries_or_five_seconds_and_says_its_key()
     assert_eq!(heard.len(), 8);
     assert!(heard.windows(2).all(|two| two[0].node != two[1].node), "{heard:?}");
 
-    // Each answer takes 1.9 seconds of the client's time. After the third answer, 5.7 seconds have
-    // passed.
+    // Each response takes 1.9 seconds of the client's time. After the third response, 5.7 seconds
+    // have passed.
     let slow = Arc::clone(&clock);
     let nodes = Nodes::start(2, move |_, what| {
         if what != "GET /v1/cluster" {
@@ -257,9 +258,9 @@ async fn a_call_ends_with_its_purpose() {
     .await;
     let client = client_of(nodes.addresses.clone(), &clock);
     let driver = DriverId::from_raw(1);
-    let offer = proto::ids::OfferId::mint(driver.slot(), WallMs(1), 1);
+    let offer = proto::ids::OfferId::generate(driver.slot(), WallMs(1), 1);
     let call = client.accept(driver, offer).within_ms(1_000);
-    let given_up = call.ask().await;
+    let given_up = call.send().await;
     let Err(Failure::OutcomeUnknown(unsettled)) = given_up else { panic!("{given_up:?}") };
     // Requests for the list of members may run at the same time, and move the clock too.
     assert!((2..=4).contains(&unsettled.tries), "{unsettled:?}");
@@ -267,7 +268,7 @@ async fn a_call_ends_with_its_purpose() {
 
 #[tokio::test]
 async fn a_call_that_overloaded_nodes_refused_is_not_in_doubt() {
-    // The first answer has this status and code, the second one is a refusal.
+    // The first response has this status and code, the second one is a refusal.
     let given_up = async |status: u16, code: &'static str| {
         let tries = AtomicU64::new(0);
         let nodes = Nodes::start(2, move |_, _| match tries.fetch_add(1, Ordering::Relaxed) {
@@ -275,11 +276,11 @@ async fn a_call_that_overloaded_nodes_refused_is_not_in_doubt() {
             _ => problem(429, json!({ "code": "OVERLOADED", "retry_after_ms": 1 })),
         })
         .await;
-        let patience = RetryPolicy { tries: 2, ..RetryPolicy::default() };
+        let retry_policy = RetryPolicy { tries: 2, ..RetryPolicy::default() };
         let way = Routing::AnySeed;
-        let config = Config { patience, way, ..Config::new(nodes.addresses.clone(), 7) };
+        let config = Config { retry_policy, way, ..Config::new(nodes.addresses.clone(), 7) };
         let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
-        match client.register_rider("ada").ask().await {
+        match client.register_rider("ada").send().await {
             Err(Failure::OutcomeUnknown(unknown)) => unknown,
             settled => panic!("{settled:?}"),
         }
@@ -292,9 +293,9 @@ async fn a_call_that_overloaded_nodes_refused_is_not_in_doubt() {
     assert!(unknown.to_string().starts_with("outcome unknown after 2 tries"), "{unknown}");
 }
 
-/// The call has 140 ms left after the first answer. The pause takes 50 to 100 ms of them.
+/// The call has 140 ms left after the first response. The pause takes 50 to 100 ms of them.
 #[tokio::test]
-async fn no_try_begins_without_time_for_its_answer() {
+async fn no_try_begins_without_time_for_its_response() {
     let clock = Arc::new(Stopped::default());
     let slow = Arc::clone(&clock);
     let nodes = Nodes::start(1, move |_, _| {
@@ -305,7 +306,7 @@ async fn no_try_begins_without_time_for_its_answer() {
     let way = Routing::AnySeed;
     let config = Config { way, ..Config::new(nodes.addresses.clone(), 7) };
     let client = Client::new(config, clock).unwrap();
-    client.register_rider("ada").within_ms(1_000).ask().await.unwrap_err();
+    client.register_rider("ada").within_ms(1_000).send().await.unwrap_err();
     assert_eq!(nodes.heard().len(), 1);
 }
 
@@ -322,7 +323,7 @@ async fn a_client_whose_calls_all_fail_does_not_double_them() {
         let client = client.clone();
         calls.spawn(async move {
             let call = client.rider(RiderId::of_name("ada")).within_ms(1_000);
-            call.ask().await.unwrap_err()
+            call.send().await.unwrap_err()
         });
     }
     while !calls.is_empty() {
@@ -340,9 +341,9 @@ async fn a_client_whose_calls_all_fail_does_not_double_them() {
 async fn a_request_that_waits_here_was_not_sent() {
     let hangs = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let seeds = vec![hangs.local_addr().unwrap().to_string()];
-    let patience = RetryPolicy { tries: 1, try_ms: 500, ..RetryPolicy::default() };
+    let retry_policy = RetryPolicy { tries: 1, try_ms: 500, ..RetryPolicy::default() };
     let clock: Arc<dyn Clock> = Arc::new(Stopped::default());
-    let client = Client::new(Config { patience, ..Config::new(seeds, 7) }, clock).unwrap();
+    let client = Client::new(Config { retry_policy, ..Config::new(seeds, 7) }, clock).unwrap();
     let fleet = client.0.regions.place(&mut Turn::default());
     let node = fleet.choose(None, None, 0, MonoMs(0)).unwrap();
     let all = u32::try_from(node_selector::IN_FLIGHT_PER_NODE).unwrap();
@@ -353,13 +354,13 @@ async fn a_request_that_waits_here_was_not_sent() {
 }
 
 #[tokio::test]
-async fn a_node_that_does_not_answer_costs_one_try() {
+async fn a_node_that_does_not_respond_costs_one_try() {
     let nodes = Nodes::start(2, |_, _| ok(rider("ada"))).await;
     let hangs = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let seeds = vec![hangs.local_addr().unwrap().to_string(), nodes.addresses[0].clone()];
-    let patience = RetryPolicy { try_ms: 200, ..RetryPolicy::default() };
+    let retry_policy = RetryPolicy { try_ms: 200, ..RetryPolicy::default() };
     let clock: Arc<dyn Clock> = Arc::new(Stopped::default());
-    let config = Config { patience, way: Routing::AnySeed, ..Config::new(seeds.clone(), 7) };
+    let config = Config { retry_policy, way: Routing::AnySeed, ..Config::new(seeds.clone(), 7) };
     let client = Client::new(config, clock).unwrap();
     let until_it_happens = async {
         loop {
@@ -379,13 +380,13 @@ async fn a_node_that_does_not_answer_costs_one_try() {
 async fn asked_for(client: &Client, nodes: &Nodes, name: &str, times: usize) -> Vec<usize> {
     let before = nodes.heard().len();
     for _ in 0..times {
-        client.rider(RiderId::of_name(name)).ask().await.unwrap();
+        client.rider(RiderId::of_name(name)).send().await.unwrap();
     }
     nodes.heard()[before..].iter().map(|heard| heard.node).collect()
 }
 
 #[tokio::test]
-async fn who_served_a_rider_is_asked_straight_until_he_fails_or_another_serves() {
+async fn the_node_that_served_a_rider_is_called_directly_until_it_fails_or_another_serves() {
     let clock = Arc::new(Stopped::default());
     let leader = Arc::new(AtomicUsize::new(3));
     let broken = Arc::new(AtomicUsize::new(0));
@@ -403,37 +404,37 @@ async fn who_served_a_rider_is_asked_straight_until_he_fails_or_another_serves()
     .await;
     // There is one seed; the client gets the other addresses from the cluster.
     let client = client_of(nodes.addresses[..1].to_vec(), &clock);
-    let straight = |asked: &[usize], node| asked.iter().all(|asked| *asked == node);
+    let straight = |requested: &[usize], node| requested.iter().all(|requested| *requested == node);
     for _ in 0..500 {
         if straight(&asked_for(&client, &nodes, "ada", 3).await, 3) {
             break;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let asked = asked_for(&client, &nodes, "ada", 20).await;
-    assert!(straight(&asked, 3), "{asked:?}");
+    let requested = asked_for(&client, &nodes, "ada", 20).await;
+    assert!(straight(&requested, 3), "{requested:?}");
     // Another rider has another slot, so the client does not know which node serves them.
     assert_ne!(RiderId::of_name("ada").slot(), RiderId::of_name("bob").slot());
-    let asked = asked_for(&client, &nodes, "bob", 1).await;
-    assert!(straight(&asked_for(&client, &nodes, "bob", 5).await, 3), "{asked:?}");
+    let requested = asked_for(&client, &nodes, "bob", 1).await;
+    assert!(straight(&asked_for(&client, &nodes, "bob", 5).await, 3), "{requested:?}");
 
-    // The leader changes, and the next answer names the new one.
+    // The leader changes, and the next response names the new one.
     leader.store(2, Ordering::Relaxed);
     assert_eq!(asked_for(&client, &nodes, "ada", 3).await, [3, 2, 2]);
     leader.store(3, Ordering::Relaxed);
     assert_eq!(asked_for(&client, &nodes, "ada", 2).await, [2, 3]);
-    // The leader can't answer. The call goes to another node, and so does the next one.
+    // The leader can't respond. The call goes to another node, and so does the next one.
     broken.store(3, Ordering::Relaxed);
     leader.store(2, Ordering::Relaxed);
-    let asked = asked_for(&client, &nodes, "ada", 2).await;
-    assert!(asked[0] == 3 && asked[1] != 3 && asked[2] == 2, "{asked:?}");
-    // The client drops the old leader even if the answers do not name a new one.
+    let requested = asked_for(&client, &nodes, "ada", 2).await;
+    assert!(requested[0] == 3 && requested[1] != 3 && requested[2] == 2, "{requested:?}");
+    // The client drops the old leader even if the responses do not name a new one.
     assert_eq!(asked_for(&client, &nodes, "ada", 1).await, [2]);
     broken.store(2, Ordering::Relaxed);
     leader.store(0, Ordering::Relaxed);
     assert_eq!(asked_for(&client, &nodes, "ada", 1).await[0], 2);
-    let asked = asked_for(&client, &nodes, "ada", 10).await;
-    assert!(asked.iter().filter(|node| **node == 2).count() < 10, "{asked:?}");
+    let requested = asked_for(&client, &nodes, "ada", 10).await;
+    assert!(requested.iter().filter(|node| **node == 2).count() < 10, "{requested:?}");
 }
 
 #[tokio::test]
@@ -447,13 +448,13 @@ async fn a_refusal_is_final_and_typed() {
     .await;
     let client = client_of(nodes.addresses.clone(), &Arc::default());
     let driver = DriverId::from_raw(1);
-    let offer = proto::ids::OfferId::mint(driver.slot(), WallMs(1), 1);
-    let busy = client.accept(driver, offer).ask().await.unwrap_err();
+    let offer = proto::ids::OfferId::generate(driver.slot(), WallMs(1), 1);
+    let busy = client.accept(driver, offer).send().await.unwrap_err();
     let code = Reason::Known(proto::Code::DriverBusy);
     let detail = "on another trip".to_owned();
     assert_eq!(busy, Refused { status: 409, code, detail }.into());
     assert!(busy.is(proto::Code::DriverBusy) && !busy.is(proto::Code::DriverOffline));
-    let hot = client.go_online(driver).ask().await.unwrap_err();
+    let hot = client.go_online(driver).send().await.unwrap_err();
     let code = Reason::Other("TOO_HOT".into());
     let detail = String::new();
     assert_eq!(hot, Refused { status: 418, code, detail }.into());
@@ -461,7 +462,7 @@ async fn a_refusal_is_final_and_typed() {
 }
 
 #[tokio::test]
-async fn an_answer_that_makes_no_sense_is_not_asked_again() {
+async fn a_response_that_makes_no_sense_is_not_retried() {
     let long = Bytes::from(vec![b'x'; 5 << 20]);
     let nodes = Nodes::start(1, move |_, what| match what.starts_with("POST") {
         true => ok(json!({ "rider_id": 7 })),
@@ -469,23 +470,23 @@ async fn an_answer_that_makes_no_sense_is_not_asked_again() {
     })
     .await;
     let client = client_of(nodes.addresses.clone(), &Arc::default());
-    let wrong = client.register_rider("ada").ask().await.unwrap_err();
+    let wrong = client.register_rider("ada").send().await.unwrap_err();
     assert!(matches!(&wrong, Failure::Unreadable(u) if u.status == 201), "{wrong:?}");
-    let long = client.rider(RiderId::of_name("ada")).ask().await.unwrap_err();
+    let long = client.rider(RiderId::of_name("ada")).send().await.unwrap_err();
     let detail = "the body is too long".to_owned();
     assert_eq!(long, Unreadable { status: 201, detail }.into());
     assert_eq!(nodes.heard().len(), 2);
     let text = client.text_of(&nodes.addresses[0], "/metrics").await;
-    assert_eq!(text, Err(NoAnswer::TooLong));
+    assert_eq!(text, Err(NoResponse::TooLong));
 }
 
 #[tokio::test]
 async fn a_client_that_knows_nobody_says_so() {
     let client = client_of(Vec::new(), &Arc::default());
-    let patience = client.0.patience;
-    let nowhere = client.register_rider("ada").ask().await.unwrap_err();
+    let retry_policy = client.0.retry_policy;
+    let nowhere = client.register_rider("ada").send().await.unwrap_err();
     let Failure::OutcomeUnknown(unsettled) = nowhere else { panic!("{nowhere:?}") };
-    assert_eq!((unsettled.tries, unsettled.last.as_str()), (patience.tries, "no node known"));
+    assert_eq!((unsettled.tries, unsettled.last.as_str()), (retry_policy.tries, "no node known"));
     assert!(unsettled.not_received, "{unsettled}");
 }
 
@@ -501,11 +502,11 @@ async fn a_call_has_changed_nothing_only_if_no_node_received_any_try() {
         }
     });
     let given_up = async |seeds: &[String]| {
-        let patience = RetryPolicy { tries: 2, ..RetryPolicy::default() };
+        let retry_policy = RetryPolicy { tries: 2, ..RetryPolicy::default() };
         let way = Routing::AnySeed;
-        let config = Config { patience, way, ..Config::new(seeds.to_vec(), 7) };
+        let config = Config { retry_policy, way, ..Config::new(seeds.to_vec(), 7) };
         let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
-        match client.register_rider("ada").ask().await {
+        match client.register_rider("ada").send().await {
             Err(Failure::OutcomeUnknown(unknown)) => unknown,
             settled => panic!("{settled:?}"),
         }
@@ -531,7 +532,7 @@ async fn a_token_goes_with_every_try_and_is_shown_nowhere() {
     let mut shown = format!("{config:?}");
     let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
     let call = client.register_rider("ada");
-    let refused = call.ask().await.unwrap_err();
+    let refused = call.send().await.unwrap_err();
     shown += &format!("{client:?} {call:?} {refused:?} {refused} {:?}", client.0.carrier);
     assert!(!shown.contains("secret"), "{shown}");
     for _ in 0..500 {

@@ -61,7 +61,7 @@ pub struct Search {
     pub age_ms: u32,
     /// Other bookings that waited in the same area.
     pub waiting: u32,
-    /// True if a node did not answer in time.
+    /// True if a node did not respond in time.
     pub partial: bool,
     /// The nodes that were searched.
     pub asked: Vec<SearchedNode>,
@@ -83,7 +83,7 @@ pub struct SearchedNode {
     pub cells: Vec<String>,
     /// Forwards until the request reached the node. 0 for the searching node itself.
     pub hops: u8,
-    /// The number of candidates that it returned. `null` if it did not answer in time.
+    /// The number of candidates that it returned. `null` if it did not respond in time.
     pub candidates: Option<u16>,
 }
 
@@ -103,8 +103,8 @@ pub struct ConsideredDriver {
     pub cost_ms: i64,
     /// True if the driver became free after the search.
     pub woken: bool,
-    /// The result of reserving the driver: `NOT_ASKED` (not needed), `ASKED` (no answer yet),
-    /// `GRANTED`, `LOST` (another booking had a better claim), `BUSY` or `SILENT` (no answer).
+    /// The result of reserving the driver: `NOT_ASKED` (not needed), `ASKED` (no response yet),
+    /// `GRANTED`, `LOST` (another booking had a better claim), `BUSY` or `SILENT` (no response).
     pub claim: ClaimResult,
     /// The booking that got the driver, or that the driver was busy with, if it is known.
     #[serde(default, with = "text::maybe")]
@@ -120,7 +120,7 @@ api_enum! {
     pub enum ClaimResult {
         /// The driver was not needed.
         NotAsked,
-        /// There is no answer yet.
+        /// There is no response yet.
         Asked,
         /// The driver was reserved.
         Granted,
@@ -128,7 +128,7 @@ api_enum! {
         Lost,
         /// The driver was busy.
         Busy,
-        /// There was no answer.
+        /// There was no response.
         Silent,
     }
 }
@@ -141,7 +141,7 @@ pub struct DroppedDriver {
     pub driver_id: DriverId,
     /// The first reason that applied: `UNKNOWN` (state not loaded yet), `OFFLINE`, `BUSY`, `STALE`
     /// (last position too old), `VEHICLE`, `CAPABILITY`, `SEATS`, `TOO_FAR`, `OFFERED_BEFORE`,
-    /// `SILENT` (the driver's node did not answer), `PICKUP_CAP` (too long to the pickup) or
+    /// `SILENT` (the driver's node did not respond), `PICKUP_CAP` (too long to the pickup) or
     /// `QUEUE` (the order of a queue zone).
     #[schema(value_type = Filter)]
     pub filter: String,

@@ -112,7 +112,7 @@ pub struct CardSetup {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SavedCard {
-    /// The `setup` from the answer of `POST /v1/riders/{id}/card`.
+    /// The `setup` from the response of `POST /v1/riders/{id}/card`.
     pub setup: String,
 }
 
@@ -201,7 +201,7 @@ pub struct HoldList {
     pub holds: Vec<Hold>,
     /// The `cursor` of the next page. `null` on the last one.
     pub next_cursor: Option<String>,
-    /// True if a part of the cluster did not answer, so that holds may be missing.
+    /// True if a part of the cluster did not respond, so that holds may be missing.
     pub partial: bool,
 }
 
@@ -212,7 +212,7 @@ pub struct PaymentList {
     pub payments: Vec<Payment>,
     /// The `cursor` of the next page. `null` on the last one.
     pub next_cursor: Option<String>,
-    /// True if a part of the cluster did not answer, so that payments may be missing.
+    /// True if a part of the cluster did not respond, so that payments may be missing.
     pub partial: bool,
 }
 
@@ -326,16 +326,16 @@ pub struct DriverBalances {
 
 /// The accounts of all partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Books {
-    /// One entry for each partition that answered, in their order.
-    pub partitions: Vec<PartitionBooks>,
-    /// True if a partition did not answer.
+pub struct Accounts {
+    /// One entry for each partition that responded, in their order.
+    pub partitions: Vec<PartitionAccounts>,
+    /// True if a partition did not respond.
     pub partial: bool,
 }
 
 /// The accounts of a partition. The sums of one currency are 0 together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct PartitionBooks {
+pub struct PartitionAccounts {
     /// The number of the partition.
     pub partition: u16,
     /// The sum of each account and currency.

@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 api_enum! {
     /// The party that caused a change.
     #[serde(rename_all = "UPPERCASE")]
-    pub enum Actor {
+    pub enum Initiator {
         /// The rider.
         Rider,
         /// The driver.
@@ -331,7 +331,7 @@ pub struct Driver {
     /// When the last ban ends. A time in the past means that the ban is over.
     pub banned_until_ms: Option<u64>,
     /// Share of the driver's last 32 offers that were accepted, 0 to 1. Offers that were withdrawn
-    /// before the answer do not count. `null` if there are none.
+    /// before the driver answered do not count. `null` if there are none.
     #[schema(minimum = 0, maximum = 1)]
     pub acceptance_rate: Option<f64>,
     /// What the driver has earned and not received yet. One balance for each currency.
@@ -356,7 +356,7 @@ pub struct DriverMeta {
     #[serde(flatten)]
     pub at: LatLng,
     /// Share of the driver's last 32 offers that were accepted, 0 to 1. Offers that were withdrawn
-    /// before the answer do not count. `null` if there are none.
+    /// before the driver answered do not count. `null` if there are none.
     #[schema(minimum = 0, maximum = 1)]
     pub acceptance_rate: Option<f64>,
     /// Trips that the driver completed today (UTC).

@@ -103,7 +103,7 @@ api_enum! {
     }
 }
 
-/// A flag in the answer for all flags: its value, or why there is none.
+/// A flag in the response for all flags: its value, or why there is none.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 #[expect(missing_docs, reason = "generators of TypeScript fail on variants with descriptions")]

@@ -34,24 +34,24 @@ pub struct Hotspot {
 
 /// Surge tables of a city, newest first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct CityMarket {
+pub struct CitySurge {
     /// The tables, at most eight.
-    pub tables: Vec<MarketTable>,
+    pub tables: Vec<SurgeTable>,
 }
 
 /// Riders, cars and surge of a city in one minute.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct MarketTable {
+pub struct SurgeTable {
     /// The beginning of the minute, in milliseconds since 1970. Riders and cars were counted up to
     /// 15 s earlier.
     pub at_ms: u64,
     /// The areas with riders, cars or surge, ordered by vehicle type.
-    pub areas: Vec<MarketArea>,
+    pub areas: Vec<SurgeArea>,
 }
 
 /// Riders, cars and surge of an area and vehicle type.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct MarketArea {
+pub struct SurgeArea {
     /// The H3 cell of resolution 7, in hex.
     pub h3_r7: String,
     /// The vehicle type.

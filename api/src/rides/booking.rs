@@ -1,6 +1,6 @@
 //! Bookings, with the search for their drivers.
 
-use crate::people::party::Actor;
+use crate::people::party::Initiator;
 use crate::place::{NewPlace, Place};
 use crate::schema::api_enum;
 use crate::text;
@@ -40,7 +40,7 @@ pub struct NewBooking {
     pub payment_method: Option<String>,
     /// A quote for this ride, from `POST /v1/quotes`. The bill keeps its prices. It is valid for
     /// the same vehicle type, seats and capabilities, and for places within 200 m. Without a valid
-    /// one, the current prices apply, or the answer is `PRICE_CHANGED`.
+    /// one, the current prices apply, or the response is `PRICE_CHANGED`.
     #[schema(max_length = 1024)]
     pub quote: Option<String>,
 }
@@ -180,7 +180,7 @@ pub struct Booking {
     pub offers: Vec<BookingOffer>,
     /// The party that cancelled the booking.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub cancelled_by: Option<Actor>,
+    pub cancelled_by: Option<Initiator>,
     /// The reason that was given for the cancellation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cancellation_reason: Option<String>,

@@ -3,7 +3,7 @@
 use super::booking::Booking;
 use super::offer::Offer;
 use super::trip::{Trip, TripStatus};
-use crate::people::party::Actor;
+use crate::people::party::Initiator;
 use crate::positions::Fix;
 use crate::schema::api_enum;
 use crate::text;
@@ -94,7 +94,7 @@ pub enum DriverMessage {
         /// The status after.
         status: TripStatus,
         /// The party that made the step.
-        by: Actor,
+        by: Initiator,
         /// The reason that was given; may be empty.
         reason: String,
         /// When the step was made, in milliseconds since 1970.
@@ -202,7 +202,7 @@ pub struct BookingEvent {
     pub to: Option<TripStatus>,
     /// The party that cancelled the booking or moved the trip.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub by: Option<Actor>,
+    pub by: Option<Initiator>,
     /// The current booking. Only the newest event has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub booking: Option<Booking>,

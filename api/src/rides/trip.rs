@@ -1,7 +1,7 @@
 //! Trips, their steps and their prices.
 
 use crate::payments::PaymentStatus;
-use crate::people::party::{Actor, Vehicle};
+use crate::people::party::{Initiator, Vehicle};
 use crate::place::{LastPosition, LatLng, Place};
 use crate::schema::api_enum;
 use crate::text;
@@ -78,7 +78,7 @@ pub struct TripCancellation {
     #[schema(max_length = 256)]
     pub reason: Option<String>,
     /// The party that cancels. It must agree with the headers.
-    pub cancelled_by: Option<Actor>,
+    pub cancelled_by: Option<Initiator>,
     /// Where the party is. It is checked, but not stored. 0,0 means unknown.
     pub location: Option<LatLng>,
 }
@@ -94,7 +94,7 @@ pub struct Transition {
     /// The status after.
     pub to: TripStatus,
     /// The party that made the step.
-    pub by: Actor,
+    pub by: Initiator,
     /// The reason that was given; may be empty.
     pub reason: String,
     /// When the step was made, in milliseconds since 1970.
@@ -176,8 +176,8 @@ pub struct Trip {
     pub estimated_duration_sec: u32,
     /// The currency.
     pub currency: String,
-    /// The driver's last position. Only answers to `GET` have it, until the trip has ended, and if
-    /// there is a position from the last minute.
+    /// The driver's last position. Only responses to `GET` have it, until the trip has ended, and
+    /// if there is a position from the last minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current_location: Option<LastPosition>,
     /// Estimated driving time from there, in seconds: to the pickup, or after the start to the

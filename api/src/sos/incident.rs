@@ -12,9 +12,9 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SosSettings {
     /// The URLs of the emergency service. The app sends each request to one of them, and to the
-    /// next one if there is no answer. Empty if the API's own address serves it.
+    /// next one if there is no response. Empty if the API's own address serves it.
     pub listeners: Vec<String>,
-    /// The emergency number. The app dials it itself, whether the cluster answers or not.
+    /// The emergency number. The app dials it itself, whether the cluster responds or not.
     pub dial: String,
     /// The text message that the app offers without a data connection. `null` if there is none.
     pub text: Option<SosText>,
@@ -196,7 +196,7 @@ pub struct SosContact {
     pub phone: String,
 }
 
-/// The answer to a phone.
+/// The response to a phone.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct SosReceipt {
     /// The incident.

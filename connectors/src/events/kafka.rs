@@ -23,8 +23,8 @@ use tokio::time::timeout;
 /// How long the client repeats a request. Otherwise it would repeat it for ever.
 const WITHIN: Duration = Duration::from_secs(8);
 /// The longest time of a delivery. The sender gives up a little later. Before that, the client must
-/// be replaced: it waits for ever for a broker that no longer answers. And if all brokers have
-/// moved, it never asks the configured addresses again.
+/// be replaced: it waits for ever for a broker that no longer responds. And if all brokers have
+/// moved, it never queries the configured addresses again.
 const DELIVER_WITHIN: Duration = Duration::from_secs(9);
 /// The most records of one delivery.
 const BATCH_MAX: usize = 256;
@@ -171,9 +171,9 @@ impl Sink for Kafka {
     fn deliver<'a>(&'a self, messages: &'a [Event]) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(async move {
             let produced = timeout(DELIVER_WITHIN, self.produce(messages)).await;
-            let produced = produced.unwrap_or_else(|_| Err(failed("no answer within 9 s")));
+            let produced = produced.unwrap_or_else(|_| Err(failed("no response within 9 s")));
             if produced.is_err() {
-                // The next delivery asks again for brokers and topics.
+                // The next delivery requests brokers and topics again.
                 *self.connected.lock().await = None;
             }
             produced
@@ -198,12 +198,12 @@ mod tests {
             previous_event_id: event_id,
             event_type: "trip.created".to_owned(),
             timestamp: String::new(),
-            booking_id: BookingId::mint(Slot(1), WallMs(1), 1),
+            booking_id: BookingId::generate(Slot(1), WallMs(1), 1),
             city_id: 1,
             content: BTreeMap::new(),
         };
         let delivered = timeout(kafka.deliver_within(), kafka.deliver(&[event])).await;
-        assert_eq!(delivered, Ok(Err(failed("no answer within 9 s"))));
+        assert_eq!(delivered, Ok(Err(failed("no response within 9 s"))));
         assert!(kafka.connected.lock().await.is_none());
     }
 }

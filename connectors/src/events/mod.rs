@@ -36,7 +36,7 @@ pub trait Sink: Send + Sync + 'static {
 /// Why a sink has not stored messages.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SinkError {
-    /// It cannot take messages now, or has not answered.
+    /// It cannot take messages now, or has not responded.
     #[error("{0}")]
     Failed(String),
     /// It refuses this message, with a status as in HTTP or SMTP.

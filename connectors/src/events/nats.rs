@@ -9,7 +9,7 @@
 //! S: MSG _INBOX.x 1 32                             then {"stream":"HANSOM","seq":7}
 //! ```
 //!
-//! Each connection has one publish under way, so an answer belongs to the last message. A
+//! Each connection has one publish under way, so a response belongs to the last message. A
 //! connection that fails is closed.
 
 mod connection;
@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// An idle connection is closed after this time, in milliseconds. The server checks it every two
-/// minutes, and nobody would answer.
+/// minutes, and nobody would respond.
 const IDLE_MAX_MS: u64 = 60_000;
 
 /// Where the servers of a NATS cluster are, and how to connect.

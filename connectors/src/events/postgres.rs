@@ -135,8 +135,8 @@ fn advances(
     is_older: bool,
 ) -> Result<bool, SinkError> {
     let is_new = |message: &Event| Some(message.event_id) > stored;
-    // In the log of a partition, times only rise. But a cluster that was founded again begins with
-    // small ids. Its messages would be taken for repeats.
+    // In the log of a partition, times only rise. But a cluster that was bootstrapped again begins
+    // with small ids. Its messages would be taken for repeats.
     if is_older && !messages.first().is_some_and(is_new) {
         return Err(failed("the tables have events of another cluster; use another database"));
     }
@@ -193,7 +193,7 @@ mod tests {
             previous_event_id: event_id,
             event_type: "trip.created".to_owned(),
             timestamp: "2026-12-20T10:20:00.123Z".to_owned(),
-            booking_id: BookingId::mint(Slot(7), WallMs(1), 1),
+            booking_id: BookingId::generate(Slot(7), WallMs(1), 1),
             city_id: 1,
             content: BTreeMap::new(),
         }

@@ -61,7 +61,7 @@ impl Webhook {
             .header("webhook-timestamp", at_s)
             .header("webhook-signature", signatures.join(" "))
             .body(body);
-        judge(&self.caller.call(request).await.map_err(failed)?)
+        classify(&self.caller.call(request).await.map_err(failed)?)
     }
 }
 
@@ -87,7 +87,7 @@ impl Sink for Webhook {
 /// Returns what a response means. Most statuses say nothing about the message: a proxy responds
 /// with 404 while the receiver restarts, and 401 refuses the nodes while the receiver has another
 /// secret. If they counted as refusals, all messages of that time would be lost.
-fn judge(response: &Response) -> Result<(), SinkError> {
+fn classify(response: &Response) -> Result<(), SinkError> {
     let is_own =
         |it: &Response| it.status < 300 || !it.is_page && ABOUT_THE_MESSAGE.contains(&it.status);
     match response.verdict(is_own) {
@@ -126,13 +126,13 @@ mod tests {
 
     #[test]
     fn only_some_statuses_are_about_the_message() {
-        let of = |status| judge(&Response::new(status, b""));
+        let of = |status| classify(&Response::new(status, b""));
         assert_eq!([200, 202, 204].map(of), [Ok(()), Ok(()), Ok(())]);
         assert_eq!([400, 413, 422].map(of), [400, 413, 422].map(|s| Err(SinkError::Rejected(s))));
         for status in [302, 401, 403, 404, 408, 410, 425, 429, 500, 503] {
             assert!(matches!(of(status), Err(SinkError::Failed(_))), "{status}");
         }
-        let of_proxy = judge(&Response::new(400, b"<html>Bad Request</html>"));
+        let of_proxy = classify(&Response::new(400, b"<html>Bad Request</html>"));
         assert!(matches!(of_proxy, Err(SinkError::Failed(_))));
     }
 }

@@ -1,7 +1,7 @@
 //! Apple's push service, APNs. It speaks HTTP/2 only.
 
 use super::settings::{ApnsSettings, address};
-use super::{Delivered, Failed, Notice, http, token};
+use super::{Delivered, Failed, Notification, http, token};
 use crate::http_client::Response;
 use parking_lot::Mutex;
 use proto::WallMs;
@@ -56,12 +56,12 @@ impl Apns {
         &self,
         key: &str,
         device: &Device,
-        notice: &Notice,
+        notification: &Notification,
         now: WallMs,
     ) -> Result<Delivered, Failed> {
         let base = self.url.as_str().trim_end_matches('/');
-        let mut body = json!({ "aps": { "alert": http::alert(notice), "sound": "default" } });
-        for (name, value) in &notice.data {
+        let mut body = json!({ "aps": { "alert": http::alert(notification), "sound": "default" } });
+        for (name, value) in &notification.data {
             body[*name] = value.as_str().into();
         }
         let request = self.client.post(format!("{base}/3/device/{}", device.token.0));
@@ -71,31 +71,31 @@ impl Apns {
             .header("apns-topic", &device.app)
             .header("apns-push-type", "alert")
             .header("apns-priority", "10")
-            .header("apns-expiration", (notice.valid_until.0 / 1_000).to_string())
+            .header("apns-expiration", (notification.valid_until.0 / 1_000).to_string())
             .json(&body);
-        if let Some(topic) = &notice.topic {
+        if let Some(topic) = &notification.topic {
             request = request.header("apns-collapse-id", topic);
         }
-        let answer = http::caller().call(request).await?;
-        match answer.status {
-            _ if http::is_taken(&answer) => Ok(Delivered::Sent),
-            410 if answer.json["reason"].is_string() => Err(Failed::UnknownDevice),
-            _ => Err(self.failure(&answer)),
+        let response = http::caller().call(request).await?;
+        match response.status {
+            _ if http::is_taken(&response) => Ok(Delivered::Sent),
+            410 if response.json["reason"].is_string() => Err(Failed::UnknownDevice),
+            _ => Err(self.failure(&response)),
         }
     }
 
-    fn failure(&self, answer: &Response) -> Failed {
-        let reason = answer.json["reason"].as_str().unwrap_or_default();
+    fn failure(&self, response: &Response) -> Failed {
+        let reason = response.json["reason"].as_str().unwrap_or_default();
         // The clock of this machine may have been wrong. The next token has the current time.
         if reason == "ExpiredProviderToken" {
             *self.token.lock() = None;
             return Failed::NotSent(reason.to_owned());
         }
-        http::failure(answer, reason)
+        http::failure(response, reason)
     }
 }
 
-/// Returns the id of a notice as a UUID, which Apple requires.
+/// Returns the id of a notification as a UUID, which Apple requires.
 fn uuid(key: &str) -> String {
     let hash = Sha256::digest(key);
     let hex: String = hash.iter().take(16).map(|byte| format!("{byte:02x}")).collect();

@@ -6,7 +6,7 @@ use super::mail::{Mail, Untaken};
 use super::settings::{self, BadChannels, Settings};
 use super::sms::Sms;
 use super::web_push::WebPush;
-use super::{Channel, Delivered, Failed, Notice, Recipient};
+use super::{Channel, Delivered, Failed, Notification, Recipient};
 use arc_swap::ArcSwap;
 use futures_util::future::BoxFuture;
 use proto::record::notifications::DeviceKind;
@@ -98,28 +98,40 @@ impl Adapters {
     async fn deliver(
         &self,
         key: &str,
-        notice: &Notice,
+        notification: &Notification,
         clock: &dyn Clock,
     ) -> Result<Delivered, Failed> {
         let now = clock.wall();
         let missing = || Failed::Refused("--channels has no such service".to_owned());
-        match &notice.recipient {
+        match &notification.recipient {
             Recipient::Device(device) => match device.kind {
                 DeviceKind::Apns => {
-                    self.apns.as_ref().ok_or_else(missing)?.send(key, device, notice, now).await
+                    self.apns
+                        .as_ref()
+                        .ok_or_else(missing)?
+                        .send(key, device, notification, now)
+                        .await
                 }
                 DeviceKind::Fcm => {
-                    self.fcm.as_ref().ok_or_else(missing)?.send(key, device, notice, clock).await
+                    self.fcm
+                        .as_ref()
+                        .ok_or_else(missing)?
+                        .send(key, device, notification, clock)
+                        .await
                 }
                 DeviceKind::Web => {
-                    self.web_push.as_ref().ok_or_else(missing)?.send(device, notice, now).await
+                    self.web_push
+                        .as_ref()
+                        .ok_or_else(missing)?
+                        .send(device, notification, now)
+                        .await
                 }
             },
             Recipient::Phone(phone) => {
-                self.sms.as_ref().ok_or_else(missing)?.send(key, phone, notice, now).await
+                self.sms.as_ref().ok_or_else(missing)?.send(key, phone, notification, now).await
             }
             Recipient::Mail(to) => {
-                self.mail.as_ref().ok_or_else(missing)?.send(key, to, notice, now).await
+                self.mail.as_ref().ok_or_else(missing)?.send(key, to, notification, now).await
             }
             Recipient::Centre(_) => Err(missing()),
         }
@@ -168,11 +180,11 @@ impl Channels {
     }
 
     /// Sends a receipt once. Repeats with the same key have the same `Message-ID`.
-    pub async fn receipt(&self, key: &str, notice: &Notice) -> Result<(), Untaken> {
+    pub async fn receipt(&self, key: &str, notification: &Notification) -> Result<(), Untaken> {
         let adapters = self.adapters.load_full();
         let Some(mail) = &adapters.mail else { return Err(Untaken(None)) };
-        let Recipient::Mail(to) = &notice.recipient else { return Err(Untaken(None)) };
-        mail.receipt(key, to, notice, self.clock.wall()).await
+        let Recipient::Mail(to) = &notification.recipient else { return Err(Untaken(None)) };
+        mail.receipt(key, to, notification, self.clock.wall()).await
     }
 
     /// Returns the names of the services.
@@ -186,9 +198,9 @@ impl Channel for Channels {
     fn deliver<'a>(
         &'a self,
         key: &'a str,
-        notice: &'a Notice,
+        notification: &'a Notification,
     ) -> BoxFuture<'a, Result<Delivered, Failed>> {
         let adapters = self.adapters.load_full();
-        Box::pin(async move { adapters.deliver(key, notice, &*self.clock).await })
+        Box::pin(async move { adapters.deliver(key, notification, &*self.clock).await })
     }
 }

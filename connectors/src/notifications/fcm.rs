@@ -1,7 +1,7 @@
 //! Firebase Cloud Messaging, version 1 of its HTTP API.
 
 use super::settings::{FcmSettings, ServiceAccount, address};
-use super::{Delivered, Failed, Notice, http, token};
+use super::{Delivered, Failed, Notification, http, token};
 use proto::WallMs;
 use proto::record::notifications::Device;
 use proto::units::Clock;
@@ -31,7 +31,8 @@ pub(super) struct Fcm {
     key: RsaKeyPair,
     client_email: String,
     project_id: String,
-    /// The current access token, and until when it is used. Notices wait while one requests it.
+    /// The current access token, and until when it is used. Notifications wait while one requests
+    /// it.
     token: Mutex<Option<(WallMs, String)>>,
 }
 
@@ -74,13 +75,13 @@ impl Fcm {
             ("assertion", token::rs256(&self.key, &claims)?),
         ];
         let request = self.token_client.post(self.token_uri.clone()).form(&form);
-        // The notice itself has not left the node.
+        // The notification itself has not left the node.
         let unsent = |why: &str| Failed::NotSent(format!("no access token: {why}"));
-        let answer =
+        let response =
             http::caller().call(request).await.map_err(|failed| unsent(&failed.to_string()))?;
-        let body = &answer.json;
-        let Some(token) = body["access_token"].as_str().filter(|_| answer.status == 200) else {
-            let why = http::failure(&answer, body["error"].as_str().unwrap_or_default());
+        let body = &response.json;
+        let Some(token) = body["access_token"].as_str().filter(|_| response.status == 200) else {
+            let why = http::failure(&response, body["error"].as_str().unwrap_or_default());
             return Err(match why.may_repeat() {
                 true => unsent(&why.to_string()),
                 false => why,
@@ -96,22 +97,22 @@ impl Fcm {
         &self,
         key: &str,
         device: &Device,
-        notice: &Notice,
+        notification: &Notification,
         clock: &dyn Clock,
     ) -> Result<Delivered, Failed> {
         let token = self.token(clock.wall()).await?;
         let base = self.url.as_str().trim_end_matches('/');
         let url = format!("{base}/v1/projects/{}/messages:send", self.project_id);
-        let message = json!({ "message": message(device, notice, clock.wall()) });
+        let message = json!({ "message": message(device, notification, clock.wall()) });
         let request = self.client.post(url).bearer_auth(&token).header(http::KEY, key);
-        let answer = http::caller().call(request.json(&message)).await?;
-        let error = &answer.json["error"];
+        let response = http::caller().call(request.json(&message)).await?;
+        let error = &response.json["error"];
         let details = error["details"].as_array().map_or(&[][..], Vec::as_slice);
         let says = |code: &str| details.iter().any(|detail| detail["errorCode"] == code);
-        match answer.status {
-            _ if http::is_taken(&answer) => Ok(Delivered::Sent),
+        match response.status {
+            _ if http::is_taken(&response) => Ok(Delivered::Sent),
             // Google's key for Apple or for a browser is not valid. The access token is.
-            401 if says(FOREIGN_KEY) => Err(http::failure(&answer, FOREIGN_KEY)),
+            401 if says(FOREIGN_KEY) => Err(http::failure(&response, FOREIGN_KEY)),
             // The token was revoked, or the clock of this machine was wrong.
             401 => {
                 let mut current = self.token.lock().await;
@@ -123,30 +124,30 @@ impl Fcm {
             _ if says("UNREGISTERED") => Err(Failed::UnknownDevice),
             // The code `INVALID_ARGUMENT` also stands for a mistake in the message.
             400 if error["message"] == INVALID_TOKEN => Err(Failed::UnknownDevice),
-            _ => Err(http::failure(&answer, error["status"].as_str().unwrap_or_default())),
+            _ => Err(http::failure(&response, error["status"].as_str().unwrap_or_default())),
         }
     }
 }
 
 /// Returns the message to a device. Apps on iPhones may use this service too.
-fn message(device: &Device, notice: &Notice, now: WallMs) -> Value {
+fn message(device: &Device, notification: &Notification, now: WallMs) -> Value {
     let mut android = json!({
         "priority": "HIGH",
-        "ttl": format!("{}s", http::seconds_left(notice, now)),
+        "ttl": format!("{}s", http::seconds_left(notification, now)),
         "notification": { "default_sound": true },
     });
     let mut headers = json!({
         "apns-priority": "10",
-        "apns-expiration": (notice.valid_until.0 / 1_000).to_string(),
+        "apns-expiration": (notification.valid_until.0 / 1_000).to_string(),
     });
-    if let Some(topic) = &notice.topic {
+    if let Some(topic) = &notification.topic {
         android["notification"]["tag"] = topic.as_str().into();
         headers["apns-collapse-id"] = topic.as_str().into();
     }
     json!({
         "token": device.token.0,
-        "notification": http::alert(notice),
-        "data": notice.data,
+        "notification": http::alert(notification),
+        "data": notification.data,
         "android": android,
         "apns": { "headers": headers, "payload": { "aps": { "sound": "default" } } },
     })

@@ -1,6 +1,6 @@
 //! What the services with an HTTP API have in common.
 
-use super::{Failed, Notice};
+use super::{Failed, Notification};
 use crate::http_client;
 use crate::http_client::{Caller, IsOwn, NoResponse, Response, Verdict};
 use proto::WallMs;
@@ -8,14 +8,15 @@ use reqwest::{Client, ClientBuilder, Url};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// How long a request waits for its answer. A notice about an offer is of no use later.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// How long a request waits for its response. A notification about an offer is of no use later.
+const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
 /// How long it waits for a connection. If there is none, the request can be repeated.
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
-/// The header with the key of a notice. A gateway before the service can drop repeats with it.
+/// The header with the key of a notification. A gateway before the service can drop repeats with
+/// it.
 pub(super) const KEY: &str = "idempotency-key";
-/// The longest answer that is read, in bytes.
-pub const ANSWER_MAX: usize = 16 << 10;
+/// The longest response that is read, in bytes.
+pub const RESPONSE_MAX: usize = 16 << 10;
 /// After a longer `Retry-After`, a push is not repeated.
 const REPEAT_WITHIN: Duration = Duration::from_secs(1);
 
@@ -24,32 +25,32 @@ pub(super) fn client(
     url: &Url,
     also: impl FnOnce(ClientBuilder) -> ClientBuilder,
 ) -> Result<Client, &'static str> {
-    let client = http_client::builder(url, ANSWER_WITHIN).connect_timeout(CONNECT_WITHIN);
+    let client = http_client::builder(url, RESPONSE_WITHIN).connect_timeout(CONNECT_WITHIN);
     also(client).build().map_err(|_| "cannot load the certificates of this machine")
 }
 
 /// Returns a caller for a service whose `Retry-After` is about one device, and pauses no others.
 pub(super) fn caller() -> Caller {
-    Caller::new(ANSWER_MAX, Duration::ZERO)
+    Caller::new(RESPONSE_MAX, Duration::ZERO)
 }
 
-/// Returns why a service has not delivered a notice. `code` is its reason, without data of the
-/// recipient. It is empty if the response has none, and may then be a proxy's.
+/// Returns why a service has not delivered a notification. `code` is its reason, without data of
+/// the recipient. It is empty if the response has none, and may then be a proxy's.
 pub fn failure(response: &Response, code: &str) -> Failed {
     let why = format!("status {} {code}", response.status).trim_end().to_owned();
     let is_own: IsOwn = if code.is_empty() { |_| false } else { |_| true };
     match response.verdict(is_own) {
         Verdict::Refused => Failed::Refused(why),
-        // A notice is repeated within seconds, which would be too early.
+        // A notification is repeated within seconds, which would be too early.
         Verdict::NotExecuted if response.retry_after > Some(REPEAT_WITHIN) => {
-            Failed::Unanswered(why)
+            Failed::NoResponse(why)
         }
         Verdict::NotExecuted => Failed::NotSent(why),
-        Verdict::Success | Verdict::Unknown => Failed::Unanswered(why),
+        Verdict::Success | Verdict::Unknown => Failed::NoResponse(why),
     }
 }
 
-/// Returns true if a service has taken a notice.
+/// Returns true if a service has taken a notification.
 pub fn is_taken(response: &Response) -> bool {
     response.verdict(|_| false) == Verdict::Success
 }
@@ -58,20 +59,20 @@ impl From<NoResponse> for Failed {
     fn from(error: NoResponse) -> Self {
         match error {
             NoResponse::Paused | NoResponse::NotSent(_) => Self::NotSent(error.to_string()),
-            NoResponse::Lost(why) => Self::Unanswered(why),
+            NoResponse::Lost(why) => Self::NoResponse(why),
         }
     }
 }
 
-/// Returns title and text of a notice, as Apple and Google name them.
-pub(super) fn alert(notice: &Notice) -> Value {
-    match notice.title.as_str() {
-        "" => json!({ "body": notice.text }),
-        title => json!({ "title": title, "body": notice.text }),
+/// Returns title and text of a notification, as Apple and Google name them.
+pub(super) fn alert(notification: &Notification) -> Value {
+    match notification.title.as_str() {
+        "" => json!({ "body": notification.text }),
+        title => json!({ "title": title, "body": notification.text }),
     }
 }
 
-/// Returns how long a notice is valid, in seconds, at least one.
-pub(super) fn seconds_left(notice: &Notice, now: WallMs) -> u64 {
-    notice.valid_until.since(now).div_ceil(1_000).max(1)
+/// Returns how long a notification is valid, in seconds, at least one.
+pub(super) fn seconds_left(notification: &Notification, now: WallMs) -> u64 {
+    notification.valid_until.since(now).div_ceil(1_000).max(1)
 }

@@ -1,7 +1,7 @@
 //! Mail through an SMTP server.
 
 use super::settings::{MailSettings, is_local};
-use super::{Delivered, Failed, Notice};
+use super::{Delivered, Failed, Notification};
 use lettre::message::{Mailbox, SinglePart};
 use lettre::{AsyncSmtpTransport, AsyncTransport as _, Message, Tokio1Executor};
 use proto::WallMs;
@@ -25,7 +25,7 @@ const RECEIPT_WITHIN: Duration = Duration::from_secs(600);
 /// The status of a mail whose address is not valid (RFC 5321). No server gets it.
 const INVALID: Untaken = Untaken(Some(553));
 
-/// Why the server has not taken a mail: its status, or `None` if there was no answer. The text of
+/// Why the server has not taken a mail: its status, or `None` if there was no response. The text of
 /// the server is missing, because it may repeat the address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Untaken(pub Option<u16>);
@@ -68,13 +68,13 @@ impl Mail {
         &self,
         key: &str,
         to: &Private,
-        notice: &Notice,
+        notification: &Notification,
         now: WallMs,
     ) -> Result<Delivered, Failed> {
-        match self.submit(key, to, notice, now).await {
+        match self.submit(key, to, notification, now).await {
             Ok(()) => Ok(Delivered::Sent),
             Err(untaken @ Untaken(Some(500..))) => Err(Failed::Refused(untaken.to_string())),
-            Err(untaken) => Err(Failed::Unanswered(untaken.to_string())),
+            Err(untaken) => Err(Failed::NoResponse(untaken.to_string())),
         }
     }
 
@@ -84,12 +84,12 @@ impl Mail {
         &self,
         key: &str,
         to: &Private,
-        notice: &Notice,
+        notification: &Notification,
         now: WallMs,
     ) -> Result<(), Untaken> {
         // The semaphore is never closed.
         let _place = self.receipts.acquire().await;
-        let sent = timeout(RECEIPT_WITHIN, self.submit(key, to, notice, now)).await;
+        let sent = timeout(RECEIPT_WITHIN, self.submit(key, to, notification, now)).await;
         sent.unwrap_or(Err(Untaken(None)))
     }
 
@@ -97,10 +97,10 @@ impl Mail {
         &self,
         key: &str,
         to: &Private,
-        notice: &Notice,
+        notification: &Notification,
         now: WallMs,
     ) -> Result<(), Untaken> {
-        let message = self.message(key, to, notice, now).ok_or(INVALID)?;
+        let message = self.message(key, to, notification, now).ok_or(INVALID)?;
         // The semaphore is never closed.
         let _connection = self.connections.acquire().await;
         let sent = self.server.send(message).await;
@@ -113,17 +113,23 @@ impl Mail {
 
     /// Returns the mail. A repeated one has the same id, so a mailbox can drop it. `None` if the
     /// address is not valid.
-    fn message(&self, key: &str, to: &Private, notice: &Notice, now: WallMs) -> Option<Message> {
+    fn message(
+        &self,
+        key: &str,
+        to: &Private,
+        notification: &Notification,
+        now: WallMs,
+    ) -> Option<Message> {
         let to: Mailbox = to.0.parse().ok()?;
         let hash = Sha256::digest(key);
         let id: String = hash.iter().take(16).map(|byte| format!("{byte:02x}")).collect();
         Message::builder()
             .from(self.from.clone())
             .to(to)
-            .subject(notice.title.clone())
+            .subject(notification.title.clone())
             .date(SystemTime::UNIX_EPOCH + Duration::from_millis(now.0))
             .message_id(Some(format!("<{id}@{}>", self.from.email.domain())))
-            .singlepart(SinglePart::plain(notice.text.clone()))
+            .singlepart(SinglePart::plain(notification.text.clone()))
             .ok()
     }
 }

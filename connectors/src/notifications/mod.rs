@@ -32,22 +32,22 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The longest text of a notice, in bytes. With title and data, a push still fits the 4,096 bytes
-/// that the push services accept.
+/// The longest text of a notification, in bytes. With title and data, a push still fits the 4,096
+/// bytes that the push services accept.
 pub const TEXT_MAX: usize = 1_024;
 
-/// A service that delivers notices.
+/// A service that delivers notifications.
 pub trait Channel: Send + Sync {
-    /// Sends a notice once. Repeats have the same key, so that a service with idempotency keys
-    /// delivers once.
+    /// Sends a notification once. Repeats have the same key, so that a service with idempotency
+    /// keys delivers once.
     fn deliver<'a>(
         &'a self,
         key: &'a str,
-        notice: &'a Notice,
+        notification: &'a Notification,
     ) -> BoxFuture<'a, Result<Delivered, Failed>>;
 }
 
-/// How far a notice got.
+/// How far a notification got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Delivered {
     /// The service has taken it. Nobody knows whether the recipient sees it.
@@ -56,19 +56,19 @@ pub enum Delivered {
     Confirmed,
 }
 
-/// Why a notice was not delivered. No text contains an address, a token or a phone number.
+/// Why a notification was not delivered. No text contains an address, a token or a phone number.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Failed {
     /// Nothing was sent, or the service took nothing because there were too many requests. A repeat
     /// can succeed, and never delivers twice.
     #[error("nothing was sent: {0}")]
     NotSent(String),
-    /// The service did not answer, or cannot serve the request now. A repeat can succeed, but the
-    /// recipient may get the notice twice.
-    #[error("the service did not take the notice: {0}")]
-    Unanswered(String),
+    /// The service did not respond, or cannot serve the request now. A repeat can succeed, but the
+    /// recipient may get the notification twice.
+    #[error("the service did not take the notification: {0}")]
+    NoResponse(String),
     /// The service refused the request. It would refuse a repeat too.
-    #[error("the service refused the notice: {0}")]
+    #[error("the service refused the notification: {0}")]
     Refused(String),
     /// The service no longer knows the device. Its registration can be removed.
     #[error("the service no longer knows the device")]
@@ -79,13 +79,13 @@ impl Failed {
     /// Returns true if a repeat can succeed.
     pub const fn may_repeat(&self) -> bool {
         match self {
-            Self::NotSent(_) | Self::Unanswered(_) => true,
+            Self::NotSent(_) | Self::NoResponse(_) => true,
             Self::Refused(_) | Self::UnknownDevice => false,
         }
     }
 }
 
-/// Who gets a notice.
+/// Who gets a notification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Recipient {
     /// An app, by push.
@@ -111,7 +111,7 @@ pub enum Budget {
 
 /// A message to one recipient.
 #[derive(Clone, PartialEq)]
-pub struct Notice {
+pub struct Notification {
     /// Who gets it.
     pub recipient: Recipient,
     /// The tag of the text's language, such as `hi`.
@@ -132,8 +132,8 @@ pub struct Notice {
     pub budget: Budget,
 }
 
-impl Notice {
-    /// Returns a notice with a text only.
+impl Notification {
+    /// Returns a notification with a text only.
     pub fn new(recipient: Recipient, language: &str, text: String, valid_until: WallMs) -> Self {
         Self {
             recipient,
@@ -150,10 +150,10 @@ impl Notice {
 }
 
 /// Shows no text, because it may contain names.
-impl fmt::Debug for Notice {
+impl fmt::Debug for Notification {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { recipient, topic, .. } = self;
-        let mut shown = f.debug_struct("Notice");
+        let mut shown = f.debug_struct("Notification");
         shown.field("recipient", recipient).field("topic", topic).finish_non_exhaustive()
     }
 }

@@ -18,7 +18,7 @@ pub enum BadChannels {
         why: io::Error,
     },
     /// The file does not have the fields of services.
-    #[error("{path} does not describe services for notices: line {line}, column {column}")]
+    #[error("{path} does not describe services for notifications: line {line}, column {column}")]
     Syntax {
         path: String,
         /// The line of the error.

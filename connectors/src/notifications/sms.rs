@@ -5,7 +5,7 @@
 //! but those to staff have budgets.
 
 use super::settings::{SmsSettings, address};
-use super::{Budget, Delivered, Failed, Notice, http};
+use super::{Budget, Delivered, Failed, Notification, http};
 use crate::http_client::Caller;
 use crate::limiter::Limiter;
 use crate::notifications::phone_numbers::{International, is_calling_code};
@@ -63,7 +63,7 @@ impl Sms {
         Ok(Self {
             client: http::client(&url, |client| client)?,
             url,
-            caller: Caller::new(http::ANSWER_MAX, PAUSE_MAX),
+            caller: Caller::new(http::RESPONSE_MAX, PAUSE_MAX),
             account,
             auth_token: Secret::new(auth_token),
             from,
@@ -107,15 +107,15 @@ impl Sms {
         &self,
         key: &str,
         phone: &Phone,
-        notice: &Notice,
+        notification: &Notification,
         now: WallMs,
     ) -> Result<Delivered, Failed> {
-        let to = self.admit(phone, notice.budget).map_err(Failed::Refused)?;
-        let valid_s = http::seconds_left(notice, now).min(VALID_MAX_S);
+        let to = self.admit(phone, notification.budget).map_err(Failed::Refused)?;
+        let valid_s = http::seconds_left(notification, now).min(VALID_MAX_S);
         let form = [
             ("To", to.to_string()),
             ("From", self.from.clone()),
-            ("Body", notice.text.clone()),
+            ("Body", notification.text.clone()),
             ("ValidityPeriod", valid_s.to_string()),
         ];
         let Self { account, auth_token, .. } = self;

@@ -1,4 +1,4 @@
-//! The adapters with services that answer as the real ones do.
+//! The adapters with services that respond as the real ones do.
 
 use super::*;
 use crate::notifications::mail::Untaken;
@@ -20,7 +20,7 @@ use tokio::net::TcpListener;
 
 /// The time of these tests.
 const NOW: WallMs = WallMs(1_766_000_000_000);
-/// A clock that shows [`NOW`], so that notices have the same time left on every machine.
+/// A clock that shows [`NOW`], so that notifications have the same time left on every machine.
 #[derive(Debug)]
 struct StoppedClock;
 
@@ -40,14 +40,14 @@ const VAPID: [&str; 2] = [
 ];
 
 /// A request, as a service has received it.
-struct Asked {
+struct Received {
     version: Version,
     line: String,
     headers: HeaderMap,
     body: String,
 }
 
-impl Asked {
+impl Received {
     fn header(&self, name: &str) -> &str {
         self.headers.get(name).map_or("", |value| value.to_str().unwrap())
     }
@@ -57,48 +57,54 @@ impl Asked {
     }
 }
 
-/// All services in one. It gives the answers of a test, and notes the requests.
+/// All services in one. It gives the responses of a test, and notes the requests.
 struct Services {
     channels: Channels,
     at: SocketAddr,
-    answers: Arc<Mutex<VecDeque<(u16, Value)>>>,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    responses: Arc<Mutex<VecDeque<(u16, Value)>>>,
+    requested: Arc<Mutex<Vec<Received>>>,
 }
 
 impl Services {
     async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
-        let answers: Arc<Mutex<VecDeque<(u16, Value)>>> = Arc::default();
-        let asked: Arc<Mutex<Vec<Asked>>> = Arc::default();
-        let next = Arc::clone(&answers);
-        let noted = Arc::clone(&asked);
+        let responses: Arc<Mutex<VecDeque<(u16, Value)>>> = Arc::default();
+        let requested: Arc<Mutex<Vec<Received>>> = Arc::default();
+        let next = Arc::clone(&responses);
+        let noted = Arc::clone(&requested);
         let respond = async move |request: axum::extract::Request| {
             let (parts, body) = request.into_parts();
             let body = axum::body::to_bytes(body, 1 << 16).await.unwrap();
             // Encrypted bodies are no text.
             let body = String::from_utf8_lossy(&body).into_owned();
             let line = format!("{} {}", parts.method, parts.uri.path());
-            let asked = Asked { version: parts.version, line, headers: parts.headers, body };
-            noted.lock().push(asked);
-            let (status, answer) = next.lock().pop_front().unwrap();
-            (StatusCode::from_u16(status).unwrap(), answer.to_string())
+            let requested = Received { version: parts.version, line, headers: parts.headers, body };
+            noted.lock().push(requested);
+            let (status, response) = next.lock().pop_front().unwrap();
+            (StatusCode::from_u16(status).unwrap(), response.to_string())
         };
         let router = axum::Router::new().fallback(respond);
         tokio::spawn(async move { axum::serve(listener, router).await });
-        Self { channels: open(&settings(&format!("http://{at}"))).unwrap(), at, answers, asked }
+        Self {
+            channels: open(&settings(&format!("http://{at}"))).unwrap(),
+            at,
+            responses,
+            requested,
+        }
     }
 
-    /// Sends a notice to a service that gives these answers. Returns the result and the requests.
+    /// Sends a notification to a service that gives these responses. Returns the result and the
+    /// requests.
     async fn send(
         &self,
         to: &Recipient,
-        answers: &[(u16, Value)],
-    ) -> (Result<Delivered, Failed>, Vec<Asked>) {
-        self.answers.lock().extend(answers.iter().cloned());
-        let result = self.channels.deliver("evt_1_2_0/key", &notice(to)).await;
-        assert_eq!(self.answers.lock().len(), 0, "some answers were not requested");
-        (result, std::mem::take(&mut *self.asked.lock()))
+        responses: &[(u16, Value)],
+    ) -> (Result<Delivered, Failed>, Vec<Received>) {
+        self.responses.lock().extend(responses.iter().cloned());
+        let result = self.channels.deliver("evt_1_2_0/key", &notification(to)).await;
+        assert_eq!(self.responses.lock().len(), 0, "some responses were not requested");
+        (result, std::mem::take(&mut *self.requested.lock()))
     }
 }
 
@@ -136,23 +142,23 @@ fn device(kind: DeviceKind, token: &str) -> Recipient {
     Recipient::Device(Device { id, kind, token, app: "com.example.rides".into() })
 }
 
-fn notice(to: &Recipient) -> Notice {
-    Notice {
+fn notification(to: &Recipient) -> Notification {
+    Notification {
         title: "Your driver is here".into(),
         topic: Some("bkg_1".into()),
         data: BTreeMap::from([("booking_id", "bkg_1".into())]),
-        ..Notice::new(to.clone(), "en", "Look for KA 1".into(), NOW.plus_ms(60_000))
+        ..Notification::new(to.clone(), "en", "Look for KA 1".into(), NOW.plus_ms(60_000))
     }
 }
 
 #[tokio::test]
-async fn apple_gets_http_2_with_one_token_for_many_notices() {
+async fn apple_gets_http_2_with_one_token_for_many_notifications() {
     let services = Services::start().await;
     let to = device(DeviceKind::Apns, "ab01");
     let (sent, first) = services.send(&to, &[(200, Value::Null)]).await;
     assert_eq!(sent, Ok(Delivered::Sent));
-    let asked = &first[0];
-    assert_eq!((asked.version, &*asked.line), (Version::HTTP_2, "POST /3/device/ab01"));
+    let requested = &first[0];
+    assert_eq!((requested.version, &*requested.line), (Version::HTTP_2, "POST /3/device/ab01"));
     for (name, value) in [
         ("apns-topic", "com.example.rides"),
         ("apns-push-type", "alert"),
@@ -160,18 +166,18 @@ async fn apple_gets_http_2_with_one_token_for_many_notices() {
         ("apns-expiration", "1766000060"),
         ("apns-collapse-id", "bkg_1"),
     ] {
-        assert_eq!(asked.header(name), value, "{name}");
+        assert_eq!(requested.header(name), value, "{name}");
     }
-    assert_eq!(asked.header("apns-id").len(), 36);
+    assert_eq!(requested.header("apns-id").len(), 36);
     let alert = json!({ "title": "Your driver is here", "body": "Look for KA 1" });
     let body = json!({ "aps": { "alert": alert, "sound": "default" }, "booking_id": "bkg_1" });
-    assert_eq!(asked.json(), body);
+    assert_eq!(requested.json(), body);
 
     let says = |reason: &str| json!({ "reason": reason });
     let (expired, again) = services.send(&to, &[(403, says("ExpiredProviderToken"))]).await;
     assert!(matches!(expired, Err(Failed::NotSent(_))), "{expired:?}");
-    assert_eq!(again[0].header("authorization"), asked.header("authorization"));
-    assert_eq!(again[0].header("apns-id"), asked.header("apns-id"), "a repeat has the same id");
+    assert_eq!(again[0].header("authorization"), requested.header("authorization"));
+    assert_eq!(again[0].header("apns-id"), requested.header("apns-id"), "a repeat has the same id");
 
     let (wrong, _) = services.send(&to, &[(400, says("BadDeviceToken"))]).await;
     assert_eq!(wrong, Err(Failed::Refused("status 400 BadDeviceToken".into())));
@@ -184,15 +190,15 @@ async fn google_gets_an_access_token_that_lasts_until_it_is_refused() {
     let services = Services::start().await;
     let to = device(DeviceKind::Fcm, "token-1");
     let access = (200, json!({ "access_token": "ya29", "expires_in": 3_599 }));
-    let (sent, asked) = services.send(&to, &[access.clone(), (200, json!({}))]).await;
+    let (sent, requested) = services.send(&to, &[access.clone(), (200, json!({}))]).await;
     assert_eq!(sent, Ok(Delivered::Sent));
-    assert_eq!(asked[0].line, "POST /token");
+    assert_eq!(requested[0].line, "POST /token");
     let grant = "grant_type=urn%3Aietf%3Aparams%3Aoauth%3Agrant-type%3Ajwt-bearer&assertion=ey";
-    assert!(asked[0].body.starts_with(grant), "{}", asked[0].body);
-    assert_eq!(asked[1].line, "POST /v1/projects/test-rides/messages:send");
-    assert_eq!(asked[1].header("authorization"), "Bearer ya29");
-    assert_eq!(asked[1].header("idempotency-key"), "evt_1_2_0/key");
-    let message = &asked[1].json()["message"];
+    assert!(requested[0].body.starts_with(grant), "{}", requested[0].body);
+    assert_eq!(requested[1].line, "POST /v1/projects/test-rides/messages:send");
+    assert_eq!(requested[1].header("authorization"), "Bearer ya29");
+    assert_eq!(requested[1].header("idempotency-key"), "evt_1_2_0/key");
+    let message = &requested[1].json()["message"];
     assert_eq!(message["token"], "token-1");
     assert_eq!(message["notification"]["title"], "Your driver is here");
     assert_eq!(message["data"], json!({ "booking_id": "bkg_1" }));
@@ -208,8 +214,8 @@ async fn google_gets_an_access_token_that_lasts_until_it_is_refused() {
     assert!(matches!(revoked, Err(Failed::NotSent(_))), "{revoked:?}");
     let details = json!([{ "errorCode": "UNREGISTERED" }]);
     let unknown = json!({ "error": { "status": "NOT_FOUND", "details": details } });
-    let (dead, asked) = services.send(&to, &[access, (404, unknown)]).await;
-    assert_eq!((dead, asked.len()), (Err(Failed::UnknownDevice), 2));
+    let (dead, requested) = services.send(&to, &[access, (404, unknown)]).await;
+    assert_eq!((dead, requested.len()), (Err(Failed::UnknownDevice), 2));
     let invalid = |why| (400, json!({ "error": { "status": "INVALID_ARGUMENT", "message": why } }));
     let token = invalid("The registration token is not a valid FCM registration token");
     assert_eq!(services.send(&to, &[token]).await.0, Err(Failed::UnknownDevice));
@@ -225,34 +231,34 @@ async fn a_browser_gets_an_encrypted_push_from_a_known_service_only() {
         device(DeviceKind::Web, &json!({ "endpoint": endpoint, "keys": keys }).to_string())
     };
     let to = subscription(format!("http://{}/push/1", services.at));
-    let (sent, asked) = services.send(&to, &[(201, Value::Null)]).await;
-    assert_eq!((sent, &*asked[0].line), (Ok(Delivered::Sent), "POST /push/1"));
-    assert!(!asked[0].body.contains("KA 1"));
-    assert!(asked[0].header("authorization").starts_with("vapid t=ey"));
+    let (sent, requested) = services.send(&to, &[(201, Value::Null)]).await;
+    assert_eq!((sent, &*requested[0].line), (Ok(Delivered::Sent), "POST /push/1"));
+    assert!(!requested[0].body.contains("KA 1"));
+    assert!(requested[0].header("authorization").starts_with("vapid t=ey"));
     for (name, value) in [("ttl", "60"), ("topic", "bkg_1"), ("content-encoding", "aes128gcm")] {
-        assert_eq!(asked[0].header(name), value, "{name}");
+        assert_eq!(requested[0].header(name), value, "{name}");
     }
     let (dead, _) = services.send(&to, &[(410, Value::Null)]).await;
     assert_eq!(dead, Err(Failed::UnknownDevice));
     let foreign = subscription(format!("http://localhost:{}/push/1", services.at.port()));
-    let (refused, asked) = services.send(&foreign, &[]).await;
-    assert!(matches!(refused, Err(Failed::Refused(_))) && asked.is_empty(), "{refused:?}");
+    let (refused, requested) = services.send(&foreign, &[]).await;
+    assert!(matches!(refused, Err(Failed::Refused(_))) && requested.is_empty(), "{refused:?}");
 }
 
 #[tokio::test]
 async fn an_sms_has_an_end_and_no_error_repeats_the_number() {
     let services = Services::start().await;
     let to = Recipient::Phone(Phone("98765 43210".into()));
-    let (sent, asked) = services.send(&to, &[(201, json!({ "sid": "SM1" }))]).await;
+    let (sent, requested) = services.send(&to, &[(201, json!({ "sid": "SM1" }))]).await;
     assert_eq!(sent, Ok(Delivered::Sent));
-    assert_eq!(asked[0].line, "POST /2010-04-01/Accounts/AC1/Messages.json");
+    assert_eq!(requested[0].line, "POST /2010-04-01/Accounts/AC1/Messages.json");
     assert_eq!(
-        asked[0].body,
+        requested[0].body,
         "To=%2B919876543210&From=%2B15550100&Body=Look+for+KA+1&ValidityPeriod=60"
     );
     let basic = format!("Basic {}", STANDARD.encode("AC1:secret"));
-    assert_eq!(asked[0].header("authorization"), basic);
-    assert_eq!(asked[0].header("idempotency-key"), "evt_1_2_0/key");
+    assert_eq!(requested[0].header("authorization"), basic);
+    assert_eq!(requested[0].header("idempotency-key"), "evt_1_2_0/key");
     let error = json!({ "code": 21_211, "message": "+919876543210 is not valid" });
     let (refused, _) = services.send(&to, &[(400, error)]).await;
     assert_eq!(refused, Err(Failed::Refused("status 400 code 21211".into())));
@@ -264,10 +270,10 @@ async fn a_failure_says_whether_a_repeat_can_deliver_twice() {
     let to = Recipient::Phone(Phone("+91 98765 43210".into()));
     for (status, expected) in [
         (429, Failed::NotSent("status 429".into())),
-        (503, Failed::Unanswered("status 503".into())),
+        (503, Failed::NoResponse("status 503".into())),
         // Only a proxy responds so, and the service may have sent the SMS.
-        (302, Failed::Unanswered("status 302".into())),
-        (404, Failed::Unanswered("status 404".into())),
+        (302, Failed::NoResponse("status 302".into())),
+        (404, Failed::NoResponse("status 404".into())),
     ] {
         assert_eq!(services.send(&to, &[(status, Value::Null)]).await.0, Err(expected));
     }
@@ -275,7 +281,7 @@ async fn a_failure_says_whether_a_repeat_can_deliver_twice() {
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let channels = open(&settings(&format!("http://{closed}"))).unwrap();
     for to in [to, device(DeviceKind::Apns, "ab01"), device(DeviceKind::Fcm, "token-1")] {
-        let unsent = channels.deliver("key", &notice(&to)).await.unwrap_err();
+        let unsent = channels.deliver("key", &notification(&to)).await.unwrap_err();
         assert!(matches!(unsent, Failed::NotSent(_)), "{unsent:?}");
         assert!(!unsent.to_string().contains("ab01"), "{unsent}");
     }
@@ -309,7 +315,7 @@ async fn mail_server(listener: TcpListener, accepts: bool) -> String {
             return told;
         }
         told += &line;
-        let answer = match line.trim_end() {
+        let response = match line.trim_end() {
             "." => "250 taken",
             _ if is_body => continue,
             "DATA" => "354 go on",
@@ -317,8 +323,8 @@ async fn mail_server(listener: TcpListener, accepts: bool) -> String {
             line if line.starts_with("RCPT") && !accepts => "550 no mailbox ada@example.com",
             _ => "250 test",
         };
-        is_body = answer.starts_with("354");
-        stream.write_all(format!("{answer}\r\n").as_bytes()).await.unwrap();
+        is_body = response.starts_with("354");
+        stream.write_all(format!("{response}\r\n").as_bytes()).await.unwrap();
     }
 }
 
@@ -331,7 +337,7 @@ async fn a_mail_is_taken_or_refused_for_good() {
         let mail = json!({ "url": url, "from": "Rides <rides@example.com>" });
         let channels = open(&json!({ "mail": mail })).unwrap();
         let to = Recipient::Mail(Private("ada@example.com".into()));
-        let result = channels.deliver("key", &notice(&to)).await;
+        let result = channels.deliver("key", &notification(&to)).await;
         let told = server.await.unwrap();
         if accepts {
             assert_eq!(result, Ok(Delivered::Sent));
@@ -350,7 +356,7 @@ async fn a_mail_that_is_not_taken_has_the_status_of_the_server() {
     let url = format!("smtp://{}", listener.local_addr().unwrap());
     let mail = json!({ "url": url, "from": "rides@example.com" });
     let channels = open(&json!({ "mail": mail })).unwrap();
-    let to = |address: &str| notice(&Recipient::Mail(Private(address.into())));
+    let to = |address: &str| notification(&Recipient::Mail(Private(address.into())));
     let server = tokio::spawn(mail_server(listener, false));
     let refused = channels.receipt("key", &to("ada@example.com")).await;
     assert_eq!(refused, Err(Untaken(Some(550))));

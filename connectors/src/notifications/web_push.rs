@@ -2,7 +2,7 @@
 //! the sender (VAPID, RFC 8292).
 
 use super::settings::{WebPushSettings, is_local};
-use super::{Delivered, Failed, Notice, http, token};
+use super::{Delivered, Failed, Notification, http, token};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hkdf::Hkdf;
@@ -114,7 +114,7 @@ impl WebPush {
     pub(super) async fn send(
         &self,
         device: &Device,
-        notice: &Notice,
+        notification: &Notification,
         now: WallMs,
     ) -> Result<Delivered, Failed> {
         let refused = |why: &str| Failed::Refused(why.to_owned());
@@ -123,7 +123,7 @@ impl WebPush {
         if !self.serves(&browser.endpoint) {
             return Err(refused("its address belongs to no known push service"));
         }
-        let text = json!({ "title": notice.title, "body": notice.text, "data": notice.data });
+        let text = json!({ "title": notification.title, "body": notification.text, "data": notification.data });
         let sealed = seal(&browser, text.to_string().as_bytes());
         let sealed = sealed.ok_or_else(|| refused("the subscription has no valid key"))?;
         let claims = json!({
@@ -138,19 +138,19 @@ impl WebPush {
             .header("authorization", format!("vapid t={token}, k={}", self.public_key))
             .header("content-encoding", "aes128gcm")
             .header("content-type", "application/octet-stream")
-            .header("ttl", http::seconds_left(notice, now).to_string())
+            .header("ttl", http::seconds_left(notification, now).to_string())
             .header("urgency", "high")
             .body(sealed);
-        if let Some(topic) = &notice.topic {
+        if let Some(topic) = &notification.topic {
             request = request.header("topic", topic);
         }
-        let answer = http::caller().call(request).await?;
-        match answer.status {
-            _ if http::is_taken(&answer) => Ok(Delivered::Sent),
+        let response = http::caller().call(request).await?;
+        match response.status {
+            _ if http::is_taken(&response) => Ok(Delivered::Sent),
             // The push services of browsers share no format of errors, but none sends a web page.
-            _ if answer.is_page => Err(http::failure(&answer, "")),
+            _ if response.is_page => Err(http::failure(&response, "")),
             404 | 410 => Err(Failed::UnknownDevice),
-            _ => Err(http::failure(&answer, "of the push service")),
+            _ => Err(http::failure(&response, "of the push service")),
         }
     }
 }

@@ -1,5 +1,5 @@
 //! The circuit breaker of a payment service. A service that fails gets one call every few seconds,
-//! so that its failure costs no time and its recovery no storm of calls.
+//! so that its failure costs no time and its recovery causes no flood of calls.
 
 use proto::MonoMs;
 

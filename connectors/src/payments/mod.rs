@@ -1,7 +1,7 @@
 //! The payment services of the cluster: the file of `--payments`, and the calls to the services in
 //! it. Secrets exist only in this file and in memory.
 //!
-//! * [`provider`]: the trait of the actors, with its values.
+//! * [`actors::payments::provider`]: the trait of the actors, with its values.
 //! * `settings`: the file. `breaker`: when a service that fails is called. `stripe`: the requests.
 //!   `signature`: the proof that an event comes from the service.
 
@@ -28,7 +28,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use stripe::Stripe;
-pub use stripe::judge;
+pub use stripe::classify;
 
 /// The payment services in the file of `--payments`.
 pub struct Providers {

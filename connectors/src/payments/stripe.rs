@@ -1,16 +1,16 @@
-//! The requests to Stripe, and to services with the same API. Bodies are forms, and answers are
+//! The requests to Stripe, and to services with the same API. Bodies are forms, and responses are
 //! JSON.
 //!
 //! | status | means |
 //! |---|---|
-//! | 402 | the card was declined; the answer has the payment intent |
+//! | 402 | the card was declined; the response has the payment intent |
 //! | 401, 403 | the service can't be used now |
 //! | 429 | the service has too many requests, and has not executed this one |
 //! | 409 | a request with the same idempotency key is under way |
 //! | 400 with the type `idempotency_error` | the same key had other parameters |
 //! | other 4xx with an error of the service | the request is refused for good |
-//! | 408, and other 4xx | a proxy has answered; the service may have executed the request |
-//! | 5xx with an error of the service | it has failed, and repeats this answer for the same idempotency key |
+//! | 408, and other 4xx | a proxy has responded; the service may have executed the request |
+//! | 5xx with an error of the service | it has failed, and repeats this response for the same idempotency key |
 //! | other 5xx | a proxy has given up; the service may still be executing the request |
 
 use super::seconds;
@@ -28,10 +28,10 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
-/// How long a request waits for its answer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
-/// The longest answer, in bytes. A page of a statement has less than 1 MB.
-const ANSWER_MAX: usize = 4 << 20;
+/// How long a request waits for its response.
+const RESPONSE_WITHIN: Duration = Duration::from_secs(10);
+/// The longest response, in bytes. A page of a statement has less than 1 MB.
+const RESPONSE_MAX: usize = 4 << 20;
 /// The longest pause after `Retry-After`.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The longest reason from the service that is logged, in characters.
@@ -60,9 +60,9 @@ pub(super) struct Stripe {
 /// Why a request failed.
 struct Denied {
     error: ProviderError,
-    /// The status of the answer. `None` if the service itself has not answered.
+    /// The status of the response. `None` if the service itself has not responded.
     status: Option<StatusCode>,
-    /// The payment intent in the answer.
+    /// The payment intent in the response.
     intent: Option<Box<IntentBody>>,
     /// True if an earlier request had the same idempotency key and other parameters.
     key_reused: bool,
@@ -182,7 +182,7 @@ struct ListBody<T> {
 }
 
 fn unreadable() -> ProviderError {
-    ProviderError::Lost("its answer is not readable".to_owned())
+    ProviderError::Lost("its response is not readable".to_owned())
 }
 
 /// Returns true if a response has an error of the service.
@@ -194,7 +194,7 @@ fn is_own(response: &Response) -> bool {
 ///
 /// # Errors
 /// The row of the table above, unless the request was executed.
-pub fn judge(response: &Response) -> Result<(), ProviderError> {
+pub fn classify(response: &Response) -> Result<(), ProviderError> {
     let error = &response.json["error"];
     let reason = error["message"].as_str().or(error["code"].as_str()).unwrap_or_default();
     let reason: String = reason.chars().take(REASON_MAX).collect();
@@ -266,8 +266,8 @@ const fn is_fixed(state: &IntentState) -> bool {
 impl Stripe {
     /// Creates the client of a service.
     pub(super) fn new(settings: Settings) -> reqwest::Result<Self> {
-        let client = http_client::builder(&settings.url, ANSWER_WITHIN).build()?;
-        Ok(Self { settings, client, caller: Caller::new(ANSWER_MAX, PAUSE_MAX) })
+        let client = http_client::builder(&settings.url, RESPONSE_WITHIN).build()?;
+        Ok(Self { settings, client, caller: Caller::new(RESPONSE_MAX, PAUSE_MAX) })
     }
 
     fn at(&self, path: &str) -> String {
@@ -282,7 +282,7 @@ impl Stripe {
         self.client.post(self.at(path)).form(form)
     }
 
-    /// Sends a request and reads its answer.
+    /// Sends a request and reads its response.
     async fn send<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Denied> {
         if self.settings.closed {
             let error = ProviderError::Refused("the account is closed".to_owned());
@@ -295,7 +295,7 @@ impl Stripe {
             NoResponse::NotSent(why) => ProviderError::Unavailable(why),
             NoResponse::Lost(why) => ProviderError::Lost(why),
         })?;
-        let Err(error) = judge(&response) else {
+        let Err(error) = classify(&response) else {
             return Ok(T::deserialize(&response.json).map_err(|_| unreadable())?);
         };
         let DeniedBody { error: body } =
@@ -306,8 +306,8 @@ impl Stripe {
         Err(Denied { error, status, intent: body.payment_intent, key_reused })
     }
 
-    /// Sends a change of an intent, and returns its state. After a refusal, the answer may have the
-    /// state too. It counts if it explains the refusal.
+    /// Sends a change of an intent, and returns its state. After a refusal, the response may have
+    /// the state too. It counts if it explains the refusal.
     async fn change(
         &self,
         request: RequestBuilder,
@@ -369,7 +369,7 @@ impl Stripe {
         let request = self.post(&format!("payment_intents/{id}/confirm"), form.as_slice());
         match self.change(request, |state| *state != IntentState::Ready).await {
             Ok(intent) => Ok(intent),
-            // Not every service adds the intent to the answer.
+            // Not every service adds the intent to the response.
             Err(Denied { status: Some(StatusCode::PAYMENT_REQUIRED), .. }) => {
                 self.look_up(id).await
             }
@@ -464,7 +464,7 @@ impl Stripe {
         let customer = match customer {
             Some(customer) => customer,
             None => {
-                // Without an idempotency key: the service would repeat a 500 answer for a day. An
+                // Without an idempotency key: the service would repeat a 500 response for a day. An
                 // additional customer without a card has no effect.
                 let request = self.post("customers", std::slice::from_ref(&metadata));
                 let new: CustomerBody = self.send(request).await?;

@@ -1,11 +1,11 @@
 //! Decides what a node with an empty data directory does: join a cluster, bootstrap one together
-//! with the other seeds, or wait. These are pure rules; `node::peer::discovery` asks the seeds and carries
-//! the steps out. Redpanda bootstraps from equal seed lists in a similar way.
+//! with the other seeds, or wait. These are pure rules; `node::peer::discovery` queries the seeds
+//! and carries the steps out. Redpanda bootstraps from equal seed lists in a similar way.
 //!
 //! # The protocol
 //!
-//! Each disk has a random id. An empty node asks every seed for its [`SeedStatus`], several times a
-//! second, and passes the responses to [`next_step`].
+//! Each disk has a random id. An empty node queries every seed for its [`SeedStatus`], several
+//! times a second, and passes the responses to [`next_step`].
 //!
 //! 1. If a member of a cluster responds, the node joins that cluster and gets a new id from it.
 //! 2. A node is a seed if one of the seed addresses responds with its own disk id. Other nodes only
@@ -31,7 +31,7 @@
 //! If too few disks of the set are left for that, they wait for an operator.
 
 use super::cluster::{Cluster, NodeEntry, NodeStatus};
-use super::faults::{Fault, Faults};
+use super::seeded_bugs::{SeededBug, SeededBugs};
 use crate::store::DiskId;
 use membership::Address;
 use proto::machine::Level;
@@ -82,7 +82,7 @@ impl InitialSet {
         let entry = |disk: &DiskId| NodeEntry {
             disk: *disk,
             zone: String::new(),
-            standing: NodeStatus::Active,
+            status: NodeStatus::Active,
             level: Level::FIRST,
         };
         Cluster {
@@ -116,7 +116,7 @@ pub struct MemberRecord {
     pub cluster: Cluster,
 }
 
-/// What a node responds when it is asked as a seed.
+/// A node's response when it is queried as a seed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SeedStatus {
     Empty(EmptyNode),
@@ -155,27 +155,32 @@ pub type Response = (Address, Result<SeedStatus, String>);
 /// What an empty node does next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Ask again. Each reason is a sentence for the operator.
+    /// Retry. Each reason is a sentence for the operator.
     Wait(Vec<String>),
     /// Store this set durably, and only then show it to the other seeds.
     Store(InitialSet),
     /// Store this record, and start as an initial node.
     Start(MemberRecord),
-    /// Ask a member that has responded for a new id in the cluster with this id and layout.
+    /// Request a new id, in the cluster with this id and layout, from a member that has responded.
     Join(ClusterId, Layout),
 }
 
 /// Returns what `me` does after one round of requests. `seeds` has a response for each of its
 /// seeds, and `callers` for the members that have called it. All requests must have been sent
 /// after `me.stored` became durable.
-pub fn next_step(me: &EmptyNode, seeds: &[Response], callers: &[Response], faults: Faults) -> Step {
+pub fn next_step(
+    me: &EmptyNode,
+    seeds: &[Response],
+    callers: &[Response],
+    seeded_bugs: SeededBugs,
+) -> Step {
     let members = seeds.iter().chain(callers).filter_map(|(at, status)| match status {
         Ok(SeedStatus::Member { cluster_id, initial }) => Some((at, *cluster_id, initial)),
         Ok(SeedStatus::Empty(_)) | Err(_) => None,
     });
     let members: Vec<_> = members.collect();
     let Some(&(first, cluster_id, initial)) = members.first() else {
-        return bootstrap(me, seeds, faults).unwrap_or_else(Step::Wait);
+        return bootstrap(me, seeds, seeded_bugs).unwrap_or_else(Step::Wait);
     };
     if let Some((other, other_id, _)) = members.iter().find(|(_, id, _)| *id != cluster_id) {
         return Step::Wait(vec![format!(
@@ -183,7 +188,7 @@ pub fn next_step(me: &EmptyNode, seeds: &[Response], callers: &[Response], fault
              {other_id}; all seeds must be nodes of one cluster"
         )]);
     }
-    if faults.make(Fault::WipedIsKnown)
+    if seeded_bugs.has(SeededBug::WipedIsKnown)
         && let Some(place) = seeds.iter().position(|(_, status)| is_me(me, status))
         && let Some(record) = initial.disks.get(place).and_then(|disk| initial.record_of(*disk))
     {
@@ -208,14 +213,18 @@ fn is_me(me: &EmptyNode, status: &Result<SeedStatus, String>) -> bool {
 }
 
 /// Returns the next step if no member has responded, or the reasons to wait.
-fn bootstrap(me: &EmptyNode, seeds: &[Response], faults: Faults) -> Result<Step, Vec<String>> {
+fn bootstrap(
+    me: &EmptyNode,
+    seeds: &[Response],
+    seeded_bugs: SeededBugs,
+) -> Result<Step, Vec<String>> {
     let empty = seeds.iter().filter_map(|(at, status)| match status {
         Ok(SeedStatus::Empty(seed)) => Some((at, seed)),
         Ok(SeedStatus::Member { .. }) | Err(_) => None,
     });
     let empty: Vec<(&Address, &EmptyNode)> = empty.collect();
     let mut reasons = Vec::new();
-    if !(faults.make(Fault::BootstrapWithMajority) && 2 * empty.len() > seeds.len()) {
+    if !(seeded_bugs.has(SeededBug::BootstrapWithMajority) && 2 * empty.len() > seeds.len()) {
         let silent =
             |(at, status): &Response| Some(format!("seed {at} {}", status.as_ref().err()?));
         reasons.extend(seeds.iter().filter_map(silent));

@@ -45,7 +45,7 @@ pub struct NodeEntry {
     pub disk: DiskId,
     /// Its failure domain, such as its rack. Empty if unknown.
     pub zone: String,
-    pub standing: NodeStatus,
+    pub status: NodeStatus,
     /// The highest feature level that its build supports, as the node last reported it.
     pub level: Level,
 }
@@ -53,7 +53,7 @@ pub struct NodeEntry {
 /// The nodes and settings of the cluster, as stored in group 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cluster {
-    /// Rises with every change. 0 before the cluster is founded.
+    /// Rises with every change. 0 before the cluster is bootstrapped.
     pub version: u64,
     /// Partitions besides group 0.
     pub partitions: u16,
@@ -69,7 +69,7 @@ pub struct Cluster {
     pub last_id: u64,
 }
 
-/// An empty node that asks for an id.
+/// An empty node that requests an id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Join {
     pub disk: DiskId,
@@ -81,8 +81,8 @@ pub struct Join {
 /// A command for group 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Change {
-    /// The cluster as founded. Only the first one takes effect.
-    Found(Cluster),
+    /// The cluster as bootstrapped. Only the first one takes effect.
+    Bootstrap(Cluster),
     /// Add a node under a new id. Has no effect if its disk is listed already.
     Join(Join),
     /// Set the status of a known node.
@@ -113,7 +113,7 @@ impl Cluster {
     /// zones while there are any. Leaders are spread by count, because the ring alone gives one of
     /// three nodes up to half of them.
     pub fn plan(&self) -> Plan {
-        let active = || self.nodes.iter().filter(|(_, node)| node.standing == NodeStatus::Active);
+        let active = || self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Active);
         // A node without a zone counts as a zone of its own. If all such nodes shared one zone, the
         // first nodes with a named zone would each get a replica of every group. No zone name
         // contains a NUL.
@@ -157,14 +157,14 @@ impl Cluster {
     }
 
     pub(crate) fn active(&self) -> impl Iterator<Item = NodeId> {
-        let active = self.nodes.iter().filter(|(_, node)| node.standing == NodeStatus::Active);
+        let active = self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Active);
         active.map(|(id, _)| *id)
     }
 
     /// Returns the highest level that every node that is not dead supports. `None` if the cluster
     /// already has it.
     pub(in crate::replicated) fn raisable(&self) -> Option<Level> {
-        let there = self.nodes.values().filter(|node| node.standing != NodeStatus::Dead);
+        let there = self.nodes.values().filter(|node| node.status != NodeStatus::Dead);
         there.map(|node| node.level).min().filter(|level| *level > self.level)
     }
 
@@ -179,7 +179,7 @@ impl Cluster {
 
     fn change(&mut self, change: Change) -> Result<(), ChangeRejected> {
         match change {
-            Change::Found(cluster) => {
+            Change::Bootstrap(cluster) => {
                 if self.version == 0 {
                     *self = Self { lossy: self.lossy, ..cluster };
                 }
@@ -189,7 +189,7 @@ impl Cluster {
                 self.lossy += 1;
                 // The other nodes are given up, so that no group waits for them.
                 for (_, node) in self.nodes.iter_mut().filter(|(id, _)| **id != survivor) {
-                    node.standing = NodeStatus::Dead;
+                    node.status = NodeStatus::Dead;
                 }
             }
             Change::Join(_)
@@ -202,7 +202,7 @@ impl Cluster {
             | Change::AcknowledgeLoss
                 if self.version == 0 =>
             {
-                return Err(ChangeRejected::NotFounded);
+                return Err(ChangeRejected::NotBootstrapped);
             }
             // `ClusterMachine` stores these beside the cluster.
             Change::SetSplits(..) | Change::SetDocument(_) => return Ok(()),
@@ -215,7 +215,7 @@ impl Cluster {
                     return Err(ChangeRejected::TooManyNodes);
                 }
                 self.last_id += 1;
-                let entry = NodeEntry { disk, zone, standing: NodeStatus::Active, level };
+                let entry = NodeEntry { disk, zone, status: NodeStatus::Active, level };
                 self.nodes.insert(NodeId(self.last_id), entry);
             }
             Change::SetZone(node, zone) => {
@@ -223,29 +223,29 @@ impl Cluster {
             }
             Change::Remove(node) => {
                 let mut others = self.nodes.iter().filter(|(id, _)| **id != node);
-                if !others.any(|(_, other)| other.standing == NodeStatus::Active) {
+                if !others.any(|(_, other)| other.status == NodeStatus::Active) {
                     return Err(ChangeRejected::TooFew);
                 }
                 self.nodes.remove(&node).ok_or(ChangeRejected::Unknown)?;
             }
             Change::AcknowledgeLoss => self.lossy = 0,
-            Change::Stand(node, standing) => {
+            Change::Stand(node, status) => {
                 let active = self.active().count();
                 let agreed = self.level;
                 let known = self.nodes.get_mut(&node).ok_or(ChangeRejected::Unknown)?;
-                let leaves = known.standing == NodeStatus::Active && standing != NodeStatus::Active;
+                let leaves = known.status == NodeStatus::Active && status != NodeStatus::Active;
                 // A cluster that has not grown into its replicas may shrink. Else it could never
                 // undo a join, or give up a node that has lost its disk.
                 if leaves && (active == 1 || active == usize::from(self.replicas)) {
                     return Err(ChangeRejected::TooFew);
                 }
-                if known.standing == standing {
+                if known.status == status {
                     return Ok(());
                 }
-                if known.standing == NodeStatus::Dead && known.level < agreed {
+                if known.status == NodeStatus::Dead && known.level < agreed {
                     return Err(ChangeRejected::TooOld { agreed });
                 }
-                known.standing = standing;
+                known.status = status;
             }
             Change::Know(node, level) => {
                 let known = self.nodes.get(&node).ok_or(ChangeRejected::Unknown)?.level;
@@ -265,7 +265,7 @@ impl Cluster {
                 self.level = level;
             }
         }
-        // Version 0 means that the cluster is not founded yet.
+        // Version 0 means that the cluster is not bootstrapped yet.
         self.version += u64::from(self.version > 0);
         Ok(())
     }

@@ -59,7 +59,7 @@ impl Replicated {
     ) -> Result<Vec<Document>, Refused> {
         let here = self.local_replica(CLUSTER_GROUP)?;
         let before = before.map(|version| documents::past_version(name, version));
-        let found = here.replica.keeper().scan_back(&documents::past(name), before.as_deref(), max);
+        let found = here.replica.store().scan_back(&documents::past(name), before.as_deref(), max);
         let found = found.map_err(|error| unreadable(CLUSTER_GROUP, &error))?;
         let versions = found.into_iter().map(|(_, value)| codec::decode(&value));
         versions.collect::<Result<_, _>>().map_err(|_| Refused::Unknown)
@@ -72,8 +72,8 @@ impl Replicated {
         expected: u64,
         cells: Vec<SplitCell>,
     ) -> Result<Result<(), ChangeRejected>, Refused> {
-        let answer = self.change(Change::SetSplits(expected, cells)).await?;
+        let response = self.change(Change::SetSplits(expected, cells)).await?;
         self.0.read_cluster();
-        Ok(answer.map(drop))
+        Ok(response.map(drop))
     }
 }

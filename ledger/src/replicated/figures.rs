@@ -127,7 +127,7 @@ impl Replicated {
     /// because a reader still wants them. This is the largest size of all groups, in bytes.
     pub fn wanted_bytes(&self) -> u64 {
         let replicas = self.local_replicas().into_iter();
-        replicas.map(|here| here.replica.keeper().wanted_bytes()).max().unwrap_or(0)
+        replicas.map(|here| here.replica.store().wanted_bytes()).max().unwrap_or(0)
     }
 
     /// Returns the progress of each replica on this node, by group. Costs less than
@@ -141,7 +141,7 @@ impl Replicated {
             let led_in = leads.get(&group).copied();
             let unled_ms = now.since(MonoMs(here.led_at.load(Ordering::Relaxed)));
             let voters = led_in.into_iter().flat_map(|_| here.replica.members().voters).collect();
-            let applied = here.replica.keeper().size().0;
+            let applied = here.replica.store().size().0;
             ReplicaProgress { group, applied, led_in, unled_ms, voters }
         });
         progress.collect()

@@ -87,7 +87,7 @@ fn fuzz_frames_of_peers() {
             let again = codec::encode(&frame);
             assert!(codec::decode::<Frame>(&again).is_ok());
         }
-        let _answer = codec::decode::<Reply>(bytes);
+        let _response = codec::decode::<Reply>(bytes);
     });
 }
 
@@ -115,7 +115,7 @@ fn fuzz_parts_of_snapshots() {
             && let Ok(mut assembly) = SnapshotAssembler::new(header)
         {
             assembly.add(pieces);
-            let _image = assembly.finish();
+            let _snapshot = assembly.finish();
         }
     });
 }

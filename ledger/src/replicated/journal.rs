@@ -3,7 +3,7 @@
 //! does it report them as durable, in order. Nothing is reordered, so a vote is never durable
 //! before an entry that was queued ahead of it.
 
-use super::faults::{Fault, Faults};
+use super::seeded_bugs::{SeededBug, SeededBugs};
 use crate::store::{Batch, Pair, Store, StoreError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,7 +30,7 @@ enum Job {
         batch: Batch,
         done: Option<Done>,
     },
-    /// Answered after everything queued before it is written.
+    /// Acknowledged after everything queued before it is written.
     Read(Read),
     Stop(oneshot::Sender<()>),
 }
@@ -41,7 +41,7 @@ enum Read {
 }
 
 impl Read {
-    fn answer(self, store: &impl Store) -> Result<(), StoreError> {
+    fn respond(self, store: &impl Store) -> Result<(), StoreError> {
         // The callers may be gone.
         match self {
             Self::One { key, found } => drop(found.send(store.get(&key)?)),
@@ -88,7 +88,7 @@ struct Writer<S> {
     /// Added to each sync: the duration of a simulated sync, or the delay of a slow disk in a
     /// benchmark.
     sync_takes: Duration,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
 }
 
 impl Journal {
@@ -98,7 +98,7 @@ impl Journal {
         store: S,
         sync_takes: Duration,
     ) -> std::io::Result<Self> {
-        let (journal, writer, jobs) = Self::new(store, sync_takes, Faults::default());
+        let (journal, writer, jobs) = Self::new(store, sync_takes, SeededBugs::default());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         std::thread::Builder::new()
             .name(name.into())
@@ -107,8 +107,8 @@ impl Journal {
     }
 
     /// Writes on a task of the current runtime, for simulations.
-    pub fn on_task<S: Store>(store: S, sync_takes: Duration, faults: Faults) -> Self {
-        let (journal, writer, jobs) = Self::new(store, sync_takes, faults);
+    pub fn on_task<S: Store>(store: S, sync_takes: Duration, seeded_bugs: SeededBugs) -> Self {
+        let (journal, writer, jobs) = Self::new(store, sync_takes, seeded_bugs);
         tokio::spawn(writer.run(jobs));
         journal
     }
@@ -116,14 +116,14 @@ impl Journal {
     fn new<S: Store>(
         store: S,
         sync_takes: Duration,
-        faults: Faults,
+        seeded_bugs: SeededBugs,
     ) -> (Self, Writer<S>, mpsc::Receiver<Job>) {
         let (queue, jobs) = mpsc::channel(QUEUE_MAX);
         let (sender, failed) = watch::channel(false);
         let counts = Arc::new(Counts::default());
         let failure = Failure(sender);
         let writer =
-            Writer { store, failed: failure, counts: Arc::clone(&counts), sync_takes, faults };
+            Writer { store, failed: failure, counts: Arc::clone(&counts), sync_takes, seeded_bugs };
         (Self { queue, failed, counts }, writer, jobs)
     }
 
@@ -222,20 +222,20 @@ impl<S: Store> Writer<S> {
                     }
                 }
             }
-            if self.faults.make(Fault::VoteOvertakes) {
+            if self.seeded_bugs.has(SeededBug::VoteOvertakes) {
                 let (votes, others) = overtaken(batch);
                 batch = others;
                 if !votes.is_empty() && self.commit(votes, waiting.len()).await.is_ok() {
                     waiting.drain(..).for_each(|done| done(Ok(())));
                 }
             }
-            if self.faults.make(Fault::AckBeforeSync) {
+            if self.seeded_bugs.has(SeededBug::AckBeforeSync) {
                 waiting.drain(..).for_each(|done| done(Ok(())));
             }
             let mut written = self.commit(batch, waiting.len()).await;
             for read in reads {
                 if written.is_ok() {
-                    written = read.answer(&self.store);
+                    written = read.respond(&self.store);
                 }
             }
             if let Err(error) = &written {
@@ -291,7 +291,7 @@ pub(super) async fn sync(store: &mut dyn Store, takes: Duration) -> Result<(), S
     }
 }
 
-/// The bug of [`Fault::VoteOvertakes`]: splits a batch into its votes and everything else.
+/// The bug of [`SeededBug::VoteOvertakes`]: splits a batch into its votes and everything else.
 fn overtaken(batch: Batch) -> (Batch, Batch) {
     let mut votes = Batch::default();
     let mut others = Batch::default();
@@ -320,7 +320,7 @@ mod tests {
     #[tokio::test]
     async fn what_is_said_to_be_durable_is_and_in_order() {
         let disk = MemoryDisk::default();
-        let journal = Journal::on_task(disk.open(), Duration::ZERO, Faults::default());
+        let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
         let order = Arc::new(Mutex::new(Vec::new()));
         for n in 0..100 {
             let order = Arc::clone(&order);
@@ -343,7 +343,7 @@ mod tests {
     #[tokio::test]
     async fn a_disk_that_fails_fails_everyone_after_it() {
         let disk = MemoryDisk::default();
-        let journal = Journal::on_task(disk.open(), Duration::ZERO, Faults::default());
+        let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
         journal.write_through(put("a")).await.unwrap();
         disk.crash(0);
         assert_eq!(journal.write_through(put("b")).await, Err(JournalFailed));
@@ -380,7 +380,7 @@ mod tests {
     #[tokio::test]
     async fn reads_see_all_writes_before_them() {
         let disk = MemoryDisk::default();
-        let journal = Journal::on_task(disk.open(), Duration::ZERO, Faults::default());
+        let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
         for key in ["a1", "a2", "a3", "b1"] {
             journal.write_lazily(put(key)).await.unwrap();
         }
@@ -398,7 +398,7 @@ mod tests {
     #[tokio::test]
     async fn a_lazy_write_costs_no_sync() {
         let disk = MemoryDisk::default();
-        let journal = Journal::on_task(disk.open(), Duration::ZERO, Faults::default());
+        let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
         journal.write_lazily(put("a")).await.unwrap();
         journal.write_lazily(put("b")).await.unwrap();
         journal.stop().await;

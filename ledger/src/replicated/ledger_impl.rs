@@ -10,7 +10,7 @@ use proto::{GroupId, NodeId, WallMs};
 use tokio::sync::watch;
 
 /// Events per reply, even if more are requested.
-const EVENTS_ANSWER_MAX: usize = 1_024;
+const EVENTS_RESPONSE_MAX: usize = 1_024;
 
 /// Logs the error and returns `Unknown`, so that an unreadable value is not reported as absent.
 pub(super) fn unreadable(group: GroupId, error: &SegmentError) -> Refused {
@@ -34,14 +34,14 @@ impl Ledger for Replicated {
     ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Refused>> {
         Box::pin(async move {
             let here = self.confirmed(group).await?;
-            let value = here.replica.keeper().read(&key);
+            let value = here.replica.store().read(&key);
             value.map_err(|error| unreadable(group, &error))
         })
     }
 
     fn read_stale(&self, group: GroupId, key: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
         let here = self.local_replica(group)?;
-        here.replica.keeper().read(key).map_err(|error| unreadable(group, &error))
+        here.replica.store().read(key).map_err(|error| unreadable(group, &error))
     }
 
     fn replicas(&self, group: GroupId) -> Vec<NodeId> {
@@ -57,7 +57,7 @@ impl Ledger for Replicated {
     ) -> BoxFuture<'_, Result<Vec<Pair>, Refused>> {
         Box::pin(async move {
             let here = self.confirmed(group).await?;
-            let page = here.replica.keeper().scan_back(&prefix, before.as_deref(), max);
+            let page = here.replica.store().scan_back(&prefix, before.as_deref(), max);
             page.map_err(|error| unreadable(group, &error))
         })
     }
@@ -65,14 +65,14 @@ impl Ledger for Replicated {
     fn live(&self, group: GroupId) -> BoxFuture<'_, Result<LiveRecords, Refused>> {
         Box::pin(async move {
             let here = self.confirmed(group).await?;
-            Ok(here.replica.keeper().live())
+            Ok(here.replica.store().live())
         })
     }
 
     fn open_work(&self, group: GroupId) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Refused>> {
         Box::pin(async move {
             let here = self.confirmed(group).await?;
-            Ok(here.replica.keeper().open_work())
+            Ok(here.replica.store().open_work())
         })
     }
 
@@ -84,20 +84,20 @@ impl Ledger for Replicated {
     ) -> BoxFuture<'_, Result<LoggedPage, Refused>> {
         Box::pin(async move {
             let here = self.local_replica(group)?;
-            let page = here.replica.keeper().events(after, max.min(EVENTS_ANSWER_MAX)).await;
+            let page = here.replica.store().events(after, max.min(EVENTS_RESPONSE_MAX)).await;
             page.map_err(|error| unreadable(group, &error))
         })
     }
 
     fn event_before(&self, group: GroupId, at: WallMs) -> Result<Cursor, Refused> {
         let here = self.local_replica(group)?;
-        Ok(here.replica.keeper().event_before(at))
+        Ok(here.replica.store().event_before(at))
     }
 
     fn newest(&self, group: GroupId) -> Result<Cursor, Refused> {
         let here = self.local_replica(group)?;
         // Includes every event of the last command.
-        Ok(Cursor { index: here.replica.keeper().size().0, n: u32::MAX })
+        Ok(Cursor { index: here.replica.store().size().0, n: u32::MAX })
     }
 
     fn leadership(&self) -> watch::Receiver<Leadership> {

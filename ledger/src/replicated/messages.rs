@@ -22,7 +22,7 @@ pub(crate) struct Frame {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Body {
-    /// Raft messages of several groups. The reply is `Answers`, with one answer each, in order.
+    /// Raft messages of several groups. The reply is `Responses`, with one for each, in order.
     RaftRequest(Vec<RaftRequest>),
     /// A part of a group's snapshot. The reply is `Snapshot`.
     Snapshot(GroupId, Part),
@@ -30,10 +30,10 @@ pub(crate) enum Body {
     Change(Change),
     /// An operator sets a document. For the leader of group 0. The reply is `DocumentSet`.
     SetDocument(NewDocument),
-    /// Asks the leader of a group whether the sender is still a member. The reply is `IsMember`,
+    /// Queries the leader of a group whether the sender is still a member. The reply is `IsMember`,
     /// and only from a leader that a quorum has confirmed.
     IsMember(GroupId),
-    /// Asks for the time of the receiver's wall clock. The reply is `Time`.
+    /// Requests the time of the receiver's wall clock. The reply is `Time`.
     GetTime,
 }
 
@@ -65,7 +65,7 @@ pub(crate) enum Part {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Reply {
-    Answers(Vec<Result<Bytes, String>>),
+    Responses(Vec<Result<Bytes, String>>),
     /// The missing segments for `Begin` and `Pieces`, the Raft library's reply for `End`.
     Snapshot(Result<Bytes, String>),
     Changed(Result<Cluster, ChangeRejected>),

@@ -1,12 +1,12 @@
-//! A ledger that replicates each group on several nodes with Raft. It acknowledges a command once a
-//! majority of the group's disks hold it. When a leader dies, a follower that has every
-//! acknowledged command takes over.
+//! Replication with Multi-Raft: each group is a Raft group of its own on several nodes. The ledger
+//! acknowledges a command once a majority of the group's disks hold it. When a leader dies, a
+//! follower that has every acknowledged command takes over.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `offline` | inspects, verifies and recovers the data directory of a stopped node |
 //! | `open` | opens the stores and starts the background tasks |
-//! | `peer_requests` | answers other ledgers |
+//! | `peer_requests` | responds to other ledgers |
 //! | `tasks` | background tasks: the first start, feature levels, heartbeats and elections, members, old replicas |
 //! | `ledger_impl` | the `Ledger` trait, for the actors |
 //! | `cluster_changes` | requests to group 0: documents, split cells |
@@ -28,7 +28,6 @@ pub mod bootstrap;
 mod clocks;
 pub(crate) mod cluster;
 mod cluster_changes;
-mod faults;
 mod figures;
 #[cfg(test)]
 mod fuzz;
@@ -42,6 +41,7 @@ mod open;
 mod origin;
 mod peer_requests;
 mod raft;
+mod seeded_bugs;
 mod settings;
 mod shared;
 mod state;
@@ -51,10 +51,10 @@ pub use crate::replicated::cluster::splits::{SplitCell, Splits};
 pub use cluster::documents::{Document, DocumentVersions, NewDocument, StoredVersion};
 pub use cluster::rejected::{ChangeRejected, DOCUMENT_BYTES_MAX};
 pub use cluster::{CLUSTER_GROUP, Cluster, Join, NodeEntry, NodeStatus, Plan};
-pub use faults::{Fault, Faults};
 pub use figures::{ReplicaProgress, Takeover};
 pub use journal::{Journal, JournalFailed};
 pub use origin::{LastAddresses, Origin, last_addresses};
+pub use seeded_bugs::{SeededBug, SeededBugs};
 pub use settings::{
     LedgerFailure, OpenReplicatedError, Parts, ReplicaStatus, ReplicatedCounts, Retention,
     Settings, Timers, TooOld,
@@ -123,8 +123,8 @@ impl Replicated {
         self.0.known().cluster.node_of(disk).filter(|node| (self.0.living)().contains(node))
     }
 
-    /// Gives an empty node an id, and returns the record that it must store before it starts. A disk
-    /// that asks again gets the same id. Works on every node.
+    /// Gives an empty node an id, and returns the record that it must store before it starts. A
+    /// disk that retries gets the same id. Works on every node.
     pub async fn admit(&self, join: Join) -> Result<Result<MemberRecord, ChangeRejected>, Refused> {
         let disk = join.disk;
         Ok(self.have_changed(Change::Join(join)).await?.and_then(|cluster| {
@@ -149,9 +149,9 @@ impl Replicated {
     pub async fn stand(
         &self,
         node: NodeId,
-        standing: NodeStatus,
+        status: NodeStatus,
     ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
-        self.have_changed(Change::Stand(node, standing)).await
+        self.have_changed(Change::Stand(node, status)).await
     }
 
     /// Has the leader of group 0 apply a change, and learns the result.
@@ -204,7 +204,7 @@ impl Replicated {
     async fn confirmed(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
         let here = self.led(group)?;
         self.0.reads.fetch_add(1, Ordering::Relaxed);
-        if !self.0.settings.faults.make(Fault::ReadWithoutBarrier) {
+        if !self.0.settings.seeded_bugs.has(SeededBug::ReadWithoutBarrier) {
             here.reader.confirm().await?;
         }
         Ok(here)
@@ -230,7 +230,7 @@ impl Replicated {
     /// Takes a snapshot of a group now. Returns the log index that it covers, once it is durable.
     pub async fn take_snapshot(&self, group: GroupId) -> Result<u64, Refused> {
         let here = self.local_replica(group)?;
-        let (applied, _) = here.replica.keeper().size();
+        let (applied, _) = here.replica.store().size();
         here.replica.take_snapshot().await;
         loop {
             match self.0.means.snapshots.newest(group) {
@@ -244,7 +244,7 @@ impl Replicated {
     pub fn replicas(&self) -> Vec<ReplicaStatus> {
         let status = |here: Arc<LocalReplica>| {
             // Read under one lock, so that equal indexes can be compared by fingerprint.
-            let (applied, fingerprint) = here.replica.keeper().fingerprint();
+            let (applied, fingerprint) = here.replica.store().fingerprint();
             let members = here.replica.members();
             let group = here.replica.group;
             ReplicaStatus {
@@ -257,12 +257,12 @@ impl Replicated {
                 voters: members.voters,
                 learners: members.learners,
                 applied,
-                values: here.replica.keeper().size().1,
+                values: here.replica.store().size().1,
                 entries: here.log.len(),
-                segments: here.replica.keeper().archived(),
+                segments: here.replica.store().archived(),
                 snapshot: self.0.means.snapshots.newest(group),
                 fingerprint,
-                level: here.replica.keeper().level(),
+                level: here.replica.store().level(),
             }
         };
         self.local_replicas().into_iter().map(status).collect()

@@ -135,11 +135,11 @@ pub fn inspect(
         let replay = |error: String| OfflineError::Replay(group, error);
         let mut state = State::new(machine(group), Retention::default());
         if let Some(kept) = &kept {
-            for (id, segment) in kept.image.archive().segments() {
+            for (id, segment) in kept.snapshot.archive().segments() {
                 let read = segment_files::read(&shelf, group, *id, segment);
                 read.map_err(|error| OfflineError::History(error.to_string()))?;
             }
-            let installed = state.install(machine(group), &kept.image);
+            let installed = state.install(machine(group), &kept.snapshot);
             installed.map_err(|error| replay(error.to_string()))?;
         }
         tail.replay(kept.as_ref(), &mut state).map_err(replay)?;
@@ -148,10 +148,10 @@ pub fn inspect(
         if purged > snapshot {
             return Err(replay("log entries after the newest snapshot are missing".to_owned()));
         }
-        let image = state.image();
-        let segments = kept.as_ref().map_or(0, |kept| kept.image.archive().len());
-        let fingerprint = image.fingerprint();
-        let keys = image.keys().cloned().collect();
+        let contents = state.snapshot();
+        let segments = kept.as_ref().map_or(0, |kept| kept.snapshot.archive().len());
+        let fingerprint = contents.fingerprint();
+        let keys = contents.keys().cloned().collect();
         groups.push(GroupOnDisk {
             group,
             vote,

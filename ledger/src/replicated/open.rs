@@ -2,11 +2,11 @@
 
 use super::clocks::{self, Clocks};
 use super::cluster::{CLUSTER_GROUP, ClusterMachine};
-use super::faults::Faults;
 use super::figures::{OldLeader, Takeovers};
 use super::handover::HandOvers;
 use super::journal::Journal;
 use super::origin::{self, Origin};
+use super::seeded_bugs::SeededBugs;
 use super::{OpenReplicatedError, Parts, Replicated, Settings};
 use crate::contract::Leadership;
 use crate::replicated::raft::log::{self, GroupLog, StoredLog};
@@ -52,8 +52,8 @@ fn find<S: Store>(log: &S, shelf: &S, pages: &dyn Pages) -> Result<Found, OpenRe
         |error: snapshot_files::UnreadableError| OpenReplicatedError::Snapshot(error.to_string());
     let (kept, on_shelf) = snapshot_files::load(shelf).map_err(unreadable)?;
     let lost = |error: SegmentError| OpenReplicatedError::History(error.to_string());
-    for (group, LoadedSnapshot { image, .. }) in &kept {
-        let added = segment_files::catch_up(shelf, *group, image.archive().segments(), pages);
+    for (group, LoadedSnapshot { snapshot, .. }) in &kept {
+        let added = segment_files::catch_up(shelf, *group, snapshot.archive().segments(), pages);
         let added = added.map_err(lost)?;
         if added > 0 {
             tracing::info!(%group, added, "added missing history segments to the index");
@@ -76,8 +76,8 @@ async fn read_stores<S: Store>(
     Ok(match simulated {
         Some(sync_takes) => {
             let found = find(&log, &shelf, &**pages)?;
-            let journal = Journal::on_task(log, sync_takes, settings.faults);
-            (found, journal, Journal::on_task(shelf, sync_takes, Faults::default()))
+            let journal = Journal::on_task(log, sync_takes, settings.seeded_bugs);
+            (found, journal, Journal::on_task(shelf, sync_takes, SeededBugs::default()))
         }
         None => {
             // Reads on a blocking thread, not on the runtime's threads.
@@ -116,7 +116,7 @@ impl Replicated {
             return Err(OpenReplicatedError::NoMember);
         };
         log::all_known(&tails, &kept, settings.level)?;
-        let in_snapshots = kept.values().map(|kept| kept.image.progress.at);
+        let in_snapshots = kept.values().map(|kept| kept.snapshot.progress.at);
         let newest = tails.values().filter_map(StoredLog::time).chain(in_snapshots).max();
         if let Some(ahead_ms) = clocks::doubtful_start_ms(clock.wall(), newest.unwrap_or_default())
         {
@@ -143,7 +143,7 @@ impl Replicated {
             new_machine: Arc::new(machines),
             retention: settings.retention,
             knows: settings.level,
-            faults: settings.faults,
+            seeded_bugs: settings.seeded_bugs,
         };
         let monitor = TaskMonitor::default();
         let core = Arc::new(Shared {
@@ -229,19 +229,19 @@ impl Replicated {
         kept: Option<LoadedSnapshot>,
     ) -> Result<Arc<LocalReplica>, String> {
         let core = &self.0;
-        let Settings { timers, seed, faults, .. } = core.settings;
-        let log = GroupLog::new(group, core.journal.clone(), tail, faults);
+        let Settings { timers, seed, seeded_bugs, .. } = core.settings;
+        let log = GroupLog::new(group, core.journal.clone(), tail, seeded_bugs);
         let began_at = log.last();
-        let keeper = StateMachineStore::new(group, kept, core.means.clone())?;
-        if log.purged() > keeper.size().0 {
+        let store = StateMachineStore::new(group, kept, core.means.clone())?;
+        if log.purged() > store.size().0 {
             return Err("log entries after the newest snapshot are missing".into());
         }
         let lines = Arc::clone(&core.lines);
         let segments = core.means.segments.clone();
-        let dialler = RaftClientFactory { group, lines, segments, faults };
+        let dialler = RaftClientFactory { group, lines, segments, seeded_bugs };
         let seed = seed ^ u64::from(group.0) << 48;
         let replica =
-            Replica::start(core.me(), group, timers, log.clone(), keeper, dialler, seed).await?;
+            Replica::start(core.me(), group, timers, log.clone(), store, dialler, seed).await?;
         let now = core.clock.mono().0;
         let here = Arc::new(LocalReplica {
             reader: Reader::start(replica.clone(), &core.monitor),

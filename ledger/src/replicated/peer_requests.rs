@@ -12,7 +12,7 @@ impl Receive for Replicated {
     fn receive(&self, frame: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
         Box::pin(async move {
             let reply = match codec::decode::<Frame>(&frame) {
-                Ok(frame) => self.answer(frame).await,
+                Ok(frame) => self.respond(frame).await,
                 Err(_) => Reply::Malformed,
             };
             codec::encode(&reply)
@@ -21,7 +21,7 @@ impl Receive for Replicated {
 }
 
 impl Replicated {
-    pub(super) async fn answer(&self, Frame { from, disk, body }: Frame) -> Reply {
+    pub(super) async fn respond(&self, Frame { from, disk, body }: Frame) -> Reply {
         let core = &self.0;
         if core.knows_other_disk(from, disk) {
             return Reply::UnknownNode;
@@ -38,7 +38,7 @@ impl Replicated {
                 Err(_) => Reply::Busy,
             },
             Body::RaftRequest(words) => {
-                let answers = words.iter().map(|words| async {
+                let responses = words.iter().map(|words| async {
                     let here = match (words.kind, self.here(words.group)) {
                         (Kind::Append, _) => self.giving(words.group).await?,
                         (_, Some(here)) => here,
@@ -47,15 +47,16 @@ impl Replicated {
                     if words.kind == Kind::HandOver {
                         here.old_leader.hands_over(core.clock.mono());
                     }
-                    let (answer, heard) = receive::answer(&here.replica, &here.log, words).await?;
+                    let (response, heard) =
+                        receive::respond(&here.replica, &here.log, words).await?;
                     match (heard, words.kind) {
                         (false, _) => {}
                         (true, Kind::Append) => here.hears(core.clock.mono()),
                         (true, _) => here.heard_at.store(core.clock.mono().0, Ordering::Relaxed),
                     }
-                    Ok(answer)
+                    Ok(response)
                 });
-                Reply::Answers(futures_util::future::join_all(answers).await)
+                Reply::Responses(futures_util::future::join_all(responses).await)
             }
             Body::GetTime => Reply::Time(core.clock.wall()),
             Body::IsMember(group) => match self.is_member(group, from).await {

@@ -1,6 +1,6 @@
 //! The settings, dependencies, errors and status of a replicated ledger.
 
-use super::faults::Faults;
+use super::seeded_bugs::SeededBugs;
 use crate::contract::Term;
 use crate::peers::Peers;
 use crate::store::{Pages, StoreError};
@@ -15,7 +15,7 @@ use std::time::Duration;
 pub(crate) const PROPOSE_WITHIN: Duration = Duration::from_millis(1_000);
 
 /// Time between two rounds of requests.
-pub(in crate::replicated) const ASK_AGAIN: Duration = Duration::from_millis(200);
+pub(in crate::replicated) const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// The settings of a [`Replicated`](super::Replicated).
 #[derive(Debug, Clone)]
@@ -31,8 +31,8 @@ pub struct Settings {
     pub retention: Retention,
     /// Seed for random election timeouts.
     pub seed: u64,
-    /// Deliberate bugs; none outside of tests.
-    pub faults: Faults,
+    /// Seeded bugs; none outside of tests.
+    pub seeded_bugs: SeededBugs,
     /// Added to each sync of the log, to simulate a slow disk in benchmarks.
     pub sync_delay: Duration,
     /// The highest feature level that this build supports.
@@ -79,7 +79,7 @@ impl Default for Settings {
             grace_ms: 60_000,
             retention: Retention::default(),
             seed: 0,
-            faults: Faults::default(),
+            seeded_bugs: SeededBugs::default(),
             sync_delay: Duration::ZERO,
             level: Level::KNOWN,
         }
@@ -225,7 +225,7 @@ impl Default for Timers {
 }
 
 impl Timers {
-    /// A leader that no quorum has answered for this long is without quorum, and may have been
+    /// A leader that no quorum has responded to for this long is without quorum, and may have been
     /// replaced.
     pub(crate) const fn quorum_timeout_ms(self) -> u64 {
         2 * self.election_ms.1

@@ -3,10 +3,10 @@
 use super::bootstrap::MemberRecord;
 use super::clocks::{self, Clocks};
 use super::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Cluster, Plan, SPLITS_KEY};
-use super::faults::Fault;
 use super::figures::{OldLeader, Takeovers};
 use super::handover::HandOvers;
 use super::journal::Journal;
+use super::seeded_bugs::SeededBug;
 use super::settings::{LedgerFailure, Settings};
 use crate::contract::{Leadership, Term};
 use crate::replicated::cluster::documents::{DocumentVersions, VERSIONS_KEY};
@@ -199,11 +199,11 @@ impl Shared {
     pub(super) fn read_cluster(&self) {
         let here = self.here.read().get(&CLUSTER_GROUP).cloned();
         let Some(here) = here else { return };
-        let read = |key| here.replica.keeper().read(key).ok().flatten();
+        let read = |key| here.replica.store().read(key).ok().flatten();
         // After a start the replica is as old as its snapshot. The cluster and the split cells are
         // used only once a leader is known and all of the log at the start is applied.
         let fresh =
-            here.replica.role().leader.is_some() && here.replica.keeper().size().0 >= here.began_at;
+            here.replica.role().leader.is_some() && here.replica.store().size().0 >= here.began_at;
         let cluster: Option<Result<Cluster, _>> =
             read(CLUSTER_KEY).filter(|_| fresh).map(|value| codec::decode(&value));
         // A new node begins with an empty log, and applies the whole history of the cluster. The
@@ -240,13 +240,13 @@ impl Shared {
     pub(super) fn knows_other_disk(&self, node: NodeId, disk: DiskId) -> bool {
         let listed = self.cluster.borrow().cluster.nodes.get(&node).map(|listed| listed.disk);
         listed.is_some_and(|listed| listed != disk)
-            && !self.settings.faults.make(Fault::WipedIsKnown)
+            && !self.settings.seeded_bugs.has(SeededBug::WipedIsKnown)
     }
 
     /// Returns the time to stamp into a command: that of a majority, if this node's clock is wrong.
     pub(in crate::replicated) fn time(&self) -> WallMs {
         let wall = self.clock.wall();
-        if self.settings.faults.make(Fault::StampOwnTime) {
+        if self.settings.seeded_bugs.has(SeededBug::StampOwnTime) {
             return wall;
         }
         let own = clocks::offset(wall, self.clock.mono());
@@ -256,7 +256,7 @@ impl Shared {
 
     /// Returns the level to stamp into a command.
     pub(in crate::replicated) fn level(&self) -> Level {
-        if self.settings.faults.make(Fault::StampOwnLevel) {
+        if self.settings.seeded_bugs.has(SeededBug::StampOwnLevel) {
             return self.settings.level;
         }
         self.cluster.borrow().cluster.level

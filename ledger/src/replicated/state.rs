@@ -10,7 +10,7 @@ pub(super) mod values;
 
 use super::settings::Retention;
 use crate::contract::{Committed, Cursor, LoggedEvent};
-use crate::replicated::state::snapshot::{ImageError, StateSnapshot};
+use crate::replicated::state::snapshot::{SnapshotError, StateSnapshot};
 use crate::replicated::state::values::{Piece, Place, Segment, SegmentId, Values, digest};
 use crate::store::scan_back_to;
 use proto::WallMs;
@@ -23,7 +23,7 @@ use std::ops::Bound;
 /// A replica's state.
 pub(crate) struct State {
     machine: Box<dyn StateMachine>,
-    image: StateSnapshot,
+    snapshot: StateSnapshot,
     retention: Retention,
 }
 
@@ -37,12 +37,12 @@ pub(crate) enum EventsAt {
 
 impl State {
     pub(crate) fn new(machine: Box<dyn StateMachine>, retention: Retention) -> Self {
-        Self { machine, image: StateSnapshot::default(), retention }
+        Self { machine, snapshot: StateSnapshot::default(), retention }
     }
 
     /// Applies a command. Equal commands at equal indexes give equal states on every replica.
     pub(crate) fn apply(&mut self, index: u64, stamped: &Stamped) -> Committed {
-        let StateSnapshot { values, events, archive, progress } = &mut self.image;
+        let StateSnapshot { values, events, archive, progress } = &mut self.snapshot;
         let at = stamped.at.max(progress.at.plus_ms(1));
         let level = stamped.level.max(progress.level);
         let applied = self.machine.apply(at, level, &stamped.command);
@@ -78,7 +78,7 @@ impl State {
         let Retention { ms, wanted_ms, wanted_bytes, events_max, segment_bytes, .. } =
             self.retention;
         let wanted = self.machine.events_wanted();
-        let StateSnapshot { events, archive, progress, .. } = &mut self.image;
+        let StateSnapshot { events, archive, progress, .. } = &mut self.snapshot;
         let oldest = WallMs(now.0.saturating_sub(ms));
         let oldest_wanted = WallMs(now.0.saturating_sub(wanted_ms));
         let is_over = |place: Place, at: WallMs| {
@@ -119,7 +119,7 @@ impl State {
 
     /// Returns a value, or a record that the index does not have yet.
     pub(crate) fn read(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let StateSnapshot { values, archive, .. } = &self.image;
+        let StateSnapshot { values, archive, .. } = &self.snapshot;
         values.get(key).or_else(|| archive.get(key)).cloned()
     }
 
@@ -136,7 +136,7 @@ impl State {
             let pairs = values.range(range).rev().take(max);
             pairs.map(|(key, value)| (key.clone(), value.clone())).collect()
         };
-        let StateSnapshot { values, archive, .. } = &self.image;
+        let StateSnapshot { values, archive, .. } = &self.snapshot;
         // Values come last, because they replace a record with the same key.
         archive.records().chain([values]).flat_map(last).collect()
     }
@@ -146,7 +146,7 @@ impl State {
     }
 
     pub(crate) fn events(&self, after: Cursor, max: usize) -> EventsAt {
-        let StateSnapshot { events, archive, .. } = &self.image;
+        let StateSnapshot { events, archive, .. } = &self.snapshot;
         if let Some((id, segment)) = archive.events_after(after) {
             let bytes = archive.unsaved_segment(id).map(|sealed| sealed.bytes.clone());
             return EventsAt::Sealed(id, segment, bytes);
@@ -162,14 +162,14 @@ impl State {
 
     /// Returns the position up to which events after a cursor were dropped. `None` if none was.
     pub(crate) fn lost_after(&self, after: Cursor) -> Option<Cursor> {
-        let (index, n) = self.image.progress.lost_upto;
+        let (index, n) = self.snapshot.progress.lost_upto;
         Some(Cursor { index, n }).filter(|lost| *lost > after)
     }
 
     /// Returns a position before all events of a time and later. At most the events in memory and
     /// those of one segment lie between it and the time.
     pub(crate) fn event_before(&self, at: WallMs) -> Cursor {
-        let StateSnapshot { archive, progress, .. } = &self.image;
+        let StateSnapshot { archive, progress, .. } = &self.snapshot;
         let last = archive.events_before(at).last().map(|segment| segment.upto);
         let (index, n) = last.unwrap_or(progress.lost_upto);
         Cursor { index, n }
@@ -177,19 +177,19 @@ impl State {
 
     /// Returns the size of the segments that only a reader of events still wants.
     pub(crate) fn wanted_bytes(&self) -> u64 {
-        let StateSnapshot { archive, progress, .. } = &self.image;
+        let StateSnapshot { archive, progress, .. } = &self.snapshot;
         let oldest = WallMs(progress.at.0.saturating_sub(self.retention.ms));
         archive.events_before(oldest).map(|segment| segment.bytes).sum()
     }
 
     /// Returns a snapshot of the current state.
-    pub(crate) fn image(&self) -> StateSnapshot {
-        self.image.clone()
+    pub(crate) fn snapshot(&self) -> StateSnapshot {
+        self.snapshot.clone()
     }
 
     /// Marks a segment as written to disk and its records as indexed.
     pub(crate) fn saved(&mut self, id: SegmentId) {
-        self.image.archive.saved(id);
+        self.snapshot.archive.saved(id);
     }
 
     /// Replaces the state with a snapshot. After an error the state is incomplete and must not be
@@ -197,13 +197,13 @@ impl State {
     pub(crate) fn install(
         &mut self,
         machine: Box<dyn StateMachine>,
-        image: &StateSnapshot,
-    ) -> Result<(), ImageError> {
+        snapshot: &StateSnapshot,
+    ) -> Result<(), SnapshotError> {
         self.machine = machine;
-        for (key, value) in image.values.iter() {
+        for (key, value) in snapshot.values.iter() {
             self.machine.restore(key, value)?;
         }
-        self.image = image.clone();
+        self.snapshot = snapshot.clone();
         Ok(())
     }
 }
@@ -278,27 +278,27 @@ mod tests {
     #[test]
     fn a_picture_in_pieces_is_the_state_again() {
         let mut whole = state(200);
-        let image = state(200).image();
-        let mut assembly = SnapshotAssembler::new(image.header()).unwrap();
-        let chunks: Vec<_> = image.chunks(200).collect();
+        let snapshot = state(200).snapshot();
+        let mut assembly = SnapshotAssembler::new(snapshot.header()).unwrap();
+        let chunks: Vec<_> = snapshot.chunks(200).collect();
         assert!(chunks.len() > 5, "{} chunks", chunks.len());
         chunks.into_iter().for_each(|chunk| assembly.add(chunk));
         let mut again = state(0);
         again.install(Box::new(Toy::default()), &assembly.finish().unwrap()).unwrap();
-        assert_eq!(again.image().fingerprint(), whole.image().fingerprint());
-        assert_eq!(again.image().header(), whole.image().header());
+        assert_eq!(again.snapshot().fingerprint(), whole.snapshot().fingerprint());
+        assert_eq!(again.snapshot().header(), whole.snapshot().header());
         assert_eq!(again.read(b"k7"), whole.read(b"k7"));
         let next = stamped(0, 1, "+k7=1");
         assert_eq!(again.apply(201, &next), whole.apply(201, &next));
-        assert_eq!(again.image().header(), whole.image().header());
+        assert_eq!(again.snapshot().header(), whole.snapshot().header());
     }
 
     #[test]
     fn a_picture_with_a_piece_missing_is_refused() {
-        let image = state(100).image();
-        for missing in 0..image.chunks(100).count() {
-            let mut assembly = SnapshotAssembler::new(image.header()).unwrap();
-            for (n, chunk) in image.chunks(100).enumerate() {
+        let snapshot = state(100).snapshot();
+        for missing in 0..snapshot.chunks(100).count() {
+            let mut assembly = SnapshotAssembler::new(snapshot.header()).unwrap();
+            for (n, chunk) in snapshot.chunks(100).enumerate() {
                 if n != missing {
                     assembly.add(chunk);
                 }
@@ -321,7 +321,7 @@ mod tests {
     #[test]
     fn events_beyond_the_count_are_put_away_and_beyond_the_time_dropped() {
         let mut state = state(300);
-        assert!(state.image().events.size() <= 50);
+        assert!(state.snapshot().events.size() <= 50);
         let events = all_events(&state);
         assert_eq!(events.len(), 300);
         assert!(events.windows(2).all(|pair| pair[0].cursor < pair[1].cursor));
@@ -385,7 +385,7 @@ mod tests {
     #[test]
     fn records_are_found_and_paged_whether_sealed_or_not() {
         let state = state(120);
-        assert!(state.image().archive().len() > 3);
+        assert!(state.snapshot().archive().len() > 3);
         let page = state.scan_back(b"past/", None, 500);
         assert_eq!(page.len(), 120);
         assert_eq!(state.read(b"past/00000003").as_deref(), Some(&b"3"[..]));

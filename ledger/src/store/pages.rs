@@ -91,10 +91,10 @@ impl SledPages {
 
     fn with<T>(
         &self,
-        ask: impl FnOnce(&sled::Db) -> Result<T, StoreError>,
+        request: impl FnOnce(&sled::Db) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let db = self.0.read();
-        ask(db.as_ref().ok_or(StoreError::Closed)?)
+        request(db.as_ref().ok_or(StoreError::Closed)?)
     }
 }
 

@@ -5,13 +5,13 @@ use crate::replicated::{NodeEntry, NodeStatus};
 use proto::NodeId;
 
 const LEAVES: NodeId = NodeId(2);
-const ASKED: NodeId = NodeId(1);
+const REQUESTED: NodeId = NodeId(1);
 
 fn listed(cluster: &Cluster) -> NodeEntry {
-    cluster.up[&ASKED].known().borrow().cluster.nodes[&LEAVES].clone()
+    cluster.up[&REQUESTED].known().borrow().cluster.nodes[&LEAVES].clone()
 }
 
-/// Founders could not report a zone when they founded the cluster, and were never asked again.
+/// Initial nodes could not report a zone at bootstrap, and were never queried again.
 #[tokio::test(start_paused = true)]
 async fn a_node_says_in_which_zone_it_runs_whenever_group_0_has_another() {
     let mut cluster = Cluster::of(3).await;
@@ -21,7 +21,7 @@ async fn a_node_says_in_which_zone_it_runs_whenever_group_0_has_another() {
     cluster.zones.insert(LEAVES, "b".into());
     cluster.start(LEAVES).await.unwrap();
     cluster.until("group 0 has the new zone", |c| listed(c).zone == "b").await;
-    assert_eq!(listed(&cluster).standing, NodeStatus::Active);
+    assert_eq!(listed(&cluster).status, NodeStatus::Active);
 }
 
 /// The node has no replicas to move, but while it did not count as dead, it held the feature level
@@ -30,12 +30,12 @@ async fn a_node_says_in_which_zone_it_runs_whenever_group_0_has_another() {
 async fn a_node_that_was_drained_and_stopped_is_dead_like_any_other() {
     let mut cluster = Cluster::of(4).await;
     cluster.until_whole().await;
-    cluster.until("group 0 is founded", |c| c.up[&ASKED].known().borrow().agreed).await;
-    cluster.up[&ASKED].stand(LEAVES, NodeStatus::Draining).await.unwrap().unwrap();
+    cluster.until("group 0 is bootstrapped", |c| c.up[&REQUESTED].known().borrow().agreed).await;
+    cluster.up[&REQUESTED].stand(LEAVES, NodeStatus::Draining).await.unwrap().unwrap();
     cluster.until_whole().await;
     cluster.crash(LEAVES, 0).await;
-    cluster.until("the node counts as dead", |c| listed(c).standing == NodeStatus::Dead).await;
+    cluster.until("the node counts as dead", |c| listed(c).status == NodeStatus::Dead).await;
     cluster.start(LEAVES).await.unwrap();
-    cluster.until("the node is active again", |c| listed(c).standing == NodeStatus::Active).await;
+    cluster.until("the node is active again", |c| listed(c).status == NodeStatus::Active).await;
     cluster.until_whole().await;
 }

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, groups};
 use super::toy::Toy;
 use crate::Ledger;
-use crate::replicated::{Fault, Faults};
+use crate::replicated::{SeededBug, SeededBugs};
 use proto::{GroupId, NodeId, WallMs};
 use std::time::Duration;
 
@@ -83,8 +83,8 @@ async fn after_a_restart_of_all_nodes_clocks_are_compared_before_the_first_comma
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_trusts_its_own_clock_would_be_noticed() {
-    let faults = Faults(Some(Fault::StampOwnTime));
-    let cluster = Cluster::with(3, faults, Toy::boxed).await;
+    let seeded_bugs = SeededBugs(Some(SeededBug::StampOwnTime));
+    let cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
     let (_, at) = jump(&cluster).await;
     assert!(at > WallMs(YEAR_MS), "{at:?}");
 }

@@ -7,7 +7,7 @@ use crate::replicated::bootstrap::{
     self, ClusterId, EmptyNode, InitialSet, Layout, MemberRecord, SeedStatus, Step,
 };
 use crate::replicated::{
-    CLUSTER_GROUP, ChangeRejected, Faults, Join, OpenReplicatedError, Origin, Parts, Retention,
+    CLUSTER_GROUP, ChangeRejected, Join, OpenReplicatedError, Origin, Parts, Retention, SeededBugs,
     Settings, TooOld, offline,
 };
 use crate::store::{DiskId, Pair, Store};
@@ -114,12 +114,12 @@ impl Peers for Line {
             let unreachable = || Unreachable { to, why: "cut off".into() };
             let there = there.ok_or_else(unreachable)?;
             let sent = frame.len();
-            let answer = there.receive(frame).await;
-            assert!(sent.max(answer.len()) <= FRAME_MAX, "a node would refuse this frame");
+            let response = there.receive(frame).await;
+            assert!(sent.max(response.len()) <= FRAME_MAX, "a node would refuse this frame");
             tokio::time::sleep(Duration::from_micros(300)).await;
             // The network may have been cut in the meantime.
             let back = !self.board.0.lock().cut.contains(&(to, self.me));
-            back.then_some(answer).ok_or_else(unreachable)
+            back.then_some(response).ok_or_else(unreachable)
         })
     }
 }
@@ -141,7 +141,7 @@ pub(super) struct Cluster {
     /// The clocks of the nodes. They survive a crash.
     clocks: BTreeMap<NodeId, Arc<Virtual>>,
     starts: u64,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
     retention: Retention,
     machine: fn(GroupId) -> Box<dyn StateMachine>,
     /// The feature level and state machine of nodes that run another build.
@@ -156,13 +156,13 @@ type Build = (Level, fn(GroupId) -> Box<dyn StateMachine>);
 
 impl Cluster {
     pub(super) async fn of(nodes: u64) -> Self {
-        Self::with(nodes, Faults::default(), Toy::boxed).await
+        Self::with(nodes, SeededBugs::default(), Toy::boxed).await
     }
 
-    /// Starts a cluster with a deliberate bug or another state machine.
+    /// Starts a cluster with a seeded bug or another state machine.
     pub(super) async fn with(
         nodes: u64,
-        faults: Faults,
+        seeded_bugs: SeededBugs,
         machine: fn(GroupId) -> Box<dyn StateMachine>,
     ) -> Self {
         let initial: BTreeSet<NodeId> = (1..=nodes).map(NodeId).collect();
@@ -173,7 +173,7 @@ impl Cluster {
             clock: Arc::new(Virtual::new()),
             clocks: BTreeMap::new(),
             starts: 0,
-            faults,
+            seeded_bugs,
             retention: Retention::default(),
             machine,
             builds: BTreeMap::new(),
@@ -213,8 +213,8 @@ impl Cluster {
         origin.save(&mut log).await.unwrap();
     }
 
-    /// Lets a blank disk on the machine of `node` find its place, as `node::peer::discovery` does. The
-    /// seeds are the machines of the initial nodes, and all running nodes call it.
+    /// Lets a blank disk on the machine of `node` find its place, as `node::peer::discovery` does.
+    /// The seeds are the machines of the initial nodes, and all running nodes call it.
     pub(super) async fn admit(&mut self, node: NodeId, disk: DiskId) -> Result<NodeId, TooOld> {
         let address = |node: &NodeId| format!("{node}:7101").parse().unwrap();
         let seeds = self.initial.iter().map(address).collect();
@@ -228,7 +228,7 @@ impl Cluster {
         };
         let seeds: Vec<_> = self.initial.iter().map(status).collect();
         let callers: Vec<_> = self.up.keys().map(status).collect();
-        let record = match bootstrap::next_step(&me, &seeds, &callers, self.faults) {
+        let record = match bootstrap::next_step(&me, &seeds, &callers, self.seeded_bugs) {
             Step::Start(record) => record,
             Step::Join(..) => {
                 let knows = self.builds.get(&node).map_or(Level::KNOWN, |(level, _)| *level);
@@ -238,7 +238,7 @@ impl Cluster {
                     Err(ChangeRejected::TooOld { agreed }) => Ok(Err(TooOld { agreed, knows })),
                     Err(_) => Err(Refused::Unknown),
                 };
-                self.ask("a join", admit).await?
+                self.request("a join", admit).await?
             }
             step @ (Step::Wait(_) | Step::Store(_)) => panic!("{step:?}"),
         };
@@ -256,7 +256,7 @@ impl Cluster {
         let disks = self.disks[&node].clone();
         let mut settings = Settings { grace_ms: 3_000, ..Settings::default() };
         settings.zone = self.zones.get(&node).cloned().unwrap_or_default();
-        settings.faults = self.faults;
+        settings.seeded_bugs = self.seeded_bugs;
         settings.retention = self.retention;
         let build = self.builds.get(&node).copied();
         let (level, machine) = build.unwrap_or((Level::KNOWN, self.machine));
@@ -325,12 +325,16 @@ impl Cluster {
         .await
     }
 
-    /// Asks one node after another until one does not refuse.
-    async fn ask<T>(&self, what: &str, ask: impl AsyncFn(&Replicated) -> Result<T, Refused>) -> T {
+    /// Calls one node after another until one does not refuse.
+    async fn request<T>(
+        &self,
+        what: &str,
+        request: impl AsyncFn(&Replicated) -> Result<T, Refused>,
+    ) -> T {
         for _ in 0..200 {
             for ledger in self.up.values() {
-                if let Ok(answer) = ask(ledger).await {
-                    return answer;
+                if let Ok(response) = request(ledger).await {
+                    return response;
                 }
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -340,12 +344,13 @@ impl Cluster {
 
     /// Proposes a command until a node commits it.
     pub(super) async fn set(&self, group: GroupId, command: &str) -> Committed {
-        self.ask(command, async |node: &Replicated| node.propose(group, command.into()).await).await
+        self.request(command, async |node: &Replicated| node.propose(group, command.into()).await)
+            .await
     }
 
     /// Reads a value from the leader.
     pub(super) async fn get(&self, group: GroupId, key: &str) -> Option<String> {
-        let read = self.ask(key, async |node: &Replicated| node.read(group, key.into()).await);
+        let read = self.request(key, async |node: &Replicated| node.read(group, key.into()).await);
         read.await.map(|bytes| String::from_utf8(bytes).unwrap())
     }
 
@@ -357,7 +362,7 @@ impl Cluster {
         before: Option<Vec<u8>>,
         max: usize,
     ) -> Vec<Pair> {
-        self.ask("a page", async |node: &Replicated| {
+        self.request("a page", async |node: &Replicated| {
             node.page(group, prefix.into(), before.clone(), max).await
         })
         .await
@@ -559,7 +564,7 @@ async fn a_survivor_of_a_lost_majority_goes_on_alone_and_says_so() {
     let lossy = |cluster: &Cluster| cluster.up[&NodeId(5)].known().borrow().cluster.lossy == 1;
     cluster.until("the node that joined last has the record too", lossy).await;
     assert_eq!(cluster.up[&NodeId(5)].member().cluster_id, ClusterId(7));
-    cluster.ask("to acknowledge", Replicated::acknowledge_loss).await.unwrap();
+    cluster.request("to acknowledge", Replicated::acknowledge_loss).await.unwrap();
     cluster.until("the warning has ended", |cluster| !lossy(cluster)).await;
 }
 
@@ -638,13 +643,13 @@ async fn a_leader_that_lost_its_quorum_for_a_while_serves_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_founder_that_comes_back_late_does_not_begin_again_what_has_moved() {
+async fn an_initial_node_that_comes_back_late_does_not_begin_again_what_has_moved() {
     let mut cluster = Cluster::of(3).await;
     cluster.until_whole().await;
     for group in groups() {
         cluster.set(group, "a=1").await;
     }
-    // Two new nodes replace two founders that are down. Then only these founders start again.
+    // Two new nodes replace two initial nodes that are down. Then only the old two start again.
     for (old, new) in [(1, 4), (2, 5)] {
         cluster.crash(NodeId(old), 0).await;
         cluster.start(NodeId(new)).await.unwrap();

@@ -4,7 +4,7 @@
 use super::cluster::Cluster;
 use super::history::LITTLE;
 use super::toy::Toy;
-use crate::replicated::{CLUSTER_GROUP, ChangeRejected, Faults, NewDocument};
+use crate::replicated::{CLUSTER_GROUP, ChangeRejected, NewDocument, SeededBugs};
 use proto::NodeId;
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ impl Cluster {
 #[tokio::test(start_paused = true)]
 async fn a_document_and_its_history_are_on_every_node_and_survive_snapshots_and_restarts() {
     // One node more than there are replicas. It is only a learner of group 0.
-    let mut cluster = Cluster::with(4, Faults::default(), Toy::boxed).await;
+    let mut cluster = Cluster::with(4, SeededBugs::default(), Toy::boxed).await;
     cluster.retention(LITTLE).await;
     cluster.until_whole().await;
     cluster.until_version(0).await;

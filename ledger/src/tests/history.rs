@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, groups};
 use super::toy::{Toy, past};
-use crate::replicated::{Fault, Faults, Retention};
+use crate::replicated::{Retention, SeededBug, SeededBugs};
 use crate::{Cursor, Ledger, LoggedEvent};
 use proto::{GroupId, NodeId};
 use std::time::Duration;
@@ -19,8 +19,8 @@ pub(super) const LITTLE: Retention = Retention {
 
 const GROUP: GroupId = GroupId(1);
 
-async fn cluster(faults: Faults) -> Cluster {
-    let mut cluster = Cluster::with(3, faults, Toy::boxed).await;
+async fn cluster(seeded_bugs: SeededBugs) -> Cluster {
+    let mut cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
     cluster.retention(LITTLE).await;
     cluster.until_whole().await;
     cluster
@@ -45,7 +45,7 @@ pub(super) fn expected(records: u64) -> Vec<Vec<u8>> {
 
 #[tokio::test(start_paused = true)]
 async fn records_are_read_and_paged_through_snapshots_and_restarts() {
-    let mut cluster = cluster(Faults::default()).await;
+    let mut cluster = cluster(SeededBugs::default()).await;
     // Enough for a snapshot: some records are on disk, some in a sealed segment in memory, some in
     // none.
     for n in 1..=2_500u64 {
@@ -71,7 +71,7 @@ async fn records_are_read_and_paged_through_snapshots_and_restarts() {
 
 #[tokio::test(start_paused = true)]
 async fn live_records_are_complete_in_order_and_without_the_archive() {
-    let cluster = cluster(Faults::default()).await;
+    let cluster = cluster(SeededBugs::default()).await;
     for n in 0..300u64 {
         cluster.set(GROUP, &format!("+k{:02}={n}", n % 30)).await;
     }
@@ -92,7 +92,7 @@ async fn live_records_are_complete_in_order_and_without_the_archive() {
 
 #[tokio::test(start_paused = true)]
 async fn one_disk_after_another_is_replaced_and_no_page_is_lost() {
-    let mut cluster = cluster(Faults::default()).await;
+    let mut cluster = cluster(SeededBugs::default()).await;
     for n in 1..=1_800u64 {
         for group in groups() {
             cluster.set(group, &format!("+n={n}")).await;
@@ -153,7 +153,7 @@ async fn a_partition_with_a_long_history_gets_a_replica_on_a_blank_disk() {
 
 #[tokio::test(start_paused = true)]
 async fn segments_that_were_never_written_are_caught() {
-    let mut cluster = cluster(Faults(Some(Fault::SegmentNotWritten))).await;
+    let mut cluster = cluster(SeededBugs(Some(SeededBug::SegmentNotWritten))).await;
     for n in 1..=1_500u64 {
         cluster.set(GROUP, &format!("+n={n}")).await;
     }
@@ -195,7 +195,7 @@ async fn temporary_records_leave_after_their_time_and_all_others_stay() {
 
 #[tokio::test(start_paused = true)]
 async fn a_day_of_events_is_read_by_cursor_wherever_it_is() {
-    let mut cluster = cluster(Faults::default()).await;
+    let mut cluster = cluster(SeededBugs::default()).await;
     for n in 1..=2_200u64 {
         cluster.set(GROUP, &format!("n={n},{n}b")).await;
     }

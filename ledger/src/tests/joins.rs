@@ -25,17 +25,17 @@ async fn a_member_hears_who_has_joined_without_its_knowing() {
     let cluster = Cluster::of(3).await;
     cluster.until_whole().await;
 
-    let asked = async |who: NodeId, from: NodeId| {
+    let requested = async |who: NodeId, from: NodeId| {
         let words = |group| RaftRequest { group, kind: Kind::Vote, bytes: Bytes::new() };
         let body = Body::RaftRequest(vec![words(CLUSTER_GROUP), words(GroupId(1))]);
         let frame = Frame { from, disk: DiskId(u128::MAX), body };
         let reply = cluster.up[&who].receive(codec::encode(&frame)).await;
         codec::decode::<Reply>(&reply).unwrap()
     };
-    let heard = asked(NodeId(1), NodeId(9)).await;
-    assert!(matches!(&heard, Reply::Answers(answers) if answers.len() == 2), "{heard:?}");
+    let heard = requested(NodeId(1), NodeId(9)).await;
+    assert!(matches!(&heard, Reply::Responses(responses) if responses.len() == 2), "{heard:?}");
     // An id with another disk is refused.
-    assert!(matches!(asked(NodeId(1), NodeId(2)).await, Reply::UnknownNode));
+    assert!(matches!(requested(NodeId(1), NodeId(2)).await, Reply::UnknownNode));
 }
 
 #[tokio::test(start_paused = true)]

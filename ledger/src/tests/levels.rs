@@ -1,10 +1,12 @@
 //! Rolling upgrades: builds with different feature levels share one log.
 
 use super::cluster::{Cluster, groups};
-use super::random_faults::{Dice, simulated};
+use super::random_faults::{TestRng, simulated};
 use super::toy::Toy;
 use crate::Replicated;
-use crate::replicated::{CLUSTER_GROUP, Fault, Faults, LedgerFailure, OpenReplicatedError, TooOld};
+use crate::replicated::{
+    CLUSTER_GROUP, LedgerFailure, OpenReplicatedError, SeededBug, SeededBugs, TooOld,
+};
 use futures_util::FutureExt;
 use proto::codec::CodecError;
 use proto::machine::{Applied, Level, StateMachine};
@@ -88,8 +90,8 @@ impl Cluster {
 
 /// Replaces the build of three nodes one after another while commands continue. Returns the stored
 /// value of each round, with zero to three new builds, or the failure.
-async fn rolling_upgrade(faults: Faults) -> Result<Vec<Option<String>>, LedgerFailure> {
-    let mut cluster = Cluster::with(3, faults, Toy::boxed).await;
+async fn rolling_upgrade(seeded_bugs: SeededBugs) -> Result<Vec<Option<String>>, LedgerFailure> {
+    let mut cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
     cluster.until_whole().await;
     for round in 0..=3u64 {
         if round > 0 {
@@ -133,28 +135,28 @@ async fn rolling_upgrade(faults: Faults) -> Result<Vec<Option<String>>, LedgerFa
 
 #[test]
 fn nodes_replaced_one_by_one_never_differ_and_the_last_one_raises_the_level() {
-    let stored = simulated(rolling_upgrade(Faults::default()));
+    let stored = simulated(rolling_upgrade(SeededBugs::default()));
     let values = |all: &[&str]| all.iter().map(|value| Some((*value).to_owned())).collect();
     assert_eq!(stored, Ok(values(&["v39", "v39", "v39", "V39"])));
 }
 
 #[test]
 fn a_leader_that_stamps_its_own_builds_level_is_caught() {
-    let caught = simulated(rolling_upgrade(Faults(Some(Fault::StampOwnLevel))));
+    let caught = simulated(rolling_upgrade(SeededBugs(Some(SeededBug::StampOwnLevel))));
     assert_eq!(caught, Err(LedgerFailure::TooOld(TOO_OLD)));
 }
 
 /// Restarts random nodes with either build, for as long as the older one is accepted. Returns an
 /// acknowledged value that is missing, if there is one.
 async fn builds_come_and_go(seed: u64) -> Result<(), String> {
-    let mut dice = Dice { seed, thrown: 0 };
+    let mut rng = TestRng { seed, thrown: 0 };
     let mut cluster = Cluster::of(3).await;
     cluster.until_led().await;
     for step in 0..16u64 {
-        let node = 1 + dice.below(3);
-        let older = dice.below(3) == 0 && cluster.agreed().iter().all(|level| *level == ONE);
+        let node = 1 + rng.below(3);
+        let older = rng.below(3) == 0 && cluster.agreed().iter().all(|level| *level == ONE);
         // A part of the unsynced writes may be lost.
-        let kept = usize::try_from(dice.below(3)).unwrap();
+        let kept = usize::try_from(rng.below(3)).unwrap();
         cluster.crash(NodeId(node), kept).await;
         if cluster.start_as(node, if older { ONE } else { TWO }).await.is_err() {
             cluster.start_as(node, TWO).await.map_err(|error| error.to_string())?;
@@ -167,7 +169,7 @@ async fn builds_come_and_go(seed: u64) -> Result<(), String> {
             cluster.replace(node, TWO).await;
         }
         cluster.unequal().map_or(Ok(()), Err)?;
-        tokio::time::sleep(Duration::from_millis(dice.below(4_000))).await;
+        tokio::time::sleep(Duration::from_millis(rng.below(4_000))).await;
         cluster.unequal().map_or(Ok(()), Err)?;
         for group in groups() {
             let read = cluster.get(group, "n").await.unwrap_or_default();

@@ -281,18 +281,18 @@ fn a_damaged_log_is_refused_or_right() {
     let expected = all(&open(whole.path()).unwrap()).unwrap();
 
     let mut verdicts: BTreeMap<(String, Verdict), u32> = BTreeMap::new();
-    let mut dice: u64 = 1;
+    let mut rng: u64 = 1;
     for file in files(whole.path()) {
         let name = file.strip_prefix(whole.path()).unwrap();
         let length = fs::metadata(&file).unwrap().len();
         let journal = name.extension().is_some_and(|ending| ending == "jnl");
         for _ in 0..length.min(if journal { PLACES_A_JOURNAL } else { PLACES_A_FILE }) {
-            dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let place = usize::try_from((dice >> 16) % length).unwrap();
+            rng = rng.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            let place = usize::try_from((rng >> 16) % length).unwrap();
             let damaged = tempfile::tempdir().unwrap();
             copy(whole.path(), damaged.path());
             let mut bytes = fs::read(&file).unwrap();
-            bytes[place] ^= 1 << ((dice >> 13) % 8);
+            bytes[place] ^= 1 << ((rng >> 13) % 8);
             fs::write(damaged.path().join(name), bytes).unwrap();
             let verdict = verdict(damaged.path(), &expected);
             let kind = name.with_file_name("").to_string_lossy().into_owned();

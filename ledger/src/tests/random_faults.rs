@@ -1,4 +1,4 @@
-//! Power cuts at random points, lost disks, and deliberate bugs that the checks must find. Clients
+//! Power cuts at random points, lost disks, and seeded bugs that the checks must find. Clients
 //! count upwards under one key per group and archive a record of each number. An acknowledged
 //! number counts as lost if it is missing, if a smaller one is in its place, or if the history
 //! lacks it.
@@ -7,7 +7,7 @@ use super::cluster::{Cluster, Switchboard, groups};
 use super::history::{LITTLE, all, expected};
 use super::toy::Toy;
 use crate::Ledger;
-use crate::replicated::{Fault, Faults};
+use crate::replicated::{SeededBug, SeededBugs};
 use parking_lot::Mutex;
 use proto::machine::{Applied, Level, StateMachine};
 use proto::slot::frozen_hash;
@@ -35,12 +35,12 @@ async fn count_up(board: Switchboard, group: GroupId, acked: Acked) {
 }
 
 /// Random numbers from a seed.
-pub(super) struct Dice {
+pub(super) struct TestRng {
     pub(super) seed: u64,
     pub(super) thrown: u64,
 }
 
-impl Dice {
+impl TestRng {
     pub(super) fn below(&mut self, n: u64) -> u64 {
         self.thrown += 1;
         frozen_hash(&[self.seed.to_le_bytes(), self.thrown.to_le_bytes()].concat()) % n
@@ -54,9 +54,9 @@ async fn counted(cluster: &Cluster, group: GroupId) -> u64 {
 
 /// Cuts the power of all nodes `cuts` times, then loses one disk after another. Returns what was
 /// lost or differs.
-async fn power_cuts(seed: u64, cuts: u64, faults: Faults) -> Result<(), String> {
-    let mut dice = Dice { seed, thrown: 0 };
-    let mut cluster = Cluster::with(3, faults, Toy::boxed).await;
+async fn power_cuts(seed: u64, cuts: u64, seeded_bugs: SeededBugs) -> Result<(), String> {
+    let mut rng = TestRng { seed, thrown: 0 };
+    let mut cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
     cluster.retention(LITTLE).await;
     cluster.until_led().await;
     let acked = Acked::default();
@@ -64,11 +64,11 @@ async fn power_cuts(seed: u64, cuts: u64, faults: Faults) -> Result<(), String> 
         .map(|group| tokio::spawn(count_up(cluster.board.clone(), group, Arc::clone(&acked))))
         .collect();
     for _ in 0..cuts {
-        tokio::time::sleep(Duration::from_millis(dice.below(900))).await;
+        tokio::time::sleep(Duration::from_millis(rng.below(900))).await;
         let all: Vec<NodeId> = cluster.up.keys().copied().collect();
         // All nodes at once. Each disk keeps its synced writes and a random number of later ones.
         for node in &all {
-            let kept = usize::try_from(dice.below(3)).unwrap();
+            let kept = usize::try_from(rng.below(3)).unwrap();
             cluster.disks[node].log.crash(kept);
             cluster.disks[node].snapshots.crash(kept);
         }
@@ -127,16 +127,16 @@ fn no_power_cut_loses_anything_acknowledged() {
     // Set `POWER_CUTS=1000` for the long search.
     let cuts: u64 = std::env::var("POWER_CUTS").map_or(60, |text| text.parse().unwrap());
     for seed in 1..=cuts / 20 {
-        assert_eq!(simulated(power_cuts(seed, 20, Faults::default())), Ok(()), "seed {seed}");
+        assert_eq!(simulated(power_cuts(seed, 20, SeededBugs::default())), Ok(()), "seed {seed}");
     }
 }
 
 #[test]
-fn an_answer_before_the_sync_is_caught() {
-    let faults = Faults(Some(Fault::AckBeforeSync));
+fn a_response_before_the_sync_is_caught() {
+    let seeded_bugs = SeededBugs(Some(SeededBug::AckBeforeSync));
     // Either a loss, or a panic because the cluster cannot agree on what is on its disks.
     let goes_well = |seed| {
-        let run = move || simulated(power_cuts(seed, 20, faults));
+        let run = move || simulated(power_cuts(seed, 20, seeded_bugs));
         matches!(std::panic::catch_unwind(run), Ok(Ok(())))
     };
     assert!((1..=5).any(|seed| !goes_well(seed)));
@@ -144,9 +144,9 @@ fn an_answer_before_the_sync_is_caught() {
 
 #[test]
 fn a_log_purged_above_its_snapshots_is_caught() {
-    let faults = Faults(Some(Fault::PurgeAboveSnapshot));
+    let seeded_bugs = SeededBugs(Some(SeededBug::PurgeAboveSnapshot));
     let caught = simulated(async {
-        let mut cluster = Cluster::with(3, faults, Toy::boxed).await;
+        let mut cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
         cluster.until_led().await;
         for n in 0..5_000u64 {
             cluster.set(GroupId(1), &format!("n={n}")).await;
@@ -161,10 +161,10 @@ fn a_log_purged_above_its_snapshots_is_caught() {
 }
 
 #[test]
-fn an_answer_before_the_quorum_is_caught() {
-    let faults = Faults(Some(Fault::AckBeforeQuorum));
+fn a_response_before_the_quorum_is_caught() {
+    let seeded_bugs = SeededBugs(Some(SeededBug::AckBeforeQuorum));
     let (acked, read) = simulated(async {
-        let cluster = Cluster::with(3, faults, Toy::boxed).await;
+        let cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
         cluster.until_led().await;
         let group = GroupId(1);
         let all: Vec<NodeId> = cluster.up.keys().copied().collect();
@@ -186,9 +186,9 @@ fn an_answer_before_the_quorum_is_caught() {
 
 #[test]
 fn a_vote_that_is_not_written_is_caught() {
-    let kept = |faults| {
+    let kept = |seeded_bugs| {
         simulated(async move {
-            let mut cluster = Cluster::with(3, faults, Toy::boxed).await;
+            let mut cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
             cluster.until_whole().await;
             let term = |c: &Cluster| c.up[&NodeId(1)].replicas()[1].term;
             let before = term(&cluster);
@@ -201,8 +201,8 @@ fn a_vote_that_is_not_written_is_caught() {
             before <= term(&cluster)
         })
     };
-    assert!(kept(Faults::default()), "a vote survives a power cut");
-    assert!(!kept(Faults(Some(Fault::VoteNotWritten))), "the test notices a lost vote");
+    assert!(kept(SeededBugs::default()), "a vote survives a power cut");
+    assert!(!kept(SeededBugs(Some(SeededBug::VoteNotWritten))), "the test notices a lost vote");
 }
 
 #[test]
@@ -210,9 +210,9 @@ fn an_id_used_again_after_a_wipe_is_caught() {
     // A write reaches two of three nodes. One of them loses its disk and returns under its old id,
     // and the other crashes. If the returned node and the third were accepted, they would outvote
     // the only copy.
-    let left = |faults| {
+    let left = |seeded_bugs| {
         simulated(async move {
-            let mut cluster = Cluster::with(3, faults, Toy::boxed).await;
+            let mut cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
             cluster.until_whole().await;
             let group = GroupId(1);
             let leader = cluster.leader(group).unwrap();
@@ -236,8 +236,16 @@ fn an_id_used_again_after_a_wipe_is_caught() {
             (led, lost)
         })
     };
-    assert_eq!(left(Faults::default()), (false, false), "a node with a blank disk does not vote");
-    assert_eq!(left(Faults(Some(Fault::WipedIsKnown))), (true, true), "its vote would lose it");
+    assert_eq!(
+        left(SeededBugs::default()),
+        (false, false),
+        "a node with a blank disk does not vote"
+    );
+    assert_eq!(
+        left(SeededBugs(Some(SeededBug::WipedIsKnown))),
+        (true, true),
+        "its vote would lose it"
+    );
 }
 
 /// A state machine that returns keys in the order of a hash map, which differs between replicas.
@@ -278,7 +286,7 @@ impl StateMachine for Hashed {
 fn a_machine_in_hash_order_is_caught() {
     let unequal = simulated(async {
         let boxed = |_| Box::new(Hashed::default()) as Box<dyn StateMachine>;
-        let cluster = Cluster::with(3, Faults::default(), boxed).await;
+        let cluster = Cluster::with(3, SeededBugs::default(), boxed).await;
         cluster.until_led().await;
         for n in 0..20 {
             cluster.set(GroupId(1), &n.to_string()).await;

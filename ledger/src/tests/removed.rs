@@ -15,7 +15,7 @@ fn holds(cluster: &Cluster, node: NodeId, group: GroupId) -> bool {
     cluster.up[&node].replicas().iter().any(|replica| replica.group == group)
 }
 
-/// Returns the replicas that the founders had.
+/// Returns the replicas that the initial nodes had.
 fn old() -> impl Iterator<Item = (NodeId, GroupId)> {
     (1..=3).map(NodeId).flat_map(|node| groups().map(move |group| (node, group)))
 }
@@ -29,12 +29,12 @@ fn left(cluster: &Cluster) -> Option<(NodeId, GroupId)> {
     })
 }
 
-/// Asks a node whether `on` is a member of a group. `None` if the asked node does not lead it.
-async fn counts(cluster: &Cluster, on: NodeId, group: GroupId, asked: NodeId) -> Option<bool> {
+/// Queries a node whether `on` is a member of a group. `None` if that node does not lead it.
+async fn counts(cluster: &Cluster, on: NodeId, group: GroupId, requested: NodeId) -> Option<bool> {
     let disk = DiskId(on.0.into());
     let body = Body::IsMember(group);
     let frame = codec::encode(&Frame { from: on, disk, body });
-    let reply = cluster.up[&asked].receive(frame).await;
+    let reply = cluster.up[&requested].receive(frame).await;
     let reply = codec::decode::<Reply>(&reply).unwrap();
     assert!(matches!(reply, Reply::IsMember(_) | Reply::Busy), "{reply:?}");
     if let Reply::IsMember(counted) = reply { Some(counted) } else { None }
@@ -67,7 +67,7 @@ async fn a_replica_is_removed_once_its_leader_says_that_it_does_not_count_on_it(
     }
 }
 
-/// Its own log still lists it as a voter. So it kept asking for votes, and named voters that had
+/// Its own log still lists it as a voter. So it kept requesting votes, and named voters that had
 /// left long ago.
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_never_heard_that_it_votes_no_more_is_removed_all_the_same() {
@@ -78,9 +78,9 @@ async fn a_replica_that_never_heard_that_it_votes_no_more_is_removed_all_the_sam
     let voter = |c: &Cluster| c.up[&NodeId(1)].known().borrow().plan[&group][1];
     let node = voter(&cluster);
     cluster.board.isolate(&[node], &all);
-    let asked = *all.iter().find(|other| **other != node).unwrap();
+    let requested = *all.iter().find(|other| **other != node).unwrap();
     let mut tries = 0..100;
-    while !matches!(cluster.up[&asked].stand(node, NodeStatus::Draining).await, Ok(Ok(_))) {
+    while !matches!(cluster.up[&requested].stand(node, NodeStatus::Draining).await, Ok(Ok(_))) {
         tries.next().expect("group 0 accepts the change");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -89,7 +89,7 @@ async fn a_replica_that_never_heard_that_it_votes_no_more_is_removed_all_the_sam
         all.into_iter().find(|own| own.group == group).map(|own| own.voters.contains(&node))
     };
     for tries in 0.. {
-        let leader = cluster.leader(group).filter(|leader| *leader != node).unwrap_or(asked);
+        let leader = cluster.leader(group).filter(|leader| *leader != node).unwrap_or(requested);
         if counts(&cluster, node, group, leader).await == Some(false) {
             break;
         }
@@ -110,7 +110,7 @@ async fn a_replica_that_never_heard_that_it_votes_no_more_is_removed_all_the_sam
 async fn a_leader_that_was_replaced_while_it_handed_over_is_removed() {
     let cluster = Cluster::of(4).await;
     cluster.until_whole().await;
-    cluster.until("group 0 is founded", |c| c.up[&NodeId(1)].known().borrow().agreed).await;
+    cluster.until("group 0 is bootstrapped", |c| c.up[&NodeId(1)].known().borrow().agreed).await;
     let group = GroupId(1);
     let all = (1..=4).map(NodeId).collect::<Vec<_>>();
     let node = cluster.leader(group).unwrap();
@@ -129,7 +129,7 @@ async fn a_leader_that_was_replaced_while_it_handed_over_is_removed() {
     cluster
         .until("the node is dead and replaced", |c| {
             let dead =
-                c.up[&other].known().borrow().cluster.nodes[&node].standing == NodeStatus::Dead;
+                c.up[&other].known().borrow().cluster.nodes[&node].status == NodeStatus::Dead;
             let now = [other].into_iter().chain(others.clone()).find_map(|at| led(c, at));
             dead && now.is_some_and(|now| !now.learners.contains(&node))
         })
@@ -160,8 +160,8 @@ async fn a_lost_node_is_replaced_before_any_that_works() {
                 assert!(led.voters.is_superset(&working), "{led:?}");
             }
             let known = c.up[&NodeId(1)].known();
-            let standing = known.borrow().cluster.nodes[&lost].standing;
-            standing == NodeStatus::Dead
+            let status = known.borrow().cluster.nodes[&lost].status;
+            status == NodeStatus::Dead
         })
         .await;
     assert!(was_planned, "the plan replaced no node that works, so this test shows nothing");
@@ -196,8 +196,8 @@ async fn a_learner_that_died_gets_no_vote() {
         .until("the new node is dead", |c| {
             assert!(votes(c) <= before, "a node that is down got a vote");
             let known = c.up[&NodeId(1)].known();
-            let standing = known.borrow().cluster.nodes[&new].standing;
-            standing == NodeStatus::Dead
+            let status = known.borrow().cluster.nodes[&new].status;
+            status == NodeStatus::Dead
         })
         .await;
     cluster.until_whole().await;

@@ -28,7 +28,7 @@ impl Toy {
 
 impl StateMachine for Toy {
     fn apply(&mut self, _: WallMs, _: Level, command: &[u8]) -> Applied {
-        assert!(command != b"panic", "a bug in the machine, as asked for");
+        assert!(command != b"panic", "a bug in the machine, as requested");
         let Some(equals) = command.iter().position(|byte| *byte == b'=') else {
             let outcome = b"refused".into();
             return Applied { outcome, changed: vec![], events: vec![], archived: vec![] };

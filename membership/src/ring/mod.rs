@@ -1,4 +1,4 @@
-//! The consistent hash ring, which assigns an owner to each key.
+//! Consistent hashing with virtual nodes, as in ringpop: the ring assigns an owner to each key.
 //!
 //! Every member puts [`TOKENS_PER_WEIGHT`] tokens per unit of weight on a circle of 2^64 positions.
 //! A token's position is the frozen hash of (member id, token number), so it does not depend on
@@ -22,8 +22,8 @@ pub const WEIGHT_MAX: u32 = 16;
 /// An immutable ring.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ring {
-    seats: Vec<Seat>,
-    /// Sorted; `owners[i]` is the seat of the token at `positions[i]`.
+    members: Vec<RingMember>,
+    /// Sorted; `owners[i]` is the member index of the token at `positions[i]`.
     positions: Vec<u64>,
     owners: Vec<u32>,
     /// The number of members and of zones with tokens. A walk may end once it has met all of them.
@@ -34,7 +34,7 @@ pub struct Ring {
 
 /// A member on the ring.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Seat {
+struct RingMember {
     id: NodeId,
     weight: u32,
     zone: String,
@@ -48,12 +48,13 @@ fn token_position(id: NodeId, token: u32) -> u64 {
     frozen_hash(&bytes)
 }
 
-/// Packs a token into one number, which sorts faster than a pair: its position, then its seat.
-fn pack(position: u64, seat: u32) -> u128 {
-    u128::from(position) << 32 | u128::from(seat)
+/// Packs a token into one number, which sorts faster than a pair: its position, then its member
+/// index.
+fn pack(position: u64, index: u32) -> u128 {
+    u128::from(position) << 32 | u128::from(index)
 }
 
-/// Returns the position and the seat of a packed token.
+/// Returns the position and the member index of a packed token.
 #[expect(clippy::cast_possible_truncation, reason = "the casts undo `pack`")]
 const fn unpack(token: u128) -> (u64, u32) {
     ((token >> 32) as u64, token as u32)
@@ -83,56 +84,57 @@ impl Ring {
             .map(|(id, weight, zone)| (id, (weight.min(WEIGHT_MAX), zone.into())))
             .collect();
         let mut version = 0u64;
-        let mut seats = Vec::with_capacity(members.len());
+        let mut listed = Vec::with_capacity(members.len());
         let mut tokens: Vec<u128> = Vec::new();
         let mut seated = 0;
         let mut zones: BTreeSet<String> = BTreeSet::new();
-        for (seat, (id, (weight, zone))) in (0u32..).zip(members) {
+        for (index, (id, (weight, zone))) in (0u32..).zip(members) {
             version = version.wrapping_add(member_checksum(id, weight, &zone));
-            tokens
-                .extend((0..weight * TOKENS_PER_WEIGHT).map(|t| pack(token_position(id, t), seat)));
+            tokens.extend(
+                (0..weight * TOKENS_PER_WEIGHT).map(|t| pack(token_position(id, t), index)),
+            );
             if weight > 0 {
                 seated += 1;
                 zones.insert(zone.clone());
             }
-            seats.push(Seat { id, weight, zone });
+            listed.push(RingMember { id, weight, zone });
         }
-        // Seats are in order of id, so if two tokens have one position, the lower id wins on every
-        // node.
+        // Member indexes are in order of id, so if two tokens have one position, the lower id wins
+        // on every node.
         tokens.sort_unstable();
         let (positions, owners) = tokens.into_iter().map(unpack).unzip();
-        Self { seats, positions, owners, seated, zones: zones.len(), version }
+        Self { members: listed, positions, owners, seated, zones: zones.len(), version }
     }
 
     /// Returns the owner of `key`, or `None` if no member has weight.
     pub fn lookup(&self, key: u64) -> Option<NodeId> {
-        self.clockwise(key).next().map(|seat| seat.id)
+        self.clockwise(key).next().map(|index| index.id)
     }
 
     /// Returns the preference list of `key`: at most `n` distinct members, the owner first. Then
     /// come the next members clockwise in zones that are not listed yet. When no such zone is left,
     /// the others follow in ring order.
     pub fn lookup_n(&self, key: u64, n: usize) -> Vec<NodeId> {
-        let mut met: Vec<&Seat> = Vec::new();
+        let mut met: Vec<&RingMember> = Vec::new();
         let mut zones: BTreeSet<&str> = BTreeSet::new();
         let mut first_of_zone: Vec<NodeId> = Vec::new();
-        for seat in self.clockwise(key) {
+        for index in self.clockwise(key) {
             let enough = met.len() >= n && zones.len() == self.zones;
             if enough || first_of_zone.len() >= n || met.len() == self.seated {
                 break;
             }
-            if met.iter().any(|known| known.id == seat.id) {
+            if met.iter().any(|known| known.id == index.id) {
                 continue;
             }
-            met.push(seat);
-            if zones.insert(&seat.zone) {
-                first_of_zone.push(seat.id);
+            met.push(index);
+            if zones.insert(&index.zone) {
+                first_of_zone.push(index.id);
             }
         }
         let mut list = first_of_zone;
-        for seat in met {
-            if list.len() < n && !list.contains(&seat.id) {
-                list.push(seat.id);
+        for index in met {
+            if list.len() < n && !list.contains(&index.id) {
+                list.push(index.id);
             }
         }
         list
@@ -146,7 +148,7 @@ impl Ring {
 
     /// Returns each member's exact part of the circle, from 0 to 1.
     pub fn shares(&self) -> BTreeMap<NodeId, f64> {
-        let mut arcs: Vec<u128> = vec![0; self.seats.len()];
+        let mut arcs: Vec<u128> = vec![0; self.members.len()];
         let mut previous = self.positions.last().copied().unwrap_or(0);
         for (position, owner) in self.positions.iter().zip(&self.owners) {
             if let Some(arc) = arcs.get_mut(*owner as usize) {
@@ -155,19 +157,19 @@ impl Ring {
             previous = *position;
         }
         let circle = arcs.iter().sum::<u128>().max(1) as f64;
-        self.seats
+        self.members
             .iter()
-            .map(|seat| seat.id)
+            .map(|index| index.id)
             .zip(arcs.iter().map(|arc| *arc as f64 / circle))
             .collect()
     }
 
     /// Returns the owners of all tokens, once around from the key's position.
-    fn clockwise(&self, key: u64) -> impl Iterator<Item = &Seat> {
+    fn clockwise(&self, key: u64) -> impl Iterator<Item = &RingMember> {
         let place = key_position(key);
         let start = self.positions.partition_point(|position| *position < place);
         let (before, after) = self.owners.split_at(start);
-        after.iter().chain(before).filter_map(|owner| self.seats.get(*owner as usize))
+        after.iter().chain(before).filter_map(|owner| self.members.get(*owner as usize))
     }
 }
 

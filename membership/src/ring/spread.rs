@@ -9,15 +9,15 @@ impl Ring {
     /// Each member's limit is its part of the keys by weight, rounded up. A key goes to the first
     /// member clockwise below its limit, so a join or leave moves few keys.
     pub fn spread(&self, keys: &[u64]) -> Vec<Option<NodeId>> {
-        let total: u64 = self.seats.iter().map(|seat| u64::from(seat.weight)).sum();
+        let total: u64 = self.members.iter().map(|index| u64::from(index.weight)).sum();
         let mut owned: BTreeMap<NodeId, u64> = BTreeMap::new();
         let mut place = |key: u64| {
             let has_room =
                 |weight: u32, owned: u64| owned * total < u64::from(weight) * keys.len() as u64;
             let room = |id| owned.get(&id).copied().unwrap_or(0);
-            let seat = self.clockwise(key).find(|seat| has_room(seat.weight, room(seat.id)))?;
-            *owned.entry(seat.id).or_default() += 1;
-            Some(seat.id)
+            let index = self.clockwise(key).find(|index| has_room(index.weight, room(index.id)))?;
+            *owned.entry(index.id).or_default() += 1;
+            Some(index.id)
         };
         keys.iter().map(|key| place(*key)).collect()
     }

@@ -49,7 +49,7 @@ pub struct Step {
 
 /// The input of one round.
 #[derive(Debug, Clone, Copy)]
-pub struct Seen<'a> {
+pub struct Round<'a> {
     /// The load of the cells.
     pub loads: &'a Loads,
     /// True if every member has reported its load. If not, cells may carry more than is known, and
@@ -84,7 +84,11 @@ impl Planner {
     }
 
     /// Returns the next table and the steps to it, in order. `None` if the table should not change.
-    pub fn round(&mut self, table: &SplitTable, seen: Seen<'_>) -> Option<(SplitTable, Vec<Step>)> {
+    pub fn round(
+        &mut self,
+        table: &SplitTable,
+        seen: Round<'_>,
+    ) -> Option<(SplitTable, Vec<Step>)> {
         self.take_in(seen);
         let total = self.smooth.values().sum::<u64>();
         let keys = (seen.members.max(1) as u64).saturating_mul(self.rules.parts.max(1));
@@ -110,7 +114,7 @@ impl Planner {
         (!steps.is_empty()).then_some((next, steps))
     }
 
-    fn take_in(&mut self, Seen { loads, complete, .. }: Seen<'_>) {
+    fn take_in(&mut self, Round { loads, complete, .. }: Round<'_>) {
         for cell in loads.keys() {
             self.smooth.entry(*cell).or_default();
         }

@@ -156,8 +156,8 @@ pub(crate) async fn cluster(net: &Net, size: u64) -> BTreeMap<u64, Membership> {
 /// Waits until a member's view meets a condition.
 pub(crate) async fn until(member: &Membership, wanted: impl Fn(&View) -> bool) -> Arc<View> {
     let mut views = member.watch();
-    let patience = Duration::from_secs(30);
-    match tokio::time::timeout(patience, views.wait_for(|view| wanted(view))).await {
+    let timeout = Duration::from_secs(30);
+    match tokio::time::timeout(timeout, views.wait_for(|view| wanted(view))).await {
         Ok(view) => Arc::clone(&view.unwrap()),
         Err(_) => panic!("view not as expected: {:?} {:?}", member.view(), member.gossip_counts()),
     }

@@ -34,9 +34,12 @@ export const printed = (text) => eventually(`the demo prints "${text}"`, async (
 
 /** Sends a command of WebDriver. */
 export async function command(path, body) {
-    const answer = await fetch(`${DRIVER}${session}${path}`, { method: 'POST', body: JSON.stringify(body) });
-    const { value } = await answer.json();
-    if (!answer.ok) throw new Error(value.message);
+    const response = await fetch(`${DRIVER}${session}${path}`, {
+        method: 'POST',
+        body: JSON.stringify(body),
+    });
+    const { value } = await response.json();
+    if (!response.ok) throw new Error(value.message);
     return value;
 }
 export const tool = (cmd, params) => command('/goog/cdp/execute', { cmd, params });
@@ -54,7 +57,7 @@ export async function start(hansom, demoFlags, browserFlags = []) {
         console.error('SKIPPED: there is no chromedriver on this machine');
         process.exit(process.env.CI === 'true' ? 1 : 0);
     }
-    await eventually('the driver answers', () => fetch(`${DRIVER}/status`));
+    await eventually('the driver responds', () => fetch(`${DRIVER}/status`));
     const options = { args: ['--headless=new', '--no-sandbox', '--disable-gpu', ...browserFlags] };
     const wanted = { capabilities: { alwaysMatch: { 'goog:chromeOptions': options } } };
     session = `/session/${(await command('/session', wanted)).sessionId}`;

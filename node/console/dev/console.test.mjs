@@ -55,7 +55,7 @@ test('requests and streams end if their node hangs', async () => {
         },
     });
     for (const path of ['/request', '/body']) {
-        await assert.rejects(get(path, { patience_ms: 0, answer_ms: 20 }), /No node answers/);
+        await assert.rejects(get(path, { retry_timeout_ms: 0, response_timeout_ms: 20 }), /No node responds/);
     }
     const seen = [];
     const read = async () => {
@@ -88,11 +88,11 @@ test('a tab is live, stale, paused or signed out', () => {
 });
 
 test('the tab reads the number of warnings with one short stream, and not again at once', async () => {
-    const asked = [];
+    const requests = [];
     let closed;
     const ended = new Promise((resolve) => (closed = resolve));
     const fetch = async (path) => {
-        asked.push(path);
+        requests.push(path);
         const start = (stream) => {
             const text = 'event: extent\ndata: {}\n\nevent: nodes\ndata: {"warnings":[{},{}]}\n\n';
             stream.enqueue(new TextEncoder().encode(text));
@@ -103,7 +103,7 @@ test('the tab reads the number of warnings with one short stream, and not again 
     await readWarnings();
     await ended;
     await readWarnings();
-    assert.deepEqual([asked, warningCount()], [['/v1/live?layers=nodes'], 2]);
+    assert.deepEqual([requests, warningCount()], [['/v1/live?layers=nodes'], 2]);
 });
 
 test('positions in a box are places on the map', () => {
@@ -139,7 +139,7 @@ test('a car takes as long to its next position as its positions are apart', () =
     tracks.take(cars(0), box, 0);
     tracks.take(cars(1_000), box, 500);
     assert.deepEqual([at(500), at(750), at(1_000), at(2_000)], [0, 500, 1_000, 1_000]);
-    // An owner of cells that does not answer hides no car.
+    // An owner of cells that does not respond hides no car.
     const none = { share: 1, partial: true, id: [], x: [], y: [], state: '', to: [] };
     tracks.take(none, box, 2_000);
     assert.equal(tracks.cars.size, 1);
@@ -154,16 +154,16 @@ test('a node that was replaced does not count as missing for ever', () => {
         { node: 'n3', alive: false },
         { node: 'n4', alive: true },
     ];
-    const named = (standing) => members(nodes, new Map(standing)).map(({ node }) => node);
+    const named = (statuses) => members(nodes, new Map(statuses)).map(({ node }) => node);
     assert.deepEqual(named([]), ['n1', 'n2', 'n3', 'n4']);
-    const standing = [
+    const statuses = [
         ['n1', 'active'],
         ['n2', 'active'],
         ['n3', 'dead'],
         // It has just returned.
         ['n4', 'dead'],
     ];
-    assert.deepEqual(named(standing), ['n1', 'n2', 'n4']);
+    assert.deepEqual(named(statuses), ['n1', 'n2', 'n4']);
 });
 
 test('the cluster page is not calm while a partition has no leader', () => {
@@ -298,8 +298,8 @@ test('a call that waits for an agent does not look like one that was made', () =
     assert.equal(log('INFORM_CENTRE', 'CONFIRMED', 'city'), 'n1: Dispatch centre city has confirmed.');
     assert.equal(log('INFORM_SUPPORT', 'SENT', 'pager'), 'n1: Message sent to support contact pager.');
     assert.equal(
-        log('INFORM_CONTACT', 'FAILED', '+351 2', 'no answer in time'),
-        'n1: The message to emergency contact +351 2 failed: no answer in time.',
+        log('INFORM_CONTACT', 'FAILED', '+351 2', 'no response in time'),
+        'n1: The message to emergency contact +351 2 failed: no response in time.',
     );
 });
 
@@ -333,18 +333,18 @@ test('a booking can be cancelled until it has a driver, its trip until it starts
 });
 
 test('an operator acts for a driver whose phone is dead', async () => {
-    const asked = [];
+    const requests = [];
     Object.assign(globalThis, {
         sessionStorage: { getItem: () => null },
         fetch: (path, { headers, body }) => {
-            asked.push([path, headers['X-Driver-ID'], body]);
+            requests.push([path, headers['X-Driver-ID'], body]);
             return Promise.resolve(new Response('{}'));
         },
     });
     const trip = { trip_id: 'trp_1', driver_id: 'drv_1', driver: { name: 'Dee' } };
     await endOf(trip, 'Ada').run({});
     await anotherDriver(trip, 'Ada').run({ reason: 'dead phone' });
-    assert.deepEqual(asked, [
+    assert.deepEqual(requests, [
         ['/v1/trips/trp_1/end', 'drv_1', '{}'],
         ['/v1/trips/trp_1/cancel', 'drv_1', '{"reason":"dead phone"}'],
     ]);
@@ -373,11 +373,11 @@ test('a double click reads one page', async () => {
     let pages = 0;
     const more = single(async () => {
         pages += 1;
-        if (pages === 2) throw new Error('no answer');
+        if (pages === 2) throw new Error('no response');
     });
     await Promise.all([more(), more()]);
     assert.equal(pages, 1);
-    await assert.rejects(more(), /no answer/);
+    await assert.rejects(more(), /no response/);
     await more();
     assert.equal(pages, 3);
 });

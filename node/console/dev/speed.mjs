@@ -19,11 +19,11 @@ const WATCH_MS = 5_000;
 
 /** Runs in the page before its own scripts. Notes each picture with cars: its end, its duration, the cars. */
 const WATCH = `{
-    const ask = window.requestAnimationFrame.bind(window);
+    const requestFrame = window.requestAnimationFrame.bind(window);
     const counts = () => [...document.querySelectorAll('.legend b')].slice(0, 4);
     window.pictures = [];
     window.requestAnimationFrame = (draw) =>
-        ask((now) => {
+        requestFrame((now) => {
             const began = performance.now();
             draw(now);
             // A canvas may draw later, but not later than its pixels are read.

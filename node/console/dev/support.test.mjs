@@ -62,16 +62,16 @@ const { balanceText, banText, getsOffers, isVerified } = await import('../pages/
 const { paymentText, reasonText } = await import('../reasons.js');
 const { change } = await import('../ui.js');
 
-/** The requests of a test, and the answers to them. */
-let asked = [];
-let answers = [];
+/** The requests of a test, and the responses to them. */
+let requests = [];
+let responses = [];
 beforeEach(() => {
     created = {};
-    asked = [];
-    answers = [];
+    requests = [];
+    responses = [];
     globalThis.fetch = async (path, { method, headers, body }) => {
-        asked.push({ path, method, key: headers['Idempotency-Key'], body: body && JSON.parse(body) });
-        return Response.json(answers.shift() ?? {});
+        requests.push({ path, method, key: headers['Idempotency-Key'], body: body && JSON.parse(body) });
+        return Response.json(responses.shift() ?? {});
     };
 });
 
@@ -86,7 +86,7 @@ const PAYMENT = {
 };
 
 test('times are those of the city, whose day may have begun before', async () => {
-    answers = [
+    responses = [
         { documents: [{ name: 'city.1' }, { name: 'city.2' }] },
         { body: { name: 'Auckland', time_zone: 'Pacific/Auckland' } },
     ];
@@ -94,7 +94,7 @@ test('times are those of the city, whose day may have begun before', async () =>
     await loadNames([1], signal);
     const at = Date.UTC(2020, 11, 31, 12, 30);
     assert.match(time(at, zoneOf(1)), /2021.*01:30:00/);
-    answers = [{ body: { name: 'Atlantis', time_zone: 'Sea/Atlantis' } }];
+    responses = [{ body: { name: 'Atlantis', time_zone: 'Sea/Atlantis' } }];
     await loadNames([2], signal);
     assert.deepEqual([nameOf(2), zoneOf(2)], ['Atlantis', undefined]);
 });
@@ -110,7 +110,7 @@ test('a typed amount is exact, or refused', () => {
 test('an operator refunds a part, and learns the result', async () => {
     const refund = refundOf(PAYMENT, 'Ada');
     assert.equal(refund.fields[0].value, '10.00');
-    answers = [{ status: 'REFUNDED' }, { status: 'PROCESSING' }, { status: 'REFUSED' }];
+    responses = [{ status: 'REFUNDED' }, { status: 'PROCESSING' }, { status: 'REFUSED' }];
     const run = (amount) => refund.run({ amount, reason: 'detour' }, 'key');
     assert.equal(await run('2.5'), 'The refund of €2.50 is done.');
     assert.equal(await run('2.5'), 'The refund of €2.50 is under way.');
@@ -118,10 +118,10 @@ test('an operator refunds a part, and learns the result', async () => {
     await assert.rejects(run('2.555'), /such as 10.00/);
     const body = { amount_minor: 250, reason: 'detour' };
     const request = { path: '/v1/payments/pay_1/refunds', method: 'POST', key: 'key', body };
-    assert.deepEqual(asked, [request, request, request]);
+    assert.deepEqual(requests, [request, request, request]);
 });
 
-test('a change without an answer keeps its key, so that a second click makes it once', async () => {
+test('a change without a response keeps its key, so that a second click makes it once', async () => {
     const keys = [];
     const refusals = [{ retryable: false }, { retryable: true }, { retryable: false }, null];
     const run = async (values, key) => {
@@ -191,7 +191,7 @@ test('an ended ride can be refunded, written off, or reported as paid in cash', 
     assert.deepEqual(buttons({ ...cash, payment_status: 'PAID' }, { ...PAYMENT, card: null }), []);
     for (const paid of ['yes', 'no']) await cashOf(cash, 'Ada').run({ paid });
     assert.deepEqual(
-        asked.map(({ path, body }) => [path, body.paid]),
+        requests.map(({ path, body }) => [path, body.paid]),
         [
             ['/v1/trips/trp_1/cash', true],
             ['/v1/trips/trp_1/cash', false],

@@ -4,7 +4,7 @@
 /** @import { Booking, Nearby, Payment, Trip } from '../dev/types' */
 /** What {@link change} asks. @typedef {Parameters<typeof change>[0]} Question */
 
-import { ask, get, Refusal } from '../api.js';
+import { get, Refusal, request } from '../api.js';
 import { h } from '../dom.js';
 import { distance, minorOf, money, short, typed } from '../format.js';
 import { loadNames, nameOf } from '../names.js';
@@ -37,7 +37,7 @@ export function actions({ booking, trip, payment }, again) {
             danger: true,
             fields: [REASON],
             run: ({ reason }) =>
-                ask('POST', `/v1/bookings/${booking_id}/cancel`, { body: { reason: reason || null } }),
+                request('POST', `/v1/bookings/${booking_id}/cancel`, { body: { reason: reason || null } }),
         }));
     if (booking.status === 'PENDING') {
         return [
@@ -60,7 +60,7 @@ export function actions({ booking, trip, payment }, again) {
                 danger: true,
                 fields: [REASON],
                 run: ({ reason }) =>
-                    ask('POST', `/v1/trips/${trip.trip_id}/cancel`, { body: { reason: reason || null } }),
+                    request('POST', `/v1/trips/${trip.trip_id}/cancel`, { body: { reason: reason || null } }),
             })),
         ];
     }
@@ -88,12 +88,13 @@ function startOf({ trip_id, driver }, name) {
         text: `Do this if ${name} is in the car of ${driver.name}, and the code does not work.`,
         button: 'Start the trip',
         danger: true,
-        run: () => ask('POST', `/v1/trips/${trip_id}/start`, { body: {} }),
+        run: () => request('POST', `/v1/trips/${trip_id}/start`, { body: {} }),
     };
 }
 
 /**
- * Returns the question whether a driver got the cash. The driver gets no other ride before the answer.
+ * Returns the question whether a driver got the cash. The driver gets no other ride until this is
+ * settled.
  * @param {Trip} trip
  * @param {string} name of the rider
  * @returns {Question}
@@ -115,7 +116,7 @@ export function cashOf({ trip_id, driver, fare, currency }, name) {
                 ],
             },
         ],
-        run: ({ paid }) => ask('POST', `/v1/trips/${trip_id}/cash`, { body: { paid: paid === 'yes' } }),
+        run: ({ paid }) => request('POST', `/v1/trips/${trip_id}/cash`, { body: { paid: paid === 'yes' } }),
     };
 }
 
@@ -126,7 +127,7 @@ function writeOff({ payment_id, total_minor, currency }, name) {
         text: `${name} no longer owes ${money(total_minor, currency)}. The card will not be charged.`,
         button: 'Write off',
         danger: true,
-        run: () => ask('POST', `/v1/payments/${payment_id}/write-off`, { body: {} }),
+        run: () => request('POST', `/v1/payments/${payment_id}/write-off`, { body: {} }),
     };
 }
 
@@ -152,7 +153,7 @@ export function refundOf({ payment_id, total_minor, refunded_minor, currency }, 
             if (amount_minor === null)
                 throw new Refusal({ detail: `Enter an amount such as ${typed(left, currency)}.` });
             const body = { amount_minor, reason };
-            const { status } = await ask('POST', `/v1/payments/${payment_id}/refunds`, { body, key });
+            const { status } = await request('POST', `/v1/payments/${payment_id}/refunds`, { body, key });
             const refund = `The refund of ${money(amount_minor, currency)}`;
             if (status === 'REFUSED')
                 throw new Refusal({ detail: `${refund} was refused by the payment service.` });
@@ -174,7 +175,7 @@ export function endOf({ trip_id, driver_id }, name) {
         button: 'End the trip',
         danger: true,
         run: () =>
-            ask('POST', `/v1/trips/${trip_id}/end`, { body: {}, headers: { 'X-Driver-ID': driver_id } }),
+            request('POST', `/v1/trips/${trip_id}/end`, { body: {}, headers: { 'X-Driver-ID': driver_id } }),
     };
 }
 
@@ -192,7 +193,7 @@ export function anotherDriver({ trip_id, driver_id, driver }, name) {
         danger: true,
         fields: [REASON],
         run: ({ reason }) =>
-            ask('POST', `/v1/trips/${trip_id}/cancel`, {
+            request('POST', `/v1/trips/${trip_id}/cancel`, {
                 body: { reason: reason || null },
                 headers: { 'X-Driver-ID': driver_id },
             }),
@@ -250,6 +251,6 @@ function offerTo({ booking_id, pickup, vehicle_type }) {
         fields: [
             { name: 'driver_id', label: 'Driver', hint: 'Choose one nearby, or enter an id.', extra: near },
         ],
-        run: ({ driver_id }) => ask('POST', `/v1/bookings/${booking_id}/offers`, { body: { driver_id } }),
+        run: ({ driver_id }) => request('POST', `/v1/bookings/${booking_id}/offers`, { body: { driver_id } }),
     };
 }

@@ -50,7 +50,7 @@ export async function open({ main, signal, id }) {
     const map = smallMap('Way of the trip', signal);
     const booking_id = id.startsWith('trp_') ? (await get(`/v1/trips/${id}`, { signal })).booking_id : id;
     let known = /** @type {Known | null} */ (null);
-    /** Why the last request had no answer. @type {unknown} */
+    /** Why the last request had no response. @type {unknown} */
     let failed = null;
     const fail = (/** @type {unknown} */ error) => {
         failed = error;
@@ -147,7 +147,7 @@ async function read(id, signal, car) {
     const booking = await get(`/v1/bookings/${id}`, { signal });
     const { trip_id } = booking;
     const [explanation, trip, trail] = await Promise.all([
-        maybe(get(`/v1/bookings/${id}/explain`, { signal, patience_ms: 2_000 })),
+        maybe(get(`/v1/bookings/${id}/explain`, { signal, retry_timeout_ms: 2_000 })),
         trip_id ? get(`/v1/trips/${trip_id}`, { signal }) : null,
         trip_id ? way(trip_id, signal) : [],
     ]);
@@ -374,7 +374,7 @@ function reasons(booking, explanation) {
                     nodeLink(search.node),
                     ` among the cars of ${search.asked.map(({ node }) => node).join(', ') || 'no node'}.`,
                     search.waiting ? ` ${search.waiting} other bookings waited in the area.` : '',
-                    search.partial ? ' A node did not answer in time.' : '',
+                    search.partial ? ' A node did not respond in time.' : '',
                 ),
             ),
         ),

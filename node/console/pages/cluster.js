@@ -4,7 +4,7 @@
 /** @import { Child } from '../dom.js' */
 /** @import { LiveNode, LiveNodes, LivePartition, Partitions, Takeover, Warning } from '../dev/types' */
 
-import { ask, get } from '../api.js';
+import { get, request } from '../api.js';
 import { h, icon, s, show } from '../dom.js';
 import { nodeColour } from '../draw.js';
 import { ago, duration, milliseconds, number, percent, some } from '../format.js';
@@ -24,17 +24,17 @@ const STATUS_MS = 5_000;
  * Returns the nodes that count. The cluster has removed the others, because they were silent for
  * too long. It never forgets them, as their disks may return.
  * @param {LiveNode[]} nodes
- * @param {Map<string, string>} standing
+ * @param {Map<string, string>} statuses
  */
-export const members = (nodes, standing) =>
-    nodes.filter(({ node, alive }) => alive || standing.get(node) !== 'dead');
+export const members = (nodes, statuses) =>
+    nodes.filter(({ node, alive }) => alive || statuses.get(node) !== 'dead');
 
 /** @param {Visit} visit */
 export function open({ main, signal, query }) {
     /** @type {LiveNodes | null} */
     let event = null;
     /** What the cluster has agreed about each node. @type {Map<string, string>} */
-    let standing = new Map();
+    let statuses = new Map();
     let level = 0;
     /** Counts of requests, oldest first. @type {LiveNodes[]} */
     let past = [];
@@ -62,8 +62,8 @@ export function open({ main, signal, query }) {
     };
     const agreed = async () => {
         /** @type {Partitions} */
-        const { nodes, level: common } = await get('/v1/cluster/partitions', { signal, patience_ms: 0 });
-        standing = new Map(nodes.map(({ node, standing }) => [node, standing]));
+        const { nodes, level: common } = await get('/v1/cluster/partitions', { signal, retry_timeout_ms: 0 });
+        statuses = new Map(nodes.map(({ node, standing }) => [node, standing]));
         level = common;
         draw();
     };
@@ -77,7 +77,7 @@ export function open({ main, signal, query }) {
             );
             return;
         }
-        const counted = members(event.nodes, standing);
+        const counted = members(event.nodes, statuses);
         const up = counted.filter(({ alive }) => alive).length;
         const removed = event.nodes.length - counted.length;
         const old = live.state === 'stale';
@@ -103,7 +103,7 @@ export function open({ main, signal, query }) {
                 h(
                     'section',
                     { class: 'card' },
-                    nodes(event, standing, rate, chosen, () => void agreed().catch(() => {})),
+                    nodes(event, statuses, rate, chosen, () => void agreed().catch(() => {})),
                     explained(level),
                 ),
             ),
@@ -117,7 +117,7 @@ export function open({ main, signal, query }) {
         );
     };
     draw();
-    // Without an answer, the page shows for how long it has had no data.
+    // Without a response, the page shows for how long it has had no data.
     const read = () => void agreed().catch(draw);
     read();
     const timer = setInterval(read, STATUS_MS);
@@ -198,10 +198,10 @@ function ring(nodes) {
 }
 
 /**
- * @param {LiveNodes} event @param {Map<string, string>} standing @param {(node: LiveNode) => number | null} rate
+ * @param {LiveNodes} event @param {Map<string, string>} statuses @param {(node: LiveNode) => number | null} rate
  * @param {string | null} chosen @param {() => void} again
  */
-function nodes({ nodes: list, partitions }, standing, rate, chosen, again) {
+function nodes({ nodes: list, partitions }, statuses, rate, chosen, again) {
     const unknown = h('span', { class: 'faint' }, '–');
     const value = (
         /** @type {number | null} */ number,
@@ -214,8 +214,8 @@ function nodes({ nodes: list, partitions }, standing, rate, chosen, again) {
               ? h('strong', { class: 'bad' }, text(number))
               : text(number);
     const state = (/** @type {LiveNode} */ { node, alive }) => {
-        const agreed = standing.get(node);
-        if (!alive) return agreed === 'dead' ? 'removed' : h('strong', { class: 'bad' }, 'does not answer');
+        const agreed = statuses.get(node);
+        if (!alive) return agreed === 'dead' ? 'removed' : h('strong', { class: 'bad' }, 'does not respond');
         return agreed === 'draining' ? 'is drained' : 'live';
     };
     return table(
@@ -248,7 +248,7 @@ function nodes({ nodes: list, partitions }, standing, rate, chosen, again) {
                 cell: ({ disk_free_pct }) =>
                     value(disk_free_pct, (pct) => `${pct} %`, (disk_free_pct ?? 100) < DISK_PCT),
             },
-            { name: 'Change', cell: ({ node }) => action(node, standing.get(node), again) },
+            { name: 'Change', cell: ({ node }) => action(node, statuses.get(node), again) },
         ],
         list,
         { key: ({ node }) => node, faint: ({ alive }) => !alive },
@@ -266,15 +266,15 @@ function explained(level) {
 /**
  * Returns the button that drains a node, or puts it back into service.
  * @param {string} node
- * @param {string | undefined} standing
+ * @param {string | undefined} status
  * @param {() => void} again
  * @returns {Child}
  */
-function action(node, standing, again) {
+function action(node, status, again) {
     const act = async (/** @type {Parameters<typeof change>[0]} */ wanted) => {
         if (await change(wanted)) again();
     };
-    if (standing === 'active') {
+    if (status === 'active') {
         return h(
             'button',
             {
@@ -286,13 +286,13 @@ function action(node, standing, again) {
                         text: 'All its replicas move to other nodes. Then it can be stopped for good. Rides continue.',
                         button: 'Drain',
                         danger: true,
-                        run: () => ask('POST', `/v1/cluster/nodes/${node}/drain`),
+                        run: () => request('POST', `/v1/cluster/nodes/${node}/drain`),
                     }),
             },
             'Drain',
         );
     }
-    if (standing === 'draining') {
+    if (status === 'draining') {
         return h(
             'button',
             {
@@ -303,7 +303,7 @@ function action(node, standing, again) {
                         title: `Put ${node} back into service?`,
                         text: 'It gets replicas again.',
                         button: 'Activate',
-                        run: () => ask('POST', `/v1/cluster/nodes/${node}/activate`),
+                        run: () => request('POST', `/v1/cluster/nodes/${node}/activate`),
                     }),
             },
             'Activate',

@@ -37,7 +37,7 @@ function contents(run) {
             gaps.length && !end
                 ? h(
                       'span',
-                      ` The lost node's ${some(gaps.length, 'partition')} answered again after ${milliseconds(Math.max(...gaps))} at most.`,
+                      ` The lost node's ${some(gaps.length, 'partition')} responded again after ${milliseconds(Math.max(...gaps))} at most.`,
                   )
                 : null,
         ),

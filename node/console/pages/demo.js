@@ -171,7 +171,7 @@ function gaps(run) {
         return h(
             'p',
             { class: 'faint' },
-            'After the loss of a node, the demo asks each of its partitions until it answers again.',
+            'After the loss of a node, the demo polls each of its partitions until it responds again.',
         );
     const longest = Math.max(1_000, ...run.failovers.map(({ gap_ms }) => gap_ms));
     const at = (/** @type {number} */ ms) => `${(ms / longest) * 100}%`;
@@ -203,7 +203,7 @@ function gaps(run) {
                           ', all after ',
                           h('b', milliseconds(sorted.at(-1) ?? 0)),
                       )
-                    : h('span', { class: 'faint' }, 'no partition answers yet'),
+                    : h('span', { class: 'faint' }, 'no partition responds yet'),
             );
         }),
         h(

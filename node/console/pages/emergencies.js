@@ -3,7 +3,7 @@
 /** @import { Visit, Column } from '../ui.js' */
 /** @import { Incident } from '../dev/types' */
 
-import { ask, get } from '../api.js';
+import { get, request } from '../api.js';
 import { h, show } from '../dom.js';
 import { ago } from '../format.js';
 import { callerOf, onIncidents, openIncidents, placeOf } from '../incidents.js';
@@ -39,7 +39,7 @@ function closeAnonymous() {
             fields: [REASON],
             run: async ({ reason }) => {
                 const body = { reason: reason || 'a flood' };
-                say(`${(await ask('POST', '/v1/sos/anonymous/close', { body })).closed} were closed.`);
+                say(`${(await request('POST', '/v1/sos/anonymous/close', { body })).closed} were closed.`);
             },
         });
     return h('p', h('button', { type: 'button', onclick }, 'Close anonymous ones'));

@@ -5,18 +5,18 @@
 /** @import { Point } from '../geo.js' */
 /** @import { IncidentDetails, IncidentTask } from '../dev/types' */
 
-import { ask, get, Refusal, sleep } from '../api.js';
+import { get, Refusal, request, sleep } from '../api.js';
 import { h, show } from '../dom.js';
 import { ago, short, time } from '../format.js';
 import { pointOf } from '../geo.js';
-import { ANSWER_MS, callerOf, delivered, placeOf } from '../incidents.js';
+import { RESPONSE_TIMEOUT_MS, callerOf, delivered, placeOf } from '../incidents.js';
 import { smallMap } from '../small-map.js';
 import { asCurl, card, change, copy, facts, head, link, outdated, REASON, say, state, table } from '../ui.js';
 
 /** How often the page reads the emergency, in milliseconds. */
 const AGAIN_MS = 1_000;
 /** How long a request is repeated before the page says that it may be old, in milliseconds. */
-const PATIENCE_MS = 2_000;
+const RETRY_TIMEOUT_MS = 2_000;
 /** The most pages of a trail. Each has 1,000 positions. */
 const TRAIL_PAGES = 30;
 /** The number of the task to call the emergency number. */
@@ -39,7 +39,11 @@ export async function open({ main, signal, id }) {
     };
     const load = async () => {
         /** @type {IncidentDetails} */
-        const next = await get(path, { signal, patience_ms: PATIENCE_MS, answer_ms: ANSWER_MS });
+        const next = await get(path, {
+            signal,
+            retry_timeout_ms: RETRY_TIMEOUT_MS,
+            response_timeout_ms: RESPONSE_TIMEOUT_MS,
+        });
         const { position } = next;
         if (position && position.at_ms > last) {
             last = position.at_ms;
@@ -51,7 +55,7 @@ export async function open({ main, signal, id }) {
     await load();
     while (!signal.aborted) {
         await sleep(AGAIN_MS, signal).catch(() => {});
-        // Without an answer, the page stays. Its times show how old it is.
+        // Without a response, the page stays. Its times show how old it is.
         await load().catch(draw);
     }
 }
@@ -86,7 +90,7 @@ function page(known, path, map, again) {
     /** Makes a change at once, because time counts. */
     const act = (/** @type {string} */ step, /** @type {string} */ done) => async () => {
         try {
-            await ask('POST', `${path}/${step}`, { body: {} });
+            await request('POST', `${path}/${step}`, { body: {} });
             say(done);
             again();
         } catch (error) {
@@ -199,7 +203,7 @@ function changes({ taps }, path, again) {
         text: 'All who handle the emergency see it.',
         button: 'Add',
         fields: [{ name: 'text', label: 'Note' }],
-        run: ({ text }) => ask('POST', `${path}/notes`, { body: { text } }),
+        run: ({ text }) => request('POST', `${path}/notes`, { body: { text } }),
     });
     const close = act({
         title: 'Close this emergency?',
@@ -207,7 +211,7 @@ function changes({ taps }, path, again) {
         button: 'Close the emergency',
         danger: true,
         fields: [REASON],
-        run: ({ reason }) => ask('POST', `${path}/close`, { body: { taps, reason: reason || null } }),
+        run: ({ reason }) => request('POST', `${path}/close`, { body: { taps, reason: reason || null } }),
     });
     return [
         h('button', { type: 'button', onclick: note }, 'Add a note'),

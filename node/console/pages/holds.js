@@ -3,7 +3,7 @@
 /** @import { Visit, Column } from '../ui.js' */
 /** @import { Hold } from '../dev/types' */
 
-import { ask, get } from '../api.js';
+import { get, request } from '../api.js';
 import { h, show } from '../dom.js';
 import { ago, money, short } from '../format.js';
 import { holdText } from '../reasons.js';
@@ -28,7 +28,10 @@ function decide({ driver_id, driver_name, trip_id, amount_minor, currency }, kin
             danger: kind === 'WITHHOLD',
             fields: [REASON],
             run: ({ reason }, key) =>
-                ask('POST', `/v1/drivers/${driver_id}/adjustments`, { body: { kind, trip_id, reason }, key }),
+                request('POST', `/v1/drivers/${driver_id}/adjustments`, {
+                    body: { kind, trip_id, reason },
+                    key,
+                }),
         });
         if (done) again();
     };
@@ -58,7 +61,7 @@ export async function open({ main, signal }) {
         show(
             main,
             head({ title: 'Held earnings', actions: [asCurl(PATH)] }),
-            partial ? h('p', { class: 'note' }, 'A part of the cluster did not answer.') : null,
+            partial ? h('p', { class: 'note' }, 'A part of the cluster did not respond.') : null,
             h(
                 'div',
                 { class: 'list' },

@@ -194,7 +194,7 @@ export async function open({ main, signal, query }) {
             content,
             refused ? failure(refused, () => void more()) : null,
             partial
-                ? h('p', { class: 'note' }, 'A part of the cluster did not answer. Entries may be missing.')
+                ? h('p', { class: 'note' }, 'A part of the cluster did not respond. Entries may be missing.')
                 : null,
             found(),
             h(

@@ -334,7 +334,7 @@ export function open({ main, signal, query }) {
             ),
             areas ? ownerKey(cells.filter(({ corners }) => touches(around(corners), view.bounds()))) : null,
             share < 1 ? h('p', `The map shows ${percent(share)} of the cars. Zoom in to see all.`) : null,
-            partial ? h('p', 'A node did not answer. Some cars are missing.') : null,
+            partial ? h('p', 'A node did not respond. Some cars are missing.') : null,
             alarm
                 ? h(
                       'p',
@@ -425,7 +425,7 @@ function ownerKey(cells) {
         { class: 'owners' },
         h('span', 'Nodes'),
         ...named.map((node) => h('span', { class: `node ${nodeColour(node)}` }, node)),
-        cells.some(({ owner }) => !owner) ? h('span', { class: 'node node-lost' }, 'no answer') : null,
+        cells.some(({ owner }) => !owner) ? h('span', { class: 'node node-lost' }, 'no response') : null,
         cells.some(lacksCars) ? h('span', { class: 'node node-short' }, 'too few cars') : null,
     );
 }

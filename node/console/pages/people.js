@@ -6,7 +6,7 @@
  * @import { BookingsPage, Driver, DriverMeta, Eligibility, Payment, Rider, TripsPage } from '../dev/types'
  */
 
-import { ask, get, Refusal } from '../api.js';
+import { get, Refusal, request } from '../api.js';
 import { h, show } from '../dom.js';
 import { ago, duration, money, percent, sentence, short, time, words } from '../format.js';
 import { pointOf } from '../geo.js';
@@ -69,7 +69,7 @@ function ban(path, { name, banned_until_ms }, again) {
                         title: `Lift the ban of ${name}?`,
                         text: `${name} can take part in rides again at once.`,
                         button: 'Lift the ban',
-                        run: () => ask('DELETE', `${path}/ban`),
+                        run: () => request('DELETE', `${path}/ban`),
                     }),
             },
             'Lift ban',
@@ -90,7 +90,9 @@ function ban(path, { name, banned_until_ms }, again) {
                         REASON,
                     ],
                     run: ({ for_s, reason }) =>
-                        ask('PUT', `${path}/ban`, { body: { for_s: Number(for_s), reason: reason || null } }),
+                        request('PUT', `${path}/ban`, {
+                            body: { for_s: Number(for_s), reason: reason || null },
+                        }),
                 }),
         },
         'Ban',
@@ -109,7 +111,7 @@ function verify(path, { name }, again) {
             title: `Verify ${name}?`,
             text: 'Do this after you have checked their papers and vehicle. They can then go on duty.',
             button: 'Verify',
-            run: () => ask('PUT', `${path}/kyc`, { body: {} }),
+            run: () => request('PUT', `${path}/kyc`, { body: {} }),
         });
         if (done) again();
     };
@@ -133,7 +135,7 @@ function banned(until, eligibility) {
     return text ? h('strong', { class: 'bad' }, text) : null;
 }
 
-/** Returns the answer without the name of a request, for which the page has a button. @param {Eligibility} of */
+/** Returns the eligibility without the name of a request, for which the page has a button. @param {Eligibility} of */
 const may = ({ allowed, detail }) =>
     allowed
         ? 'yes'
@@ -266,7 +268,7 @@ async function rider({ main, signal, id }) {
         /** @type {(Payment | null)[]} */
         const unpaid = await Promise.all(
             (person.unpaid_payment_ids ?? []).map((id) =>
-                get(`/v1/payments/${id}`, { signal, patience_ms: 0 }).catch(() => null),
+                get(`/v1/payments/${id}`, { signal, retry_timeout_ms: 0 }).catch(() => null),
             ),
         );
         show(
@@ -356,7 +358,7 @@ async function driver({ main, signal, id }) {
             get(path, { signal }),
             get(`${path}/can_accept_bookings`, { signal }),
             // It is missing for drivers off duty.
-            get(`${path}/meta`, { signal, patience_ms: 0 }).catch((error) =>
+            get(`${path}/meta`, { signal, retry_timeout_ms: 0 }).catch((error) =>
                 error instanceof Refusal && error.problem.code === 'DRIVER_NOT_SEEN' ? 'silent' : null,
             ),
         ]);

@@ -3,7 +3,7 @@
 /** @import { Visit } from '../ui.js' */
 /** @import { SearchResults } from '../dev/types' */
 
-import { ask, curl } from '../api.js';
+import { curl, request } from '../api.js';
 import { h, icon, show } from '../dom.js';
 import { pageOf, short } from '../format.js';
 import { copy, empty, filled, head, stateText } from '../ui.js';
@@ -55,13 +55,13 @@ export function open({ main, signal }) {
     show(content, h('p', { class: 'faint' }, 'All partitions search …'));
     filled(content, signal, async () => {
         /** @type {SearchResults} */
-        const { partial, results } = await ask('POST', '/v1/search', { body, signal });
+        const { partial, results } = await request('POST', '/v1/search', { body, signal });
         if (!results.length) {
             return [
                 empty(
                     'Nothing was found.',
                     partial
-                        ? 'A part of the cluster did not answer. Try again.'
+                        ? 'A part of the cluster did not respond. Try again.'
                         : 'Names match by their beginning, phone numbers by their last digits.',
                 ),
             ];

@@ -87,8 +87,8 @@ impl Facts {
         }
     }
 
-    /// Checks that a majority of the active nodes is live. The error names the missing ones, and what
-    /// is wrong with the seeds.
+    /// Checks that a majority of the active nodes is live. The error names the missing ones, and
+    /// what is wrong with the seeds.
     fn sees_majority(&self) -> Result<(), String> {
         let view = self.membership.view();
         let (seen, missing): (Vec<NodeId>, Vec<NodeId>) =

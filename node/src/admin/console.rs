@@ -108,7 +108,7 @@ fn build() -> String {
 }
 
 async fn index(State(page): State<Arc<Page>>) -> Response {
-    answer("index.html", "no-cache", INDEX.replace("BUILD", &page.build))
+    respond("index.html", "no-cache", INDEX.replace("BUILD", &page.build))
 }
 
 async fn config(State(page): State<Arc<Page>>) -> Response {
@@ -129,10 +129,10 @@ async fn file(State(page): State<Arc<Page>>, uri: Uri) -> Reply {
         let detail = format!("the console of this node has no file {}", uri.path());
         return Err(Refusal::new(Code::NoSuchPath, detail).into());
     };
-    Ok(answer(path, if ours { FOR_EVER } else { "no-store" }, bytes))
+    Ok(respond(path, if ours { FOR_EVER } else { "no-store" }, bytes))
 }
 
-fn answer(path: &str, keep: &'static str, body: impl IntoResponse) -> Response {
+fn respond(path: &str, keep: &'static str, body: impl IntoResponse) -> Response {
     let kind = match path.rsplit_once('.') {
         Some((_, "js")) => "text/javascript; charset=utf-8",
         Some((_, "css")) => "text/css; charset=utf-8",

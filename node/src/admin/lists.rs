@@ -1,5 +1,5 @@
-//! Lists of live records, for operators. The node asks one partition after another, until the page
-//! is full or its time is over.
+//! Lists of live records, for operators. The node queries one partition after another, until the
+//! page is full or its time is over.
 
 use crate::App;
 use crate::admin::views::{
@@ -110,8 +110,8 @@ async fn page(
             break;
         }
         let context = call.context().within_ms(PARTITION_WITHIN_MS);
-        let ask = ListRecords { query: query.clone() };
-        match app.router.served(ask, context).await.result {
+        let request = ListRecords { query: query.clone() };
+        match app.router.served(request, context).await.result {
             Ok(found) => {
                 let count = u16::try_from(found.rows.len()).unwrap_or(u16::MAX);
                 query.max = query.max.saturating_sub(count);

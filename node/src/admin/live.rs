@@ -1,11 +1,11 @@
 //! The live map of operators. Each member tells what it owns, and the node of the open tab merges
-//! the answers.
+//! the responses.
 //!
 //! One task serves all tabs that show the same box, and another all that show the state of the
-//! cluster. A task ends when its last tab has closed, so a node without tabs asks no member. Each
-//! event is complete. Only the newest one waits for a slow tab.
+//! cluster. A task ends when its last tab has closed, so a node without tabs queries no member.
+//! Each event is complete. Only the newest one waits for a slow tab.
 //!
-//! `merge`: one picture from several answers. `frame`, `nodes`, `extent`: their JSON. `pace`: how
+//! `merge`: one picture from several responses. `frame`, `nodes`, `extent`: their JSON. `pace`: how
 //! often each event is sent. `streets`: the streets under the cars. All of these are pure.
 
 mod extent;
@@ -18,7 +18,7 @@ pub(crate) mod streets;
 use crate::admin::cluster::Facts;
 use crate::admin::cluster::state::ClusterState;
 use actors::admin::map;
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 use api::LiveExtent;
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -42,8 +42,8 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// Maximum number of open tabs.
 pub(crate) const TABS_MAX: usize = 8;
-/// How long the members have for their answers, in milliseconds.
-const ANSWER_WITHIN_MS: u32 = 200;
+/// How long the members have for their responses, in milliseconds.
+const RESPONSE_WITHIN_MS: u32 = 200;
 /// How long the extent of the map is valid, in milliseconds.
 const EXTENT_MS: u64 = 2_000;
 /// The coarsest H3 cells of the map.
@@ -71,7 +71,7 @@ pub struct Live {
     clock: Arc<dyn Clock>,
     /// Returns how long work waits in this node, in milliseconds.
     lag_ms: Box<dyn Fn() -> u32 + Send + Sync>,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
     places: Arc<Semaphore>,
     /// The running tasks by box. `None` is the state of the cluster.
     feeds: Mutex<BTreeMap<Option<MapBox>, Arc<Feed>>>,
@@ -153,10 +153,10 @@ async fn newest(receiver: &mut Option<watch::Receiver<Data>>) -> Bytes {
     pending().await
 }
 
-/// The answers of the members.
-struct Answers {
+/// The responses of the members.
+struct Responses {
     views: BTreeMap<NodeId, MapView>,
-    /// The owners of cells that did not answer.
+    /// The owners of cells that did not respond.
     silent: BTreeSet<NodeId>,
 }
 
@@ -166,12 +166,12 @@ impl Live {
         facts: Facts,
         clock: Arc<dyn Clock>,
         lag_ms: Box<dyn Fn() -> u32 + Send + Sync>,
-        faults: Faults,
+        seeded_bugs: SeededBugs,
     ) -> Arc<Self> {
         let places = Arc::new(Semaphore::new(TABS_MAX));
         let feeds = Mutex::default();
         let extent = tokio::sync::Mutex::default();
-        Arc::new(Self { facts, clock, lag_ms, faults, places, feeds, extent })
+        Arc::new(Self { facts, clock, lag_ms, seeded_bugs, places, feeds, extent })
     }
 
     /// Opens a tab. Without a box it only shows the state of the cluster. Returns `None` if
@@ -214,7 +214,7 @@ impl Live {
             return extent;
         }
         let query = MapQuery { extent: true, ..MapQuery::default() };
-        let views = self.ask_members(&query).await.views;
+        let views = self.query_members(&query).await.views;
         let places: Vec<MapPlace> = views.into_values().flat_map(|view| view.places).collect();
         let extent = extent::extent(&places);
         // The first cars of a new cluster must appear at once.
@@ -225,24 +225,24 @@ impl Live {
     /// Returns the state of the cluster, with the figures of the members that respond in time.
     pub(crate) async fn cluster_state(&self) -> ClusterState {
         let query = MapQuery { figures: true, ..MapQuery::default() };
-        let views = self.ask_members(&query).await.views.into_iter();
+        let views = self.query_members(&query).await.views.into_iter();
         self.facts.state(views.filter_map(|(node, view)| Some((node, view.figures?))).collect())
     }
 
-    /// Asks all members, and waits for [`ANSWER_WITHIN_MS`] at most.
-    async fn ask_members(&self, query: &MapQuery) -> Answers {
+    /// Queries all members, and waits for [`RESPONSE_WITHIN_MS`] at most.
+    async fn query_members(&self, query: &MapQuery) -> Responses {
         let view = self.facts.membership.view();
-        let context = self.facts.router.own_context(ANSWER_WITHIN_MS);
-        let asks = view.members().iter().map(|member| {
-            let ask = GetMapView { node: member.id, query: query.clone() };
-            let served = self.facts.router.served(ask, context);
-            timeout(Duration::from_millis(ANSWER_WITHIN_MS.into()), served)
+        let context = self.facts.router.own_context(RESPONSE_WITHIN_MS);
+        let requests = view.members().iter().map(|member| {
+            let request = GetMapView { node: member.id, query: query.clone() };
+            let served = self.facts.router.served(request, context);
+            timeout(Duration::from_millis(RESPONSE_WITHIN_MS.into()), served)
         });
-        let answers = join_all(asks).await;
+        let responses = join_all(requests).await;
         let mut views = BTreeMap::new();
         let mut silent = BTreeSet::new();
-        for (member, answer) in view.members().iter().zip(answers) {
-            match answer.map(|served| served.result) {
+        for (member, response) in view.members().iter().zip(responses) {
+            match response.map(|served| served.result) {
                 Ok(Ok(view)) => {
                     views.insert(member.id, view);
                 }
@@ -253,7 +253,7 @@ impl Live {
                 }
             }
         }
-        Answers { views, silent }
+        Responses { views, silent }
     }
 
     /// Sends the events of a feed until its last tab has closed.
@@ -295,7 +295,7 @@ impl Live {
         let Some(area) = picture.due(feed, &view, lag_ms).await else { return };
         let due = area.clone();
         let query = MapQuery { area: Some(area), ..MapQuery::default() };
-        let Answers { views, silent } = self.ask_members(&query).await;
+        let Responses { views, silent } = self.query_members(&query).await;
         picture.heard(&silent, due.cells.is_some());
         let views: Vec<MapView> = views.into_values().collect();
         let now = self.clock.wall();
@@ -303,12 +303,12 @@ impl Live {
         let touching = picture.touching.get().cloned().flatten();
         let parts: usize = views.iter().map(|view| view.cars.len() + view.bookings.len()).sum();
         let is_small = parts <= FEW && due.cells.is_none();
-        let faults = self.faults;
+        let seeded_bugs = self.seeded_bugs;
         let draw = move || {
             let within = &due.within;
             let partial = !silent.is_empty();
             let cars = due.cars.map(|_| {
-                let cars = merge::cars(&views, faults);
+                let cars = merge::cars(&views, seeded_bugs);
                 set(&feed.cars, "cars", &frame::cars(within, &cars, partial));
                 cars.total
             });
@@ -345,7 +345,7 @@ struct Picture {
     cars: u32,
     /// The versions of the ring and of the split cells.
     ring: (u64, u64),
-    /// The owners of cells that did not answer the last request.
+    /// The owners of cells that did not respond to the last request.
     silent: BTreeSet<NodeId>,
 }
 
@@ -364,9 +364,9 @@ impl Picture {
         }
     }
 
-    /// Notes which owners did not answer. After a change, the next event with cells is due at once,
-    /// unless the current one has `cells` already. Otherwise the cells of a killed node would get
-    /// their next owner before anyone has seen that they had none.
+    /// Notes which owners did not respond. After a change, the next event with cells is due at
+    /// once, unless the current one has `cells` already. Otherwise the cells of a killed node would
+    /// get their next owner before anyone has seen that they had none.
     fn heard(&mut self, silent: &BTreeSet<NodeId>, cells: bool) {
         if self.silent != *silent {
             self.silent.clone_from(silent);
@@ -376,7 +376,7 @@ impl Picture {
         }
     }
 
-    /// Counts a tick. Returns what to ask the members for, or `None` if no event is due.
+    /// Counts a tick. Returns what to request from the members, or `None` if no event is due.
     async fn due(&mut self, feed: &Feed, view: &View, lag_ms: u32) -> Option<MapArea> {
         let ring = (view.ring_version(), view.split_version());
         if std::mem::replace(&mut self.ring, ring) != ring {
@@ -453,16 +453,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn cells_are_sent_at_once_when_an_owner_falls_silent_and_when_it_answers_again() {
+    async fn cells_are_sent_at_once_when_an_owner_falls_silent_and_when_it_responds_again() {
         let feed = Feed::default();
         let _tab = [feed.cars.subscribe(), feed.cells.subscribe()];
         let view = alone();
         let mut picture = Picture::new(town());
         let mut sent = String::new();
-        for answer in "yes yes no no no yes yes".split(' ') {
+        for response in "yes yes no no no yes yes".split(' ') {
             let area = picture.due(&feed, &view, 0).await.expect("cars are always due");
             sent.push(if area.cells.is_some() { 'x' } else { '.' });
-            let silent = if answer == "no" { BTreeSet::from([ME]) } else { BTreeSet::new() };
+            let silent = if response == "no" { BTreeSet::from([ME]) } else { BTreeSet::new() };
             picture.heard(&silent, area.cells.is_some());
         }
         assert_eq!(sent, "x..x..x");

@@ -80,7 +80,7 @@ pub(crate) async fn live(
     });
     let events = stream::iter([retry, event("extent", &extent, 0)]).chain(events);
     let events = events.map(Ok::<_, Infallible>);
-    let events = events.take_until(Box::pin(over(app, call.asker())));
+    let events = events.take_until(Box::pin(over(app, call.caller())));
     // axum's `Sse` would copy each event for each tab.
     let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache")];
     Ok((headers, Body::from_stream(events)).into_response())

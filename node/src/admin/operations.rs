@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 use utoipa::{IntoParams, ToSchema};
 
-/// Returns 200 while the process answers.
+/// Returns 200 while the process responds.
 ///
 /// The reply has a second line, `lossy`, if the cluster has continued without a majority of its
 /// disks, until an operator acknowledges that. Changes that only the lost disks had are missing.

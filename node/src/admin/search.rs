@@ -25,7 +25,7 @@ use proto::record::people::search::{
     FoundPeople, FoundPerson, MatchedField, PEOPLE_MAX, SearchText,
 };
 use proto::record::{Booking, Driver, Rider, Trip};
-use proto::rpc::{Ask, FindPeople, GetBooking, GetDriver, GetRider, GetTrip};
+use proto::rpc::{FindPeople, GetBooking, GetDriver, GetRider, GetTrip, Rpc};
 use proto::{DriverId, GroupId, RiderId};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -41,8 +41,9 @@ const NODE_WITHIN_MS: u32 = 1_600;
 ///
 /// For staff. The text is an id, an external id, a phone number or its last digits, a number
 /// plate, or the beginning of any word of a name. Fewer than four letters must be a whole word.
-/// Accents and upper case do not matter, except in external ids. `partial` is true if a part of the cluster did not answer, or if more results
-/// exist. `OVERLOADED` means that other searches are in progress.
+/// Accents and upper case do not matter, except in external ids. `partial` is true if a part of the
+/// cluster did not respond, or if more results exist. `OVERLOADED` means that other searches are in
+/// progress.
 #[utoipa::path(
     post,
     path = "/v1/search",
@@ -87,28 +88,28 @@ async fn by_id(
     };
     let results = match text.get(..4) {
         Some("rdr_") => {
-            let ask = GetRider { rider: text.parse().map_err(bad)? };
+            let request = GetRider { rider: text.parse().map_err(bad)? };
             let show = |it: Rider| found(ResultKind::Rider, it.id.to_string(), it.name);
-            read(app, call, ask, show).await
+            read(app, call, request, show).await
         }
         Some("drv_") => {
-            let ask = GetDriver { driver: text.parse().map_err(bad)? };
+            let request = GetDriver { driver: text.parse().map_err(bad)? };
             let show = |it: Driver| found(ResultKind::Driver, it.id.to_string(), it.name);
-            read(app, call, ask, show).await
+            read(app, call, request, show).await
         }
         Some("bkg_") => {
-            let ask = GetBooking { booking: text.parse().map_err(bad)? };
+            let request = GetBooking { booking: text.parse().map_err(bad)? };
             let show = |it: Booking| {
                 let status = booking_status(BookingPhase::from(&it.state));
                 found(ResultKind::Booking, it.id.to_string(), word(&status))
             };
-            read(app, call, ask, show).await
+            read(app, call, request, show).await
         }
         Some("trp_") => {
-            let ask = GetTrip { trip: text.parse().map_err(bad)? };
+            let request = GetTrip { trip: text.parse().map_err(bad)? };
             let show =
                 |it: Trip| found(ResultKind::Trip, it.id.to_string(), word(&trip_status(it.state)));
-            read(app, call, ask, show).await
+            read(app, call, request, show).await
         }
         Some(_) | None => return Ok(None),
     };
@@ -159,13 +160,13 @@ async fn by_text(app: &App, call: &RequestContext, text: &str) -> Result<SearchR
 }
 
 /// Reads a record. There is no result if the record does not exist, or if `view` returns none.
-async fn read<A: Ask>(
+async fn read<A: Rpc>(
     app: &App,
     call: &RequestContext,
-    ask: A,
-    view: impl FnOnce(A::Answer) -> Option<SearchResult>,
+    request: A,
+    view: impl FnOnce(A::Response) -> Option<SearchResult>,
 ) -> SearchResults {
-    match app.router.served(ask, call.context()).await.result {
+    match app.router.served(request, call.context()).await.result {
         Ok(record) => SearchResults { partial: false, results: Vec::from_iter(view(record)) },
         Err(refusal) => {
             let partial = status(refusal.code) != StatusCode::NOT_FOUND;
@@ -181,14 +182,14 @@ async fn people(app: &App, call: &RequestContext, text: &str) -> Result<SearchRe
     let mut missing: BTreeSet<GroupId> = partitions.groups().collect();
     let context = call.context().within_ms(NODE_WITHIN_MS);
     let view = app.membership.view();
-    let asks = view.members().iter().map(|member| {
-        let ask = FindPeople { node: member.id, text: SearchText(text.to_owned()) };
-        app.router.served(ask, context)
+    let requests = view.members().iter().map(|member| {
+        let request = FindPeople { node: member.id, text: SearchText(text.to_owned()) };
+        app.router.served(request, context)
     });
     let mut all = FoundPeople::default();
     let mut overloaded = None;
-    for answer in join_all(asks).await {
-        match answer.result {
+    for response in join_all(requests).await {
+        match response.result {
             Ok(found) => {
                 all.more |= found.more;
                 found.people.into_iter().for_each(|person| all.add(person));

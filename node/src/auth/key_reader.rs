@@ -22,8 +22,8 @@ use tokio::time::timeout;
 /// The file in the data directory.
 const FILE: &str = "issuer-keys.json";
 const DRAFT: &str = "issuer-keys.draft";
-/// The longest answer, in bytes. Large issuers publish some 20 KiB.
-const ANSWER_MAX: usize = 256 << 10;
+/// The longest response, in bytes. Large issuers publish some 20 KiB.
+const RESPONSE_MAX: usize = 256 << 10;
 /// How long a read may take.
 const READ_WITHIN: Duration = Duration::from_secs(10);
 /// How long a client with an unknown key waits for a read. An edge gateway has 2 s for its HELLO.
@@ -185,10 +185,10 @@ async fn fetch(url: &Url) -> Result<Vec<Value>, BadKeys> {
     if response.status() != StatusCode::OK {
         return Err(bad(format!("the status is {}, not 200", response.status().as_u16())));
     }
-    let answer = http_client::body(response, ANSWER_MAX).await.map_err(failed)?;
-    let too_long = || bad(format!("the answer is longer than {ANSWER_MAX} bytes"));
-    let answer = answer.ok_or_else(too_long)?;
-    key_set::parse(&answer, url.as_str())
+    let reply = http_client::body(response, RESPONSE_MAX).await.map_err(failed)?;
+    let too_long = || bad(format!("the response is longer than {RESPONSE_MAX} bytes"));
+    let reply = reply.ok_or_else(too_long)?;
+    key_set::parse(&reply, url.as_str())
 }
 
 fn unread(url: &Url, error: &reqwest::Error) -> BadKeys {

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn urls_whose_answer_others_could_replace_are_refused() {
+    fn urls_whose_response_others_could_replace_are_refused() {
         for (text, why) in [
             ("", BadSources::None),
             ("a.json,b.json", BadSources::Many),

@@ -206,7 +206,7 @@ fn ms(seconds: f64) -> u64 {
 
 /// The result of verifying a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Held {
+pub struct VerifiedToken {
     /// The holder of the token.
     pub identity: Identity,
     /// The subject of the token of staff or of a gateway, if it has one. It is the author of
@@ -275,7 +275,7 @@ pub struct Verifier {
     /// The rules for all other tokens.
     issuer: TokenRules,
     keys: RwLock<Vec<Key>>,
-    verified: Mutex<BTreeMap<String, Held>>,
+    verified: Mutex<BTreeMap<String, VerifiedToken>>,
     clock: Arc<dyn Clock>,
 }
 
@@ -356,7 +356,7 @@ impl Verifier {
 
     /// Verifies a token, and returns its holder. If its key is unknown, this waits for a read of
     /// the URL, because issuers sign with a new key at once.
-    pub async fn identify_or_read(&self, token: &str) -> Result<Held, BadToken> {
+    pub async fn identify_or_read(&self, token: &str) -> Result<VerifiedToken, BadToken> {
         let result = self.identify(token);
         if let Some(url) = &self.url
             && result == Err(BadToken::UnknownKey)
@@ -368,7 +368,7 @@ impl Verifier {
     }
 
     /// Verifies a token with the known keys, and returns its holder.
-    pub fn identify(&self, token: &str) -> Result<Held, BadToken> {
+    pub fn identify(&self, token: &str) -> Result<VerifiedToken, BadToken> {
         let held = self.held(token)?;
         if held.until < self.clock.wall() {
             return Err(BadToken::Expired);
@@ -379,13 +379,13 @@ impl Verifier {
     /// Returns the holder of a token in an emergency. The app of a rider or driver has no time to
     /// renew its token then, so theirs counts for a week after its end. `None` if it is not valid.
     pub fn identify_in_emergency(&self, token: &str) -> Option<Identity> {
-        let Held { identity, until, .. } = self.held(token).ok()?;
+        let VerifiedToken { identity, until, .. } = self.held(token).ok()?;
         let grace_ms = if identity.party().is_some() { EMERGENCY_GRACE_MS } else { 0 };
         (self.clock.wall() <= until.plus_ms(grace_ms)).then_some(identity)
     }
 
     /// Returns the holder of a token, whenever it expires.
-    fn held(&self, token: &str) -> Result<Held, BadToken> {
+    fn held(&self, token: &str) -> Result<VerifiedToken, BadToken> {
         let now = self.clock.wall();
         let known = self.verified.lock().get(token).cloned();
         if let Some(known) = known {
@@ -402,7 +402,7 @@ impl Verifier {
         Ok(verified)
     }
 
-    fn verify(&self, keys: &[Key], token: &str, now: WallMs) -> Result<Held, BadToken> {
+    fn verify(&self, keys: &[Key], token: &str, now: WallMs) -> Result<VerifiedToken, BadToken> {
         let forged = |error: jsonwebtoken::errors::Error| BadToken::Forged(error.to_string());
         if token.len() > TOKEN_MAX {
             return Err(BadToken::Forged(format!("it is longer than {TOKEN_MAX} bytes")));
@@ -452,7 +452,7 @@ impl Verifier {
         let subject = rules.subject(&claims);
         let named = identity.party().is_none() && !subject.is_empty();
         let operator = named.then(|| subject.chars().take(SUBJECT_MAX).collect::<String>().into());
-        Ok(Held { identity, operator, until, key: *mark })
+        Ok(VerifiedToken { identity, operator, until, key: *mark })
     }
 }
 

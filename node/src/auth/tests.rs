@@ -55,7 +55,7 @@ fn who(verifier: &Verifier, token: &str) -> Result<Identity, BadToken> {
 }
 
 #[test]
-fn tokens_say_who_asks() {
+fn tokens_say_who_requests() {
     let Bench { verifier, .. } = bench();
     let rider = RiderId::of_name("ada");
     let driver = DriverId::of_name("dee");

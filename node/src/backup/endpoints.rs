@@ -18,9 +18,9 @@ const EXCHANGE_WITHIN_MS: u32 = 3_000;
 
 /// Compares the copies of trips on a driver's phone with the trips of this region.
 ///
-/// The phone does what the answer says, and sends its keys again until an answer is empty. It does
-/// that at its start, after each change of its trip, and every minute during a trip. If this region
-/// has lost a trip, it takes the trip back from the phone.
+/// The phone does what the response says, and sends its keys again until a response is empty. It
+/// does that at its start, after each change of its trip, and every minute during a trip. If this
+/// region has lost a trip, it takes the trip back from the phone.
 #[utoipa::path(
     post,
     path = "/v1/drivers/{id}/backup",
@@ -37,9 +37,9 @@ pub(crate) async fn back_up(
 ) -> Reply {
     call.acts_as().owns_driver(driver)?;
     app.rates.admit_backup(driver)?;
-    let ask = validate::backup(driver, sent.value)?;
+    let request = validate::backup(driver, sent.value)?;
     let context = call.context().within_ms(EXCHANGE_WITHIN_MS);
-    show(StatusCode::OK, app.router.served(ask, context).await, views::backup_orders)
+    show(StatusCode::OK, app.router.served(request, context).await, views::backup_orders)
 }
 
 /// Returns which copies a driver's phone had at its last exchange.

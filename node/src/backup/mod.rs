@@ -84,7 +84,7 @@ pub(crate) struct SealKeys {
     cluster: String,
     /// In the order of the file.
     keys: ArcSwap<Vec<SealKey>>,
-    mint: Arc<SeededRandom>,
+    rng: Arc<SeededRandom>,
     clock: Arc<dyn Clock>,
     metrics: Arc<Metrics>,
 }
@@ -94,7 +94,7 @@ impl SealKeys {
     pub(crate) fn open(
         file: Option<&Path>,
         cluster: &str,
-        mint: Arc<SeededRandom>,
+        rng: Arc<SeededRandom>,
         clock: Arc<dyn Clock>,
         metrics: Arc<Metrics>,
     ) -> Result<Self, BadKeys> {
@@ -102,7 +102,7 @@ impl SealKeys {
             file: file.map(Path::to_owned),
             cluster: cluster.to_owned(),
             keys: ArcSwap::default(),
-            mint,
+            rng,
             clock,
             metrics,
         };
@@ -125,7 +125,7 @@ impl SealKeys {
         let keys = self.keys.load();
         let key = keys.first()?;
         let mut salt = [0; SALT_LEN];
-        self.mint.fill(&mut salt);
+        self.rng.fill(&mut salt);
         let mut sealed = Vec::with_capacity(HEAD_LEN + message.len() + TAG_LEN);
         sealed.push(LAYOUT);
         sealed.extend_from_slice(&key.id.to_be_bytes());
@@ -247,8 +247,8 @@ mod tests {
     }
 
     fn keys(file: Option<&Path>) -> Result<SealKeys, BadKeys> {
-        let mint = Arc::new(SeededRandom::from_seed(1));
-        SealKeys::open(file, "hansom", mint, Arc::new(SystemClock::new()), Arc::default())
+        let rng = Arc::new(SeededRandom::from_seed(1));
+        SealKeys::open(file, "hansom", rng, Arc::new(SystemClock::new()), Arc::default())
     }
 
     /// Returns the key of a trip, and how the trip ended.

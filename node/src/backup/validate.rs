@@ -52,8 +52,8 @@ fn value(trip: TripId, text: &str, value: &str) -> Result<(BackupKey, Vec<u8>), 
         return Err(Problem::bad("values", format!("{key} belongs to another trip than {trip}")));
     }
     let bytes = BASE64.decode(value).ok().filter(|bytes| bytes.len() <= VALUE_LEN_MAX);
-    // A damaged copy of one trip must not cost the other trips of the request. So it is passed on as
-    // a value that does not open.
+    // A damaged copy of one trip must not cost the other trips of the request. So it is passed on
+    // as a value that does not open.
     Ok((key, bytes.unwrap_or_default()))
 }
 

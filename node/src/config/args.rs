@@ -6,10 +6,10 @@ use super::{
 };
 use crate::auth::{KeySources, TokenRules};
 use crate::config::log::LogFormat;
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 use connectors::secret::{Secret, SecretFile};
 use ipnet::IpNet;
-use ledger::replicated::Faults as LedgerFaults;
+use ledger::replicated::SeededBugs as LedgerBugs;
 use membership::{Address, ClusterKey, seal};
 use proto::RegionId;
 use std::fmt::Display;
@@ -35,9 +35,10 @@ const SOS_PORT_STEP: u16 = 1_000;
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = EXAMPLES)]
 pub struct Args {
-    /// Peer addresses of some nodes of the cluster, by host name or IP address. A node with an empty
-    /// data directory joins their cluster. If all of them are empty and have the same list, they
-    /// bootstrap a new cluster together. Give every node the same list, usually of three nodes.
+    /// Peer addresses of some nodes of the cluster, by host name or IP address. A node with an
+    /// empty data directory joins their cluster. If all of them are empty and have the same list,
+    /// they bootstrap a new cluster together. Give every node the same list, usually of three
+    /// nodes.
     #[arg(long, env = "HANSOM_SEEDS", value_name = "HOST:PORT,...", conflicts_with = "single")]
     pub seeds: Option<String>,
 
@@ -52,8 +53,8 @@ pub struct Args {
     pub no_bootstrap: bool,
 
     /// Time for which an empty seed waits for a call from a cluster that exists, before it
-    /// bootstraps a new one, in milliseconds. Members call at least every two seconds. With 0 it does
-    /// not wait, which is only safe in tests.
+    /// bootstraps a new one, in milliseconds. Members call at least every two seconds. With 0 it
+    /// does not wait, which is only safe in tests.
     #[arg(long, env = "HANSOM_BOOTSTRAP_WAIT_MS", default_value_t = 3_000, value_name = "MS")]
     pub bootstrap_wait_ms: u64,
 
@@ -103,8 +104,8 @@ pub struct Args {
     pub web_origins: Vec<WebOrigin>,
 
     /// Networks of your proxies and load balancers, as in 10.0.0.0/8. Only these may say with
-    /// X-Forwarded-For where a request comes from. Without them, all anonymous emergencies through a
-    /// proxy share the limit of its address [default: none]
+    /// X-Forwarded-For where a request comes from. Without them, all anonymous emergencies through
+    /// a proxy share the limit of its address [default: none]
     #[arg(long, env = "HANSOM_TRUSTED_PROXIES", value_name = "CIDR,...", value_delimiter = ',', value_parser = network)]
     pub trusted_proxies: Vec<IpNet>,
 
@@ -162,14 +163,14 @@ pub struct Args {
     #[arg(long, env = "HANSOM_PARTITIONS", value_name = "N")]
     pub partitions: Option<u16>,
 
-    /// Number of nodes that should store each partition: 1, 3, 5 or 7. A smaller cluster stores it on
-    /// all its nodes, and adds replicas as nodes join. It is fixed when the cluster is bootstrapped
-    /// [default: that of the cluster; 3 for a new one]
+    /// Number of nodes that should store each partition: 1, 3, 5 or 7. A smaller cluster stores it
+    /// on all its nodes, and adds replicas as nodes join. It is fixed when the cluster is
+    /// bootstrapped [default: that of the cluster; 3 for a new one]
     #[arg(long, env = "HANSOM_REPLICAS", value_name = "N")]
     pub replicas: Option<u8>,
 
     /// Number of members that hold the positions in each cell, including its owner. With 2, another
-    /// member answers a search if the owner is slow. Positions are kept in memory only, whatever
+    /// member serves a search if the owner is slow. Positions are kept in memory only, whatever
     /// the number. Equal on all nodes.
     #[arg(long, env = "HANSOM_CELL_REPLICAS", default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=3))]
     pub cell_replicas: u8,
@@ -237,9 +238,9 @@ pub struct Args {
     pub log_format: LogFormat,
 
     /// Inject this known fault, to show that the checkers detect it.
-    #[cfg(feature = "plant")]
-    #[arg(long, env = "HANSOM_PLANT", value_name = "FAULT")]
-    pub plant: Option<String>,
+    #[cfg(feature = "seeded-bugs")]
+    #[arg(long, env = "HANSOM_SEEDED_BUG", value_name = "FAULT")]
+    pub seeded_bug: Option<String>,
 
     /// Print the effective configuration with secrets hidden, and exit.
     #[arg(long)]
@@ -330,10 +331,10 @@ impl Args {
             .map_err(|problem| ConfigError::new(format!("--log: {problem}")))?;
         self.check_access()?;
         let (splits, adaptive) = self.splits.clone().into_splits()?;
-        let (faults, ledger_faults) = self.faults()?;
+        let (seeded_bugs, ledger_bugs) = self.seeded_bugs()?;
         Ok(Config {
-            faults,
-            ledger_faults,
+            seeded_bugs,
+            ledger_bugs,
             replicas: self.replicas()?,
             region: self.region,
             cell_replicas: self.cell_replicas,
@@ -394,28 +395,30 @@ impl Args {
         }
     }
 
-    #[cfg(feature = "plant")]
-    fn faults(&self) -> Result<(Faults, LedgerFaults), ConfigError> {
-        let Some(name) = &self.plant else { return Ok(Default::default()) };
-        match (Faults::named(name), LedgerFaults::named(name)) {
+    #[cfg(feature = "seeded-bugs")]
+    fn seeded_bugs(&self) -> Result<(SeededBugs, LedgerBugs), ConfigError> {
+        let Some(name) = &self.seeded_bug else { return Ok(Default::default()) };
+        match (SeededBugs::named(name), LedgerBugs::named(name)) {
             (None, None) => {
-                let names = Faults::NAMES.iter().map(|(name, _)| *name);
+                let names = SeededBugs::NAMES.iter().map(|(name, _)| *name);
                 let names: Vec<&str> =
-                    names.chain(LedgerFaults::NAMES.iter().map(|(name, _)| *name)).collect();
-                let what = format!("--plant: `{name}` is none of {}", names.join(", "));
+                    names.chain(LedgerBugs::NAMES.iter().map(|(name, _)| *name)).collect();
+                let what = format!("--seeded-bug: `{name}` is none of {}", names.join(", "));
                 Err(ConfigError::new(what))
             }
-            (faults, ledger) => Ok((faults.unwrap_or_default(), ledger.unwrap_or_default())),
+            (seeded_bugs, ledger) => {
+                Ok((seeded_bugs.unwrap_or_default(), ledger.unwrap_or_default()))
+            }
         }
     }
 
-    #[cfg(not(feature = "plant"))]
+    #[cfg(not(feature = "seeded-bugs"))]
     #[expect(
         clippy::unnecessary_wraps,
         clippy::unused_self,
-        reason = "same signature as with the feature `plant`"
+        reason = "same signature as with the feature `seeded-bugs`"
     )]
-    fn faults(&self) -> Result<(Faults, LedgerFaults), ConfigError> {
+    fn seeded_bugs(&self) -> Result<(SeededBugs, LedgerBugs), ConfigError> {
         Ok(Default::default())
     }
 

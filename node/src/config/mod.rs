@@ -25,8 +25,8 @@ pub use web_origin::{BadOrigin, WebOrigin};
 use crate::auth::{KeySources, TokenRules};
 use crate::config::log::LogFormat;
 use crate::config::policy_document::PolicyBody;
-use actors::seeded_bugs::Faults;
-use ledger::replicated::Faults as LedgerFaults;
+use actors::seeded_bugs::SeededBugs;
+use ledger::replicated::SeededBugs as LedgerBugs;
 use ledger::replicated::bootstrap::{ClusterId, Layout};
 use membership::{Address, ClusterKey, SplitTable};
 use proto::RegionId;
@@ -128,9 +128,9 @@ pub struct Config {
     /// The settings of dispatch.
     pub policy: PolicyBody,
     /// Faults that are injected on purpose; none in the shipped binary.
-    pub faults: Faults,
+    pub seeded_bugs: SeededBugs,
     /// The same for the ledger.
-    pub ledger_faults: LedgerFaults,
+    pub ledger_bugs: LedgerBugs,
     /// The limits for clients.
     pub limits: Limits,
     /// Where spans go; `None` if there are no traces.

@@ -23,7 +23,8 @@ impl WebOrigin {
 impl FromStr for WebOrigin {
     type Err = BadOrigin;
 
-    /// Apps in a shell such as Capacitor have schemes of their own, so any scheme is possible.
+    /// Apps in a native wrapper such as Capacitor have schemes of their own, so any scheme is
+    /// possible.
     fn from_str(text: &str) -> Result<Self, BadOrigin> {
         let url = Url::parse(text.trim()).map_err(|_| BadOrigin)?;
         let host = url.host_str().filter(|host| !host.is_empty() && !host.contains('*'));

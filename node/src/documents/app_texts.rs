@@ -11,8 +11,8 @@ use proto::code::{Code, Refusal};
 
 /// Returns the texts of apps in a language.
 ///
-/// Without texts for `pt-BR`, those for `pt` are returned. Send the `ETag` of the last answer as
-/// `If-None-Match`. The answer is 304 if nothing has changed.
+/// Without texts for `pt-BR`, those for `pt` are returned. Send the `ETag` of the last response as
+/// `If-None-Match`. The response is 304 if nothing has changed.
 #[utoipa::path(
     get,
     path = "/v1/texts/{locale}",

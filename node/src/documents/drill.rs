@@ -71,7 +71,7 @@ mod tests {
         drill.start(WallMs(1), 1_000);
         drill.start(NOW, 60_000);
         let round = drill.running().unwrap();
-        assert!(round.asks(NOW.plus_ms(59_999)) && !round.asks(NOW.plus_ms(60_000)));
+        assert!(round.requests(NOW.plus_ms(59_999)) && !round.requests(NOW.plus_ms(60_000)));
         assert_eq!(round.ends_at(), NOW.plus_ms(62_000));
         let moved = Some(Round { began_at: NOW.plus_ms(5), phones_ms: 0 });
         assert_eq!(drill.or_move(moved), Some(round));

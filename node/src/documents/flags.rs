@@ -9,7 +9,7 @@ use crate::http::problem::{Problem, status};
 use crate::http::response::Reply;
 use crate::http::{etag, openapi};
 use crate::input::{place, ride};
-use actors::policy::flags::{Answer, Flags, Missing, Reason};
+use actors::policy::flags::{Evaluation, Flags, Missing, Reason};
 use actors::policy::rulebook::Rulebook;
 use actors::policy::rules::Subject;
 use api::{
@@ -25,7 +25,8 @@ use proto::{DriverId, RiderId};
 
 /// Returns the values of all flags for a person and a place.
 ///
-/// Send the `ETag` of the last answer as `If-None-Match`. The answer is 304 if nothing has changed.
+/// Send the `ETag` of the last response as `If-None-Match`. The response is 304 if nothing has
+/// changed.
 #[utoipa::path(
     post,
     path = "/ofrep/v1/evaluate/flags",
@@ -46,7 +47,7 @@ pub(crate) async fn flags(
     sent: Result<JsonBody<FlagRequest>, Problem>,
 ) -> Reply {
     let book = app.documents.current().policy.load_full();
-    match asked(&app, &book, call, sent) {
+    match requested(&app, &book, call, sent) {
         Ok((subject, person)) => etag::show(&headers, &all(book.flags(), &subject, person)),
         Err(problem) => invalid(None, problem),
     }
@@ -73,17 +74,17 @@ pub(crate) async fn flag(
     sent: Result<JsonBody<FlagRequest>, Problem>,
 ) -> Reply {
     let book = app.documents.current().policy.load_full();
-    let (subject, person) = match asked(&app, &book, call, sent) {
-        Ok(asked) => asked,
+    let (subject, person) = match requested(&app, &book, call, sent) {
+        Ok(requested) => requested,
         Err(problem) => return invalid(Some(key), problem),
     };
-    let Some(answer) = book.flags().answer(&key, &subject, person) else {
+    let Some(response) = book.flags().respond(&key, &subject, person) else {
         let error_details = format!("there is no flag {key}");
         let error_code = FlagError::FlagNotFound;
         let failure = FlagFailure { key: Some(key), error_code, error_details };
         return Ok((StatusCode::NOT_FOUND, Json(failure)).into_response());
     };
-    let result = result(&key, answer);
+    let result = result(&key, response);
     let status = match result {
         FlagResult::Value(_) => StatusCode::OK,
         FlagResult::Failure(_) => StatusCode::BAD_REQUEST,
@@ -92,7 +93,7 @@ pub(crate) async fn flag(
 }
 
 /// Returns what the rules test, and the hash of the person's id.
-fn asked(
+fn requested(
     app: &App,
     book: &Rulebook,
     call: Result<RequestContext, Problem>,
@@ -131,14 +132,14 @@ fn person(key: &str) -> u64 {
 
 /// Returns the values of all flags.
 pub(crate) fn all(flags: &Flags, subject: &Subject, person: Option<u64>) -> EvaluatedFlags {
-    let one = |key: &str| Some(result(key, flags.answer(key, subject, person)?));
+    let one = |key: &str| Some(result(key, flags.respond(key, subject, person)?));
     EvaluatedFlags { flags: flags.keys().filter_map(one).collect() }
 }
 
-fn result(key: &str, answer: Result<Answer<'_>, Missing>) -> FlagResult {
+fn result(key: &str, response: Result<Evaluation<'_>, Missing>) -> FlagResult {
     let key = key.to_owned();
-    match answer {
-        Ok(Answer { variant, value, reason }) => FlagResult::Value(EvaluatedFlag {
+    match response {
+        Ok(Evaluation { variant, value, reason }) => FlagResult::Value(EvaluatedFlag {
             key,
             value: value.clone(),
             variant: variant.to_owned(),
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_have_the_shapes_of_the_protocol() {
+    fn responses_have_the_shapes_of_the_protocol() {
         let flag = |rules| {
             let flag = json!({
                 "variants": { "on": true, "off": false }, "default": "off", "owner": "chat",
@@ -200,12 +201,12 @@ mod tests {
         .unwrap();
         let book = Rulebook::from(actors::policy::Policy::default());
         let subject = book.subject_at(None, proto::WallMs(0));
-        let answer = serde_json::to_value(all(&flags, &subject, None)).unwrap();
+        let response = serde_json::to_value(all(&flags, &subject, None)).unwrap();
         let details = "this flag depends on the person, and no person is named";
         let expected = json!({ "flags": [
             { "key": "chat", "value": true, "variant": "on", "reason": "TARGETING_MATCH" },
             { "key": "new-map", "errorCode": "TARGETING_KEY_MISSING", "errorDetails": details },
         ] });
-        assert_eq!(answer, expected);
+        assert_eq!(response, expected);
     }
 }

@@ -54,18 +54,18 @@ pub struct Documents(Arc<Parts>);
 struct Parts {
     ledger: Replicated,
     current: Current,
-    seen: watch::Sender<Seen>,
+    seen: watch::Sender<DocumentsInUse>,
 }
 
 /// The documents that this node has taken into use, by name. The replica may have newer ones.
 #[derive(Debug, Clone, Default)]
-struct Seen {
+struct DocumentsInUse {
     documents: Arc<BTreeMap<String, Arc<Document>>>,
     /// False until this node has caught up after its start.
     is_current: bool,
 }
 
-impl Seen {
+impl DocumentsInUse {
     /// Returns true once this node has had documents, or knows that there are none.
     fn is_any(&self) -> bool {
         self.is_current || !self.documents.is_empty()
@@ -178,7 +178,7 @@ impl Documents {
     pub(crate) async fn wait_until_current(&self) {
         let mut seen = self.0.seen.subscribe();
         if timeout(CURRENT_WITHIN, seen.wait_for(|seen| seen.is_current)).await.is_err() {
-            tracing::warn!("group 0 does not answer, its documents may be out of date");
+            tracing::warn!("group 0 does not respond, its documents may be out of date");
         }
     }
 
@@ -198,14 +198,14 @@ impl Documents {
     /// own flags name no cities. A ride would get another city, with prices in another currency.
     pub(crate) fn ready(&self) -> Result<(), Refusal> {
         let detail = "this node has just joined and does not know the cities yet; nothing was \
-                      changed; ask another node";
+                      changed; try another node";
         let is_any = self.0.seen.borrow().is_any();
         is_any.then_some(()).ok_or_else(|| Refusal::new(Code::NotReady, detail))
     }
 
     /// Returns the documents that this node uses. Refused until it has caught up after its start.
     fn used(&self) -> Result<Arc<BTreeMap<String, Arc<Document>>>, Refusal> {
-        let Seen { documents, is_current } = self.0.seen.borrow().clone();
+        let DocumentsInUse { documents, is_current } = self.0.seen.borrow().clone();
         let detail = "this node has not received the current documents yet";
         is_current.then_some(documents).ok_or_else(|| Refusal::new(Code::NotReady, detail))
     }
@@ -315,7 +315,8 @@ impl Documents {
     }
 
     /// Returns the policy if it is newer than `version` and already has these values. Then the
-    /// change is a repeat, whose first answer was lost, or another operator has made the same one.
+    /// change is a repeat, whose first response was lost, or another operator has made the same
+    /// one.
     fn changed_before(
         &self,
         version: u64,
@@ -399,7 +400,7 @@ fn not_set(name: &str, rejected: ChangeRejected) -> Refusal {
         ChangeRejected::DocumentTooLarge
         | ChangeRejected::DocumentsTooLarge
         | ChangeRejected::TooManyDocuments { .. } => Code::TooLarge,
-        ChangeRejected::NotFounded
+        ChangeRejected::NotBootstrapped
         | ChangeRejected::TooManyNodes
         | ChangeRejected::Unknown
         | ChangeRejected::TooFew
@@ -431,12 +432,12 @@ mod tests {
 
     #[test]
     fn a_node_knows_no_cities_before_it_has_had_documents_or_learned_that_there_are_none() {
-        assert!(!Seen::default().is_any());
-        assert!(Seen { is_current: true, ..Seen::default() }.is_any());
+        assert!(!DocumentsInUse::default().is_any());
+        assert!(DocumentsInUse { is_current: true, ..DocumentsInUse::default() }.is_any());
         let why = String::new();
         let old = Document { version: 1, at: WallMs(0), by: why.clone(), why, body: Vec::new() };
         let old = Arc::new(old);
         let old = BTreeMap::from([("city.1".to_owned(), old)]);
-        assert!(Seen { documents: Arc::new(old), is_current: false }.is_any());
+        assert!(DocumentsInUse { documents: Arc::new(old), is_current: false }.is_any());
     }
 }

@@ -88,7 +88,7 @@ pub(crate) async fn policy(State(app): State<App>, call: RequestContext) -> Repl
 /// Changes settings of dispatch, on all nodes.
 ///
 /// For operators. The new values apply to each node's next decisions. Current searches keep the old
-/// values. After `RETRY` or without an answer, send the same request again. It succeeds if the
+/// values. After `RETRY` or without a response, send the same request again. It succeeds if the
 /// policy already has these values.
 #[utoipa::path(
     patch,

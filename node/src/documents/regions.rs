@@ -20,7 +20,7 @@ const REGIONS_MAX: usize = 64;
 const ADDRESSES_MAX: usize = 32;
 /// The longest address, in bytes.
 const ADDRESS_LEN_MAX: usize = 255;
-/// How long phones have to send the copies that they were asked for last, in milliseconds.
+/// How long phones have to send the copies that were requested last, in milliseconds.
 const LAST_COPIES_MS: u64 = 2_000;
 /// How long after a move some rides may still be under way in the region before, in milliseconds.
 const MOVING_MS: u64 = 2 * 60 * 60 * 1_000;
@@ -51,13 +51,13 @@ pub(crate) enum BadRegions {
 pub(crate) struct Round {
     /// When it began. No other round has the same time.
     pub(crate) began_at: WallMs,
-    /// How long phones are asked for their copies, in milliseconds. 0 if they are not asked.
+    /// How long copies are requested from phones, in milliseconds. 0 if none are requested.
     pub(crate) phones_ms: u32,
 }
 
 impl Round {
-    /// Returns true while phones are asked for their copies.
-    pub(crate) fn asks(self, now: WallMs) -> bool {
+    /// Returns true while copies are requested from phones.
+    pub(crate) fn requests(self, now: WallMs) -> bool {
         now.since(self.began_at) < u64::from(self.phones_ms)
     }
     /// Returns when the leaders send their requests.
@@ -204,8 +204,8 @@ impl RegionTable {
         self.cities = cities;
     }
 
-    /// Lets this region serve a city from now on. The leaders then also ask the next region which
-    /// of their trips have ended there.
+    /// Lets this region serve a city from now on. The leaders then also query the next region for
+    /// which of their trips have ended there.
     pub(crate) fn take(&mut self, own: RegionId, city: u16, now: WallMs) -> Result<(), Refusal> {
         let list = self.cities.get(&city);
         if !list.is_some_and(|list| list.contains(&own.get())) {

@@ -1,8 +1,8 @@
 //! The texts that apps show, by language. Operators set them as documents `texts.LOCALE`. A text
 //! may have places for values, as in `Your driver is {name}`.
 //!
-//! The tag of a language has the usual spelling: `pt`, `pt-BR`, `zh-Hant-TW`. `notices` has the
-//! texts that nodes send themselves.
+//! The tag of a language has the usual spelling: `pt`, `pt-BR`, `zh-Hant-TW`. `notifications` has
+//! the texts that nodes send themselves.
 
 pub(crate) mod notifications;
 

@@ -3,7 +3,7 @@
 use super::feed::{Feed, mark};
 use super::sender::{Next, Sender};
 use crate::telemetry::metrics::{Metrics, SinkLabels};
-use actors::seeded_bugs::{Fault, Faults};
+use actors::seeded_bugs::{SeededBug, SeededBugs};
 use connectors::events::{SinkError, Target};
 use parking_lot::Mutex;
 use proto::record::events::sink::SinkCursor;
@@ -35,7 +35,7 @@ pub(crate) struct Means {
     pub(crate) feed: Feed,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) faults: Faults,
+    pub(crate) seeded_bugs: SeededBugs,
 }
 
 /// What all deliveries of a node to one sink share.
@@ -76,7 +76,7 @@ pub(crate) struct Progress {
     /// The time of the first event that the sink lacks, in milliseconds since 1970. 0 if there is
     /// none.
     waits_since: AtomicU64,
-    /// Messages since the last notice that the cursor should be stored.
+    /// Messages since the last signal that the cursor should be stored.
     unstored: AtomicU64,
     store: Arc<Notify>,
 }
@@ -172,9 +172,9 @@ impl Delivery {
             progress.waits_since.store(u64::try_from(since).unwrap_or(0), Ordering::Relaxed);
             let within = target.sink.deliver_within();
             let delivered = timeout(within, target.sink.deliver(batch)).await;
-            let late = || Err(SinkError::Failed(format!("no answer within {within:?}")));
+            let late = || Err(SinkError::Failed(format!("no response within {within:?}")));
             let mut delivered = delivered.unwrap_or_else(|_| late());
-            if means.faults.make(Fault::CursorWithoutAnswer) {
+            if means.seeded_bugs.has(SeededBug::CursorWithoutResponse) {
                 delivered = Ok(());
             }
             match delivered {

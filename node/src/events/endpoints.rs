@@ -15,35 +15,35 @@ use futures_util::future::join_all;
 use ledger::Partitions;
 use proto::code::{Code, Refusal};
 use proto::record::events::event::Mark;
-use proto::rpc::{Ask, EventPage, ForgetSink, GetSink, ReadEvents, RewindSink, SinkState};
+use proto::rpc::{EventPage, ForgetSink, GetSink, ReadEvents, RewindSink, Rpc, SinkState};
 use proto::{EventId, GroupId, Slot, WallMs};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use utoipa::IntoParams;
 
-/// The default number of messages in an answer.
+/// The default number of messages in a response.
 const PAGE: u16 = 100;
-/// The highest number of messages in an answer.
+/// The highest number of messages in a response.
 const PAGE_MAX: u16 = 1_000;
 /// The longest time that a request waits for news, in seconds. The guard ends requests after 10.
 const WAIT_MAX_S: u8 = 8;
-/// How often the leader is asked for news. Between two questions, a consumer takes none of its
+/// How often the leader is polled for news. Between two polls, a consumer takes none of its
 /// capacity.
-const ASK_EVERY: Duration = Duration::from_millis(500);
-/// Number of partitions that are asked at the same time.
+const REQUEST_EVERY: Duration = Duration::from_millis(500);
+/// Number of partitions that are queried at the same time.
 const AT_ONCE: usize = 64;
 
 /// The requested messages.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct EventsIn {
-    /// The `next` of the last answer, or the id of the last message. `evt_17_0_0` is the beginning
-    /// of partition 17. The default is the beginning of partition 1.
+    /// The `next` of the last response, or the id of the last message. `evt_17_0_0` is the
+    /// beginning of partition 17. The default is the beginning of partition 1.
     after: Option<String>,
     /// Only messages of this topic.
     topic: Option<String>,
-    /// Messages in the answer; 100 by default.
+    /// Messages in the response; 100 by default.
     #[param(minimum = 1, maximum = 1000)]
     max: Option<u16>,
     /// How long to wait if there is no message, in seconds; 8 by default.
@@ -94,8 +94,8 @@ pub(crate) async fn events(
     let until = app.clock.mono().plus_ms(u64::from(wait_s) * 1_000);
     let mut from = Mark::from(after);
     loop {
-        let ask = ReadEvents { slot, after: from, topic: wanted.topic.clone(), max };
-        let page = app.router.served(ask, call.context()).await.value()?;
+        let request = ReadEvents { slot, after: from, topic: wanted.topic.clone(), max };
+        let page = app.router.served(request, call.context()).await.value()?;
         let is_late = app.clock.mono() >= until;
         if !page.messages.is_empty() || page.lost_upto.is_some() || is_late {
             let page = shown(after, partitions.groups().count(), page)?;
@@ -103,13 +103,13 @@ pub(crate) async fn events(
         }
         // Many events have no message, so the log may go on after this page.
         if page.upto == from {
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(REQUEST_EVERY).await;
         }
         from = page.upto;
     }
 }
 
-/// Converts the answer of a leader. The first message of each topic names the position from which
+/// Converts the response of a leader. The first message of each topic names the position from which
 /// the caller reads.
 fn shown(after: EventId, partitions: usize, page: EventPage) -> Result<EventsPage, Refusal> {
     let EventPage { messages, upto, lost_upto } = page;
@@ -149,33 +149,33 @@ fn known(app: &App) -> Result<&Partitions, Refusal> {
     app.router.partitions().ok_or_else(|| Code::NotReady.into())
 }
 
-/// The answers of partitions. One without a leader has a problem instead.
-type Answers<T> = Vec<(GroupId, Result<T, Problem>)>;
+/// The responses of partitions. One without a leader has a problem instead.
+type Responses<T> = Vec<(GroupId, Result<T, Problem>)>;
 
-/// Asks the leaders of all partitions.
-async fn everywhere<A: Ask>(
+/// Queries the leaders of all partitions.
+async fn everywhere<A: Rpc>(
     app: &App,
     context: Context,
-    ask: impl Fn(Slot) -> A,
-) -> Result<Answers<A::Answer>, Problem> {
+    request: impl Fn(Slot) -> A,
+) -> Result<Responses<A::Response>, Problem> {
     let partitions = known(app)?;
     let groups: Vec<GroupId> = partitions.groups().collect();
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for some in groups.chunks(AT_ONCE) {
-        let asks = some.iter().map(|group| {
-            let ask = ask(partitions.first_slot(*group));
-            app.router.served(ask, context)
+        let requests = some.iter().map(|group| {
+            let request = request(partitions.first_slot(*group));
+            app.router.served(request, context)
         });
-        for (group, served) in some.iter().zip(join_all(asks).await) {
-            answers.push((*group, served.value()));
+        for (group, served) in some.iter().zip(join_all(requests).await) {
+            responses.push((*group, served.value()));
         }
     }
-    Ok(answers)
+    Ok(responses)
 }
 
-/// Returns the answers, or the first problem. Repeating the request then does no harm.
-fn complete<T>(answers: Answers<T>) -> Result<Vec<T>, Problem> {
-    answers.into_iter().map(|(_, answer)| answer).collect()
+/// Returns the responses, or the first problem. Repeating the request then does no harm.
+fn complete<T>(responses: Responses<T>) -> Result<Vec<T>, Problem> {
+    responses.into_iter().map(|(_, response)| response).collect()
 }
 
 fn no_sink(name: &str) -> Problem {
@@ -183,13 +183,13 @@ fn no_sink(name: &str) -> Problem {
     Refusal::new(Code::SinkNotFound, detail).into()
 }
 
-/// Returns a sink with the partitions that have answered. If none of them knows it, one that has
-/// not answered may.
-fn known_sink(name: String, answers: Answers<Option<SinkState>>) -> Result<Sink, Problem> {
+/// Returns a sink with the partitions that have responded. If none of them knows it, one that has
+/// not responded may.
+fn known_sink(name: String, responses: Responses<Option<SinkState>>) -> Result<Sink, Problem> {
     let mut partitions = Vec::new();
     let mut missing = None;
-    for (group, answer) in answers {
-        match answer {
+    for (group, response) in responses {
+        match response {
             Ok(state) => partitions.extend(state.map(|state| partition(group, state))),
             Err(problem) => missing = missing.or(Some(problem)),
         }
@@ -230,8 +230,8 @@ pub(crate) async fn sink(
 ) -> Reply {
     call.identity().operates()?;
     let of = |slot| GetSink { slot, sink: name.clone() };
-    let answers = everywhere(&app, call.context(), of).await?;
-    Ok(Json(known_sink(name, answers)?).into_response())
+    let responses = everywhere(&app, call.context(), of).await?;
+    Ok(Json(known_sink(name, responses)?).into_response())
 }
 
 /// Sends the events from a time on to a sink again, or skips those before it.
@@ -298,8 +298,8 @@ mod tests {
         let known = |group| (GroupId(group), Ok(Some(state())));
         let unknown = |group| (GroupId(group), Ok(None));
         let silent = |group| (GroupId(group), Err(Refusal::from(Code::Retry).into()));
-        let found = |answers| -> Result<Vec<u16>, Code> {
-            let sink = known_sink("bus".to_owned(), answers).map_err(|it| it.refusal.code)?;
+        let found = |responses| -> Result<Vec<u16>, Code> {
+            let sink = known_sink("bus".to_owned(), responses).map_err(|it| it.refusal.code)?;
             Ok(sink.partitions.iter().map(|one| one.partition).collect())
         };
         assert_eq!(found(vec![silent(1), known(2), unknown(3), known(4)]), Ok(vec![2, 4]));

@@ -1,16 +1,17 @@
 //! Sends events to other systems, the sinks: message brokers, databases, webhooks and the mail
 //! server.
 //!
-//! The event log of a partition is the outbox. The leader of the partition reads it, sends the
-//! messages in order, and moves the cursor of the sink after the sink has stored them. A sink that
-//! is down costs no memory, because its messages stay in the log.
+//! The event log of a partition is the outbox (transactional outbox, at-least-once delivery). The
+//! leader of the partition reads it, sends the messages in order, and moves the cursor of the sink
+//! after the sink has stored them. A sink that is down costs no memory, because its messages stay
+//! in the log.
 //!
 //! * `settings`: the file of `--sinks`. `feed`: reads the messages of a partition.
 //! * `sender`: what to send next, and when to pause. `delivery`: does it, for one partition and
 //!   sink. `partition`: stores the cursors of a partition. `outbox`: follows the leadership.
 //! * `requests`: serves consumers and operators.
-//! * `nats`, `kafka`, `postgres`, `webhook`: the sinks. `tls`: their encryption. `crate::notifications`
-//!   has the sink of receipts by mail.
+//! * `connectors::events` has the sinks (`nats`, `kafka`, `postgres`, `webhook`) and their
+//!   encryption (`tls`). `crate::notifications` has the sink of receipts by mail.
 
 mod delivery;
 pub(crate) mod endpoints;

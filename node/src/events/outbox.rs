@@ -1,11 +1,11 @@
-//! Runs the deliveries of the partitions that this node leads.
+//! Relays the outbox: runs the deliveries of the partitions that this node leads.
 
 use super::Sinks;
 use super::delivery::{Means, Room};
 use super::feed::Feed;
 use super::partition::{Partition, Progresses};
 use crate::telemetry::metrics::{Metrics, SinkLabel, SinkLabels};
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 use connectors::events::Target;
 use ledger::{Ledger as _, Replicated, Term, restarted};
 use parking_lot::Mutex;
@@ -32,7 +32,7 @@ pub(crate) struct Outbox {
     ledger: Replicated,
     clock: Arc<dyn Clock>,
     metrics: Arc<Metrics>,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
     progresses: Progresses,
     /// The sinks that have a lag among the metrics.
     measured: Mutex<BTreeSet<String>>,
@@ -50,10 +50,10 @@ impl Outbox {
         ledger: Replicated,
         clock: Arc<dyn Clock>,
         metrics: Arc<Metrics>,
-        faults: Faults,
+        seeded_bugs: SeededBugs,
     ) -> Self {
         let progresses = Progresses::default();
-        Self { sinks, ledger, clock, metrics, faults, progresses, measured: Mutex::default() }
+        Self { sinks, ledger, clock, metrics, seeded_bugs, progresses, measured: Mutex::default() }
     }
 
     /// Starts and ends deliveries as this node gains and loses partitions, and as the sinks change.
@@ -62,7 +62,8 @@ impl Outbox {
         let groups: Vec<GroupId> = partitions.groups().collect();
         let clock = Arc::clone(&self.clock);
         let metrics = Arc::clone(&self.metrics);
-        let means = Means { feed: Feed::new(partitions), clock, metrics, faults: self.faults };
+        let means =
+            Means { feed: Feed::new(partitions), clock, metrics, seeded_bugs: self.seeded_bugs };
         let mut leadership = self.ledger.leadership();
         let mut sinks = self.sinks.watch();
         let mut targets = with_room(&sinks.borrow_and_update());

@@ -32,8 +32,8 @@ pub(crate) enum Unstored {
     Refused(#[from] Refused),
     #[error(transparent)]
     Codec(#[from] CodecError),
-    #[error("the answer has no cursors")]
-    Answer,
+    #[error("the response has no cursors")]
+    Response,
 }
 
 /// A delivery, and what this leader knows of its stored cursor.
@@ -116,7 +116,7 @@ impl Partition {
         let command = system(Command::MoveCursors { slot: self.slot, moves });
         let committed = self.means.feed.partitions().ledger().propose(self.group, command).await?;
         let outcome: Outcome = codec::decode(&committed.outcome)?;
-        let Ok(Entity::Cursors(stored)) = outcome else { return Err(Unstored::Answer) };
+        let Ok(Entity::Cursors(stored)) = outcome else { return Err(Unstored::Response) };
         self.follow(&stored);
         self.warn_of_missing(&stored);
         Ok(())

@@ -12,7 +12,7 @@ use proto::record::Key;
 use proto::record::command::{Command, Outcome};
 use proto::record::events::sink::{CursorMove, Cursors, SinkCursor};
 use proto::rpc::{
-    Ask, EventPage, EventRequest, ForgetSink, GetSink, ReadEvents, RewindSink, SinkState,
+    EventPage, EventRequest, ForgetSink, GetSink, ReadEvents, RewindSink, Rpc, SinkState,
 };
 use proto::units::Clock;
 use proto::{Slot, codec};
@@ -26,10 +26,10 @@ const AT_ONCE: usize = 16;
 const EVENTS_MAX: usize = 1_024;
 /// The reads of one request. Most events have no message.
 const READS_MAX: usize = 4;
-/// The most messages in an answer.
+/// The most messages in a response.
 const MESSAGES_MAX: usize = 1_000;
-/// The largest answer, in bytes. A frame takes 1 MiB.
-const ANSWER_MAX: usize = 700_000;
+/// The largest response, in bytes. A frame takes 1 MiB.
+const RESPONSE_MAX: usize = 700_000;
 /// How often a cursor is moved again, if its sender moves it at the same time.
 const TRIES: usize = 3;
 
@@ -41,17 +41,17 @@ pub(crate) struct EventServer {
 }
 
 fn malformed(error: impl std::fmt::Display) -> Refusal {
-    Refusal::new(Code::Retry, format!("unexpected answer from the ledger: {error}"))
+    Refusal::new(Code::Retry, format!("unexpected response from the ledger: {error}"))
 }
 
 impl Service<EventRequest> for EventServer {
     fn serve(&self, request: EventRequest, _: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
         Box::pin(async move {
             match request {
-                EventRequest::ReadEvents(ask) => ask.responder().encode(self.read(ask).await),
-                EventRequest::GetSink(ask) => ask.responder().encode(self.sink(ask).await),
-                EventRequest::RewindSink(ask) => ask.responder().encode(self.rewind(ask).await),
-                EventRequest::ForgetSink(ask) => ask.responder().encode(self.forget(ask).await),
+                EventRequest::ReadEvents(rpc) => rpc.responder().encode(self.read(rpc).await),
+                EventRequest::GetSink(rpc) => rpc.responder().encode(self.sink(rpc).await),
+                EventRequest::RewindSink(rpc) => rpc.responder().encode(self.rewind(rpc).await),
+                EventRequest::ForgetSink(rpc) => rpc.responder().encode(self.forget(rpc).await),
             }
         })
     }
@@ -62,35 +62,35 @@ impl EventServer {
         Self { feed, clock, room: Semaphore::new(AT_ONCE) }
     }
 
-    async fn read(&self, ask: ReadEvents) -> Result<EventPage, Refusal> {
+    async fn read(&self, request: ReadEvents) -> Result<EventPage, Refusal> {
         let _room = self.room.try_acquire().map_err(|_| Refusal::from(Code::Overloaded))?;
-        let group = self.feed.partitions().group(ask.slot);
-        let max = usize::from(ask.max).min(MESSAGES_MAX);
-        let mut answer = EventPage { messages: Vec::new(), upto: ask.after, lost_upto: None };
+        let group = self.feed.partitions().group(request.slot);
+        let max = usize::from(request.max).min(MESSAGES_MAX);
+        let mut response = EventPage { messages: Vec::new(), upto: request.after, lost_upto: None };
         let mut bytes = 0;
         for _ in 0..READS_MAX {
-            let page = self.feed.page(group, answer.upto, EVENTS_MAX).await.map_err(refusal)?;
-            answer.lost_upto = answer.lost_upto.max(page.lost_upto);
+            let page = self.feed.page(group, response.upto, EVENTS_MAX).await.map_err(refusal)?;
+            response.lost_upto = response.lost_upto.max(page.lost_upto);
             for message in page.messages {
-                if ask.topic.as_ref().is_some_and(|topic| *topic != message.event_type) {
+                if request.topic.as_ref().is_some_and(|topic| *topic != message.event_type) {
                     continue;
                 }
                 let text = serde_json::to_string(&message).map_err(malformed)?;
                 bytes += text.len();
-                if answer.messages.len() == max || bytes > ANSWER_MAX {
-                    return Ok(answer);
+                if response.messages.len() == max || bytes > RESPONSE_MAX {
+                    return Ok(response);
                 }
-                answer.messages.push(text);
-                answer.upto = message.event_id.into();
+                response.messages.push(text);
+                response.upto = message.event_id.into();
             }
             match page.upto {
-                Some(upto) => answer.upto = upto,
+                Some(upto) => response.upto = upto,
                 None => break,
             }
         }
-        // A consumer that begins before the oldest event must not ask for the lost ones again.
-        answer.upto = answer.lost_upto.unwrap_or_default().max(answer.upto);
-        Ok(answer)
+        // A consumer that begins before the oldest event must not request the lost ones again.
+        response.upto = response.lost_upto.unwrap_or_default().max(response.upto);
+        Ok(response)
     }
 
     async fn cursors(&self, slot: Slot) -> Result<Cursors, Refusal> {
@@ -110,8 +110,8 @@ impl EventServer {
         outcome?.try_into()
     }
 
-    async fn sink(&self, ask: GetSink) -> Result<Option<SinkState>, Refusal> {
-        let GetSink { slot, sink } = ask;
+    async fn sink(&self, request: GetSink) -> Result<Option<SinkState>, Refusal> {
+        let GetSink { slot, sink } = request;
         let Some(cursor) = self.cursors(slot).await?.sinks.remove(&sink) else { return Ok(None) };
         let SinkCursor { position, dead, .. } = cursor;
         let group = self.feed.partitions().group(slot);
@@ -120,8 +120,8 @@ impl EventServer {
         Ok(Some(SinkState { position, lag_ms: next.map_or(0, |at| now.since(at)), dead }))
     }
 
-    async fn rewind(&self, ask: RewindSink) -> Result<bool, Refusal> {
-        let RewindSink { slot, sink, at } = ask;
+    async fn rewind(&self, request: RewindSink) -> Result<bool, Refusal> {
+        let RewindSink { slot, sink, at } = request;
         let partitions = self.feed.partitions();
         let group = partitions.group(slot);
         let first = partitions.first_slot(group);
@@ -145,8 +145,8 @@ impl EventServer {
         Err(Refusal::new(Code::Retry, "the cursor moves at the same time"))
     }
 
-    async fn forget(&self, ask: ForgetSink) -> Result<bool, Refusal> {
-        let ForgetSink { slot, sink } = ask;
+    async fn forget(&self, request: ForgetSink) -> Result<bool, Refusal> {
+        let ForgetSink { slot, sink } = request;
         if !self.cursors(slot).await?.sinks.contains_key(&sink) {
             return Ok(false);
         }

@@ -133,7 +133,7 @@ impl Sender {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proto::consumer::{Verdict, judge};
+    use proto::consumer::{Verdict, classify};
     use proto::{BookingId, EventId, GroupId, Slot, WallMs};
     use std::collections::BTreeMap;
 
@@ -160,7 +160,7 @@ mod tests {
                 previous_event_id: id,
                 event_type: topic.to_owned(),
                 timestamp: String::new(),
-                booking_id: BookingId::mint(Slot(7), WallMs(1), 1),
+                booking_id: BookingId::generate(Slot(7), WallMs(1), 1),
                 city_id: 1,
                 content: BTreeMap::new(),
             })
@@ -259,7 +259,7 @@ mod tests {
         let after = read(9, |_| true);
         assert_eq!((before.len(), missed.len(), after.len()), (1, 0, 1));
         let verdict =
-            judge(Some(before[0].event_id), after[0].event_id, after[0].previous_event_id);
+            classify(Some(before[0].event_id), after[0].event_id, after[0].previous_event_id);
         assert_eq!(verdict, Verdict::Missing);
     }
 
@@ -274,7 +274,7 @@ mod tests {
     impl Consumer {
         fn take(&mut self, event: &Event) {
             let stored = self.stored.get(&event.event_type).copied();
-            match judge(stored, event.event_id, event.previous_event_id) {
+            match classify(stored, event.event_id, event.previous_event_id) {
                 Verdict::Take => {
                     self.taken.push(event.event_id.index);
                     self.stored.insert(event.event_type.clone(), event.event_id);
@@ -288,10 +288,10 @@ mod tests {
     /// What happens next to one of two leaders. The second one is deposed, and does not know it.
     #[derive(Debug, Clone, Copy)]
     enum Step {
-        /// Sends some messages, and gets the answer.
+        /// Sends some messages, and gets the response.
         Sends(usize),
-        /// Sends some messages, and gets no answer.
-        Unanswered(usize),
+        /// Sends some messages, and gets no response.
+        NoResponse(usize),
         /// Stores the cursor. It only moves from where the leader knows it.
         Stores,
         /// Starts again from the stored cursor.
@@ -301,7 +301,7 @@ mod tests {
     fn steps() -> impl Strategy<Value = Vec<(usize, Step)>> {
         let step = prop_oneof![
             (1usize..9).prop_map(Step::Sends),
-            (1usize..9).prop_map(Step::Unanswered),
+            (1usize..9).prop_map(Step::NoResponse),
             Just(Step::Stores),
             Just(Step::Restarts),
         ];
@@ -326,7 +326,7 @@ mod tests {
                         batch.iter().for_each(|event| consumer.take(event));
                         sender.stored(batch.len());
                     }
-                    Step::Unanswered(max) => {
+                    Step::NoResponse(max) => {
                         sender.batch(max).iter().for_each(|event| consumer.take(event));
                         sender.failed(&SinkError::Failed(String::new()));
                         sender.forget();

@@ -2,7 +2,7 @@
 //! fields that never change later, so a repeat has the same content.
 
 use crate::payments::views;
-use crate::people::views::{actor, names};
+use crate::people::views::{initiator, names};
 use crate::pricing::views::fare_lines;
 use crate::rides::views::dispatch;
 use ledger::{LoggedEvent, Refused};
@@ -110,7 +110,7 @@ pub(crate) fn message(
             })?
         }
         EventKind::Registered
-        | EventKind::Standing(_)
+        | EventKind::Availability(_)
         | EventKind::OfferEnded { .. }
         | EventKind::BookingAssigned { .. }
         | EventKind::BookingCompleted
@@ -153,7 +153,7 @@ impl Source<'_> {
         };
         let trip: Option<Trip> = booking.trip.map(|id| self.find(Key::Trip(id))).transpose()?;
         Ok(api::BookingCancelled {
-            cancelled_by: actor(*by),
+            cancelled_by: initiator(*by),
             reason: reason.clone(),
             cancellation_fee_minor: trip
                 .and_then(|trip| trip.bill)
@@ -181,7 +181,7 @@ impl Source<'_> {
             driver_id: trip.driver,
             trip_event,
             sequence: made.sequence,
-            by: actor(made.by),
+            by: initiator(made.by),
             distance_m: None,
             duration_sec: None,
             fare: None,

@@ -1,12 +1,12 @@
 //! Web apps on other hosts, which `--web-origins` lists. Browsers let them use the API only if its
-//! answers say so (Cross-Origin Resource Sharing). The apps send tokens, never cookies.
+//! responses say so (Cross-Origin Resource Sharing). The apps send tokens, never cookies.
 
 use crate::config::WebOrigin;
 use axum::http::{HeaderName, HeaderValue, Method};
 use std::time::Duration;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
-/// How long browsers remember the answer to a preflight request. This is the maximum of Chromium.
+/// How long browsers remember the response to a preflight request. This is the maximum of Chromium.
 const MAX_AGE: Duration = Duration::from_hours(2);
 /// The request headers that apps may send, besides those that browsers always allow.
 const SENT: [&str; 13] = [
@@ -24,7 +24,7 @@ const SENT: [&str; 13] = [
     "x-trace-id",
     "x-user-id",
 ];
-/// The answer headers that apps may read, besides those that browsers always show.
+/// The response headers that apps may read, besides those that browsers always show.
 const SHOWN: [&str; 7] = [
     "etag",
     "retry-after",
@@ -35,8 +35,8 @@ const SHOWN: [&str; 7] = [
     "x-trace-id",
 ];
 
-/// Answers preflight requests, and adds the headers to all other answers, also to errors. Pages of
-/// other origins get no permission, and [`super::foreign`] refuses their requests.
+/// Responds to preflight requests, and adds the headers to all other responses, also to errors.
+/// Pages of other origins get no permission, and [`super::foreign`] refuses their requests.
 pub(crate) fn layer(origins: &[WebOrigin]) -> CorsLayer {
     let origins = origins.iter().filter_map(|it| HeaderValue::from_str(it.as_str()).ok());
     CorsLayer::new()

@@ -1,5 +1,5 @@
-//! Answers that clients keep. An `ETag` names the version of an answer, and a client that has this
-//! version gets 304 without a body.
+//! Responses that clients keep. An `ETag` names the version of a response, and a client that has
+//! this version gets 304 without a body.
 
 use super::response::Reply;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -20,7 +20,7 @@ pub(crate) fn show<V: Serialize>(headers: &HeaderMap, value: &V) -> Reply {
     Ok((tag, [(header::CONTENT_TYPE, "application/json")], body).into_response())
 }
 
-/// Returns true if `If-None-Match` names this tag. Proxies that compress an answer mark its tag as
+/// Returns true if `If-None-Match` names this tag. Proxies that compress a response mark its tag as
 /// weak (`W/`).
 fn is_known(headers: &HeaderMap, tag: &str) -> bool {
     let lists = headers.get_all(header::IF_NONE_MATCH).iter().filter_map(|list| list.to_str().ok());
@@ -36,20 +36,20 @@ mod tests {
     use axum::http::HeaderValue;
 
     #[test]
-    fn a_client_that_has_the_answer_gets_304() {
-        let ask = |known: &str| {
+    fn a_client_that_has_the_response_gets_304() {
+        let request = |known: &str| {
             let known = HeaderValue::from_str(known).unwrap();
             let headers = HeaderMap::from_iter([(header::IF_NONE_MATCH, known)]);
             show(&headers, &[1, 2]).unwrap()
         };
-        let first = ask("\"other\"");
+        let first = request("\"other\"");
         assert_eq!(first.status(), StatusCode::OK);
         assert_eq!(first.headers()[header::CONTENT_TYPE], "application/json");
         let tag = first.headers()[header::ETAG].to_str().unwrap();
         for known in [tag.to_owned(), format!("W/{tag}"), format!("\"other\", {tag}"), "*".into()] {
-            let answer = ask(&known);
-            assert_eq!(answer.status(), StatusCode::NOT_MODIFIED, "{known}");
-            assert_eq!(answer.headers()[header::ETAG], tag);
+            let response = request(&known);
+            assert_eq!(response.status(), StatusCode::NOT_MODIFIED, "{known}");
+            assert_eq!(response.headers()[header::ETAG], tag);
         }
     }
 }

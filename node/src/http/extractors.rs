@@ -1,7 +1,7 @@
 //! Extractors for handlers: the caller, the idempotency key, the trace id, the id in the path, the
 //! query and the body.
 
-use super::identity::Asker;
+use super::identity::Caller;
 pub(crate) use super::identity::Trace;
 use super::problem::Problem;
 use crate::App;
@@ -25,7 +25,7 @@ use std::str::FromStr;
 /// How long a handler waits for the owner, in milliseconds. This is long for a reply from memory
 /// and one disk sync. It is also short enough for clients on the wrong side of a network partition:
 /// they get an error within a second and a half, and can try several nodes within five.
-pub(crate) const ASK_WITHIN_MS: u32 = 1_000;
+pub(crate) const REQUEST_WITHIN_MS: u32 = 1_000;
 /// The longest idempotency key, in bytes.
 const KEY_MAX: usize = 255;
 /// How many bytes beyond the size limit are read, only to be able to send the error. The connection
@@ -41,7 +41,7 @@ pub(crate) struct RequestContext {
     driver: Option<DriverId>,
     rider: Option<RiderId>,
     key: Option<u64>,
-    asker: Asker,
+    caller: Caller,
 }
 
 impl RequestContext {
@@ -52,11 +52,11 @@ impl RequestContext {
             (None, Some(rider)) => Subject::Rider(rider),
             (None, None) => Subject::Anonymous,
         };
-        Context { trace: self.trace, subject, deadline_ms: ASK_WITHIN_MS }
+        Context { trace: self.trace, subject, deadline_ms: REQUEST_WITHIN_MS }
     }
     /// Returns the identity of the caller.
     pub(crate) const fn identity(&self) -> Identity {
-        self.asker.identity
+        self.caller.identity
     }
     /// Returns the identity with whose permissions records of rides and people are read and
     /// changed. A caller who acts for a rider or driver forwards a request of their phone, and may
@@ -65,16 +65,16 @@ impl RequestContext {
         match (self.driver, self.rider) {
             (Some(driver), _) => Identity::Driver(driver),
             (None, Some(rider)) => Identity::Rider(rider),
-            (None, None) => self.asker.identity,
+            (None, None) => self.caller.identity,
         }
     }
     /// Returns the caller, with the token.
-    pub(crate) fn asker(&self) -> Asker {
-        self.asker.clone()
+    pub(crate) fn caller(&self) -> Caller {
+        self.caller.clone()
     }
     /// Returns the name of the operator, for the history of what they change.
     pub(crate) fn author(&self) -> &str {
-        self.asker.operator.as_deref().unwrap_or("operator")
+        self.caller.operator.as_deref().unwrap_or("operator")
     }
     /// Returns the driver for whom the request is made. Fails if there is none.
     pub(crate) fn driver(&self) -> Result<DriverId, Problem> {
@@ -172,17 +172,17 @@ fn key(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
 impl FromRequestParts<App> for RequestContext {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let asker = match parts.extensions.get() {
-            Some(asker) => Asker::clone(asker),
+        let caller = match parts.extensions.get() {
+            Some(caller) => Caller::clone(caller),
             // A route without authentication refuses all requests if the node has keys.
             None if app.verifier.is_some() => {
                 return Err(Refusal::from(Code::Unauthenticated).into());
             }
-            None => Asker::BELIEVED,
+            None => Caller::BELIEVED,
         };
-        let identity = asker.identity;
+        let identity = caller.identity;
         Ok(Self {
-            asker,
+            caller,
             trace: parts.extensions.get().map_or(0, |Trace(trace)| *trace),
             method: parts.method.clone(),
             path: parts.uri.path().to_owned(),
@@ -370,7 +370,7 @@ mod tests {
 
     #[test]
     fn each_caller_has_keys_of_their_own_and_ids_may_be_in_lower_case() {
-        let asked = |driver, rider, path: &str| {
+        let requested = |driver, rider, path: &str| {
             let call = RequestContext {
                 trace: 0,
                 method: Method::POST,
@@ -378,20 +378,20 @@ mod tests {
                 driver,
                 rider,
                 key: Some(7),
-                asker: Asker::BELIEVED,
+                caller: Caller::BELIEVED,
             };
             call.idempotency(&JsonBody { value: (), bytes: Bytes::new() }).unwrap()
         };
         let driver = Some(DriverId::from_raw(1));
         let rider = Some(RiderId::from_raw(1));
         let path = "/v1/trips/trp_0G/cancel";
-        let of_rider = asked(None, rider, path);
-        let of_operator = asked(None, None, path);
+        let of_rider = requested(None, rider, path);
+        let of_operator = requested(None, None, path);
         assert_ne!(of_rider.key, of_operator.key);
-        assert_ne!(of_rider.key, asked(driver, None, path).key);
-        assert_eq!(of_rider, asked(None, rider, "/v1/trips/trp_0g/cancel"));
-        assert_ne!(of_rider, asked(None, rider, "/v1/trips/trp_0H/cancel"));
-        let of_another = asked(None, Some(RiderId::from_raw(2)), path);
+        assert_ne!(of_rider.key, requested(driver, None, path).key);
+        assert_eq!(of_rider, requested(None, rider, "/v1/trips/trp_0g/cancel"));
+        assert_ne!(of_rider, requested(None, rider, "/v1/trips/trp_0H/cancel"));
+        let of_another = requested(None, Some(RiderId::from_raw(2)), path);
         assert_ne!(of_rider.body, of_another.body, "they would get the reply to the first rider");
     }
 

@@ -146,8 +146,8 @@ mod tests {
             ("", "api.example.com", false),
         ] {
             let headers = headers(&[("origin", origin), ("host", host)]);
-            let asked = check_origin(&headers, None, &[]);
-            assert_eq!(asked.is_ok(), fine, "{origin} asks {host}");
+            let requested = check_origin(&headers, None, &[]);
+            assert_eq!(requested.is_ok(), fine, "{origin} asks {host}");
         }
         let permitted: [WebOrigin; 1] = ["https://app.example.com".parse().unwrap()];
         for (origin, fine) in [
@@ -163,18 +163,18 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_keys_answers_only_its_own_machine() {
-        let asked = |list: &[(&'static str, &str)], local_only| {
+    fn a_node_without_keys_serves_only_its_own_machine() {
+        let requested = |list: &[(&'static str, &str)], local_only| {
             check_host(&headers(list), None, local_only).is_ok()
         };
         for host in
             ["localhost", "localhost:8001", "127.0.0.1:8001", "[::1]:8001", "demo.localhost", "n1"]
         {
-            assert!(asked(&[("host", host)], true), "{host}");
+            assert!(requested(&[("host", host)], true), "{host}");
         }
         for host in ["evil.example", "192.0.2.7:8001", "127.0.0.1.evil.example:8001", "?"] {
-            assert!(!asked(&[("host", host)], true), "{host}");
-            assert!(asked(&[("host", host)], false), "{host}");
+            assert!(!requested(&[("host", host)], true), "{host}");
+            assert!(requested(&[("host", host)], false), "{host}");
         }
         assert!(
             check_host(&HeaderMap::new(), Some("evil.example"), true).is_err(),
@@ -191,11 +191,11 @@ mod tests {
             "true-client-ip",
             "x-envoy-external-address",
         ] {
-            assert!(!asked(&[("host", "localhost"), (name, "203.0.113.9")], true), "{name}");
-            assert!(asked(&[("host", "localhost"), (name, "203.0.113.9")], false), "{name}");
+            assert!(!requested(&[("host", "localhost"), (name, "203.0.113.9")], true), "{name}");
+            assert!(requested(&[("host", "localhost"), (name, "203.0.113.9")], false), "{name}");
         }
         for name in ["x-user-id", "idempotency-key", "x-trace-id", "accept"] {
-            assert!(asked(&[("host", "localhost"), (name, "x")], true), "{name}");
+            assert!(requested(&[("host", "localhost"), (name, "x")], true), "{name}");
         }
         assert!(check_version(Version::HTTP_10, true).is_err());
         assert!(check_version(Version::HTTP_10, false).is_ok());

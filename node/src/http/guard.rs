@@ -1,7 +1,7 @@
-//! Middleware around every request: trace id, limits on requests in progress, timeout, error bodies
-//! and metrics.
+//! Middleware around every request: trace id, load shedding (limits on requests in progress),
+//! timeout, error bodies and metrics.
 
-use super::identity::Asker;
+use super::identity::Caller;
 use super::problem::{Problem, title};
 use crate::App;
 use crate::auth::Identity;
@@ -71,7 +71,7 @@ pub(crate) async fn around(State(app): State<App>, mut request: Request, next: N
             mark_served(&mut response, by, hops);
         }
     }
-    mark_answered(&mut response, app.node, trace);
+    mark_responded(&mut response, app.node, trace);
     traced.end(&app, (method, path.as_str()), &response);
     // There are few labels, so only callers with a valid token get one.
     if let Some((version, caller)) = version.zip(caller) {
@@ -157,8 +157,8 @@ pub(crate) async fn known_query(
 /// Reads the body, and then takes a permit for a request in progress. So a slow upload does not
 /// block other clients. Each rider and driver may have only a few requests in progress.
 pub(crate) async fn admitted(State(app): State<App>, request: Request, next: Next) -> Response {
-    let asker = request.extensions().get::<Asker>().cloned();
-    let _own = match asker.map(|asker| app.rates.enter(asker.identity)).transpose() {
+    let caller = request.extensions().get::<Caller>().cloned();
+    let _own = match caller.map(|caller| app.rates.enter(caller.identity)).transpose() {
         Ok(own) => own,
         Err(refusal) => return Problem::from(refusal).into_response(),
     };
@@ -195,7 +195,7 @@ pub(crate) async fn serves(State(app): State<App>, request: Request, next: Next)
 
 /// Adds the headers with the node that the client reached, and with the trace id. Proxies must not
 /// hold back events.
-pub(crate) fn mark_answered(response: &mut Response, node: proto::NodeId, trace: u128) {
+pub(crate) fn mark_responded(response: &mut Response, node: proto::NodeId, trace: u128) {
     let kind = response.headers().get(header::CONTENT_TYPE);
     if kind.is_some_and(|kind| kind == "text/event-stream") {
         response.headers_mut().insert(BUFFERING, HeaderValue::from_static("no"));
@@ -244,7 +244,7 @@ mod tests {
     fn a_proxy_learns_that_it_must_not_buffer_events() {
         let buffering = |kind: &'static str| {
             let mut response = ([(header::CONTENT_TYPE, kind)], "").into_response();
-            mark_answered(&mut response, proto::NodeId(1), 7);
+            mark_responded(&mut response, proto::NodeId(1), 7);
             response.headers().get(BUFFERING).cloned()
         };
         assert_eq!(buffering("text/event-stream"), Some(HeaderValue::from_static("no")));

@@ -3,7 +3,7 @@
 use super::problem::{Problem, trace_text};
 use super::{jobs, subprotocol};
 use crate::App;
-use crate::auth::{BadToken, Held, Identity, Job, KeyMark};
+use crate::auth::{BadToken, Identity, Job, KeyMark, VerifiedToken};
 use crate::net::connections::Place;
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::{Extensions, HeaderMap, Method, header};
@@ -24,14 +24,14 @@ pub(crate) struct Trace(pub(crate) u128);
 /// The identity of a caller, and the token that proves it. `token` is `None` on a node without
 /// keys.
 #[derive(Debug, Clone)]
-pub(crate) struct Asker {
+pub(crate) struct Caller {
     pub(crate) identity: Identity,
     /// The subject of the token of staff or of a gateway.
     pub(crate) operator: Option<Arc<str>>,
     token: Option<(WallMs, KeyMark)>,
 }
 
-impl Asker {
+impl Caller {
     /// The caller on a node without keys, which trusts the identity headers.
     pub(crate) const BELIEVED: Self =
         Self { identity: Identity::Believed, operator: None, token: None };
@@ -56,15 +56,15 @@ pub(crate) async fn identified(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let asked = match subprotocol::take_token(request.headers_mut()) {
-        Some(token) => asker(&app, Some(&token)).await,
+    let requested = match subprotocol::take_token(request.headers_mut()) {
+        Some(token) => caller(&app, Some(&token)).await,
         None => identify(&app, request.headers()).await,
     };
-    let asker = match asked {
-        Ok(asker) => asker,
+    let caller = match requested {
+        Ok(caller) => caller,
         Err(problem) => return problem.into_response(),
     };
-    let identity = asker.identity;
+    let identity = caller.identity;
     prove(request.extensions(), identity);
     let route = request.extensions().get::<MatchedPath>().cloned();
     let route = route.as_ref().map_or("", MatchedPath::as_str);
@@ -73,9 +73,9 @@ pub(crate) async fn identified(
     }
     let audited = is_audited(identity, &request, route).then(|| {
         let trace = request.extensions().get().map_or(0, |Trace(trace)| *trace);
-        (asker.operator.clone(), request.method().clone(), request.uri().path().to_owned(), trace)
+        (caller.operator.clone(), request.method().clone(), request.uri().path().to_owned(), trace)
     });
-    request.extensions_mut().insert(asker);
+    request.extensions_mut().insert(caller);
     // The line comes before the work, because a client that disconnects ends this function.
     if let Some((by, method, path, trace)) = audited {
         let (by, trace_id) = (by.as_deref().unwrap_or("unnamed"), trace_text(trace));
@@ -86,8 +86,9 @@ pub(crate) async fn identified(
     response
 }
 
-/// Returns true if the log must say who has sent a request: it is a change by staff, or by a gateway
-/// in its own name. What a gateway forwards for a phone is a change by that rider or driver.
+/// Returns true if the log must say who has sent a request: it is a change by staff, or by a
+/// gateway in its own name. What a gateway forwards for a phone is a change by that rider or
+/// driver.
 fn is_audited(identity: Identity, request: &Request, route: &str) -> bool {
     let names_party =
         || ["x-user-id", "x-driver-id"].iter().any(|it| request.headers().contains_key(*it));
@@ -106,8 +107,8 @@ pub(crate) fn prove(request: &Extensions, identity: Identity) {
     }
 }
 
-pub(crate) async fn identify(app: &App, headers: &HeaderMap) -> Result<Asker, Problem> {
-    asker(app, bearer(headers)).await
+pub(crate) async fn identify(app: &App, headers: &HeaderMap) -> Result<Caller, Problem> {
+    caller(app, bearer(headers)).await
 }
 
 /// Returns the token in the headers.
@@ -117,17 +118,17 @@ pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// Returns the caller with this token, over any protocol.
-pub(crate) async fn asker(app: &App, token: Option<&str>) -> Result<Asker, Problem> {
+pub(crate) async fn caller(app: &App, token: Option<&str>) -> Result<Caller, Problem> {
     let Some(verifier) = &app.verifier else {
-        return Ok(Asker::BELIEVED);
+        return Ok(Caller::BELIEVED);
     };
     let unknown =
         |why: BadToken| Problem::from(Refusal::new(Code::Unauthenticated, why.to_string()));
     let token = token.ok_or_else(|| unknown(BadToken::Missing))?;
     let held = verifier.identify_or_read(token).await;
-    let Held { identity, operator, until, key } = held.map_err(unknown)?;
+    let VerifiedToken { identity, operator, until, key } = held.map_err(unknown)?;
     app.rates.admit(identity)?;
-    Ok(Asker { identity, operator, token: Some((until, key)) })
+    Ok(Caller { identity, operator, token: Some((until, key)) })
 }
 
 fn forbidden(why: &str) -> Problem {
@@ -269,7 +270,7 @@ impl Identity {
     }
 
     /// Checks whether the caller may get prices: drivers book no rides.
-    pub(crate) fn books(self) -> Result<(), Problem> {
+    pub(crate) fn accounts(self) -> Result<(), Problem> {
         let may = matches!(self, Self::Rider(_)) || self.acts_for_others();
         permit(may, "only gateways and operators act for riders")
     }

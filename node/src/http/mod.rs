@@ -5,11 +5,11 @@
 //! * [`server`]: client connections. `guard`: the middleware around every request, with load
 //!   shedding. `traced`: trace ids and spans. `rates`: rate limits.
 //! * `identity`: authentication and permissions. `jobs`: those of staff. `subprotocol`: tokens of
-//!   WebSockets from browsers. `foreign`: requests from other origins or through proxies. `cors`: web
-//!   apps on other hosts.
+//!   WebSockets from browsers. `foreign`: requests from other origins or through proxies. `cors`:
+//!   web apps on other hosts.
 //! * `extractors`: headers, ids, queries and bodies. `paging`: the parameters of lists.
-//! * `response`, [`problem`]: responses, and errors as problem+json. `stale`: reads that may be old.
-//!   `etag`: responses that clients keep. `sse`: server-sent events.
+//! * `response`, [`problem`]: responses, and errors as problem+json. `stale`: reads that may be
+//!   old. `etag`: responses that clients keep. `sse`: server-sent events.
 //! * `openapi`: the error codes and headers of each endpoint.
 
 pub(crate) mod cors;
@@ -32,7 +32,7 @@ mod traced;
 
 use crate::App;
 pub use foreign::check_local;
-pub(crate) use identity::{Asker, asker};
+pub(crate) use identity::{Caller, caller};
 use problem::Problem;
 use proto::Code;
 use proto::code::Refusal;

@@ -1,4 +1,4 @@
-//! Turns the owner's reply into an HTTP response.
+//! Turns the owner's result into an HTTP response.
 
 use super::guard::mark_served;
 use super::problem::Problem;
@@ -12,7 +12,7 @@ use serde::Serialize;
 pub(crate) type Reply = Result<Response, Problem>;
 
 impl<T> Served<T> {
-    /// Returns the answer, or the refusal as a problem.
+    /// Returns the response, or the refusal as a problem.
     pub(crate) fn value(self) -> Result<T, Problem> {
         let Self { result, by, hops } = self;
         result.map_err(|refusal| Problem { served: Some((by, hops)), ..refusal.into() })

@@ -23,7 +23,7 @@ use tokio::time::{Sleep, sleep};
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(75);
 /// Timeout from the first byte of a request to the first byte of its reply. A request may take
 /// ten seconds, including its body.
-const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+const RESPONSE_WITHIN: Duration = Duration::from_secs(15);
 /// Timeout for a client that reads nothing.
 const BLOCKED_MAX: Duration = Duration::from_secs(10);
 /// The longest header of a request, in bytes. A longer one gets status 431.
@@ -102,7 +102,7 @@ enum Waits {
 pub(crate) struct ClientConnection {
     stream: BoxStream,
     waits: Waits,
-    patience: Pin<Box<Sleep>>,
+    timeout: Pin<Box<Sleep>>,
     /// True if the timeout starts again with the next wait.
     anew: bool,
     /// The timeout while the client reads nothing.
@@ -114,14 +114,14 @@ pub(crate) struct ClientConnection {
 
 impl ClientConnection {
     fn new(stream: BoxStream, place: Place, replaced: Replaced) -> Self {
-        let patience = Box::pin(sleep(SILENCE_MAX));
+        let timeout = Box::pin(sleep(SILENCE_MAX));
         let waits = Waits::Idle;
         let anew = false;
         let blocked = None;
         Self {
             stream,
             waits,
-            patience,
+            timeout,
             anew,
             blocked,
             place: Arc::new(place),
@@ -162,10 +162,10 @@ impl AsyncRead for ClientConnection {
             return Poll::Ready(result);
         }
         if std::mem::take(&mut self.anew) {
-            let patience = if self.waits == Waits::Idle { SILENCE_MAX } else { ANSWER_WITHIN };
-            self.patience.set(sleep(patience));
+            let timeout = if self.waits == Waits::Idle { SILENCE_MAX } else { RESPONSE_WITHIN };
+            self.timeout.set(sleep(timeout));
         }
-        ready!(self.patience.as_mut().poll(cx));
+        ready!(self.timeout.as_mut().poll(cx));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 }

@@ -1,7 +1,7 @@
 //! What all streams of server-sent events share.
 
 use crate::App;
-use crate::http::identity::Asker;
+use crate::http::identity::Caller;
 use axum::response::sse::Event;
 use serde::Serialize;
 use std::time::Duration;
@@ -30,10 +30,10 @@ pub(crate) const fn between((least_ms, most_ms): (u64, u64), random: u64) -> Dur
 }
 
 /// Waits until a stream has been open for [`LASTS_MS`], or its token is no longer valid.
-pub(crate) async fn over(app: App, asker: Asker) {
-    let lasts = between(LASTS_MS, app.mint.random());
+pub(crate) async fn over(app: App, caller: Caller) {
+    let lasts = between(LASTS_MS, app.rng.random());
     let valid = async {
-        while asker.check(&app).is_ok() {
+        while caller.check(&app).is_ok() {
             sleep(CHECK_EVERY).await;
         }
     };

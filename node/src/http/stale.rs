@@ -12,7 +12,7 @@ use ledger::Ledger as _;
 use proto::code::Refusal;
 use proto::codec;
 use proto::record::Key;
-use proto::rpc::Ask;
+use proto::rpc::Rpc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
@@ -32,31 +32,31 @@ pub(crate) struct Freshness {
 /// Returns the record under a key, if the caller may see it. With `stale_ok`, it comes from the
 /// local replica, otherwise from its owner. If the local replica does not have the record, it may
 /// be too new, so the request goes to the owner too.
-pub(crate) async fn read<A: Ask, V: Serialize>(
+pub(crate) async fn read<A: Rpc, V: Serialize>(
     app: &App,
     call: &RequestContext,
     freshness: Freshness,
-    (key, ask): (Key, A),
-    may: impl FnOnce(&A::Answer) -> Result<(), Refusal>,
-    view: impl FnOnce(A::Answer) -> V,
+    (key, request): (Key, A),
+    may: impl FnOnce(&A::Response) -> Result<(), Refusal>,
+    view: impl FnOnce(A::Response) -> V,
 ) -> Reply {
-    let (served, old) = find(app, call, freshness, (key, ask), may).await;
+    let (served, old) = find(app, call, freshness, (key, request), may).await;
     tell(served, old, view)
 }
 
 /// Reads that record. The flag is true if it may be old.
-pub(crate) async fn find<A: Ask>(
+pub(crate) async fn find<A: Rpc>(
     app: &App,
     call: &RequestContext,
     freshness: Freshness,
-    (key, ask): (Key, A),
-    may: impl FnOnce(&A::Answer) -> Result<(), Refusal>,
-) -> (Served<A::Answer>, bool) {
+    (key, request): (Key, A),
+    may: impl FnOnce(&A::Response) -> Result<(), Refusal>,
+) -> (Served<A::Response>, bool) {
     let at_hand = if freshness.stale_ok { at_hand(app, key) } else { None };
     let old = at_hand.is_some();
     let served = match at_hand {
         Some(record) => Served { result: Ok(record), by: app.node, hops: 0 },
-        None => app.router.served(ask, call.context()).await,
+        None => app.router.served(request, call.context()).await,
     };
     (served.and_then(|record| may(&record).map(|()| record)), old)
 }

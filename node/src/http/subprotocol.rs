@@ -1,11 +1,11 @@
 //! The token of a WebSocket from a browser. A page cannot add headers to a WebSocket. So it offers
-//! two subprotocols: `hansom`, and `hansom.token.` with the token behind it. The node answers
+//! two subprotocols: `hansom`, and `hansom.token.` with the token behind it. The node responds with
 //! `hansom`, because browsers otherwise close the socket. Kubernetes does the same.
 
 use axum::http::header::SEC_WEBSOCKET_PROTOCOL;
 use axum::http::{HeaderMap, HeaderValue};
 
-/// The subprotocol that the node answers.
+/// The subprotocol that the node returns.
 pub(crate) const NAME: &str = "hansom";
 /// The beginning of the subprotocol that contains the token.
 const WITH_TOKEN: &str = "hansom.token.";

@@ -26,7 +26,7 @@ pub(crate) struct RequestTrace {
 impl RequestTrace {
     /// Begins the span of a request. If the headers have no valid id, its trace gets a random one.
     pub(crate) fn begin(app: &App, headers: &HeaderMap) -> Self {
-        let random = || (u128::from(app.mint.random()) << 64) | u128::from(app.mint.random());
+        let random = || (u128::from(app.rng.random()) << 64) | u128::from(app.rng.random());
         let (id, parent) = named(headers).unwrap_or_else(|| (random(), None));
         Self { id, parent, began_us: app.clock.wall_us() }
     }
@@ -37,7 +37,7 @@ impl RequestTrace {
         let sampled = app.traces.as_ref().filter(|traces| traces.samples(id));
         let Some(traces) = sampled.filter(|_| !UNTRACED.contains(&path)) else { return };
         let times = (began_us, app.clock.wall_us());
-        let mut span = span(id, app.mint.random().max(1), format!("{method} {path}"), times);
+        let mut span = span(id, app.rng.random().max(1), format!("{method} {path}"), times);
         span.kind = SERVER;
         span.parent_span_id = parent.map_or(Vec::new(), |parent| parent.to_be_bytes().into());
         let status = response.status();

@@ -6,7 +6,7 @@ pub(crate) fn is_dash(c: char) -> bool {
 }
 
 /// Returns true for marks that turn the direction of the text after them. With one in the name of
-/// their driver, riders would read the number plate in a notice backwards.
+/// their driver, riders would read the number plate in a notification backwards.
 pub(crate) fn turns_text(c: char) -> bool {
     matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

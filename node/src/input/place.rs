@@ -2,7 +2,7 @@
 
 use crate::http::problem::Problem;
 use crate::input::position::Unusable;
-use crate::input::ride::{capabilities, need, seats};
+use crate::input::ride::{capabilities, seats};
 use crate::input::{position, text};
 use api::Fix;
 use proto::record::positions::cell::Ping;

@@ -46,19 +46,19 @@ struct OnRoads {
 
 impl Eta for OnRoads {
     fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
-        let mut answers = StraightLine.to_one(policy, from, to);
+        let mut responses = StraightLine.to_one(policy, from, to);
         // `from` is usually empty where drivers are scarce.
         if from.is_empty() || !policy.roads_eta {
-            return answers;
+            return responses;
         }
-        let Ok(to) = self.roads.snap(to) else { return answers };
+        let Ok(to) = self.roads.snap(to) else { return responses };
         let snapped = from.iter().map(|place| self.roads.snap(*place).ok());
         let (places, on): (Vec<usize>, Vec<Snap>) =
             snapped.enumerate().filter_map(|(place, snap)| Some((place, snap?))).unzip();
         for (place, ms) in places.into_iter().zip(self.roads.many_to_one(&on, &to)) {
-            answers[place] = ms;
+            responses[place] = ms;
         }
-        answers
+        responses
     }
 
     fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive {

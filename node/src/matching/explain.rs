@@ -52,16 +52,16 @@ async fn tell(app: &App, call: &RequestContext, booking: Booking) -> api::Explan
     let mut nodes: BTreeSet<NodeId> = booking.attempts.iter().map(|it| it.node).collect();
     // The current leader may be searching before the record has an attempt of it.
     nodes.extend(app.router.partitions().and_then(|all| all.leader(booking.id.slot())));
-    let asks = nodes.into_iter().map(|node| async move {
-        let ask = Explain { node, booking: booking.id };
+    let requests = nodes.into_iter().map(|node| async move {
+        let request = Explain { node, booking: booking.id };
         let context = call.context().within_ms(TELL_WITHIN_MS);
-        (node, app.router.served(ask, context).await.result)
+        (node, app.router.served(request, context).await.result)
     });
-    let answers = join_all(asks).await;
-    let gone = gone(&booking, &answers);
+    let responses = join_all(requests).await;
+    let gone = gone(&booking, &responses);
     let mut told: Vec<Explanation> =
-        answers.into_iter().filter_map(|(_, answer)| answer.ok()).flatten().collect();
-    told.sort_by_key(|story| story.term);
+        responses.into_iter().filter_map(|(_, response)| response.ok()).flatten().collect();
+    told.sort_by_key(|explanation| explanation.term);
     api::Explanation {
         booking_id: booking.id,
         dispatch_attempts: attempts(&booking),
@@ -73,21 +73,22 @@ async fn tell(app: &App, call: &RequestContext, booking: Booking) -> api::Explan
 /// Returns the leaders in the record's attempts whose details are missing, with the reason.
 fn gone(
     booking: &Booking,
-    answers: &[(NodeId, Result<Vec<Explanation>, Refusal>)],
+    responses: &[(NodeId, Result<Vec<Explanation>, Refusal>)],
 ) -> Vec<api::MissingLog> {
     let decided: BTreeSet<(u64, NodeId)> =
         booking.attempts.iter().map(|attempt| (attempt.term, attempt.node)).collect();
     let why = |(term, node): &(u64, NodeId)| {
-        let answer = answers.iter().find(|(asked, _)| asked == node).map(|(_, answer)| answer);
-        match answer {
-            Some(Ok(told)) if told.iter().any(|story| story.term == *term) => None,
+        let response =
+            responses.iter().find(|(requested, _)| requested == node).map(|(_, response)| response);
+        match response {
+            Some(Ok(told)) if told.iter().any(|explanation| explanation.term == *term) => None,
             Some(Ok(_)) => Some(
                 "the node has no details: it crashed during the search, lost its disk, or deleted \
                  its older details (24 hours, 64 MiB)"
                     .to_owned(),
             ),
-            Some(Err(refusal)) => Some(format!("the node did not answer: {refusal}")),
-            None => Some("the node was not asked".to_owned()),
+            Some(Err(refusal)) => Some(format!("the node did not respond: {refusal}")),
+            None => Some("the node was not queried".to_owned()),
         }
     };
     let gone = |decided: (u64, NodeId)| {

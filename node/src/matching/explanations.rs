@@ -49,11 +49,11 @@ impl ExplanationStore {
     /// Writes the queued explanations, for as long as the node runs.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut waiting = self.waiting.lock().await;
-        while let Some((booking, story)) = waiting.recv().await {
+        while let Some((booking, explanation)) = waiting.recv().await {
             // This writes to sled's memory. A thread of sled writes the file.
             let now_ms = self.clock.wall().0;
             if let Err(error) =
-                self.kept.put(&key(booking, story.term), now_ms, &codec::encode(&story))
+                self.kept.put(&key(booking, explanation.term), now_ms, &codec::encode(&explanation))
             {
                 tracing::warn!(%booking, %error, "cannot store an explanation");
             }
@@ -77,8 +77,8 @@ fn key(booking: BookingId, term: u64) -> Vec<u8> {
 }
 
 impl Explanations for ExplanationStore {
-    fn keep(&self, booking: BookingId, story: Explanation) {
-        if self.queue.try_send((booking, story)).is_err() {
+    fn keep(&self, booking: BookingId, explanation: Explanation) {
+        if self.queue.try_send((booking, explanation)).is_err() {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -91,8 +91,8 @@ impl Explanations for ExplanationStore {
                 tracing::warn!(%booking, %error, "cannot read the explanations");
                 Vec::new()
             });
-            // Stories of another build may have another format, and are skipped.
-            told.iter().rev().filter_map(|story| codec::decode(story).ok()).collect()
+            // Explanations of another build may have another format, and are skipped.
+            told.iter().rev().filter_map(|explanation| codec::decode(explanation).ok()).collect()
         })
     }
 }
@@ -104,27 +104,27 @@ mod tests {
     use ledger::MemoryPages;
     use proto::{NodeId, Slot, WallMs};
 
-    fn story(term: u64) -> Explanation {
+    fn explanation(term: u64) -> Explanation {
         Explanation { node: NodeId(1), term, searches: Vec::new(), forgotten: 0, under_way: false }
     }
 
     #[tokio::test]
-    async fn a_story_is_kept_for_each_term_and_dropped_where_too_many_wait() {
+    async fn an_explanation_is_kept_for_each_term_and_dropped_where_too_many_wait() {
         let clock = Arc::new(SystemClock::new());
         let book = ExplanationStore::open(Box::new(MemoryPages::default()), clock).unwrap();
-        let booking = |n| BookingId::mint(Slot(1), WallMs(1), n);
+        let booking = |n| BookingId::generate(Slot(1), WallMs(1), n);
         for term in [3, 4] {
-            book.keep(booking(1), story(term));
+            book.keep(booking(1), explanation(term));
         }
         for n in 0..QUEUE_MAX as u64 {
-            book.keep(booking(2 + n), story(1));
+            book.keep(booking(2 + n), explanation(1));
         }
         assert_eq!(book.dropped(), 2);
         let writer = tokio::spawn(Arc::clone(&book).run());
         while book.kept(booking(2)).await.is_empty() {
             tokio::task::yield_now().await;
         }
-        assert_eq!(book.kept(booking(1)).await, [story(3), story(4)]);
+        assert_eq!(book.kept(booking(1)).await, [explanation(3), explanation(4)]);
         writer.abort();
     }
 }

@@ -23,7 +23,7 @@ use serde_json::Map;
 /// after they leave a zone.
 const AROUND_M: u32 = 10_000;
 /// The highest number of queues that are read to find one driver.
-const ASKED_MAX: usize = 4;
+const REQUESTED_MAX: usize = 4;
 
 fn queue_zone(new: NewZone) -> Result<QueueZone, Problem> {
     let NewZone { name, ring, grace_s, refusals } = new;
@@ -142,7 +142,7 @@ pub(crate) async fn place(
     let policy = app.documents.current().policy.load_full();
     let fix = app.streams.fix(driver).await;
     let near = fix.map(|fix| policy.queue_zones.near(fix.point, AROUND_M)).unwrap_or_default();
-    for zone in near.into_iter().take(ASKED_MAX) {
+    for zone in near.into_iter().take(REQUESTED_MAX) {
         let Served { result, by, hops } =
             app.router.served(GetQueue { zone: zone.id() }, call.context()).await;
         let view = result.map(|queue| own_place(zone, &queue, driver)).transpose();

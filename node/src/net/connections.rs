@@ -35,8 +35,9 @@ impl From<IpAddr> for Source {
 
 impl Source {
     /// Returns the source of a request that came from `peer`. `forwarded` are the values of its
-    /// `X-Forwarded-For` headers. Each proxy appends the address that it saw, and a client can write
-    /// anything before that. So the list counts from its end, as long as it names trusted proxies.
+    /// `X-Forwarded-For` headers. Each proxy appends the address that it saw, and a client can
+    /// write anything before that. So the list counts from its end, as long as it names trusted
+    /// proxies.
     pub(crate) fn behind<'a>(
         peer: IpAddr,
         forwarded: impl DoubleEndedIterator<Item = &'a str>,

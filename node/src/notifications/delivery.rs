@@ -1,8 +1,8 @@
-//! The tries to deliver one push or SMS. It is repeated only if the last try delivered nothing for
-//! certain, so it arrives at most once.
+//! Delivers one push or SMS, with retries. It is repeated only if the last attempt delivered
+//! nothing for certain, so it arrives at most once.
 
 use super::topics::Turn;
-use connectors::notifications::{Channel, Failed, Notice};
+use connectors::notifications::{Channel, Failed, Notification};
 use proto::units::Clock;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -12,7 +12,7 @@ const PAUSES_MS: [u64; 3] = [250, 1_000, 4_000];
 /// The longest try, in milliseconds.
 const TRY_MS: u64 = 60_000;
 
-/// Why a notice was not delivered.
+/// Why a notification was not delivered.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Undelivered {
     /// It was no longer valid, or a newer push has taken its place.
@@ -21,30 +21,30 @@ pub(super) enum Undelivered {
     Failed(Failed),
 }
 
-/// Delivers a notice, unless it is no longer valid. A push is not repeated after a newer one about
-/// the same topic.
+/// Delivers a notification, unless it is no longer valid. A push is not repeated after a newer one
+/// about the same topic.
 pub(super) async fn deliver(
     channel: &dyn Channel,
     clock: &dyn Clock,
     key: &str,
-    notice: &Notice,
+    notification: &Notification,
     turn: &Turn<'_>,
 ) -> Result<(), Undelivered> {
     let mut pauses = PAUSES_MS.iter();
     loop {
-        let left_ms = notice.valid_until.since(clock.wall());
+        let left_ms = notification.valid_until.since(clock.wall());
         if left_ms == 0 {
             return Err(Undelivered::Late);
         }
         let within = Duration::from_millis(left_ms.min(TRY_MS));
-        let failed = match timeout(within, channel.deliver(key, notice)).await {
+        let failed = match timeout(within, channel.deliver(key, notification)).await {
             Ok(Ok(_)) => return Ok(()),
             Ok(Err(failed)) => failed,
-            Err(_) => Failed::Unanswered("no answer in time".to_owned()),
+            Err(_) => Failed::NoResponse("no response in time".to_owned()),
         };
         let may_repeat = match failed {
             Failed::NotSent(_) => true,
-            Failed::Unanswered(_) | Failed::Refused(_) | Failed::UnknownDevice => false,
+            Failed::NoResponse(_) | Failed::Refused(_) | Failed::UnknownDevice => false,
         };
         let Some(pause_ms) = pauses.next().filter(|_| may_repeat) else {
             return Err(Undelivered::Failed(failed));
@@ -74,11 +74,11 @@ mod tests {
     /// What a service does with a request.
     #[derive(Debug, Clone, Copy)]
     enum Fate {
-        /// It delivers and answers.
+        /// It delivers and responds.
         Taken,
-        /// It delivers, and the answer gets lost.
-        AnswerLost,
-        /// It delivers, and never answers.
+        /// It delivers, and the response gets lost.
+        ResponseLost,
+        /// It delivers, and never responds.
         Hangs,
         /// The connection fails before the request.
         Unreached,
@@ -98,7 +98,7 @@ mod tests {
         fn deliver<'a>(
             &'a self,
             _: &'a str,
-            _: &'a Notice,
+            _: &'a Notification,
         ) -> BoxFuture<'a, Result<Delivered, Failed>> {
             Box::pin(async move {
                 let fate = {
@@ -109,12 +109,12 @@ mod tests {
                     }
                     next
                 };
-                if let Fate::Taken | Fate::AnswerLost | Fate::Hangs = fate {
+                if let Fate::Taken | Fate::ResponseLost | Fate::Hangs = fate {
                     *self.delivered.lock() += 1;
                 }
                 match fate {
                     Fate::Taken => Ok(Delivered::Sent),
-                    Fate::AnswerLost => Err(Failed::Unanswered(String::new())),
+                    Fate::ResponseLost => Err(Failed::NoResponse(String::new())),
                     Fate::Hangs => std::future::pending().await,
                     Fate::Unreached | Fate::Busy => Err(Failed::NotSent(String::new())),
                     Fate::Refused => Err(Failed::Refused(String::new())),
@@ -140,8 +140,8 @@ mod tests {
         runtime.unwrap().block_on(async {
             let clock = SystemClock::starting_at(WallMs(0));
             let phone = Recipient::Phone(Phone(String::new()));
-            let notice = Notice::new(phone, "en", String::new(), WallMs(valid_ms));
-            let result = deliver(&service, &clock, "key", &notice, turn).await;
+            let notification = Notification::new(phone, "en", String::new(), WallMs(valid_ms));
+            let result = deliver(&service, &clock, "key", &notification, turn).await;
             let delivered = *service.delivered.lock();
             (result, delivered, clock.wall())
         })
@@ -153,7 +153,7 @@ mod tests {
             fates in prop::collection::vec(
                 prop::sample::select(vec![
                     Fate::Taken,
-                    Fate::AnswerLost,
+                    Fate::ResponseLost,
                     Fate::Hangs,
                     Fate::Unreached,
                     Fate::Busy,
@@ -172,14 +172,14 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_comes_back_gets_the_notice() {
+    fn a_service_that_comes_back_gets_the_notification() {
         let fates = || vec![Fate::Unreached, Fate::Busy, Fate::Taken];
         let (sent, delivered, ended) = run(60_000, fates());
         assert_eq!((sent, delivered), (Ok(()), 1));
         assert!((1_250..1_300).contains(&ended.0), "two pauses, not {ended:?}");
         let (late, delivered, _) = run(1_000, fates());
         assert_eq!((late, delivered), (Err(Undelivered::Late), 0));
-        let (unknown, delivered, _) = run(60_000, vec![Fate::AnswerLost, Fate::Taken]);
+        let (unknown, delivered, _) = run(60_000, vec![Fate::ResponseLost, Fate::Taken]);
         assert_eq!((unknown.is_err(), delivered), (true, 1));
     }
 

@@ -1,9 +1,9 @@
 //! Notifications to riders and drivers by push, SMS and mail.
 //!
-//! The actors report the commands that this node has committed. A task reads their events, asks
-//! [`actors::notifications`] who gets what, and sends it. No other node reports the same command, so a
-//! push or SMS is sent at most once. What waits here is lost with the process, and nothing here
-//! delays a booking.
+//! The actors report the commands that this node has committed. A task reads their events, learns
+//! from [`actors::notifications`] who gets what, and sends it. No other node reports the same
+//! command, so a push or SMS is sent at most once. What waits here is lost with the process, and
+//! nothing here delays a booking.
 //!
 //! Mails are different: [`Receipts`] is a sink of events, so a receipt is sent at least once.
 
@@ -24,10 +24,10 @@ use crate::documents::texts::Texts;
 use crate::documents::texts::notifications::Wording;
 use crate::router::NodeRouter;
 use crate::telemetry::metrics::Metrics;
-use actors::notifications::{Draft, Records, Source, Way, notices, sources};
-use actors::runtime::deps::Notices;
+use actors::notifications::{Draft, Medium, Records, Source, notifications, sources};
+use actors::runtime::deps::Notifications;
 use arc_swap::ArcSwap;
-use connectors::notifications::{Channels, Failed, Notice, Recipient, Service, TEXT_MAX};
+use connectors::notifications::{Channels, Failed, Notification, Recipient, Service, TEXT_MAX};
 use delivery::{Undelivered, deliver};
 use futures_util::future::join_all;
 use ledger::{Cursor, Ledger, Replicated};
@@ -37,7 +37,7 @@ use proto::record::command::Command;
 use proto::record::events::event::Event;
 use proto::record::notifications::{ContactsChange, Device, Reach};
 use proto::record::people::party::Party;
-use proto::rpc::{Ask, GetBooking, GetPayments, GetReach, GetTrip, Submit};
+use proto::rpc::{GetBooking, GetPayments, GetReach, GetTrip, Rpc, Submit};
 use proto::units::Clock;
 use proto::{GroupId, WallMs, codec};
 use std::collections::BTreeSet;
@@ -49,34 +49,34 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use topics::Topics;
 
-/// The switch that turns notices off on all nodes.
+/// The switch that turns notifications off on all nodes.
 const SWITCH: &str = "notices";
-/// The most commands that wait to be read. A node commits some hundreds a second, and a notice that
-/// waits for ten seconds is of no use.
+/// The most commands that wait to be read. A node commits some hundreds a second, and a
+/// notification that waits for ten seconds is of no use.
 const QUEUE_MAX: usize = 4_096;
 /// The most commands whose events and records are read at once.
 const READS_MAX: usize = 256;
-/// The most events of one answer of the ledger. A command has at most ten.
+/// The most events of one response of the ledger. A command has at most ten.
 const EVENTS_MAX: usize = 16;
-/// How long another node may take to answer, in milliseconds.
+/// How long another node may take to respond, in milliseconds.
 const READ_MS: u32 = 1_000;
-/// The most notices that a service has under way.
+/// The most notifications that a service has under way.
 const PLACES: usize = 64;
 /// The pauses before a request is repeated, in milliseconds: an election takes about a second.
 const PAUSES_MS: [u64; 3] = [50, 300, 1_000];
 
-/// A command by its group and its index in the log.
+/// A command by its partition and its index in the log.
 type LogPosition = (GroupId, u64);
 
 /// The commands whose events are not read yet.
-pub(crate) struct NoticeQueue {
+pub(crate) struct NotificationQueue {
     commands: mpsc::Sender<LogPosition>,
     channels: Arc<Channels>,
     off: Arc<ArcSwap<BTreeSet<String>>>,
     metrics: Arc<Metrics>,
 }
 
-impl NoticeQueue {
+impl NotificationQueue {
     /// Returns the queue and its end, for [`Notifier::run`].
     pub(crate) fn new(
         channels: Arc<Channels>,
@@ -88,26 +88,26 @@ impl NoticeQueue {
     }
 }
 
-impl Notices for NoticeQueue {
+impl Notifications for NotificationQueue {
     fn committed(&self, group: GroupId, index: u64) {
         let is_wanted = !self.channels.is_empty() && !self.off.load().contains(SWITCH);
         if is_wanted && self.commands.try_send((group, index)).is_err() {
-            self.metrics.notice("none", "dropped");
+            self.metrics.notification("none", "dropped");
         }
     }
 }
 
-/// A notice on its way to one recipient.
+/// A notification on its way to one recipient.
 #[derive(Debug)]
 struct Addressed {
     party: Party,
     service: Service,
     /// Names event, recipient and service, so that repeats have the same.
     key: String,
-    notice: Notice,
+    notification: Notification,
 }
 
-/// Sends the notices that follow from the commands in the queue.
+/// Sends the notifications that follow from the commands in the queue.
 pub(crate) struct Notifier {
     ledger: Replicated,
     router: Arc<NodeRouter>,
@@ -118,7 +118,7 @@ pub(crate) struct Notifier {
     /// The free places of each service.
     places: BTreeMap<Service, Semaphore>,
     topics: Topics,
-    /// The services whose last notice failed. Only the first failure is logged.
+    /// The services whose last notification failed. Only the first failure is logged.
     failing: Mutex<BTreeSet<Service>>,
 }
 
@@ -149,7 +149,7 @@ impl Notifier {
         }
     }
 
-    /// Sends notices for as long as the queue is open.
+    /// Sends notifications for as long as the queue is open.
     pub(crate) async fn run(self: Arc<Self>, mut commands: mpsc::Receiver<LogPosition>) {
         let reads = Arc::new(Semaphore::new(READS_MAX));
         let mut under_way = JoinSet::new();
@@ -160,7 +160,7 @@ impl Notifier {
         }
     }
 
-    /// Sends the notices of a command. `read` is free again once its records are read.
+    /// Sends the notifications of a command. `read` is free again once its records are read.
     async fn notify(self: Arc<Self>, command: LogPosition, read: OwnedSemaphorePermit) {
         let (_, index) = command;
         let all = self.read(command).await;
@@ -168,11 +168,11 @@ impl Notifier {
         join_all(all.iter().map(|addressed| self.send(index, addressed))).await;
     }
 
-    /// Returns the notices of a command, without mails.
+    /// Returns the notifications of a command, without mails.
     async fn read(&self, (group, index): LogPosition) -> Vec<Addressed> {
         let lost = |refusal: Refusal| {
-            tracing::debug!(%group, index, %refusal, "notices are lost, their records are unread");
-            self.metrics.notice("none", "dropped");
+            tracing::debug!(%group, index, %refusal, "notifications are lost, records unread");
+            self.metrics.notification("none", "dropped");
         };
         let (at, events) = match self.events(group, index).await {
             Ok(found) => found,
@@ -184,7 +184,8 @@ impl Notifier {
         let mut all = Vec::new();
         for (n, source) in sources(&events) {
             let id = format!("evt_{}_{index}_{n}", group.0);
-            match self.of_event(&id, at, &events[n], source, |way| way != Way::Mail).await {
+            match self.of_event(&id, at, &events[n], source, |medium| medium != Medium::Mail).await
+            {
                 Ok(more) => all.extend(more),
                 Err(refusal) => lost(refusal),
             }
@@ -211,18 +212,18 @@ impl Notifier {
         Ok((at, events))
     }
 
-    /// Returns the notices of an event that go some ways.
+    /// Returns the notifications of an event that go some ways.
     async fn of_event(
         &self,
         id: &str,
         at: WallMs,
         event: &Event,
         source: Source,
-        goes: fn(Way) -> bool,
+        goes: fn(Medium) -> bool,
     ) -> Result<Vec<Addressed>, Refusal> {
         let records = self.records(source).await?;
-        let mut drafts = notices(event, &records);
-        drafts.retain(|draft| goes(draft.way));
+        let mut drafts = notifications(event, &records);
+        drafts.retain(|draft| goes(draft.medium));
         let book = self.documents.current().policy.load_full();
         let city = records.pickup().and_then(|pickup| book.cities().at(pickup));
         let about = city.and_then(|city| book.cities().about(city));
@@ -232,7 +233,7 @@ impl Notifier {
         for draft in drafts {
             let reach = match known.entry(draft.to) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => new.insert(self.ask(GetReach { party: draft.to }).await?),
+                Entry::Vacant(new) => new.insert(self.request(GetReach { party: draft.to }).await?),
             };
             let texts = self.documents.current().texts();
             let has = |service| self.channels.has(service);
@@ -245,52 +246,52 @@ impl Notifier {
         Ok(match source {
             Source::Nothing => Records::Nothing,
             Source::Booking(booking) => {
-                Records::Booking(Box::new(self.ask(GetBooking { booking }).await?))
+                Records::Booking(Box::new(self.request(GetBooking { booking }).await?))
             }
-            Source::Trip(trip) => Records::Trip(Box::new(self.ask(GetTrip { trip }).await?)),
+            Source::Trip(trip) => Records::Trip(Box::new(self.request(GetTrip { trip }).await?)),
             Source::Payment(payment) => {
-                let ask = GetPayments { slot: payment.slot(), payments: vec![payment] };
-                let paid = self.ask(ask).await?.pop().ok_or(Code::PaymentNotFound)?;
-                let trip = self.ask(GetTrip { trip: payment.trip() }).await?;
+                let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
+                let paid = self.request(request).await?.pop().ok_or(Code::PaymentNotFound)?;
+                let trip = self.request(GetTrip { trip: payment.trip() }).await?;
                 Records::Payment(Box::new((trip, paid.payment)))
             }
         })
     }
 
-    /// Asks the owner of a record, again after a moment without a leader.
-    async fn ask<A: Ask + Clone>(&self, ask: A) -> Result<A::Answer, Refusal> {
+    /// Queries the owner of a record, with a retry after a moment without a leader.
+    async fn request<A: Rpc + Clone>(&self, request: A) -> Result<A::Response, Refusal> {
         for pause_ms in PAUSES_MS {
-            match self.ask_once(ask.clone()).await {
+            match self.request_once(request.clone()).await {
                 Err(refusal) if refusal.code.retryable() => {
                     sleep(Duration::from_millis(pause_ms)).await;
                 }
-                answer => return answer,
+                response => return response,
             }
         }
-        self.ask_once(ask).await
+        self.request_once(request).await
     }
 
-    async fn ask_once<A: Ask>(&self, ask: A) -> Result<A::Answer, Refusal> {
-        self.router.served(ask, self.router.own_context(READ_MS)).await.result
+    async fn request_once<A: Rpc>(&self, request: A) -> Result<A::Response, Refusal> {
+        self.router.served(request, self.router.own_context(READ_MS)).await.result
     }
 
-    /// Sends a notice of the command with this log index.
+    /// Sends a notification of the command with this log index.
     async fn send(&self, index: u64, addressed: &Addressed) {
-        let Addressed { party, service, key, notice } = addressed;
+        let Addressed { party, service, key, notification } = addressed;
         let place = self.places.get(service).and_then(|places| places.try_acquire().ok());
         let outcome = if place.is_none() {
             "dropped"
         } else {
-            let topic = notice.topic.clone().map(|topic| (*party, topic));
+            let topic = notification.topic.clone().map(|topic| (*party, topic));
             let turn = self.topics.begin(topic, index);
-            match deliver(&*self.channels, &*self.clock, key, notice, &turn).await {
+            match deliver(&*self.channels, &*self.clock, key, notification, &turn).await {
                 Ok(()) => {
                     self.failing.lock().remove(service);
                     "sent"
                 }
                 Err(Undelivered::Late) => "late",
                 Err(Undelivered::Failed(Failed::UnknownDevice)) => {
-                    if let Recipient::Device(device) = &notice.recipient {
+                    if let Recipient::Device(device) = &notification.recipient {
                         self.forget(*party, device).await;
                     }
                     "failed"
@@ -298,13 +299,13 @@ impl Notifier {
                 Err(Undelivered::Failed(error)) => {
                     let service = *service;
                     if self.failing.lock().insert(service) {
-                        tracing::warn!(service = service.name(), %error, "notices do not arrive");
+                        tracing::warn!(service = service.name(), %error, "notifications fail");
                     }
                     "failed"
                 }
             }
         };
-        self.metrics.notice(service.name(), outcome);
+        self.metrics.notification(service.name(), outcome);
     }
 
     /// Removes a device whose token no longer works. If the app has a new token by now, it stays.
@@ -312,15 +313,16 @@ impl Notifier {
         let Device { id, token, .. } = device.clone();
         let change = Box::new(ContactsChange::RemoveDevice { id, token: Some(token) });
         let command = Box::new(Command::ChangeContacts { party, change });
-        let removed = self.ask(Submit { command, idempotency: None }).await;
+        let removed = self.request(Submit { command, idempotency: None }).await;
         if let Err(refusal) = removed {
-            // The next notice tries it again.
+            // The next notification tries it again.
             tracing::debug!(%party, %refusal, "a device without a valid token stays");
         }
     }
 }
 
-/// Returns a notice in words, for each device, phone number or mail address that a service reaches.
+/// Returns a notification in words, for each device, phone number or mail address that a service
+/// reaches.
 fn address(
     event: &str,
     at: WallMs,
@@ -329,20 +331,21 @@ fn address(
     (texts, city_language): (&Texts, Option<&str>),
     has: impl Fn(Service) -> bool,
 ) -> Vec<Addressed> {
-    let Draft { to: party, way, message, values, valid_ms, topic, ids, if_away } = draft;
-    let has_better = reach.is_connected || way == Way::Sms && !reach.contacts.devices.is_empty();
+    let Draft { to: party, medium, message, values, valid_ms, topic, ids, if_away } = draft;
+    let has_better =
+        reach.is_connected || medium == Medium::Sms && !reach.contacts.devices.is_empty();
     if if_away && has_better {
         return Vec::new();
     }
     let Reach { contacts, phone, locale, .. } = reach;
-    let recipients: Vec<Recipient> = match way {
-        Way::Push => contacts.devices.iter().cloned().map(Recipient::Device).collect(),
-        Way::Sms => phone.iter().cloned().map(Recipient::Phone).collect(),
-        Way::Mail => contacts.contact.mail.iter().cloned().map(Recipient::Mail).collect(),
+    let recipients: Vec<Recipient> = match medium {
+        Medium::Push => contacts.devices.iter().cloned().map(Recipient::Device).collect(),
+        Medium::Sms => phone.iter().cloned().map(Recipient::Phone).collect(),
+        Medium::Mail => contacts.contact.mail.iter().cloned().map(Recipient::Mail).collect(),
     };
     let locales: Vec<&str> = locale.as_deref().into_iter().chain(city_language).collect();
-    let Wording { language, title, mut text } = texts.notice(&locales, message, &values);
-    if way != Way::Mail {
+    let Wording { language, title, mut text } = texts.notification(&locales, message, &values);
+    if medium != Medium::Mail {
         text.truncate(text.floor_char_boundary(TEXT_MAX));
     }
     let mut data = ids;
@@ -351,14 +354,14 @@ fn address(
     let addressed = |(n, recipient): (usize, Recipient)| {
         let service = Service::of(&recipient).filter(|service| has(*service))?;
         let key = format!("{event}/{party}/{}/{n}", service.name());
-        let notice = Notice {
+        let notification = Notification {
             title: title.clone(),
             budget: connectors::notifications::Budget::Rides(party),
             topic: topic.clone(),
             data: data.clone(),
-            ..Notice::new(recipient, &language, text.clone(), valid_until)
+            ..Notification::new(recipient, &language, text.clone(), valid_until)
         };
-        Some(Addressed { party, service, key, notice })
+        Some(Addressed { party, service, key, notification })
     };
     recipients.into_iter().enumerate().filter_map(addressed).collect()
 }

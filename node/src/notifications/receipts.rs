@@ -10,7 +10,7 @@
 
 use super::{Addressed, Notifier, SWITCH};
 use crate::http::problem;
-use actors::notifications::{Way, sources};
+use actors::notifications::{Medium, sources};
 use actors::runtime::refusal;
 use connectors::events::{MAIL, Sink, SinkError, Start, Target};
 use connectors::notifications::{Service, Untaken};
@@ -32,8 +32,8 @@ const PAUSE_MAX_MS: u64 = 60_000;
 /// How long a mail waits for a server that takes others, in milliseconds. Some servers refuse the
 /// first mail of a sender for some minutes.
 const WAIT_MAX_MS: u64 = 15 * 60_000;
-/// The status of a mail without an answer: a local error of the server (RFC 5321).
-const NO_ANSWER: u16 = 451;
+/// The status of a mail without a response: a local error of the server (RFC 5321).
+const NO_RESPONSE: u16 = 451;
 
 /// The sink of receipts.
 pub(crate) struct Receipts {
@@ -61,12 +61,12 @@ impl Receipts {
         if !notifier.channels.has(Service::Mail) {
             return Err(SinkError::Failed("--channels has no mail server now".to_owned()));
         }
-        for Addressed { key, notice, .. } in notifier.mails(event).await.map_err(unread)? {
-            let sent = notifier.channels.receipt(&key, &notice).await;
+        for Addressed { key, notification, .. } in notifier.mails(event).await.map_err(unread)? {
+            let sent = notifier.channels.receipt(&key, &notification).await;
             let now = notifier.clock.mono();
             match sent {
                 Ok(()) => self.waiting.lock().taken(event, now),
-                Err(untaken) => return Err(self.waiting.lock().judge(event, untaken, now)),
+                Err(untaken) => return Err(self.waiting.lock().classify(event, untaken, now)),
             }
         }
         Ok(())
@@ -114,7 +114,8 @@ impl Notifier {
         let Some((_, source)) = sources(std::slice::from_ref(&event)).pop() else {
             return Ok(Vec::new());
         };
-        self.of_event(&id.to_string(), logged.at, &event, source, |way| way == Way::Mail).await
+        self.of_event(&id.to_string(), logged.at, &event, source, |medium| medium == Medium::Mail)
+            .await
     }
 }
 
@@ -144,7 +145,7 @@ impl Waiting {
 
     /// Returns whether a mail must wait for the server, or is refused. The sender gives up a mail
     /// that is refused several times.
-    fn judge(&mut self, event: EventId, untaken: Untaken, now: MonoMs) -> SinkError {
+    fn classify(&mut self, event: EventId, untaken: Untaken, now: MonoMs) -> SinkError {
         let first = self.since.entry(event.partition).or_insert((event, now));
         if first.0 != event {
             *first = (event, now);
@@ -155,7 +156,7 @@ impl Waiting {
             // 530 to 538 refuse the login of the nodes, and not the mail.
             Some(status @ (500..=529 | 539..)) => SinkError::Rejected(status),
             status if takes_others && now.since(since) >= WAIT_MAX_MS => {
-                SinkError::Rejected(status.unwrap_or(NO_ANSWER))
+                SinkError::Rejected(status.unwrap_or(NO_RESPONSE))
             }
             Some(_) | None => SinkError::Failed(untaken.to_string()),
         }
@@ -175,7 +176,7 @@ mod tests {
 
     /// Returns the status with which a mail is refused. `None` if it waits.
     fn refused(waiting: &mut Waiting, event: EventId, status: Option<u16>, m: u64) -> Option<u16> {
-        match waiting.judge(event, Untaken(status), MonoMs(m * MINUTE_MS)) {
+        match waiting.classify(event, Untaken(status), MonoMs(m * MINUTE_MS)) {
             SinkError::Rejected(status) => Some(status),
             SinkError::Failed(_) => None,
         }

@@ -19,10 +19,10 @@ fn reach() -> Reach {
     }
 }
 
-fn draft(way: Way, if_away: bool) -> Draft {
+fn draft(medium: Medium, if_away: bool) -> Draft {
     Draft {
         to: Party::Rider(RiderId::from_raw(7)),
-        way,
+        medium,
         message: Message::Started,
         values: BTreeMap::from([("driver", "d".repeat(2 * TEXT_MAX))]),
         valid_ms: 60_000,
@@ -36,36 +36,36 @@ fn draft(way: Way, if_away: bool) -> Draft {
 fn each_device_with_a_service_gets_the_push_in_its_language() {
     let texts = Texts::default();
     let at = WallMs(1_000);
-    let sent = |way, if_away, has: fn(Service) -> bool| {
-        address("evt_1_2_0", at, draft(way, if_away), &reach(), (&texts, None), has)
+    let sent = |medium, if_away, has: fn(Service) -> bool| {
+        address("evt_1_2_0", at, draft(medium, if_away), &reach(), (&texts, None), has)
     };
-    let pushes = sent(Way::Push, false, |service| service != Service::Fcm);
-    let [Addressed { service, key, notice, .. }] = &pushes[..] else {
+    let pushes = sent(Medium::Push, false, |service| service != Service::Fcm);
+    let [Addressed { service, key, notification, .. }] = &pushes[..] else {
         panic!("{pushes:?}");
     };
     assert_eq!(*service, Service::Apns);
     assert_eq!(*key, format!("evt_1_2_0/{}/apns/1", RiderId::from_raw(7)));
-    assert_eq!((&*notice.language, notice.valid_until), ("hi", WallMs(61_000)));
-    assert_eq!(notice.data["notice"], "started");
-    assert_eq!(notice.data["booking_id"], "bkg_1");
-    assert!(notice.text.len() <= TEXT_MAX && notice.text.len() > TEXT_MAX - 4);
+    assert_eq!((&*notification.language, notification.valid_until), ("hi", WallMs(61_000)));
+    assert_eq!(notification.data["notice"], "started");
+    assert_eq!(notification.data["booking_id"], "bkg_1");
+    assert!(notification.text.len() <= TEXT_MAX && notification.text.len() > TEXT_MAX - 4);
 
-    assert_eq!(sent(Way::Push, false, |_| true).len(), 2);
-    assert!(sent(Way::Push, true, |_| true).is_empty(), "the app is connected");
-    assert!(sent(Way::Sms, false, |_| false).is_empty());
-    assert_eq!(sent(Way::Sms, false, |_| true)[0].service, Service::Sms);
-    let mails = sent(Way::Mail, false, |_| true);
-    assert!(mails[0].notice.text.len() > TEXT_MAX, "a mail has room");
+    assert_eq!(sent(Medium::Push, false, |_| true).len(), 2);
+    assert!(sent(Medium::Push, true, |_| true).is_empty(), "the app is connected");
+    assert!(sent(Medium::Sms, false, |_| false).is_empty());
+    assert_eq!(sent(Medium::Sms, false, |_| true)[0].service, Service::Sms);
+    let mails = sent(Medium::Mail, false, |_| true);
+    assert!(mails[0].notification.text.len() > TEXT_MAX, "a mail has room");
 }
 
 /// Returns a queue with a service, and its end.
-fn queue() -> (Arc<NoticeQueue>, mpsc::Receiver<LogPosition>) {
+fn queue() -> (Arc<NotificationQueue>, mpsc::Receiver<LogPosition>) {
     let file = tempfile::NamedTempFile::new().unwrap();
     let sms = r#"{ "sms": { "account": "AC1", "auth_token": "t", "from": "1" } }"#;
     std::fs::write(&file, sms).unwrap();
     let clock = Arc::new(crate::clock::SystemClock::new());
     let channels = Channels::open(Some(file.path()), clock).unwrap();
-    NoticeQueue::new(Arc::new(channels), Arc::default(), Arc::default())
+    NotificationQueue::new(Arc::new(channels), Arc::default(), Arc::default())
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn a_full_queue_drops_commands_and_never_waits() {
 }
 
 #[test]
-fn the_switch_stops_notices() {
+fn the_switch_stops_notifications() {
     let (queue, mut waiting) = queue();
     queue.off.store(Arc::new(BTreeSet::from([SWITCH.to_owned()])));
     queue.committed(GroupId(1), 1);

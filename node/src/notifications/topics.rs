@@ -23,7 +23,7 @@ pub(super) struct Topics(Mutex<BTreeMap<Topic, UnderWay>>);
 
 impl Topics {
     /// Adds a push of the command with this log index. It is under way until the result is dropped.
-    /// `topic` is `None` for a notice that replaces no other.
+    /// `topic` is `None` for a notification that replaces no other.
     pub(super) fn begin(&self, topic: Option<Topic>, index: u64) -> Turn<'_> {
         if let Some(topic) = &topic {
             let mut table = self.0.lock();

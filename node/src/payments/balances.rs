@@ -1,4 +1,4 @@
-//! Accounts: the books of all partitions, and the balances of drivers.
+//! The accounts of all partitions, and the balances of drivers.
 
 use crate::App;
 use crate::auth::Identity;
@@ -9,7 +9,7 @@ use crate::http::response::{Reply, show};
 use crate::payments::charges::required;
 use crate::payments::validate;
 use crate::payments::views;
-use api::{AdjustmentsPage, Books, DriverBalances, NewAdjustment};
+use api::{Accounts, AdjustmentsPage, DriverBalances, NewAdjustment};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -18,12 +18,12 @@ use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::payments::{BalanceChange, PastAdjustment, Signature};
-use proto::rpc::{DriverAdjustments, GetBooks};
+use proto::rpc::{DriverAdjustments, GetAccounts};
 use proto::{DriverId, GroupId};
 
-/// Number of partitions that are asked at the same time.
+/// Number of partitions that are queried at the same time.
 const AT_ONCE: usize = 64;
-/// Timeout for one partition, in milliseconds. Then the answer is partial.
+/// Timeout for one partition, in milliseconds. Then the response is partial.
 const PARTITION_WITHIN_MS: u32 = 400;
 
 /// Returns the accounts of all partitions.
@@ -32,33 +32,34 @@ const PARTITION_WITHIN_MS: u32 = 400;
 #[utoipa::path(
     get,
     path = "/v1/books",
+    operation_id = "books",
     tag = "payments",
-    responses((status = 200, description = "The accounts", body = Books), openapi::Operations),
+    responses((status = 200, description = "The accounts", body = Accounts), openapi::Operations),
 )]
-pub(crate) async fn books(State(app): State<App>, call: RequestContext) -> Reply {
+pub(crate) async fn accounts(State(app): State<App>, call: RequestContext) -> Reply {
     call.identity().operates()?;
     let partitions = app.router.partitions().ok_or_else(|| Refusal::from(Code::NotReady))?;
     let context = call.context().within_ms(PARTITION_WITHIN_MS);
     let groups: Vec<GroupId> = partitions.groups().collect();
-    let mut books = Books { partitions: Vec::new(), partial: false };
+    let mut accounts = Accounts { partitions: Vec::new(), partial: false };
     for some in groups.chunks(AT_ONCE) {
         let read = |group: &GroupId| {
-            app.router.served(GetBooks { slot: partitions.first_slot(*group) }, context)
+            app.router.served(GetAccounts { slot: partitions.first_slot(*group) }, context)
         };
         for (group, served) in some.iter().zip(join_all(some.iter().map(read)).await) {
             match served.result {
-                Ok(own) => books.partitions.push(views::partition_books(*group, own)),
-                Err(_) => books.partial = true,
+                Ok(own) => accounts.partitions.push(views::partition_accounts(*group, own)),
+                Err(_) => accounts.partial = true,
             }
         }
     }
-    Ok(Json(books).into_response())
+    Ok(Json(accounts).into_response())
 }
 
 /// Changes what a driver is owed.
 ///
-/// For accountants and operators: a credit, a debit, or money that was paid out or paid in. Support may `RELEASE`
-/// and `WITHHOLD` the earnings in `GET /v1/holds`. The `Idempotency-Key` is required.
+/// For accountants and operators: a credit, a debit, or money that was paid out or paid in. Support
+/// may `RELEASE` and `WITHHOLD` the earnings in `GET /v1/holds`. The `Idempotency-Key` is required.
 #[utoipa::path(
     post,
     path = "/v1/drivers/{id}/adjustments",
@@ -109,11 +110,11 @@ pub(crate) async fn adjustments(
 ) -> Reply {
     call.acts_as().owns_driver(driver)?;
     let max = page.limit()?;
-    let ask = DriverAdjustments { driver, before: page.cursor()?, max };
+    let request = DriverAdjustments { driver, before: page.cursor()?, max };
     let for_staff = call.acts_as() != Identity::Driver(driver);
     show(
         StatusCode::OK,
-        app.router.served(ask, call.context()).await,
+        app.router.served(request, call.context()).await,
         |found: Vec<PastAdjustment>| {
             let last = found.last().filter(|_| found.len() == usize::from(max));
             AdjustmentsPage {

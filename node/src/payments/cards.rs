@@ -18,8 +18,8 @@ use proto::record::command::Command;
 use proto::rpc::GetRider;
 use proto::{Code, RiderId};
 
-/// Returns the answer to a rider whose request a payment service has not served. A repeat does not
-/// help after a refusal, so operators find its reason in the log.
+/// Returns the response to a rider whose request a payment service has not served. A repeat does
+/// not help after a refusal, so operators find its reason in the log.
 fn problem(rider: RiderId, error: ProviderError) -> Problem {
     let detail = format!("{error}; no card was changed");
     match error {
@@ -37,8 +37,8 @@ fn problem(rider: RiderId, error: ProviderError) -> Problem {
 
 /// Starts to save a rider's card.
 ///
-/// The app gives the answer and the card to the SDK of the payment service: Stripe, or one with the
-/// same API. Then it sends `setup` with `PUT`. Until then, an earlier card stays in use.
+/// The app gives the response and the card to the SDK of the payment service: Stripe, or one with
+/// the same API. Then it sends `setup` with `PUT`. Until then, an earlier card stays in use.
 #[utoipa::path(
     post,
     path = "/v1/riders/{id}/card",

@@ -21,7 +21,7 @@ use proto::{Code, PaymentId};
 use std::collections::BTreeSet;
 
 /// How long a request waits that needs a payment service, in milliseconds. The payment's owner
-/// answers after 8 s, even without an answer of the service.
+/// responds after 8 s, even without a response of the service.
 pub(crate) const PROVIDER_WITHIN_MS: u32 = 9_000;
 
 /// Returns the key of a request that moves money.
@@ -32,8 +32,8 @@ pub(crate) fn required(idempotency: Option<Idempotency>) -> Result<Idempotency, 
 
 /// Reads a payment, if the caller may see it.
 async fn read(app: &App, call: &RequestContext, payment: PaymentId) -> Served<PaymentReply> {
-    let ask = GetPayments { slot: payment.slot(), payments: vec![payment] };
-    app.router.served(ask, call.context()).await.and_then(|found| {
+    let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
+    app.router.served(request, call.context()).await.and_then(|found| {
         let found = found.into_iter().next().ok_or(Code::PaymentNotFound)?;
         call.acts_as().concerns(found.payment.payer, std::iter::empty())?;
         Ok(found)
@@ -65,13 +65,13 @@ pub(crate) async fn payment(
     call: RequestContext,
     Id(payment): Id<PaymentId>,
 ) -> Reply {
-    call.acts_as().books()?;
+    call.acts_as().accounts()?;
     show(StatusCode::OK, read(&app, &call, payment).await, shown(&call))
 }
 
 /// Charges the rider's card again after a failure.
 ///
-/// The answer comes after the payment service has answered, or after 8 seconds. If it has a
+/// The response comes after the payment service has responded, or after 8 seconds. If it has a
 /// `client_secret`, the bank wants the payer to confirm the payment. The app gives the secret to
 /// the SDK of the service, and then requests a `look-up`.
 #[utoipa::path(
@@ -88,12 +88,12 @@ pub(crate) async fn pay(
     sent: JsonBody<Empty>,
 ) -> Reply {
     app.rates.admit_provider_call(call.identity(), call.acts_as())?;
-    let ask = PayAgain { payment, rider: call.rider()?, idempotency: call.idempotency(&sent) };
+    let request = PayAgain { payment, rider: call.rider()?, idempotency: call.idempotency(&sent) };
     let context = call.context().within_ms(PROVIDER_WITHIN_MS);
-    show(StatusCode::OK, app.router.served(ask, context).await, shown(&call))
+    show(StatusCode::OK, app.router.served(request, context).await, shown(&call))
 }
 
-/// Asks the payment service for the state of a payment.
+/// Queries the payment service for the state of a payment.
 ///
 /// Nodes also do this by themselves, but less often. For staff, it also takes over the refunds and
 /// disputes that the service has for a paid payment.
@@ -110,12 +110,12 @@ pub(crate) async fn look_up(
     call: RequestContext,
     Id(payment): Id<PaymentId>,
 ) -> Reply {
-    call.acts_as().books()?;
+    call.acts_as().accounts()?;
     read(&app, &call, payment).await.value()?;
     app.rates.admit_provider_call(call.identity(), call.acts_as())?;
     let context = call.context().within_ms(PROVIDER_WITHIN_MS);
-    let ask = LookUpPayment { payment, audit: call.acts_as().operates().is_ok() };
-    show(StatusCode::OK, app.router.served(ask, context).await, shown(&call))
+    let request = LookUpPayment { payment, audit: call.acts_as().operates().is_ok() };
+    show(StatusCode::OK, app.router.served(request, context).await, shown(&call))
 }
 
 /// Refunds a payment, or a part of it.
@@ -141,9 +141,9 @@ pub(crate) async fn refund(
     let idempotency = Some(required(call.idempotency(&sent))?);
     let (minor, reason) = validate::refund(sent.value)?;
     tracing::info!(%payment, minor, reason, by = call.author(), "staff refund a payment");
-    let ask = RefundPayment { payment, minor, idempotency };
+    let request = RefundPayment { payment, minor, idempotency };
     let context = call.context().within_ms(PROVIDER_WITHIN_MS);
-    show(StatusCode::CREATED, app.router.served(ask, context).await, views::refund)
+    show(StatusCode::CREATED, app.router.served(request, context).await, views::refund)
 }
 
 /// Gives up an unpaid amount.
@@ -164,21 +164,21 @@ pub(crate) async fn write_off(
     sent: JsonBody<Empty>,
 ) -> Reply {
     call.identity().operates()?;
-    let ask = WriteOff { payment, idempotency: call.idempotency(&sent) };
+    let request = WriteOff { payment, idempotency: call.idempotency(&sent) };
     let context = call.context().within_ms(PROVIDER_WITHIN_MS);
-    show(StatusCode::OK, app.router.served(ask, context).await, shown(&call))
+    show(StatusCode::OK, app.router.served(request, context).await, shown(&call))
 }
 
-/// Returns the current status of a trip's payment, and what was refunded of it. `None` if the cluster does not charge the rider,
-/// or if the payment can't be read now.
+/// Returns the current status of a trip's payment, and what was refunded of it. `None` if the
+/// cluster does not charge the rider, or if the payment can't be read now.
 pub(crate) async fn status_of(
     app: &App,
     call: &RequestContext,
     trip: Option<&Trip>,
 ) -> Option<(PaymentStatus, u64)> {
     let payment = PaymentId::of(trip.filter(|trip| is_charged(trip))?.id);
-    let ask = GetPayments { slot: payment.slot(), payments: vec![payment] };
-    let found = app.router.served(ask, call.context()).await.result.ok()?;
+    let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
+    let found = app.router.served(request, call.context()).await.result.ok()?;
     let PaymentReply { payment, refunds, .. } = found.first()?;
     let status = views::payment_status(payment.state);
     // A driver sees that the fare is not collected yet, but not why, and no refunds.
@@ -201,8 +201,8 @@ pub(crate) async fn mark_paid(app: &App, call: &RequestContext, bookings: &mut [
     };
     let payments: Vec<PaymentId> = bookings.iter().filter_map(payment).collect();
     let Some(first) = payments.first() else { return };
-    let ask = GetPayments { slot: first.slot(), payments };
-    let Ok(found) = app.router.served(ask, call.context()).await.result else { return };
+    let request = GetPayments { slot: first.slot(), payments };
+    let Ok(found) = app.router.served(request, call.context()).await.result else { return };
     let is_paid = |reply: &&PaymentReply| reply.payment.state == PaymentState::Paid;
     let paid: BTreeSet<PaymentId> =
         found.iter().filter(is_paid).map(|reply| reply.payment.id).collect();

@@ -22,7 +22,7 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(charges::look_up))
         .routes(routes!(charges::refund))
         .routes(routes!(charges::write_off))
-        .routes(routes!(balances::books))
+        .routes(routes!(balances::accounts))
         .routes(routes!(balances::adjust, balances::adjustments))
         .routes(routes!(totals::of_rider))
         .routes(routes!(totals::of_driver));

@@ -3,7 +3,7 @@
 use crate::people::views::{balances_of, card};
 use proto::GroupId;
 use proto::record::payments::{
-    AdjustmentKind, Books, DayTotal, Failure, PastAdjustment, PaymentState, RefundState, Refunds,
+    Accounts, AdjustmentKind, DayTotal, Failure, PastAdjustment, PaymentState, RefundState, Refunds,
 };
 use proto::record::pricing::fare::Doubt;
 use proto::record::{Driver, Payment};
@@ -99,13 +99,13 @@ pub(crate) fn balances(driver: Driver) -> api::DriverBalances {
     api::DriverBalances { driver_id: driver.id, balances: balances_of(&driver) }
 }
 
-pub(crate) fn partition_books(group: GroupId, books: Books) -> api::PartitionBooks {
-    let sums = books.sums.into_iter().map(|((account, currency), sum_minor)| api::AccountSum {
+pub(crate) fn partition_accounts(group: GroupId, accounts: Accounts) -> api::PartitionAccounts {
+    let sums = accounts.sums.into_iter().map(|((account, currency), sum_minor)| api::AccountSum {
         account: account.as_str().to_owned(),
         currency: currency.to_string(),
         sum_minor,
     });
-    api::PartitionBooks { partition: group.0, sums: sums.collect() }
+    api::PartitionAccounts { partition: group.0, sums: sums.collect() }
 }
 
 /// Sorts the totals into their days. `dates` are those of the request.

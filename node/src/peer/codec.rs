@@ -170,7 +170,7 @@ mod tests {
             let frame = BytesMut::from(&frame[..]);
             let _call: Result<ClientMessage<PeerRequest>, _> =
                 Pin::new(&mut PeerCodec).deserialize(&frame);
-            let _answer: Result<Response<PeerResponse>, _> =
+            let _response: Result<Response<PeerResponse>, _> =
                 Pin::new(&mut PeerCodec).deserialize(&frame);
         });
     }

@@ -1,12 +1,12 @@
 //! How a node finds its cluster from a seed list, and how members find each other again.
 //!
-//! * `entry`: an empty node asks its seeds until it has joined or bootstrapped a cluster. The rules
-//!   are in [`ledger::replicated::bootstrap`].
+//! * `entry`: an empty node probes its seeds until it has joined or bootstrapped a cluster. The
+//!   rules are in [`ledger::replicated::bootstrap`].
 //! * `contacts`: a member keeps calling its seeds, remembers where the other members are, and
 //!   follows host names that move.
 //!
 //! This file has what both share: the status that the node shows as a seed, and the probes with
-//! which it asks others.
+//! which it probes others.
 
 mod contacts;
 mod entry;
@@ -211,9 +211,9 @@ impl Discovery {
         Ok(timeout(WITHIN, sent).await.map_err(|_| SeedError::Silent("timed out".to_owned()))??)
     }
 
-    /// Asks all addresses of one seed for its status, and returns the one that responded. A name
+    /// Queries all addresses of one seed for its status, and returns the one that responded. A name
     /// often has two, of which only one has a listener: IPv4 and IPv6.
-    async fn ask(
+    async fn request(
         &self,
         addresses: &[SocketAddr],
         caller: Option<(ClusterId, SocketAddr)>,

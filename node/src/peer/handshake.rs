@@ -99,12 +99,12 @@ pub async fn dial<S>(
     stream: &mut S,
     me: &Identity,
     expected: NodeId,
-    mint: &SeededRandom,
+    rng: &SeededRandom,
 ) -> Result<Keys, HelloError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let (mine, secret) = me.hello(mint);
+    let (mine, secret) = me.hello(rng);
     send(stream, &Message::Hello(mine.clone())).await?;
     let theirs = expect_hello(stream).await?;
     if theirs.node != expected {
@@ -122,10 +122,10 @@ where
 
 /// Performs the handshake as the listener, with the identity that `identity_for` returns for the
 /// dialler. Returns the node that dialled, and the keys for the rest of the connection.
-pub async fn answer<'a, S>(
+pub async fn respond<'a, S>(
     stream: &mut S,
     identity_for: impl FnOnce(NodeId) -> Option<&'a Identity>,
-    mint: &SeededRandom,
+    rng: &SeededRandom,
 ) -> Result<(NodeId, Keys), HelloError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -139,7 +139,7 @@ where
             return Err(HelloError::TurnedAway(why));
         }
     };
-    let (mine, secret) = me.hello(mint);
+    let (mine, secret) = me.hello(rng);
     send(stream, &Message::Hello(mine.clone())).await?;
     let transcript = Transcript { dialler: &theirs, listener: &mine };
     if !me.verify(Role::Dialler, &transcript, &expect_proof(stream).await?) {
@@ -175,11 +175,11 @@ impl Transcript<'_> {
 
 impl Identity {
     /// Returns the first message of this node, and the secret that belongs to its public key.
-    fn hello(&self, mint: &SeededRandom) -> (Hello, StaticSecret) {
+    fn hello(&self, rng: &SeededRandom) -> (Hello, StaticSecret) {
         let mut nonce = [0; 24];
         let mut secret = [0; 32];
-        mint.fill(&mut nonce);
-        mint.fill_secret(&mut secret);
+        rng.fill(&mut nonce);
+        rng.fill_secret(&mut secret);
         let secret = StaticSecret::from(secret);
         let cluster = self.cluster.clone();
         let public = PublicKey::from(&secret).to_bytes();
@@ -301,19 +301,19 @@ mod tests {
             drop(near);
             result
         };
-        let answered = async {
-            let result = answer(&mut far, |_| Some(&listener), &b).await;
+        let responded = async {
+            let result = respond(&mut far, |_| Some(&listener), &b).await;
             drop(far);
             result
         };
-        tokio::join!(dialled, answered)
+        tokio::join!(dialled, responded)
     }
 
     #[tokio::test]
     async fn two_nodes_of_one_cluster_meet() {
-        let (dialled, answered) = meet(identity("c", 1, 7), 2, identity("c", 2, 7)).await;
+        let (dialled, responded) = meet(identity("c", 1, 7), 2, identity("c", 2, 7)).await;
         let dialler = dialled.expect("meets");
-        let (node, listener) = answered.expect("meets");
+        let (node, listener) = responded.expect("meets");
         assert_eq!(node, NodeId(1));
         assert_eq!((dialler.sends, dialler.hears), (listener.hears, listener.sends));
         assert_ne!(dialler.sends, dialler.hears);
@@ -321,32 +321,32 @@ mod tests {
 
     #[tokio::test]
     async fn a_stranger_without_the_key_is_turned_away_by_both() {
-        let (dialled, answered) = meet(identity("c", 1, 7), 2, identity("c", 2, 8)).await;
+        let (dialled, responded) = meet(identity("c", 1, 7), 2, identity("c", 2, 8)).await;
         assert!(
             matches!(dialled, Err(HelloError::WereTurnedAway(HandshakeRefusal::Key))),
             "{dialled:?}"
         );
         assert!(
-            matches!(answered, Err(HelloError::TurnedAway(HandshakeRefusal::Key))),
-            "{answered:?}"
+            matches!(responded, Err(HelloError::TurnedAway(HandshakeRefusal::Key))),
+            "{responded:?}"
         );
     }
 
     #[tokio::test]
     async fn a_node_of_another_cluster_is_turned_away() {
-        let (dialled, answered) = meet(identity("c", 1, 7), 2, identity("d", 2, 7)).await;
+        let (dialled, responded) = meet(identity("c", 1, 7), 2, identity("d", 2, 7)).await;
         assert!(matches!(dialled, Err(HelloError::WereTurnedAway(HandshakeRefusal::Cluster))));
-        assert!(matches!(answered, Err(HelloError::TurnedAway(HandshakeRefusal::Cluster))));
+        assert!(matches!(responded, Err(HelloError::TurnedAway(HandshakeRefusal::Cluster))));
     }
 
     #[tokio::test]
     async fn another_node_than_the_expected_one_is_not_talked_to() {
-        let (dialled, answered) = meet(identity("c", 1, 7), 3, identity("c", 2, 7)).await;
+        let (dialled, responded) = meet(identity("c", 1, 7), 3, identity("c", 2, 7)).await;
         assert!(
             matches!(dialled, Err(HelloError::TurnedAway(HandshakeRefusal::Node))),
             "{dialled:?}"
         );
-        assert!(matches!(answered, Err(HelloError::Io(_))), "{answered:?}");
+        assert!(matches!(responded, Err(HelloError::Io(_))), "{responded:?}");
     }
 
     #[tokio::test]
@@ -370,8 +370,8 @@ mod tests {
             near.write_all(bytes).await.expect("written");
             drop(near);
             let me = identity("c", 2, 7);
-            let answered = answer(&mut far, |_| Some(&me), &SeededRandom::from_seed(2)).await;
-            assert!(matches!(answered, Err(HelloError::Io(_))), "{bytes:?}: {answered:?}");
+            let responded = respond(&mut far, |_| Some(&me), &SeededRandom::from_seed(2)).await;
+            assert!(matches!(responded, Err(HelloError::Io(_))), "{bytes:?}: {responded:?}");
         }
     }
 
@@ -381,13 +381,13 @@ mod tests {
         let hello = codec::encode(&Message::Hello(me.hello(&SeededRandom::from_seed(1)).0));
         let sent = [&u16::try_from(hello.len()).unwrap_or(0).to_be_bytes()[..], &hello].concat();
         proptest::proptest!(|(bytes in fuzz::corrupted(vec![sent]))| {
-            let answered = futures_util::FutureExt::now_or_never(async {
+            let responded = futures_util::FutureExt::now_or_never(async {
                 let (mut near, mut far) = tokio::io::duplex(4096);
                 near.write_all(&bytes).await.expect("written");
                 drop(near);
-                answer(&mut far, |_| Some(&me), &SeededRandom::from_seed(2)).await.is_ok()
+                respond(&mut far, |_| Some(&me), &SeededRandom::from_seed(2)).await.is_ok()
             });
-            proptest::prop_assert_eq!(answered, Some(false), "no peer is accepted without a proof");
+            proptest::prop_assert_eq!(responded, Some(false), "no peer is accepted without a proof");
         });
     }
 }

@@ -17,8 +17,8 @@ use crate::random::SeededRandom;
 use link::{Connector, Link, keep, unreachable};
 use parking_lot::Mutex;
 use proto::code::Refusal;
-use proto::envelope::{Envelope, Reply, Subject, decode_answer};
-use proto::rpc::Ask;
+use proto::envelope::{Envelope, Reply, Subject, decode_response};
+use proto::rpc::Rpc;
 use proto::units::Clock;
 use proto::{NodeId, codec};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,10 +49,10 @@ impl Pool {
     pub fn new(
         net: Arc<dyn Net>,
         me: Arc<Identity>,
-        mint: Arc<SeededRandom>,
+        rng: Arc<SeededRandom>,
         clock: Arc<dyn Clock>,
     ) -> Arc<Self> {
-        let dialler = Arc::new(Connector { net, me, mint, clock });
+        let dialler = Arc::new(Connector { net, me, rng, clock });
         Arc::new(Self { dialler, links: Mutex::default() })
     }
 
@@ -79,31 +79,31 @@ impl Pool {
         let within = Duration::from_millis(envelope.deadline_ms.into());
         let link = self.link(Address { node: to, at, lane });
         let called = tokio::time::timeout(within, link.call(&self.dialler, to, envelope)).await;
-        called.unwrap_or_else(|_| Err(unreachable(to, "did not answer in time")))
+        called.unwrap_or_else(|_| Err(unreachable(to, "did not respond in time")))
     }
 
-    /// Sends a request of this node on the connection of a lane, and returns the typed answer. The
-    /// peer does not forward the request.
-    pub(crate) async fn ask<A: Ask>(
+    /// Sends a request of this node on the connection of a lane, and returns the typed response.
+    /// The peer does not forward the request.
+    pub(crate) async fn request<A: Rpc>(
         self: &Arc<Self>,
         lane: Lane,
         to: NodeId,
         at: SocketAddr,
-        ask: A,
+        request: A,
         deadline_ms: u32,
-    ) -> Result<A::Answer, Refusal> {
+    ) -> Result<A::Response, Refusal> {
         let subject = Subject::Node(self.dialler.me.node);
-        let route = ask.route();
-        let payload = codec::encode(&ask.wrap()).into();
+        let route = request.route();
+        let payload = codec::encode(&request.wrap()).into();
         let sealed = Envelope::seal(route, subject, self.new_trace(), deadline_ms, payload)?;
         let envelope = Envelope { hops: 1, ..sealed };
-        let answer = self.call_on(lane, to, at, envelope).await?.open()?;
-        decode_answer(&answer)
+        let response = self.call_on(lane, to, at, envelope).await?.open()?;
+        decode_response(&response)
     }
 
     /// Returns a new trace id.
     pub(crate) fn new_trace(&self) -> u128 {
-        self.dialler.mint.random_u128()
+        self.dialler.rng.random_u128()
     }
 
     /// Returns true if the last dial of a peer has failed, so that calls to it fail at once.
@@ -150,7 +150,7 @@ impl Pool {
                 keep(Arc::clone(&dialler), address, end, Weak::clone(&pool))
             }))
         });
-        link.asked(now);
+        link.requested(now);
         Arc::clone(link)
     }
 
@@ -159,7 +159,7 @@ impl Pool {
         let now = self.dialler.clock.mono();
         let mut links = self.links.lock();
         let unasked =
-            links.get(&address).is_none_or(|link| now.since(link.asked_at()) > FORGET_AFTER_MS);
+            links.get(&address).is_none_or(|link| now.since(link.sent_at()) > FORGET_AFTER_MS);
         if unasked {
             links.remove(&address);
         }

@@ -17,9 +17,9 @@ use std::net::SocketAddr;
 /// A request to a seed.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Probe {
-    /// Asks what the seed is. A member adds its cluster and its own address.
+    /// Queries what the seed is. A member adds its cluster and its own address.
     Status(Option<(ClusterId, SocketAddr)>),
-    /// Asks a member of this cluster for a node id.
+    /// Requests a node id from a member of this cluster.
     Join(ClusterId, Join),
 }
 
@@ -28,7 +28,7 @@ pub enum Probe {
 pub enum ProbeResponse {
     Status(SeedStatus),
     Joined(Result<MemberRecord, ChangeRejected>),
-    /// The join may or may not have happened; the text says why. Asking again is safe.
+    /// The join may or may not have happened; the text says why. A retry is safe.
     Retry(String),
 }
 

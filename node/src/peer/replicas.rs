@@ -12,11 +12,11 @@ use proto::envelope::PAYLOAD_MAX;
 use proto::rpc::Consensus;
 use std::sync::Arc;
 
-/// How long a vote, heartbeat or entry waits for its answer, in milliseconds. The ledger's own
+/// How long a vote, heartbeat or entry waits for its response, in milliseconds. The ledger's own
 /// deadlines are shorter.
 const CONSENSUS_MS: u32 = 1_000;
-/// How long a chunk of a snapshot waits for its answer, in milliseconds: the time that a slow disk
-/// needs for a megabyte.
+/// How long a chunk of a snapshot waits for its response, in milliseconds: the time that a slow
+/// disk needs for a megabyte.
 const SNAPSHOTS_MS: u32 = 5_000;
 
 /// A request's payload is a frame with a few bytes around it.
@@ -36,7 +36,12 @@ impl LedgerPeers {
         Arc::new(Self { addresses, pool, metrics })
     }
 
-    async fn ask(&self, to: NodeId, lane: ledger::Lane, frame: Vec<u8>) -> Result<Bytes, Refusal> {
+    async fn request(
+        &self,
+        to: NodeId,
+        lane: ledger::Lane,
+        frame: Vec<u8>,
+    ) -> Result<Bytes, Refusal> {
         if frame.len() > FRAME_MAX {
             let detail = format!("the frame has {} bytes, the limit is {FRAME_MAX}", frame.len());
             return Err(Refusal::new(Code::TooLarge, detail));
@@ -47,8 +52,8 @@ impl LedgerPeers {
             ledger::Lane::Consensus => CONSENSUS_MS,
             ledger::Lane::Snapshots => SNAPSHOTS_MS,
         };
-        let ask = Consensus { node: to, frame: frame.into() };
-        self.pool.ask(Lane::from(lane), to, at, ask, deadline_ms).await
+        let request = Consensus { node: to, frame: frame.into() };
+        self.pool.request(Lane::from(lane), to, at, request, deadline_ms).await
     }
 }
 
@@ -62,10 +67,10 @@ impl Peers for LedgerPeers {
         Box::pin(async move {
             let labels = FrameLabels { lane: Lane::from(lane).name(), outcome: "GIVEN_UP" };
             let mut count = CountAtEnd { metrics: &self.metrics, labels };
-            let result = self.ask(to, lane, frame).await;
+            let result = self.request(to, lane, frame).await;
             count.labels.outcome = outcome(&result);
             match result {
-                Ok(answer) => Ok(answer.into()),
+                Ok(response) => Ok(response.into()),
                 Err(refusal) => Err(Unreachable { to, why: refusal.to_string() }),
             }
         })

@@ -27,9 +27,10 @@ use tokio::task::JoinSet;
 /// The most connections of peers. Each peer dials one per lane, four at most. So this is enough for
 /// 64 peers, for connections that are being replaced, and for peers that fail the handshake.
 const CONNECTIONS_MAX: usize = 320;
-/// The most requests in progress on one connection. A peer has at most [`IN_FLIGHT_MAX`] unanswered
-/// calls, and may have given up on as many. Further requests are refused. Each connection has its
-/// own limit, so a peer's calls do not delay its ledger's frames or the calls of other peers.
+/// The most requests in progress on one connection. A peer has at most [`IN_FLIGHT_MAX`]
+/// outstanding calls, and may have given up on as many. Further requests are refused. Each
+/// connection has its own limit, so a peer's calls do not delay its ledger's frames or the calls of
+/// other peers.
 const SERVING_MAX: usize = 2 * IN_FLIGHT_MAX;
 /// How long a handshake may take. An unauthenticated peer can't hold a connection longer.
 const HELLO_WITHIN: Duration = Duration::from_secs(2);
@@ -104,9 +105,9 @@ const REFUSALS_TOLD_EVERY: Duration = Duration::from_mins(1);
 pub async fn listen(
     mut listener: Box<dyn Listener>,
     services: Arc<Services>,
-    mint: Arc<SeededRandom>,
+    rng: Arc<SeededRandom>,
 ) {
-    let seats = Connections::new(HANDSHAKES_MAX);
+    let handshakes = Connections::new(HANDSHAKES_MAX);
     let refused = Arc::new(AtomicU64::new(0));
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
@@ -115,13 +116,13 @@ pub async fn listen(
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, from)) => {
-                let seat = seats.enter(from.ip()).await;
+                let permit = handshakes.enter(from.ip()).await;
                 let services = Arc::clone(&services);
-                let mint = Arc::clone(&mint);
+                let rng = Arc::clone(&rng);
                 let permits = Arc::clone(&permits);
                 let refused = Arc::clone(&refused);
                 connections.spawn(async move {
-                    match admit(stream, &services, &mint, seat, &permits).await {
+                    match admit(stream, &services, &rng, permit, &permits).await {
                         Ok(Some((dialler, stream, _permit))) => {
                             services.serve(dialler, stream, from).await
                         }
@@ -163,14 +164,14 @@ async fn tell_refusals(refused: Arc<AtomicU64>) {
 async fn admit(
     mut stream: BoxStream,
     services: &Services,
-    mint: &SeededRandom,
-    (_seat, replaced): (Place, Replaced),
+    rng: &SeededRandom,
+    (_permit, replaced): (Place, Replaced),
     permits: &Arc<Semaphore>,
 ) -> Result<Option<(NodeId, BoxStream, OwnedSemaphorePermit)>, String> {
-    let hello = handshake::answer(&mut stream, |dialler| services.identity_for(dialler), mint);
+    let hello = handshake::respond(&mut stream, |dialler| services.identity_for(dialler), rng);
     let hello = tokio::time::timeout(HELLO_WITHIN, hello);
     let member = tokio::select! {
-        answered = hello => answered.map_err(|_| "handshake took too long")?,
+        responded = hello => responded.map_err(|_| "handshake took too long")?,
         _ = replaced => return Err("handshake too slow, a newer connection waits".to_owned()),
     };
     let (member, keys) = match member {

@@ -18,7 +18,7 @@ use futures_util::future::{BoxFuture, join_all};
 use ledger::{FRAME_MAX, Peers, Receive};
 use membership::{ClusterKey, Member, Membership, Purpose, View};
 use proto::envelope::{Envelope, Reply, Route, Subject};
-use proto::rpc::{Ask, Consensus};
+use proto::rpc::{Consensus, Rpc};
 use proto::units::Clock;
 use proto::{Code, NodeId, codec};
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ fn identity(node: NodeId) -> Arc<Identity> {
     Arc::new(Identity { cluster: "c".into(), node, key })
 }
 
-fn mint(node: NodeId) -> Arc<SeededRandom> {
+fn rng(node: NodeId) -> Arc<SeededRandom> {
     Arc::new(SeededRandom::from_seed(node.0))
 }
 
@@ -70,7 +70,7 @@ impl Dialling {
         let wires = Arc::<Wires>::default();
         let clock = Arc::<CommandContext>::default();
         let net = Arc::clone(&wires) as Arc<dyn Net>;
-        let pool = Pool::new(net, identity(ONE), mint(ONE), Arc::clone(&clock) as Arc<dyn Clock>);
+        let pool = Pool::new(net, identity(ONE), rng(ONE), Arc::clone(&clock) as Arc<dyn Clock>);
         Self { wires, clock, pool }
     }
     async fn listen(&self, node: NodeId, serve: Arc<dyn Serve>) -> JoinHandle<()> {
@@ -78,7 +78,7 @@ impl Dialling {
         tokio::spawn(service::listen(
             listener,
             service::Services::of_calls(identity(node), serve),
-            mint(node),
+            rng(node),
         ))
     }
     async fn call(&self, lane: Lane, payload: &'static str) -> Result<Bytes, Code> {
@@ -93,7 +93,7 @@ impl Dialling {
         let metrics = Arc::new(Metrics::default());
         let net = Arc::clone(&self.wires) as Arc<dyn Net>;
         let clock = Arc::clone(&self.clock) as Arc<dyn Clock>;
-        let pool = Pool::new(net, identity(node), mint(node), Arc::clone(&clock));
+        let pool = Pool::new(net, identity(node), rng(node), Arc::clone(&clock));
         let membership = Membership::fixed(view(node, &[(THREE, 1)]));
         let router = NodeRouter::new(membership, pool, clock, Arc::clone(&metrics));
         self.listen(node, Arc::clone(&router) as Arc<dyn Serve>).await;
@@ -111,7 +111,7 @@ fn watch(view: View) -> (watch::Sender<Arc<View>>, watch::Receiver<Arc<View>>) {
     watch::channel(Arc::new(view))
 }
 
-/// Answers with the payload. The payload `sleep` gets no answer.
+/// Responds with the payload. The payload `sleep` gets no response.
 struct Echo;
 
 impl Serve for Echo {
@@ -125,11 +125,11 @@ impl Serve for Echo {
     }
 }
 
-/// A ledger that answers with the reversed frame. For an empty frame, it first waits for `go`.
+/// A ledger that responds with the reversed frame. For an empty frame, it first waits for `go`.
 #[derive(Default)]
 struct Mirror {
     received: AtomicUsize,
-    answered: AtomicUsize,
+    responded: AtomicUsize,
     go: Notify,
 }
 
@@ -140,7 +140,7 @@ impl Receive for Mirror {
             if frame.is_empty() {
                 self.go.notified().await;
             }
-            self.answered.fetch_add(1, Ordering::Relaxed);
+            self.responded.fetch_add(1, Ordering::Relaxed);
             frame.reverse();
             frame
         })
@@ -173,8 +173,8 @@ async fn a_lane_that_is_full_holds_up_no_other() {
     sleep(AT_ONCE).await;
     assert_eq!(one.call(Lane::Snapshots, "one more").await, Err(Code::Overloaded));
     for lane in [Lane::Calls, Lane::Consensus] {
-        let answer = timeout(AT_ONCE, one.call(lane, "urgent")).await;
-        assert_eq!(answer, Ok(Ok(Bytes::from("urgent"))), "{lane:?}");
+        let response = timeout(AT_ONCE, one.call(lane, "urgent")).await;
+        assert_eq!(response, Ok(Ok(Bytes::from("urgent"))), "{lane:?}");
     }
     stuck.iter().for_each(JoinHandle::abort);
     drop(join_all(stuck).await);
@@ -219,7 +219,7 @@ async fn a_peer_that_comes_back_is_dialled_at_once_when_woken() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dial_that_nothing_answers_is_begun_anew_when_woken() {
+async fn a_dial_without_a_response_is_begun_anew_when_woken() {
     let one = Arc::new(Dialling::new());
     one.wires.swallow(at(TWO));
     let calling = tokio::spawn({
@@ -292,7 +292,7 @@ async fn a_silent_connection_is_dropped_although_its_callers_wait_for_less() {
     let swallowing = tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
         let me = identity(TWO);
-        crate::peer::handshake::answer(&mut stream, |_| Some(&*me), &mint(TWO)).await.unwrap();
+        crate::peer::handshake::respond(&mut stream, |_| Some(&*me), &rng(TWO)).await.unwrap();
         let mut sink = vec![0; 1024];
         while stream.read(&mut sink).await.is_ok_and(|n| n > 0) {}
     });
@@ -331,8 +331,8 @@ async fn a_frame_goes_there_and_back_before_there_are_actors() {
         assert_eq!(peers.call(TWO, lane, frame()).await, Ok(b"emarf".to_vec()), "{lane:?}");
         let mut largest = vec![7; FRAME_MAX];
         largest[0] = 8;
-        let answer = peers.call(TWO, lane, largest).await.unwrap();
-        assert!(answer.len() == FRAME_MAX && answer.last() == Some(&8), "{lane:?}");
+        let response = peers.call(TWO, lane, largest).await.unwrap();
+        assert!(response.len() == FRAME_MAX && response.last() == Some(&8), "{lane:?}");
         let refused = peers.call(TWO, lane, vec![7; FRAME_MAX + 1]).await.unwrap_err();
         assert!(refused.why.starts_with("TOO_LARGE"), "{refused}");
     }
@@ -390,7 +390,7 @@ async fn what_the_ledger_has_begun_it_ends_though_the_caller_gives_up() {
     assert_eq!(ledger.received.load(Ordering::Relaxed), 2);
     ledger.go.notify_waiters();
     sleep(AT_ONCE).await;
-    assert_eq!(ledger.answered.load(Ordering::Relaxed), 2);
+    assert_eq!(ledger.responded.load(Ordering::Relaxed), 2);
     let line = "hansom_ledger_frames_total{lane=\"consensus\",outcome=\"GIVEN_UP\"} 1";
     assert!(metrics.text().contains(line), "{}", metrics.text());
 }

@@ -28,7 +28,7 @@ use proto::{Code, DriverId, RiderId, WallMs};
     path = "/v1/riders/{id}/can_book",
     tag = "riders",
     params(("id" = RiderId, Path)),
-    responses((status = 200, description = "The answer", body = Eligibility), openapi::ReadRider),
+    responses((status = 200, description = "The result", body = Eligibility), openapi::ReadRider),
 )]
 pub(crate) async fn can_book(
     State(app): State<App>,
@@ -59,7 +59,7 @@ fn ban_reason(call: &RequestContext, ban: Option<&Ban>, now: WallMs) -> Option<S
     path = "/v1/drivers/{id}/can_accept_bookings",
     tag = "drivers",
     params(("id" = DriverId, Path)),
-    responses((status = 200, description = "The answer", body = Eligibility), openapi::ReadDriver),
+    responses((status = 200, description = "The result", body = Eligibility), openapi::ReadDriver),
 )]
 pub(crate) async fn can_accept(
     State(app): State<App>,

@@ -18,7 +18,7 @@ use axum::http::StatusCode;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
 use proto::record::rides::driver::Kyc;
-use proto::record::{Actor, CityId, Key};
+use proto::record::{CityId, Initiator, Key};
 use proto::rpc::{GetDriver, GetRider};
 use proto::{DriverId, RiderId};
 use sha2::{Digest as _, Sha256};
@@ -67,7 +67,7 @@ fn fresh_id(
         let why = "is missing; only gateways and operators register people without it";
         return Err(Problem::bad("external_id", why));
     }
-    Ok(idempotency.map_or_else(|| app.mint.random(), |idempotency| id_of(idempotency.key)))
+    Ok(idempotency.map_or_else(|| app.rng.random(), |idempotency| id_of(idempotency.key)))
 }
 
 /// Returns the id of the person whom a request with this key registers. A gateway may forward the
@@ -140,9 +140,9 @@ pub(crate) async fn change_driver(
 ) -> Reply {
     call.acts_as().owns_driver(driver)?;
     // A gateway that names the driver forwards a request of their phone.
-    let by = if call.acts_as().vouches().is_ok() { Actor::System } else { Actor::Driver };
+    let by = if call.acts_as().vouches().is_ok() { Initiator::System } else { Initiator::Driver };
     if let Some(city) = sent.value.city_id {
-        if by == Actor::Driver {
+        if by == Initiator::Driver {
             let why = "a driver cannot change their city; a gateway or an operator can, without \
                        X-Driver-ID";
             return Err(Refusal::new(Code::Forbidden, why).into());

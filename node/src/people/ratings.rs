@@ -32,7 +32,7 @@ pub(crate) async fn rate(
 ) -> Reply {
     let by = call.party()?;
     let stars = validate::stars(sent.value)?;
-    let ask = RateTrip { trip, by, stars, idempotency: call.idempotency(&sent) };
-    let served = app.router.served(ask, call.context()).await;
+    let request = RateTrip { trip, by, stars, idempotency: call.idempotency(&sent) };
+    let served = app.router.served(request, call.context()).await;
     show(StatusCode::OK, served, |()| TripRating { trip_id: trip, stars })
 }

@@ -5,7 +5,7 @@ use proto::record::people::party::Rating;
 use proto::record::people::vehicle::Capabilities;
 use proto::record::pricing::fare::ONE_BP;
 use proto::record::rides::driver::{Commitment, DriverStatus};
-use proto::record::{Actor, Driver, Duty, Phone, Rider, Vehicle};
+use proto::record::{Driver, Duty, Initiator, Phone, Rider, Vehicle};
 use proto::rpc::LastPosition;
 use proto::{Code, WallMs};
 
@@ -99,11 +99,11 @@ pub(crate) fn driver(driver: Driver) -> api::Driver {
     }
 }
 
-pub(crate) const fn actor(actor: Actor) -> api::Actor {
-    match actor {
-        Actor::Rider => api::Actor::Rider,
-        Actor::Driver => api::Actor::Driver,
-        Actor::System => api::Actor::System,
+pub(crate) const fn initiator(initiator: Initiator) -> api::Initiator {
+    match initiator {
+        Initiator::Rider => api::Initiator::Rider,
+        Initiator::Driver => api::Initiator::Driver,
+        Initiator::System => api::Initiator::System,
     }
 }
 

@@ -5,7 +5,7 @@
 //! gateways.
 //!
 //! Then the task reads the available bytes, collects the pings of all complete frames in them,
-//! applies these at once, and answers with one write. So the cost of a ping does not depend on how
+//! applies these at once, and responds with one write. So the cost of a ping does not depend on how
 //! the gateway splits them into frames. While a group is applied, nothing is read, and the
 //! gateway's TCP connection fills up. This slows the gateway down.
 
@@ -32,15 +32,15 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Serves gateways until it is dropped. Dropping it also ends their connections.
 pub(crate) async fn listen(mut listener: Box<dyn Listener>, app: App) {
     let places = Arc::new(ConnectionLimits::new(app.metrics.edge_connections.clone()));
-    let seats = Connections::new(HANDSHAKES_MAX);
+    let handshakes = Connections::new(HANDSHAKES_MAX);
     let mut connections = JoinSet::new();
     loop {
         // The number of ended tasks is limited by the number of slots and connections.
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, from)) => {
-                let seat = seats.enter(from.ip()).await;
-                connections.spawn(serve(stream, from, app.clone(), Arc::clone(&places), seat));
+                let permit = handshakes.enter(from.ip()).await;
+                connections.spawn(serve(stream, from, app.clone(), Arc::clone(&places), permit));
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept an edge connection");
@@ -56,13 +56,13 @@ async fn serve(
     from: SocketAddr,
     app: App,
     places: Arc<ConnectionLimits>,
-    (seat, replaced): (Place, Replaced),
+    (permit, replaced): (Place, Replaced),
 ) {
     let entered = tokio::select! {
         entered = connection::enter(stream, from, &app, &places) => entered,
         _ = replaced => Err("GAVE_WAY"),
     };
-    drop(seat);
+    drop(permit);
     let outcome = *entered.as_ref().err().unwrap_or(&"OK");
     app.metrics.edge_hellos.get_or_create(&OutcomeLabels { outcome }).inc();
     if let Ok(guest) = entered {

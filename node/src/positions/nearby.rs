@@ -46,16 +46,16 @@ const RADIUS_M: u32 = 2_000;
 pub(crate) async fn locate(
     State(app): State<App>,
     call: RequestContext,
-    OneOrMany(fixes): OneOrMany<DriverFix>,
+    OneOrMany(positions): OneOrMany<DriverFix>,
 ) -> Reply {
-    if fixes.len() > BATCH_MAX {
-        let detail = format!("{} positions, the limit is {BATCH_MAX}", fixes.len());
+    if positions.len() > BATCH_MAX {
+        let detail = format!("{} positions, the limit is {BATCH_MAX}", positions.len());
         return Err(Refusal::new(Code::TooLarge, detail).into());
     }
-    for fix in &fixes {
+    for fix in &positions {
         call.acts_as().owns_driver(fix.driver_id)?;
     }
-    apply(&app, fixes.iter().map(|each| ping(&each.fix, each.driver_id))).await
+    apply(&app, positions.iter().map(|each| ping(&each.fix, each.driver_id))).await
 }
 
 /// Updates the position of one driver.

@@ -22,7 +22,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// How long to wait for the answer of an owner. After that, the pings are outdated.
+/// How long to wait for the response of an owner. After that, the pings are outdated.
 const WITHIN: Duration = Duration::from_millis(1_500);
 
 /// Receives positions from all sources.
@@ -103,7 +103,7 @@ pub struct Lane {
 
 impl Lane {
     /// Applies a batch. Returns the result of each ping, in order, as soon as searches can find it.
-    /// If an owner does not answer within a second and a half, its pings are lost.
+    /// If an owner does not respond within a second and a half, its pings are lost.
     pub async fn apply(&mut self, pings: &[Ping]) -> &[PingFate] {
         let Self { ingest, groups, fates } = self;
         fates.clear();
@@ -125,7 +125,7 @@ impl Lane {
             }
         }
         if let Some(awaited) = forwarded {
-            // After the timeout, pings without an answer have the result `Lost`.
+            // After the timeout, pings without a response have the result `Lost`.
             let _ = tokio::time::timeout(WITHIN, awaited.settled()).await;
             for group in groups.touched() {
                 if group.owner().is_some_and(|owner| owner != ingest.me) {

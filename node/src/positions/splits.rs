@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use h3o::{CellIndex, Resolution};
 use ledger::replicated::{CLUSTER_GROUP, SplitCell, Splits};
 use ledger::{Ledger, Replicated};
-use membership::split::plan::{Loads, Planner, Seen, Step};
+use membership::split::plan::{Loads, Planner, Round, Step};
 use membership::{Membership, SplitTable, View};
 use proto::rpc;
 use std::collections::BTreeMap;
@@ -99,7 +99,7 @@ impl Balancer {
                 Err(_) => return, // `follow` has logged it
             },
         };
-        let seen = Seen { loads: &loads, complete, members: view.members().len() };
+        let seen = Round { loads: &loads, complete, members: view.members().len() };
         let Some((next, steps)) = planner.round(&table, seen) else { return };
         match self.ledger.set_splits(agreed.version, with_reasons(&agreed, &next, &steps)).await {
             Ok(Ok(())) => {
@@ -113,16 +113,16 @@ impl Balancer {
         }
     }
 
-    /// Returns the load of all cells, and whether every member answered.
+    /// Returns the load of all cells, and whether every member responded.
     async fn loads(&self, view: &View) -> (Loads, bool) {
-        let asks = view.members().iter().map(|member| {
+        let requests = view.members().iter().map(|member| {
             let context = self.router.own_context(WITHIN_MS);
             self.router.served(rpc::Loads { node: member.id }, context)
         });
         let mut loads = Loads::new();
         let mut complete = true;
-        for answer in join_all(asks).await {
-            let Ok(told) = answer.result else {
+        for response in join_all(requests).await {
+            let Ok(told) = response.result else {
                 complete = false;
                 continue;
             };

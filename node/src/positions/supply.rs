@@ -67,15 +67,15 @@ pub(crate) async fn supply(
     let middle = cell_of(center).parent(Resolution::Seven);
     let areas: Vec<CellIndex> = middle.map(|area| area.grid_disk(rings)).unwrap_or_default();
     let owners = owners(&app.membership.view(), &areas);
-    let asks = owners.into_iter().map(|(node, areas)| {
+    let requests = owners.into_iter().map(|(node, areas)| {
         let areas = areas.into_iter().map(u64::from).collect();
-        let ask = Areas { node, of: AreaSet::Cells(areas) };
-        app.router.served(ask, call.context().within_ms(COUNT_WITHIN_MS))
+        let request = Areas { node, of: AreaSet::Cells(areas) };
+        app.router.served(request, call.context().within_ms(COUNT_WITHIN_MS))
     });
     let mut sums: BTreeMap<(u64, VehicleType), AreaCount> = BTreeMap::new();
     let mut partial = app.facts.ready().is_err();
-    for answer in join_all(asks).await {
-        let Ok(counts) = answer.result else {
+    for response in join_all(requests).await {
+        let Ok(counts) = response.result else {
             partial = true;
             continue;
         };

@@ -9,7 +9,7 @@ use crate::input::place::point;
 use actors::geo::{center_of, distance_m};
 use actors::pricing::surge;
 use actors::pricing::surge::MINUTE_MS;
-use api::{CityMarket, Hotspot, Hotspots, MarketArea, MarketTable, text};
+use api::{CitySurge, Hotspot, Hotspots, SurgeArea, text};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -17,10 +17,10 @@ use axum::response::IntoResponse;
 use h3o::CellIndex;
 use proto::code::{Code, Refusal};
 use proto::record::pricing::fare::ONE_BP;
-use proto::record::pricing::surge::{Market, MarketRow};
+use proto::record::pricing::surge::{SurgeRow, SurgeTable};
 use proto::record::rides::booking::Need;
 use proto::record::{CityId, VehicleType};
-use proto::rpc::GetMarkets;
+use proto::rpc::GetSurgeTables;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -28,7 +28,7 @@ use utoipa::IntoParams;
 const FRESH_MS: u64 = 120_000;
 /// The highest value of `km`.
 const KM_MAX: u32 = 100;
-/// Number of tables in an answer.
+/// Number of tables in a response.
 const TABLES: u16 = 8;
 
 /// The place whose city to show.
@@ -71,7 +71,7 @@ pub(crate) async fn hotspots(
     let book = app.documents.current().policy.load_full();
     let city = book.cities().at(center).ok_or_else(|| Refusal::from(Code::NotServed))?;
     let now = app.clock.wall();
-    let table = app.markets.newest(city).await;
+    let table = app.surge_tables.newest(city).await;
     let table = table.filter(|table| now.since(surge::counted_at(table)) <= FRESH_MS);
     let is_near = |area: u64| {
         let area = CellIndex::try_from(area).ok();
@@ -87,7 +87,7 @@ pub(crate) async fn hotspots(
         let Ok(cell) = CellIndex::try_from(area) else { continue };
         let at = center_of(cell);
         let policy = book.for_subject(&book.subject(&need, at, 0, now));
-        let surge_bp = app.markets.surge_bp(&policy, &need, at, is_off).await;
+        let surge_bp = app.surge_tables.surge_bp(&policy, &need, at, is_off).await;
         hotspots.push(Hotspot {
             h3_r7: format!("{area:x}"),
             at: at.into(),
@@ -115,11 +115,12 @@ pub(crate) struct Before {
 #[utoipa::path(
     get,
     path = "/v1/cities/{id}/market",
+    operation_id = "city_market",
     tag = "drivers",
     params(("id" = u16, Path, description = "The number of the city"), Before),
-    responses((status = 200, description = "The tables", body = CityMarket), openapi::ReadDocument),
+    responses((status = 200, description = "The tables", body = CitySurge), openapi::ReadDocument),
 )]
-pub(crate) async fn city_market(
+pub(crate) async fn city_surge(
     State(app): State<App>,
     call: RequestContext,
     Id(city): Id<u16>,
@@ -133,20 +134,20 @@ pub(crate) async fn city_market(
     }
     // The table of the next minute may exist already.
     let before = before.map_or(app.clock.wall().0 / MINUTE_MS + 1, |ms| ms.div_ceil(MINUTE_MS));
-    let ask = GetMarkets { city, before: Some(before), max: TABLES };
-    let served = app.router.served(ask, call.context()).await;
-    show(StatusCode::OK, served, |tables| CityMarket {
-        tables: tables.iter().map(market_table).collect(),
+    let request = GetSurgeTables { city, before: Some(before), max: TABLES };
+    let served = app.router.served(request, call.context()).await;
+    show(StatusCode::OK, served, |tables| CitySurge {
+        tables: tables.iter().map(table_view).collect(),
     })
 }
 
-fn market_table(table: &Market) -> MarketTable {
-    let area = |row: &MarketRow| {
-        let MarketRow { kind, area, asked, found, free, surge_bp, .. } = *row;
-        MarketArea {
+fn table_view(table: &SurgeTable) -> api::SurgeTable {
+    let area = |row: &SurgeRow| {
+        let SurgeRow { kind, area, requested, found, free, surge_bp, .. } = *row;
+        SurgeArea {
             h3_r7: format!("{area:x}"),
             vehicle_type: kind,
-            asked,
+            asked: requested,
             found,
             free,
             score: share(surge::score_bp(table, kind, area)),
@@ -154,7 +155,7 @@ fn market_table(table: &Market) -> MarketTable {
         }
     };
     let at_ms = table.minute.saturating_mul(MINUTE_MS);
-    MarketTable { at_ms, areas: table.rows.iter().map(area).collect() }
+    api::SurgeTable { at_ms, areas: table.rows.iter().map(area).collect() }
 }
 
 /// Converts basis points to a number.

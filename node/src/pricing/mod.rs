@@ -19,6 +19,6 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(prices::calculate_fare))
         .routes(routes!(prices::cancellation_fee))
         .routes(routes!(hotspots::hotspots))
-        .routes(routes!(hotspots::city_market));
+        .routes(routes!(hotspots::city_surge));
     Routes { served, ..Routes::default() }
 }

@@ -18,7 +18,7 @@ use axum::response::IntoResponse;
 use proto::TripId;
 use proto::record::command::TripStep;
 use proto::record::pricing::fare::{ONE_BP, Tariff};
-use proto::record::{Actor, CityId, VehicleType};
+use proto::record::{CityId, Initiator, VehicleType};
 use proto::rpc::{GetCancellationFee, GetTrip};
 use serde::Deserialize;
 use std::ops::RangeInclusive;
@@ -79,7 +79,7 @@ pub(crate) struct Cancellation {
     /// The status of the trip before the cancellation.
     status: Option<TripStatus>,
     /// The party that cancels.
-    cancelled_by: Option<api::Actor>,
+    cancelled_by: Option<api::Initiator>,
     /// Time since the driver was assigned, in seconds. The first of the trip's `transitions` has
     /// that time.
     time_since_assigned: Option<u32>,
@@ -123,16 +123,16 @@ pub(crate) async fn cancellation_fee(
         return Err(Problem::bad("status", code.meaning().trim()));
     }
     let by = match cancelled_by {
-        api::Actor::Rider => Actor::Rider,
-        api::Actor::Driver => Actor::Driver,
-        api::Actor::System => Actor::System,
+        api::Initiator::Rider => Initiator::Rider,
+        api::Initiator::Driver => Initiator::Driver,
+        api::Initiator::System => Initiator::System,
     };
     let tariff = current(&app, vehicle_type, city_id)?;
     let fee_minor = fare::cancellation_fee(&tariff, by, u64::from(time_since_assigned) * 1_000);
     let reason = match by {
-        Actor::Rider if fee_minor > 0 => CancellationFeeReason::Late,
-        Actor::Rider => CancellationFeeReason::InTime,
-        Actor::Driver | Actor::System => CancellationFeeReason::NotByRider,
+        Initiator::Rider if fee_minor > 0 => CancellationFeeReason::Late,
+        Initiator::Rider => CancellationFeeReason::InTime,
+        Initiator::Driver | Initiator::System => CancellationFeeReason::NotByRider,
     };
     let currency = tariff.currency.to_string();
     Ok(Json(CancellationFee { fee_minor, currency, reason }).into_response())
@@ -145,7 +145,7 @@ async fn fee_of_trip(app: &App, call: &RequestContext, id: TripId) -> Reply {
         app.router.served(GetCancellationFee { trip: id }, call.context()).await.value()?;
     let tariff = trip.quote.tariff;
     let since_ms = trip.transitions.first().map_or(0, |first| app.clock.wall().since(first.at));
-    let reason = match (fee_minor, fare::cancellation_fee(&tariff, Actor::Rider, since_ms)) {
+    let reason = match (fee_minor, fare::cancellation_fee(&tariff, Initiator::Rider, since_ms)) {
         (0, 0) => CancellationFeeReason::InTime,
         (0, _) => CancellationFeeReason::DriverLate,
         _ => CancellationFeeReason::Late,

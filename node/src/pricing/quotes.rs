@@ -12,7 +12,7 @@ use actors::policy::rulebook::Rulebook;
 use actors::policy::rules::Subject;
 use actors::policy::{Policy, RideOrder};
 use actors::runtime::NearbyQuery;
-use actors::seeded_bugs::Fault;
+use actors::seeded_bugs::SeededBug;
 use api::{Car, Cars, NewQuote, Quotes, RideQuote};
 use axum::Json;
 use axum::extract::State;
@@ -64,7 +64,7 @@ pub(crate) async fn quote(
     call: RequestContext,
     sent: JsonBody<NewQuote>,
 ) -> Reply {
-    call.identity().books()?;
+    call.identity().accounts()?;
     app.documents.ready()?;
     let rider = call.only_rider();
     let NewQuote { pickup, destination, seats, capabilities } = sent.value;
@@ -75,19 +75,19 @@ pub(crate) async fn quote(
     let city = open_city(&app, &book, (from, to), drive)?;
     let tier = tier(&app, &call, rider).await?;
     let now = app.clock.wall();
-    let mut asked = Vec::new();
+    let mut requested = Vec::new();
     for kind in VehicleType::ALL {
         let need = Need { city, ..ride::need(kind, seats, &capabilities)? };
         let policy = book.for_subject(&book.subject(&need, from, tier, now));
         let also = policy.also_vehicles;
-        asked.push((Need { also, ..need }, policy));
+        requested.push((Need { also, ..need }, policy));
     }
     let search =
-        asked.iter().map(|(need, policy)| priced(&app, &book, policy, *need, (from, drive)));
+        requested.iter().map(|(need, policy)| priced(&app, &book, policy, *need, (from, drive)));
     let found = join_all(search).await;
     let mut currency = book.tariff.currency;
     let mut rides = Vec::new();
-    for ((_, policy), (terms, pickup_s)) in asked.into_iter().zip(found) {
+    for ((_, policy), (terms, pickup_s)) in requested.into_iter().zip(found) {
         currency = terms.quote.tariff.currency;
         let sealed = sealed(rider, &terms, (from, to), now);
         rides.push(RideQuote { pickup_s, ..shown(&app, &policy, &terms, &sealed) });
@@ -185,8 +185,9 @@ pub(crate) async fn price(
     (pickup, drive): (Point, Drive),
 ) -> Terms {
     let tariff = tariff(book, policy, need.city);
-    let is_off = app.documents.current().is_off("surge") && !app.faults.make(Fault::SurgeAfterOff);
-    let surge_bp = app.markets.surge_bp(policy, &need, pickup, is_off).await;
+    let is_off =
+        app.documents.current().is_off("surge") && !app.seeded_bugs.has(SeededBug::SurgeAfterOff);
+    let surge_bp = app.surge_tables.surge_bp(policy, &need, pickup, is_off).await;
     let quote = actors::pricing::fare::quote(tariff, surge_bp, drive.road_m, drive.seconds());
     Terms { need, quote, tier: 0, payment: PaymentTerms::default() }
 }

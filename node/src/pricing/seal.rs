@@ -23,7 +23,7 @@ const TEXT_MAX: usize = 1_024;
 /// The price of a ride, as sealed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sealed {
-    /// The rider who asked. `None` if a gateway asked for no rider in particular.
+    /// The rider who requested it. `None` if a gateway requested it for no rider in particular.
     pub(crate) rider: Option<RiderId>,
     pub(crate) need: Need,
     pub(crate) pickup: Point,
@@ -59,18 +59,18 @@ impl Sealed {
 #[derive(Debug)]
 pub struct QuoteSeal {
     seal: Seal,
-    mint: Arc<SeededRandom>,
+    rng: Arc<SeededRandom>,
 }
 
 impl QuoteSeal {
     /// Creates the seal of a cluster.
-    pub(crate) fn new(cluster: &str, key: &ClusterKey, mint: Arc<SeededRandom>) -> Self {
-        Self { seal: Seal::new(cluster, key), mint }
+    pub(crate) fn new(cluster: &str, key: &ClusterKey, rng: Arc<SeededRandom>) -> Self {
+        Self { seal: Seal::new(cluster, key), rng }
     }
 
     /// Returns the text for the client.
     pub(crate) fn seal(&self, quote: &Sealed) -> String {
-        BASE64.encode(self.seal.seal(&mut self.mint.fork(), &codec::encode(quote)))
+        BASE64.encode(self.seal.seal(&mut self.rng.fork(), &codec::encode(quote)))
     }
 
     /// Opens a text. `None` if this cluster did not seal it, or changed its key since.

@@ -14,9 +14,9 @@ use h3o::Resolution;
 use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::record::CityId;
-use proto::record::pricing::surge::Market;
+use proto::record::pricing::surge::SurgeTable;
 use proto::record::rides::booking::Need;
-use proto::rpc::GetMarkets;
+use proto::rpc::GetSurgeTables;
 use proto::units::Clock;
 use proto::{MonoMs, Point};
 use std::collections::BTreeMap;
@@ -26,31 +26,31 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// How long the leader may take to answer, and how long prices wait for a read, in milliseconds. On
-/// an overloaded node, a read can take longer than that.
+/// How long the leader may take to respond, and how long prices wait for a read, in milliseconds.
+/// On an overloaded node, a read can take longer than that.
 const READ_WITHIN_MS: u32 = 300;
 /// Time from one read to the next if the table is still missing, in milliseconds. Prices wait less
 /// long, so the end of a read serves all who wait for it.
 const READ_AGAIN_MS: u64 = 1_000;
 
 /// The surge tables that this node has read.
-pub struct Markets {
+pub struct SurgeTables {
     router: Arc<NodeRouter>,
     clock: Arc<dyn Clock>,
-    known: Mutex<BTreeMap<CityId, Arc<watch::Sender<Known>>>>,
+    known: Mutex<BTreeMap<CityId, Arc<watch::Sender<CachedSurge>>>>,
 }
 
 /// What this node knows of a city.
 #[derive(Debug, Default)]
-struct Known {
+struct CachedSurge {
     /// The newest table.
-    table: Option<Arc<Market>>,
+    table: Option<Arc<SurgeTable>>,
     /// When the last read began.
     read_at: Option<MonoMs>,
     is_reading: bool,
 }
 
-impl Known {
+impl CachedSurge {
     fn has(&self, minute: u64) -> bool {
         self.table.as_ref().is_some_and(|table| table.minute == minute)
     }
@@ -67,7 +67,7 @@ impl Known {
         true
     }
 
-    fn end(&mut self, read: Result<Vec<Market>, Refusal>) {
+    fn end(&mut self, read: Result<Vec<SurgeTable>, Refusal>) {
         self.is_reading = false;
         // After an error, the last table applies for some minutes more.
         if let Ok(tables) = read {
@@ -76,13 +76,13 @@ impl Known {
     }
 }
 
-impl fmt::Debug for Markets {
+impl fmt::Debug for SurgeTables {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Markets").finish_non_exhaustive()
+        f.debug_struct("SurgeTables").finish_non_exhaustive()
     }
 }
 
-impl Markets {
+impl SurgeTables {
     /// Creates a node's view of the tables, without any table.
     pub(crate) fn new(router: Arc<NodeRouter>, clock: Arc<dyn Clock>) -> Self {
         Self { router, clock, known: Mutex::default() }
@@ -90,7 +90,7 @@ impl Markets {
 
     /// Returns the newest table of a city whose minute has begun. `None` if there is none. The
     /// table may be old, so callers check its minute. `city` must exist.
-    pub(crate) async fn newest(&self, city: CityId) -> Option<Arc<Market>> {
+    pub(crate) async fn newest(&self, city: CityId) -> Option<Arc<SurgeTable>> {
         let known = {
             let mut all = self.known.lock();
             Arc::clone(all.entry(city).or_default())
@@ -99,17 +99,17 @@ impl Markets {
         newest(&known, (minute, self.clock.mono()), || self.read(city, minute)).await
     }
 
-    /// Asks the leader of the city's partition for the newest table whose minute has begun.
+    /// Queries the leader of the city's partition for the newest table whose minute has begun.
     fn read(
         &self,
         city: CityId,
         minute: u64,
-    ) -> impl Future<Output = Result<Vec<Market>, Refusal>> + Send + use<> {
+    ) -> impl Future<Output = Result<Vec<SurgeTable>, Refusal>> + Send + use<> {
         let context = self.router.own_context(READ_WITHIN_MS);
-        let ask = GetMarkets { city, before: Some(minute + 1), max: 1 };
+        let request = GetSurgeTables { city, before: Some(minute + 1), max: 1 };
         let router = Arc::clone(&self.router);
         async move {
-            let read = router.served(ask, context).await.result;
+            let read = router.served(request, context).await.result;
             read.inspect_err(|refusal| {
                 tracing::debug!(city = city.0, %refusal, "failed to read surge");
             })
@@ -139,12 +139,12 @@ impl Markets {
 /// Returns the newest table of a city. If that of this minute is missing, begins to `read` it, or
 /// joins the read that is under way.
 async fn newest<R>(
-    known: &Arc<watch::Sender<Known>>,
+    known: &Arc<watch::Sender<CachedSurge>>,
     (minute, now): (u64, MonoMs),
     read: impl FnOnce() -> R,
-) -> Option<Arc<Market>>
+) -> Option<Arc<SurgeTable>>
 where
-    R: Future<Output = Result<Vec<Market>, Refusal>> + Send + 'static,
+    R: Future<Output = Result<Vec<SurgeTable>, Refusal>> + Send + 'static,
 {
     if known.send_if_modified(|known| known.begin(minute, now)) {
         let read = read();
@@ -156,7 +156,7 @@ where
         });
     }
     let mut news = known.subscribe();
-    let is_read = |known: &Known| known.has(minute) || !known.is_reading;
+    let is_read = |known: &CachedSurge| known.has(minute) || !known.is_reading;
     let within = Duration::from_millis(READ_WITHIN_MS.into());
     drop(timeout(within, news.wait_for(is_read)).await);
     known.borrow().table.clone()
@@ -171,9 +171,9 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
     use tokio::time::sleep;
 
-    /// A city whose leader needs some time for each answer.
+    /// A city whose leader needs some time for each response.
     struct City {
-        known: Arc<watch::Sender<Known>>,
+        known: Arc<watch::Sender<CachedSurge>>,
         clock: SystemClock,
         reads: AtomicUsize,
     }
@@ -196,7 +196,7 @@ mod tests {
                 self.reads.fetch_add(1, Ordering::Relaxed);
                 async move {
                     sleep(Duration::from_millis(takes_ms)).await;
-                    let table = Market { city: CityId(1), minute, rows: Vec::new() };
+                    let table = SurgeTable { city: CityId(1), minute, rows: Vec::new() };
                     if succeeds { Ok(vec![table]) } else { Err(Refusal::from(Code::Retry)) }
                 }
             };

@@ -1,17 +1,17 @@
-//! The drill: each hour, and when an operator asks for it, another region tries to restore all
+//! The drill: each hour, and when an operator requests it, another region tries to restore all
 //! trips from the copies on drivers' phones.
 //!
 //! 1. The leader of group 0 writes the start into the document `drill`.
 //! 2. For a minute, phones send their copies (`server`, `phones`).
 //! 3. Each node sends those of the partitions that it leads to the next region of the city, and
-//!    asks the others whether they know the trip. Trips that are over there end here too. So riders
+//!    queries whether the others know the trip. Trips that are over there end here too. So riders
 //!    and drivers whose phones never return become free.
 //! 4. The leader of group 0 adds the counts of all nodes, and stores the result.
 
-use super::neighbours::Unanswered;
+use super::neighbours::NoResponse;
 use super::phones::PhoneCopy;
 use super::rehearsal::TRIPS_MAX;
-use super::sealed::{Fate, Message as _, NamedTrip, TripsAnswer, TripsRequest};
+use super::sealed::{Fate, Message as _, NamedTrip, TripsRequest, TripsResponse};
 use super::{AUTHOR, LEARN_WITHIN, RegionService};
 use crate::documents::drill::LastDrill;
 use crate::documents::regions::{RegionTable, Round};
@@ -27,20 +27,21 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How long another region has to say whether a trip is over. The exchange with a phone has a second.
+/// How long another region has to say whether a trip is over. The exchange with a phone has a
+/// second.
 const OVER_WITHIN: Duration = Duration::from_millis(400);
 /// How often nodes check whether they have to do something.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 /// How late the drill of an hour may start, in milliseconds. A new leader of group 0 may be late.
 const START_WITHIN_MS: u64 = 5 * 60 * 1_000;
-/// How long phones are asked for their copies, in milliseconds. During a trip, they have an
+/// How long copies are requested from phones, in milliseconds. During a trip, phones have an
 /// exchange at least every minute.
 pub(super) const PHONES_MS: u32 = 60_000;
 /// How long the nodes have for their parts, in milliseconds. Then the result is stored without the
 /// nodes that are not done.
 const COUNT_WITHIN_MS: u64 = 60_000;
-/// How often other regions are asked about the trips of cities that have moved.
+/// How often other regions are queried about the trips of cities that have moved.
 const SETTLE_EVERY: Duration = Duration::from_secs(60);
 /// The most bytes of copies in a request. A node accepts 256 KiB by default.
 const BYTES_MAX: usize = 128 << 10;
@@ -106,13 +107,13 @@ impl RegionService {
     async fn count(&self, round: Round) -> Result<(), Refusal> {
         let view = self.membership.view();
         let began_at = round.began_at;
-        let asks = view.members().iter().map(|member| {
+        let requests = view.members().iter().map(|member| {
             self.router.served(GetDrill { node: member.id, began_at }, self.context())
         });
         let mut sum = DrillCounts::default();
         let mut all_done = true;
-        for answer in join_all(asks).await {
-            match answer.result {
+        for response in join_all(requests).await {
+            match response.result {
                 Ok(Some(counts)) => sum.add(counts),
                 Ok(None) | Err(_) => all_done = false,
             }
@@ -137,10 +138,10 @@ impl RegionService {
         counted.filter(|(round, _)| *round == began_at).map(|(_, counts)| counts)
     }
 
-    /// Returns the drill in which phones are asked now.
+    /// Returns the drill in which copies are requested now.
     pub(super) fn asking(&self) -> Option<WallMs> {
         let round = self.store.round()?;
-        round.asks(self.clock.wall()).then_some(round.began_at)
+        round.requests(self.clock.wall()).then_some(round.began_at)
     }
 
     /// Does this node's part of each round, as long as the node runs.
@@ -179,11 +180,11 @@ impl RegionService {
                 continue;
             }
             let others = self.read_others(LEARN_WITHIN).await;
-            let answers = |region: &RegionId| others.get(region).is_some_and(Option::is_some);
+            let responses = |region: &RegionId| others.get(region).is_some_and(Option::is_some);
             let mut by_region: BTreeMap<RegionId, Vec<NamedTrip>> = BTreeMap::new();
             let trips = self.trips_under_way().await.into_iter();
             for (driver, city, trip) in trips.filter(|(_, city, _)| moving.contains(city)) {
-                for region in table.after(self.region, city).into_iter().filter(answers) {
+                for region in table.after(self.region, city).into_iter().filter(responses) {
                     let named = NamedTrip { driver, trip, copy: None };
                     by_region.entry(region).or_default().push(named);
                 }
@@ -288,18 +289,18 @@ impl RegionService {
     }
 
     /// Sends some trips to another region, and ends those that are over there. Returns the number
-    /// of copies from which it could restore a trip, or how to count them if it does not answer.
+    /// of copies from which it could restore a trip, or how to count them if it does not respond.
     async fn tell(
         &self,
         table: &RegionTable,
         region: RegionId,
         trips: &[NamedTrip],
     ) -> Result<u32, &'static str> {
-        let fates = match self.ask(table, region, trips).await {
+        let fates = match self.request(table, region, trips).await {
             Ok(fates) => fates,
             Err(error) => {
                 tracing::warn!(%region, %error, "another region fails in a drill");
-                let is_sealed = error == Unanswered::OtherKeys;
+                let is_sealed = error == NoResponse::OtherKeys;
                 return Err(if is_sealed { "unreadable" } else { "unanswered" });
             }
         };
@@ -330,9 +331,9 @@ impl RegionService {
         Ok(restored)
     }
 
-    async fn settle(&self, ask: SettleTrip) {
-        let trip = ask.ended.trip;
-        match self.router.served(ask, self.context()).await.result {
+    async fn settle(&self, request: SettleTrip) {
+        let trip = request.ended.trip;
+        match self.router.served(request, self.context()).await.result {
             Ok(_) => tracing::info!(%trip, "a trip ended in another region"),
             // The next drill tries it again.
             Err(refusal) => tracing::warn!(%trip, %refusal, "a trip that is over elsewhere stays"),
@@ -345,10 +346,10 @@ impl RegionService {
         let table = self.store.table();
         let named = [NamedTrip { driver, trip, copy: None }];
         let others = table.others(self.region).map(|(region, _)| region);
-        let asked = others
-            .map(|region| tokio::time::timeout(OVER_WITHIN, self.ask(&table, region, &named)));
-        let answers = futures_util::future::join_all(asked).await;
-        answers
+        let requested = others
+            .map(|region| tokio::time::timeout(OVER_WITHIN, self.request(&table, region, &named)));
+        let responses = futures_util::future::join_all(requested).await;
+        responses
             .into_iter()
             .flatten()
             .flatten()
@@ -357,24 +358,24 @@ impl RegionService {
     }
 
     /// Returns what another region says about some trips, in their order.
-    async fn ask(
+    async fn request(
         &self,
         table: &RegionTable,
         region: RegionId,
         trips: &[NamedTrip],
-    ) -> Result<Vec<Fate>, Unanswered> {
+    ) -> Result<Vec<Fate>, NoResponse> {
         let place = table.others(self.region).find(|(known, _)| *known == region);
-        let unlisted = || Unanswered::Silent("it is not in the regions file".to_owned());
+        let unlisted = || NoResponse::Silent("it is not in the regions file".to_owned());
         let (_, place) = place.ok_or_else(unlisted)?;
-        let number = self.mint.random();
+        let number = self.rng.random();
         let at = self.clock.wall();
         let request = TripsRequest { number, at, to: region, trips: trips.to_vec() };
-        let sealed = request.seal(&self.vault).ok_or(Unanswered::OtherKeys)?;
-        let answer = self.neighbours.send(place, &sealed).await?;
-        let answer = TripsAnswer::open(&self.vault, &answer).ok_or(Unanswered::OtherKeys)?;
-        match answer.number == number && answer.fates.len() == trips.len() {
-            true => Ok(answer.fates),
-            false => Err(Unanswered::Malformed("it answers another request".to_owned())),
+        let sealed = request.seal(&self.vault).ok_or(NoResponse::OtherKeys)?;
+        let response = self.neighbours.send(place, &sealed).await?;
+        let response = TripsResponse::open(&self.vault, &response).ok_or(NoResponse::OtherKeys)?;
+        match response.number == number && response.fates.len() == trips.len() {
+            true => Ok(response.fates),
+            false => Err(NoResponse::Malformed("it responds to another request".to_owned())),
         }
     }
 }

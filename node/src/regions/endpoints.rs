@@ -18,15 +18,15 @@ use serde::Deserialize;
 use std::ops::RangeInclusive;
 use utoipa::IntoParams;
 
-/// How long phones can be asked for their copies, in seconds.
+/// How long copies can be requested from phones, in seconds.
 const WITHIN_S: RangeInclusive<u16> = 1..=600;
 /// How long the restoration of some trips may take, in milliseconds. The other region waits 10 s.
 const REHEARSE_WITHIN_MS: u32 = 5_000;
 
 /// Returns the regions, and which of them serves each city.
 ///
-/// Needs no token. Apps store the answer: if their region does not answer, they go to another one.
-/// Only operators and gateways see the last drill, and the nodes of a region that has URLs for
+/// Needs no token. Apps store the response: if their region does not respond, they go to another
+/// one. Only operators and gateways see the last drill, and the nodes of a region that has URLs for
 /// phones.
 #[utoipa::path(
     get,
@@ -37,8 +37,8 @@ const REHEARSE_WITHIN_MS: u32 = 5_000;
 )]
 pub(crate) async fn regions(State(app): State<App>, headers: HeaderMap) -> Json<Regions> {
     let all = app.regions.view();
-    let asked = identify(&app, &headers).await;
-    let oversees = asked.is_ok_and(|asker| asker.identity.oversees().is_ok());
+    let requested = identify(&app, &headers).await;
+    let oversees = requested.is_ok_and(|caller| caller.identity.oversees().is_ok());
     Json(if oversees { all } else { public(all) })
 }
 
@@ -85,7 +85,7 @@ pub(crate) async fn take_city(
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct DrillTime {
-    /// How long phones are asked for their copies, in seconds; 60 by default. During a trip, they
+    /// How long copies are requested from phones, in seconds; 60 by default. During a trip, phones
     /// are in contact at least every minute.
     #[param(minimum = 1, maximum = 600)]
     within_s: Option<u16>,
@@ -117,10 +117,10 @@ pub(crate) async fn start_drill(
     Ok((StatusCode::ACCEPTED, Json(begun)).into_response())
 }
 
-/// Answers another region in its drill.
+/// Responds to another region in its drill.
 ///
-/// For other regions. Request and answer are sealed with the keys of `--seal-keys`, so no token is
-/// needed.
+/// For other regions. Request and response are sealed with the keys of `--seal-keys`, so no token
+/// is needed.
 #[utoipa::path(
     post,
     path = "/v1/regions/trips",
@@ -131,7 +131,7 @@ pub(crate) async fn start_drill(
     responses(
         (
             status = 200,
-            description = "The sealed answer",
+            description = "The sealed response",
             body = String,
             content_type = "application/octet-stream",
         ),
@@ -142,6 +142,6 @@ pub(crate) async fn trips(State(app): State<App>, request: Request) -> Reply {
     let trace = request.extensions().get().map_or(0, |Trace(trace)| *trace);
     let body = read_body(request, &app).await?;
     let context = Context { trace, subject: Subject::Anonymous, deadline_ms: REHEARSE_WITHIN_MS };
-    let answer = app.regions.answer(&body, context).await?;
-    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], answer).into_response())
+    let response = app.regions.respond(&body, context).await?;
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], response).into_response())
 }

@@ -5,7 +5,7 @@
 //! * `store`: changes of the documents `regions` and `drill`. `poll`: cities that an operator has
 //!   moved in other regions.
 //! * `drill`: the hourly proof that another region could go on. `phones`, `server`: what drivers'
-//!   phones send for it. `rehearsal`: the answer to the drill of another region.
+//!   phones send for it. `rehearsal`: the response to the drill of another region.
 //! * `neighbours`: requests to the nodes of other regions. `sealed`: their content.
 
 mod drill;
@@ -54,8 +54,8 @@ use tokio::sync::Semaphore;
 
 /// The author of changes that no operator has made.
 const AUTHOR: &str = "hansom";
-/// How long another node may take to answer, in milliseconds.
-const ANSWER_WITHIN_MS: u32 = 3_000;
+/// How long another node may take to respond, in milliseconds.
+const RESPONSE_WITHIN_MS: u32 = 3_000;
 /// How long an operator who takes a city waits for each other region. It may be down.
 const LEARN_WITHIN: Duration = Duration::from_secs(1);
 /// The most requests of other regions at once. Each tries the restoration of up to 64 trips.
@@ -70,7 +70,7 @@ pub(crate) struct RegionDeps {
     pub(crate) router: Arc<NodeRouter>,
     pub(crate) vault: Arc<SealKeys>,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) mint: Arc<SeededRandom>,
+    pub(crate) rng: Arc<SeededRandom>,
     pub(crate) metrics: Arc<Metrics>,
 }
 
@@ -85,7 +85,7 @@ pub(crate) struct RegionService {
     vault: Arc<SealKeys>,
     neighbours: Neighbours,
     clock: Arc<dyn Clock>,
-    mint: Arc<SeededRandom>,
+    rng: Arc<SeededRandom>,
     metrics: Arc<Metrics>,
     /// What the other regions said last.
     heard: Mutex<BTreeMap<RegionId, Heard>>,
@@ -106,7 +106,7 @@ impl RegionService {
             router,
             vault,
             clock,
-            mint,
+            rng,
             metrics,
         } = deps;
         Arc::new(Self {
@@ -116,9 +116,9 @@ impl RegionService {
             membership,
             router,
             vault,
-            neighbours: Neighbours::new(Arc::clone(&mint), Arc::clone(&metrics)),
+            neighbours: Neighbours::new(Arc::clone(&rng), Arc::clone(&metrics)),
             clock,
-            mint,
+            rng,
             metrics,
             heard: Mutex::default(),
             phones: Mutex::default(),
@@ -146,8 +146,8 @@ impl RegionService {
         Ok(self.view_of(&table, &self.store.drill()))
     }
 
-    /// Lets this region serve a city. Other regions that answer at once are read before, so that
-    /// this decision is newer than theirs. The answer names those of the city that are silent.
+    /// Lets this region serve a city. Other regions that respond at once are read before, so that
+    /// this decision is newer than theirs. The response names those of the city that are silent.
     pub(crate) async fn take(&self, city: u16, by: &str) -> Result<Regions, Refusal> {
         let others = self.read_others(LEARN_WITHIN).await;
         let now = self.clock.wall();
@@ -162,7 +162,7 @@ impl RegionService {
         Ok(Regions { silent, ..self.view_of(&table, &self.store.drill()) })
     }
 
-    /// Starts a drill. Phones are asked for their copies for so long.
+    /// Starts a drill. Copies are requested from phones for so long.
     pub(crate) async fn start_drill(&self, ms: Option<u32>, by: &str) -> Result<Regions, Refusal> {
         if self.store.table().others(self.region).next().is_none() {
             let detail = "no other region is known; nothing was started; set the regions file first \
@@ -190,7 +190,7 @@ impl RegionService {
 
     /// Returns the context of a request that no client causes.
     fn context(&self) -> Context {
-        self.router.own_context(ANSWER_WITHIN_MS)
+        self.router.own_context(RESPONSE_WITHIN_MS)
     }
 }
 

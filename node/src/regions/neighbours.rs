@@ -15,28 +15,28 @@ use std::time::Duration;
 const READ_WITHIN: Duration = Duration::from_millis(1_500);
 /// How long a node may take to try the restoration of some trips.
 const TRIPS_WITHIN: Duration = Duration::from_secs(10);
-/// The most nodes that are asked one after another.
+/// The most nodes that are called one after another.
 const TRIES: usize = 3;
-/// The longest answer, in bytes. 64 regions with all their addresses have less.
-const ANSWER_MAX: usize = 2 << 20;
+/// The longest response, in bytes. 64 regions with all their addresses have less.
+const RESPONSE_MAX: usize = 2 << 20;
 
-/// Why a region gives no answer.
+/// Why a region gives no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Unanswered {
-    #[error("no answer: {0}")]
+pub(super) enum NoResponse {
+    #[error("no response: {0}")]
     Silent(String),
     #[error("status {0}")]
     Refused(StatusCode),
-    #[error("the answer is not valid: {0}")]
+    #[error("the response is not valid: {0}")]
     Malformed(String),
-    #[error("another region answers there: {0}")]
+    #[error("another region responds there: {0}")]
     Stranger(u16),
     #[error("it has other --seal-keys")]
     OtherKeys,
 }
 
-impl Unanswered {
-    /// Returns true if another node of the region may answer.
+impl NoResponse {
+    /// Returns true if another node of the region may respond.
     fn may_repeat(&self) -> bool {
         match self {
             Self::Silent(_) => true,
@@ -52,22 +52,22 @@ impl Unanswered {
 pub(super) struct Neighbours {
     /// Created for the first request. A cluster that is alone needs none.
     client: OnceLock<Client>,
-    mint: Arc<SeededRandom>,
-    /// Counts the bytes of requests and answers.
+    rng: Arc<SeededRandom>,
+    /// Counts the bytes of requests and responses.
     metrics: Arc<Metrics>,
 }
 
 impl Neighbours {
-    pub(super) fn new(mint: Arc<SeededRandom>, metrics: Arc<Metrics>) -> Self {
-        Self { client: OnceLock::new(), mint, metrics }
+    pub(super) fn new(rng: Arc<SeededRandom>, metrics: Arc<Metrics>) -> Self {
+        Self { client: OnceLock::new(), rng, metrics }
     }
 
-    fn client(&self, url: &Url) -> Result<Client, Unanswered> {
+    fn client(&self, url: &Url) -> Result<Client, NoResponse> {
         if let Some(client) = self.client.get() {
             return Ok(client.clone());
         }
         let client = http_client::builder(url, TRIPS_WITHIN).build();
-        let client = client.map_err(|error| Unanswered::Silent(error.to_string()))?;
+        let client = client.map_err(|error| NoResponse::Silent(error.to_string()))?;
         Ok(self.client.get_or_init(|| client).clone())
     }
 
@@ -76,61 +76,61 @@ impl Neighbours {
         &self,
         region: RegionId,
         place: &RegionPlace,
-    ) -> Result<Regions, Unanswered> {
+    ) -> Result<Regions, NoResponse> {
         let get = |client: Client, url: Url| client.get(url).timeout(READ_WITHIN);
-        let answer = self.ask(place, REGIONS_PATH, 0, get).await?;
-        let regions: Regions = serde_json::from_slice(&answer)
-            .map_err(|error| Unanswered::Malformed(error.to_string()))?;
+        let response = self.request(place, REGIONS_PATH, 0, get).await?;
+        let regions: Regions = serde_json::from_slice(&response)
+            .map_err(|error| NoResponse::Malformed(error.to_string()))?;
         match regions.this == region.get() {
             true => Ok(regions),
-            false => Err(Unanswered::Stranger(regions.this)),
+            false => Err(NoResponse::Stranger(regions.this)),
         }
     }
 
-    /// Sends a sealed request about trips, and returns the sealed answer.
+    /// Sends a sealed request about trips, and returns the sealed response.
     pub(super) async fn send(
         &self,
         place: &RegionPlace,
         sealed: &[u8],
-    ) -> Result<Vec<u8>, Unanswered> {
+    ) -> Result<Vec<u8>, NoResponse> {
         let post = |client: Client, url: Url| {
             let request = client.post(url).header("content-type", "application/octet-stream");
             request.body(sealed.to_vec())
         };
-        let answer = self.ask(place, TRIPS_PATH, sealed.len(), post).await;
-        answer.map_err(|error| match error == Unanswered::Refused(StatusCode::BAD_REQUEST) {
-            true => Unanswered::OtherKeys,
+        let response = self.request(place, TRIPS_PATH, sealed.len(), post).await;
+        response.map_err(|error| match error == NoResponse::Refused(StatusCode::BAD_REQUEST) {
+            true => NoResponse::OtherKeys,
             false => error,
         })
     }
 
-    /// Asks some nodes of a region one after another, beginning with a random one. `bytes` is the
+    /// Calls some nodes of a region one after another, beginning with a random one. `bytes` is the
     /// length of the request's body.
-    async fn ask(
+    async fn request(
         &self,
         place: &RegionPlace,
         path: &'static str,
         bytes: usize,
         request: impl Fn(Client, Url) -> RequestBuilder,
-    ) -> Result<Vec<u8>, Unanswered> {
+    ) -> Result<Vec<u8>, NoResponse> {
         let count = place.nodes.len();
-        let first = usize::try_from(self.mint.random() % count.max(1) as u64).unwrap_or(0);
+        let first = usize::try_from(self.rng.random() % count.max(1) as u64).unwrap_or(0);
         let nodes = place.nodes.iter().cycle().skip(first).take(count.min(TRIES));
-        let mut last = Unanswered::Silent("the region has no nodes".to_owned());
+        let mut last = NoResponse::Silent("the region has no nodes".to_owned());
         for node in nodes {
             let url = Url::parse(&format!("http://{node}{path}"));
-            let url = url.map_err(|error| Unanswered::Silent(error.to_string()))?;
+            let url = url.map_err(|error| NoResponse::Silent(error.to_string()))?;
             let client = self.client(&url)?;
             let sent = request(client, url).send().await;
             if sent.is_ok() {
                 self.metrics.regions.count_sent(path, bytes);
             }
-            match answered(sent).await {
+            match responded(sent).await {
                 Err(error) if error.may_repeat() => last = error,
-                answer => {
-                    let received = answer.as_ref().map_or(0, Vec::len);
+                response => {
+                    let received = response.as_ref().map_or(0, Vec::len);
                     self.metrics.regions.count_received(path, received);
-                    return answer;
+                    return response;
                 }
             }
         }
@@ -138,14 +138,14 @@ impl Neighbours {
     }
 }
 
-async fn answered(sent: reqwest::Result<Response>) -> Result<Vec<u8>, Unanswered> {
-    let silent = |error: reqwest::Error| Unanswered::Silent(http_client::cause(&error));
-    let answer = sent.map_err(silent)?;
-    if !answer.status().is_success() {
-        return Err(Unanswered::Refused(answer.status()));
+async fn responded(sent: reqwest::Result<Response>) -> Result<Vec<u8>, NoResponse> {
+    let silent = |error: reqwest::Error| NoResponse::Silent(http_client::cause(&error));
+    let response = sent.map_err(silent)?;
+    if !response.status().is_success() {
+        return Err(NoResponse::Refused(response.status()));
     }
-    let body = http_client::body(answer, ANSWER_MAX).await.map_err(silent)?;
-    body.ok_or_else(|| Unanswered::Malformed(format!("longer than {ANSWER_MAX} bytes")))
+    let body = http_client::body(response, RESPONSE_MAX).await.map_err(silent)?;
+    body.ok_or_else(|| NoResponse::Malformed(format!("longer than {RESPONSE_MAX} bytes")))
 }
 
 #[cfg(test)]
@@ -155,12 +155,12 @@ mod tests {
     use std::future::ready;
     use tokio::net::TcpListener;
 
-    /// Starts a node that gives the same answer to all requests. Returns its address.
+    /// Starts a node that gives the same response to all requests. Returns its address.
     async fn node(status: StatusCode, body: &'static str) -> String {
         let router = Router::new().fallback(move || ready((status, body)));
-        let door = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = door.local_addr().unwrap().to_string();
-        tokio::spawn(async move { axum::serve(door, router).await });
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move { axum::serve(listener, router).await });
         address
     }
 
@@ -169,16 +169,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bytes_are_counted_if_a_node_answers() {
+    async fn bytes_are_counted_if_a_node_responds() {
         let metrics: Arc<Metrics> = Arc::default();
         let neighbours = neighbours(Arc::clone(&metrics));
-        let answers = node(StatusCode::OK, "answer").await;
+        let responses = node(StatusCode::OK, "answer").await;
         let place = |node: String| RegionPlace { nodes: vec![node], phones: Vec::new() };
         // Nothing listens at port 1.
         let silent = neighbours.send(&place("127.0.0.1:1".to_owned()), b"lost").await;
-        assert!(matches!(silent, Err(Unanswered::Silent(_))), "{silent:?}");
-        let answer = neighbours.send(&place(answers), b"sealed trips").await;
-        assert_eq!(answer, Ok(b"answer".to_vec()));
+        assert!(matches!(silent, Err(NoResponse::Silent(_))), "{silent:?}");
+        let response = neighbours.send(&place(responses), b"sealed trips").await;
+        assert_eq!(response, Ok(b"answer".to_vec()));
         let text = metrics.text();
         for (path, direction, bytes) in [
             (TRIPS_PATH, "sent", b"sealed trips".len()),
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_next_node_is_asked_if_one_cannot_answer() {
+    async fn the_next_node_is_called_if_one_cannot_respond() {
         let body = r#"{"this":2,"regions":{},"cities":{},"serving":{},"drill":null}"#;
         let serves = node(StatusCode::OK, body).await;
         let starts = node(StatusCode::SERVICE_UNAVAILABLE, "").await;
@@ -208,10 +208,10 @@ mod tests {
             assert_eq!(read.map(|regions| regions.this), Ok(2));
         }
         let read = neighbours.read(RegionId::FIRST, &place(&[&serves])).await;
-        assert_eq!(read, Err(Unanswered::Stranger(2)));
+        assert_eq!(read, Err(NoResponse::Stranger(2)));
         let sent = neighbours.send(&place(&[&refuses]), b"sealed").await;
-        assert_eq!(sent, Err(Unanswered::OtherKeys));
+        assert_eq!(sent, Err(NoResponse::OtherKeys));
         let sent = neighbours.send(&place(&[&starts]), b"sealed").await;
-        assert_eq!(sent, Err(Unanswered::Refused(StatusCode::SERVICE_UNAVAILABLE)));
+        assert_eq!(sent, Err(NoResponse::Refused(StatusCode::SERVICE_UNAVAILABLE)));
     }
 }

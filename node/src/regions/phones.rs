@@ -1,15 +1,15 @@
 //! What drivers' phones have sent in a drill. A plain value without I/O.
 //!
 //! An exchange after which a phone has nothing to do shows that its copy is current. Then the phone
-//! is asked for the copy. So a drill needs no step of the exchange for itself.
+//! gets a request for the copy. So a drill needs no step of the exchange for itself.
 
 use proto::record::backup::BackupKey;
 use proto::{DriverId, TripId, WallMs};
 use std::collections::BTreeMap;
 
-/// How often a phone is asked for a copy. An answer can get lost.
-const ASKS_MAX: u8 = 2;
-/// The most bytes of copies on a node: some 60,000 trips. Further phones are not asked.
+/// How often a copy is requested from a phone. A response can get lost.
+const REQUESTS_MAX: u8 = 2;
+/// The most bytes of copies on a node: some 60,000 trips. Further phones get no request.
 const BYTES_MAX: usize = 64 << 20;
 /// The most trips. A phone can name trips that do not exist.
 const TRIPS_MAX: usize = 1 << 16;
@@ -17,7 +17,7 @@ const TRIPS_MAX: usize = 1 << 16;
 /// What is known of the copy of a trip on its driver's phone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum PhoneCopy {
-    /// The phone was asked for it so many times.
+    /// It was requested from the phone so many times.
     Asked(u8),
     /// It is current and readable.
     Current(BackupKey, Vec<u8>),
@@ -62,7 +62,7 @@ impl Phones {
         self.begin(round);
         let mut get = Vec::new();
         for key in sent.keys.iter().filter(|key| !key.over) {
-            let asked = match self.copies.get(&(sent.driver, key.trip)) {
+            let requested = match self.copies.get(&(sent.driver, key.trip)) {
                 None if self.bytes >= BYTES_MAX || self.copies.len() >= TRIPS_MAX => continue,
                 None => 0,
                 Some(PhoneCopy::Asked(times)) => *times,
@@ -78,10 +78,10 @@ impl Phones {
                     PhoneCopy::Current(key.clone(), value.clone())
                 }
                 Some(_) => PhoneCopy::Unreadable,
-                None if values.is_some() || asked == ASKS_MAX => PhoneCopy::Missing,
+                None if values.is_some() || requested == REQUESTS_MAX => PhoneCopy::Missing,
                 None => {
                     get.push(key.trip);
-                    PhoneCopy::Asked(asked + 1)
+                    PhoneCopy::Asked(requested + 1)
                 }
             };
             self.copies.insert((sent.driver, key.trip), copy);
@@ -132,15 +132,15 @@ mod tests {
         value == b"good"
     }
 
-    /// Returns what is known after some exchanges, and how often the phone was asked.
+    /// Returns what is known after some exchanges, and how often the copy was requested.
     fn after(exchanges: &[&SentCopies]) -> (PhoneCopy, usize) {
         let mut phones = Phones::default();
-        let asked = exchanges.iter().map(|sent| phones.note(ROUND, sent, opens).len()).sum();
-        (phones.take(ROUND).pop_first().unwrap().1, asked)
+        let requested = exchanges.iter().map(|sent| phones.note(ROUND, sent, opens).len()).sum();
+        (phones.take(ROUND).pop_first().unwrap().1, requested)
     }
 
     #[test]
-    fn a_phone_is_asked_once_and_its_copy_is_current_missing_or_unreadable() {
+    fn a_copy_is_requested_once_and_is_current_missing_or_unreadable() {
         let named = &sent("1.3", None);
         let good = &sent("1.3", Some(&[("1.2", "old"), ("1.3", "good")]));
         let current = PhoneCopy::Current(key("1.3"), b"good".to_vec());
@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(after(&[named, other]), (PhoneCopy::Missing, 1));
         let bad = &sent("1.3", Some(&[("1.3", "bad")]));
         assert_eq!(after(&[named, bad]), (PhoneCopy::Unreadable, 1));
-        // The answer may have been lost, so the phone is asked again, but not for ever.
+        // The response may have been lost, so the request is repeated, but not for ever.
         assert_eq!(after(&[named; 5]), (PhoneCopy::Missing, 2));
     }
 

@@ -1,6 +1,6 @@
 //! Reads which cities an operator has moved in other regions. Only the leader of group 0 does it.
 
-use super::neighbours::Unanswered;
+use super::neighbours::NoResponse;
 use super::{AUTHOR, RegionService};
 use crate::documents::regions::RegionTable;
 use api::Regions;
@@ -21,7 +21,7 @@ pub(super) enum Heard {
     Same,
     /// It has another regions file.
     Other,
-    /// It did not answer.
+    /// It did not respond.
     Nothing,
 }
 
@@ -39,38 +39,38 @@ impl RegionService {
     }
 
     /// Reads the other regions, and waits so long for each of them. `None` for those that do not
-    /// answer.
+    /// respond.
     pub(super) async fn read_others(
         &self,
         within: Duration,
     ) -> BTreeMap<RegionId, Option<Regions>> {
         let table = self.store.table();
         let reads = table.others(self.region).map(|(region, place)| async move {
-            let answer = timeout(within, self.neighbours.read(region, place)).await;
-            let late = |_| Err(Unanswered::Silent(format!("not within {within:?}")));
-            (region, answer.unwrap_or_else(late))
+            let response = timeout(within, self.neighbours.read(region, place)).await;
+            let late = |_| Err(NoResponse::Silent(format!("not within {within:?}")));
+            (region, response.unwrap_or_else(late))
         });
-        let mut answers = BTreeMap::new();
-        for (region, answer) in join_all(reads).await {
-            self.note(region, answer.as_ref().map(|theirs| table.has_file_of(theirs)));
-            answers.insert(region, answer.ok());
+        let mut responses = BTreeMap::new();
+        for (region, response) in join_all(reads).await {
+            self.note(region, response.as_ref().map(|theirs| table.has_file_of(theirs)));
+            responses.insert(region, response.ok());
         }
-        answers
+        responses
     }
 
     /// Reads the other regions, and takes over what is newer there.
     async fn learn(&self) {
-        let answers = self.read_others(EVERY).await;
-        let answers: Vec<Regions> = answers.into_values().flatten().collect();
+        let responses = self.read_others(EVERY).await;
+        let responses: Vec<Regions> = responses.into_values().flatten().collect();
         let mut newer = BTreeMap::new();
         let mut next = (*self.store.table()).clone();
-        answers.iter().for_each(|theirs| newer.extend(next.learn(theirs)));
+        responses.iter().for_each(|theirs| newer.extend(next.learn(theirs)));
         if newer.is_empty() {
             return;
         }
         let why = "another region has moved a city";
         let change = self.store.change(AUTHOR, why, |table: &mut RegionTable| {
-            answers.iter().for_each(|theirs| drop(table.learn(theirs)));
+            responses.iter().for_each(|theirs| drop(table.learn(theirs)));
             Ok(())
         });
         match change.await {
@@ -85,8 +85,8 @@ impl RegionService {
     }
 
     /// Logs what a region says, if it differs from the last time.
-    fn note(&self, region: RegionId, answer: Result<bool, &Unanswered>) {
-        let heard = match answer {
+    fn note(&self, region: RegionId, response: Result<bool, &NoResponse>) {
+        let heard = match response {
             Ok(true) => Heard::Same,
             Ok(false) => Heard::Other,
             Err(_) => Heard::Nothing,
@@ -95,10 +95,10 @@ impl RegionService {
         if all.insert(region, heard) == Some(heard) {
             return;
         }
-        match answer {
-            Ok(true) => tracing::info!(%region, "another region answers"),
+        match response {
+            Ok(true) => tracing::info!(%region, "another region responds"),
             Ok(false) => tracing::warn!(%region, "another region has another regions file"),
-            Err(error) => tracing::warn!(%region, %error, "another region does not answer"),
+            Err(error) => tracing::warn!(%region, %error, "another region does not respond"),
         }
     }
 }

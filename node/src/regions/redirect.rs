@@ -89,8 +89,8 @@ mod tests {
     #[test]
     fn a_path_names_the_region_that_made_its_booking_trip_or_payment() {
         let two = RegionId::new(2).unwrap();
-        let booking = BookingId::mint(Slot(7), WallMs(1), 1).made_in(two);
-        let trip = TripId::mint(Slot(7), WallMs(1), 1);
+        let booking = BookingId::generate(Slot(7), WallMs(1), 1).made_in(two);
+        let trip = TripId::generate(Slot(7), WallMs(1), 1);
         assert_eq!(made_in(&format!("/v1/bookings/{booking}/stream")), Some(two));
         assert_eq!(made_in(&format!("/v1/trips/{trip}")), Some(RegionId::FIRST));
         let payment = PaymentId::of(trip.made_in(two));

@@ -1,8 +1,8 @@
-//! Answers another region: which of its trips are over here, and whether this region could restore
-//! the others.
+//! Responds to another region: which of its trips are over here, and whether this region could
+//! restore the others.
 
 use super::RegionService;
-use super::sealed::{Fate, Message as _, NamedTrip, TripsAnswer, TripsRequest};
+use super::sealed::{Fate, Message as _, NamedTrip, TripsRequest, TripsResponse};
 use crate::telemetry::metrics::regions::TRIPS_PATH;
 use actors::rides::trip::earned;
 use actors::runtime::deps::{Context, Vault as _};
@@ -18,8 +18,12 @@ use proto::rpc::{GetTrip, Submit};
 pub(super) const TRIPS_MAX: usize = 64;
 
 impl RegionService {
-    /// Returns the sealed answer to a sealed request.
-    pub(crate) async fn answer(&self, sealed: &[u8], context: Context) -> Result<Vec<u8>, Refusal> {
+    /// Returns the sealed response to a sealed request.
+    pub(crate) async fn respond(
+        &self,
+        sealed: &[u8],
+        context: Context,
+    ) -> Result<Vec<u8>, Refusal> {
         let bad = |what: &str| Refusal::new(Code::BadRequest, format!("body: {what}"));
         let Some(request) = TripsRequest::open(&self.vault, sealed) else {
             return Err(bad("is not sealed with a key that this region has; see --seal-keys"));
@@ -32,10 +36,10 @@ impl RegionService {
         let _place = self.places.try_acquire().map_err(|_| Refusal::from(Code::Overloaded))?;
         let TripsRequest { number, trips, .. } = request;
         let fates = join_all(trips.into_iter().map(|named| self.fate(named, context))).await;
-        let answer = TripsAnswer { number, fates }.seal(&self.vault);
-        let answer = answer.ok_or_else(|| bad("this region has no seal keys any more"))?;
-        self.metrics.regions.count_sent(TRIPS_PATH, answer.len());
-        Ok(answer)
+        let response = TripsResponse { number, fates }.seal(&self.vault);
+        let response = response.ok_or_else(|| bad("this region has no seal keys any more"))?;
+        self.metrics.regions.count_sent(TRIPS_PATH, response.len());
+        Ok(response)
     }
 
     /// Returns what this region knows of a trip, or whether it could restore it.
@@ -64,8 +68,8 @@ impl RegionService {
         let restore = Command::Restore { copy: ride, region: self.region };
         for command in [readmit, restore] {
             let command = Box::new(Command::Rehearse { command: Box::new(command) });
-            let ask = Submit { command, idempotency: None };
-            if let Err(refusal) = self.router.served(ask, context).await.result {
+            let request = Submit { command, idempotency: None };
+            if let Err(refusal) = self.router.served(request, context).await.result {
                 return Fate::Refused(refusal.code);
             }
         }

@@ -26,7 +26,7 @@ pub(super) trait Message: Serialize + DeserializeOwned {
     }
 }
 
-/// A trip under way, as another region is asked about it.
+/// A trip under way, as another region is queried about it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NamedTrip {
     pub(super) driver: DriverId,
@@ -60,7 +60,7 @@ pub(super) enum Fate {
 /// A question about trips.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct TripsRequest {
-    /// A random number, which the answer repeats.
+    /// A random number, which the response repeats.
     pub(super) number: u64,
     pub(super) at: WallMs,
     pub(super) to: RegionId,
@@ -75,9 +75,9 @@ impl TripsRequest {
     }
 }
 
-/// The answer, in the order of the request.
+/// The response, in the order of the request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct TripsAnswer {
+pub(super) struct TripsResponse {
     pub(super) number: u64,
     pub(super) fates: Vec<Fate>,
 }
@@ -86,7 +86,7 @@ impl Message for TripsRequest {
     const ABOUT: &'static [u8] = b"regions/trips/request";
 }
 
-impl Message for TripsAnswer {
+impl Message for TripsResponse {
     const ABOUT: &'static [u8] = b"regions/trips/answer";
 }
 
@@ -107,9 +107,9 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let key = json!({ "kty": "oct", "kid": "one", "k": "A".repeat(43) });
         std::fs::write(file.path(), json!({ "keys": [key] }).to_string()).unwrap();
-        let mint = Arc::new(SeededRandom::from_seed(1));
+        let rng = Arc::new(SeededRandom::from_seed(1));
         let clock = Arc::new(SystemClock::new());
-        SealKeys::open(Some(file.path()), "hansom", mint, clock, Arc::default()).unwrap()
+        SealKeys::open(Some(file.path()), "hansom", rng, clock, Arc::default()).unwrap()
     }
 
     #[test]
@@ -117,7 +117,7 @@ mod tests {
         let keys = keys();
         let sealed = request().seal(&keys).unwrap();
         assert_eq!(TripsRequest::open(&keys, &sealed), Some(request()));
-        assert_eq!(TripsAnswer::open(&keys, &sealed), None);
+        assert_eq!(TripsResponse::open(&keys, &sealed), None);
     }
 
     #[test]

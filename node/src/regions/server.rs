@@ -1,7 +1,7 @@
 //! Serves this node's part of a drill, in front of its actors.
 //!
-//! Exchanges with drivers' phones pass through here. During a drill, the answer to a phone also
-//! asks for its copy. Phones whose city another region serves are sent there.
+//! Exchanges with drivers' phones pass through here. During a drill, the response to a phone also
+//! requests its copy. Phones whose city another region serves are sent there.
 
 use super::RegionService;
 use super::phones::SentCopies;
@@ -12,7 +12,7 @@ use proto::TripId;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, KEYS_MAX};
 use proto::record::{CityId, Commitment};
-use proto::rpc::{Ask, BackUp, ExchangeCopies, GetDriver, GetTrip, RegionRequest};
+use proto::rpc::{BackUp, ExchangeCopies, GetDriver, GetTrip, RegionRequest, Rpc};
 use std::sync::Arc;
 
 /// Serves the requests that depend on other regions.
@@ -28,11 +28,11 @@ impl Service<RegionRequest> for RegionServer {
     ) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
         Box::pin(async move {
             match request {
-                RegionRequest::BackUp(ask) => {
-                    ask.responder().encode(self.back_up(ask, context).await)
+                RegionRequest::BackUp(rpc) => {
+                    rpc.responder().encode(self.back_up(rpc, context).await)
                 }
-                RegionRequest::GetDrill(ask) => {
-                    ask.responder().encode(Ok(self.service.counts(ask.began_at)))
+                RegionRequest::GetDrill(rpc) => {
+                    rpc.responder().encode(Ok(self.service.counts(rpc.began_at)))
                 }
             }
         })
@@ -44,18 +44,23 @@ impl RegionServer {
         Self { service }
     }
 
-    async fn back_up(&self, mut ask: BackUp, context: Context) -> Result<BackupOrders, Refusal> {
-        let elsewhere = self.admit(&mut ask, context).await?;
-        let ended = self.ended_elsewhere(&ask, context).await;
+    async fn back_up(
+        &self,
+        mut request: BackUp,
+        context: Context,
+    ) -> Result<BackupOrders, Refusal> {
+        let elsewhere = self.admit(&mut request, context).await?;
+        let ended = self.ended_elsewhere(&request, context).await;
         if !ended.is_empty() {
             return Ok(BackupOrders { delete: ended, ..BackupOrders::default() });
         }
-        let orders = self.exchange(ask, context).await?;
+        let orders = self.exchange(request, context).await?;
         let is_done = orders == BackupOrders::default();
         elsewhere.filter(|_| is_done).map_or(Ok(orders), Err)
     }
 
-    /// Has the exchange. During a drill, asks a phone that has nothing else to do for its copies.
+    /// Has the exchange. During a drill, requests the copies of a phone that has nothing else to
+    /// do.
     async fn exchange(&self, phone: BackUp, context: Context) -> Result<BackupOrders, Refusal> {
         let router = &self.service.router;
         let Some(round) = self.service.asking() else {
@@ -86,14 +91,18 @@ impl RegionServer {
     ///
     /// Returns the refusal for later if all keys were dropped. The phone gets it when the driver's
     /// trip needs nothing more here, because its own trips are in that region.
-    async fn admit(&self, ask: &mut BackUp, context: Context) -> Result<Option<Refusal>, Refusal> {
+    async fn admit(
+        &self,
+        request: &mut BackUp,
+        context: Context,
+    ) -> Result<Option<Refusal>, Refusal> {
         if !self.service.store.table().is_set() {
             return Ok(None);
         }
-        let read = GetDriver { driver: ask.driver };
+        let read = GetDriver { driver: request.driver };
         let driver = self.service.router.served(read, context).await.result.ok();
         // An unknown driver comes back with the first trip.
-        let city = driver.as_ref().map(|driver| driver.city).or_else(|| self.city_in(ask));
+        let city = driver.as_ref().map(|driver| driver.city).or_else(|| self.city_in(request));
         let Some(Err(elsewhere)) = city.map(|city| self.service.store.serves_city(city)) else {
             return Ok(None);
         };
@@ -101,14 +110,14 @@ impl RegionServer {
             Some(Commitment::Accepted { trip, .. }) => (true, trip),
             Some(Commitment::Offered { .. }) | None => (false, None),
         };
-        let sent = std::mem::take(&mut ask.keys);
+        let sent = std::mem::take(&mut request.keys);
         let has_keys = !sent.is_empty();
         for key in sent.into_iter().take(KEYS_MAX) {
             if own == Some(key.trip) || self.may_know(key.trip, context).await {
-                ask.keys.push(key);
+                request.keys.push(key);
             }
         }
-        match (ask.keys.is_empty(), is_bound) {
+        match (request.keys.is_empty(), is_bound) {
             (false, _) => Ok(None),
             (true, true) => {
                 let detail = "nothing is left to do here; another region has the phone's trips";
@@ -119,19 +128,20 @@ impl RegionServer {
     }
 
     /// Returns the keys of the trips that a phone wants to bring back, although another region has
-    /// ended them. A changed app can keep an old copy, and would be paid for the ride again. A region
-    /// that does not respond is taken as lost.
-    async fn ended_elsewhere(&self, ask: &BackUp, context: Context) -> Vec<BackupKey> {
+    /// ended them. A changed app can keep an old copy, and would be paid for the ride again. A
+    /// region that does not respond is taken as lost.
+    async fn ended_elsewhere(&self, request: &BackUp, context: Context) -> Vec<BackupKey> {
         let mut ended = Vec::new();
-        for (trip, values) in ask.values.iter().filter(|_| self.service.store.table().is_set()) {
+        for (trip, values) in request.values.iter().filter(|_| self.service.store.table().is_set())
+        {
             let under_way = || values.iter().filter(|(key, _)| !key.over);
             // Only a copy that opens causes requests to other regions.
             let opens = |(key, value): &(BackupKey, Vec<u8>)| {
-                self.service.vault.open(ask.driver, key, value).is_some()
+                self.service.vault.open(request.driver, key, value).is_some()
             };
             if under_way().any(opens)
                 && !self.may_know(*trip, context).await
-                && self.service.is_over_elsewhere(ask.driver, *trip).await
+                && self.service.is_over_elsewhere(request.driver, *trip).await
             {
                 ended.extend(under_way().map(|(key, _)| key.clone()));
             }
@@ -149,9 +159,9 @@ impl RegionServer {
 
     /// Returns the driver's city in the copies that a phone sends. `None` if it sends none that
     /// opens.
-    fn city_in(&self, ask: &BackUp) -> Option<CityId> {
-        let mut sent = ask.values.values().flatten();
-        sent.find_map(|(key, value)| match self.service.vault.open(ask.driver, key, value)? {
+    fn city_in(&self, request: &BackUp) -> Option<CityId> {
+        let mut sent = request.values.values().flatten();
+        sent.find_map(|(key, value)| match self.service.vault.open(request.driver, key, value)? {
             Backup::UnderWay { driver, .. } => Some(driver.city),
             Backup::Over(_) => None,
         })

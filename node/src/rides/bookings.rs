@@ -14,9 +14,9 @@ use crate::rides::bookings::quotes::price;
 use crate::rides::fares;
 use crate::rides::privacy::{self, Shown};
 use crate::rides::validate;
-use crate::rides::validate::Wish;
+use crate::rides::validate::ValidBooking;
 use crate::rides::views::{self, BookingOrOffer};
-use actors::seeded_bugs::Fault;
+use actors::seeded_bugs::SeededBug;
 use api::{Booking, BookingCancellation, NewBooking, NewOffer};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -32,7 +32,7 @@ use std::slice;
 
 /// Books a ride and starts the search for a driver.
 ///
-/// Without a valid quote, the answer is `PRICE_CHANGED` while prices have surge, or if they have
+/// Without a valid quote, the response is `PRICE_CHANGED` while prices have surge, or if they have
 /// changed since the quote. It has a new `quote`. Show its price, and book with it under a new
 /// `Idempotency-Key`.
 #[utoipa::path(
@@ -50,25 +50,26 @@ pub(crate) async fn create(
 ) -> Reply {
     let rider = call.rider()?;
     let idempotency = call.idempotency(&sent);
-    let mut wish = validate::wish(sent.value)?;
+    let mut valid = validate::valid(sent.value)?;
     app.documents.ready()?;
     app.router.may_book(rider, idempotency)?;
     let tier = quotes::tier(&app, &call, Some(rider)).await?;
-    let agreed = terms(&app, rider, tier, &mut wish).await;
-    let details = wish.details;
+    let agreed = terms(&app, rider, tier, &mut valid).await;
+    let details = valid.details;
     let way = (details.pickup.point, details.destination.point);
-    // The partition stores the code of a refusal, so that a repeated request gets its first answer.
-    // It does not store `RETRY`, because the city can open again, or come back to this region.
+    // The partition stores the code of a refusal, so that a repeated request gets its first
+    // response. It does not store `RETRY`, because the city can open again, or come back to this
+    // region.
     let is_temporary =
         |problem: &Problem| matches!(problem.refusal.code, Code::WrongRegion | Code::CityClosed);
     let terms = agreed
         .as_ref()
         .cloned()
         .map_err(|problem| if is_temporary(problem) { Code::Retry } else { problem.refusal.code });
-    let ask = CreateBooking { rider, details, terms, idempotency };
-    let served = app.router.book(ask, call.context()).await;
+    let request = CreateBooking { rider, details, terms, idempotency };
+    let served = app.router.book(request, call.context()).await;
     show(StatusCode::CREATED, served, views::booking).map_err(|problem| match agreed {
-        // The partition has no earlier answer, and maybe does not even know the rider.
+        // The partition has no earlier response, and maybe does not even know the rider.
         Err(own)
             if is_temporary(&own)
                 && matches!(problem.refusal.code, Code::Retry | Code::RiderNotFound) =>
@@ -78,7 +79,7 @@ pub(crate) async fn create(
         Err(own) if own.refusal.code == problem.refusal.code => {
             Problem { served: problem.served, ..own }
         }
-        // A repeated request gets its first answer, although surge has ended since.
+        // A repeated request gets its first response, although surge has ended since.
         Ok(terms) if problem.refusal.code == Code::PriceChanged => {
             let quote = Some(quotes::new_quote(&app, rider, &terms, way));
             Problem { quote, ..problem }
@@ -108,8 +109,8 @@ pub(crate) async fn booking(
 ) -> Reply {
     let read = (Key::Booking(booking), GetBooking { booking });
     let may = |booking: &record::Booking| {
-        let asked = booking.offers.iter().map(|(offer, _)| offer.driver);
-        call.acts_as().concerns(booking.rider, asked)
+        let requested = booking.offers.iter().map(|(offer, _)| offer.driver);
+        call.acts_as().concerns(booking.rider, requested)
     };
     let (mut served, old) = stale::find(&app, &call, freshness, read, may).await;
     if served.result.as_ref().is_ok_and(|booking| booking.state.is_over()) {
@@ -123,8 +124,8 @@ pub(crate) async fn booking(
     if let Ok(Shown::Offer(made)) = &mut served.result {
         let (offer, _) = &mut **made;
         // Only the driver's leader has the time left.
-        let ask = GetDriver { driver: offer.driver };
-        let driver = app.router.served(ask, call.context()).await.result.ok();
+        let request = GetDriver { driver: offer.driver };
+        let driver = app.router.served(request, call.context()).await.result.ok();
         let held = driver.as_ref().and_then(|driver| driver.commitment(offer.id));
         offer.ttl_ms = held.map_or(offer.ttl_ms, |held| held.offer().ttl_ms);
     }
@@ -176,8 +177,8 @@ pub(crate) async fn cancel(
     let idempotency = call.idempotency(&sent);
     let reason = validate::own_reason(sent.value.reason)?;
     let context = call.context().within_ms(CANCEL_WITHIN_MS);
-    let ask = CancelBooking { booking, rider, reason: reason.clone(), idempotency };
-    let served = app.router.served(ask, context).await;
+    let request = CancelBooking { booking, rider, reason: reason.clone(), idempotency };
+    let served = app.router.served(request, context).await;
     if !served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BookingAssigned) {
         return show(StatusCode::OK, served, views::booking);
     }
@@ -186,7 +187,8 @@ pub(crate) async fn cancel(
     let read = || app.router.served(GetBooking { booking }, context);
     let trip = read().await.value()?.trip.ok_or_else(|| Refusal::from(Code::Retry))?;
     let step = TripStep::Cancel { reason };
-    let idempotency = idempotency.map(|asked| Idempotency { key: asked.key ^ 2, ..asked });
+    let idempotency =
+        idempotency.map(|requested| Idempotency { key: requested.key ^ 2, ..requested });
     let cancelled = match rider {
         Some(rider) => {
             app.router.served(RiderStep { trip, rider, step, idempotency }, context).await
@@ -239,40 +241,40 @@ pub(crate) async fn offer(
 ) -> Reply {
     call.identity().operates()?;
     let idempotency = call.idempotency(&sent);
-    let ask = OfferTo { booking, driver: sent.value.driver_id, idempotency };
+    let request = OfferTo { booking, driver: sent.value.driver_id, idempotency };
     let context = call.context().within_ms(OFFER_WITHIN_MS);
     let view = |booking| views::booking_for(call.identity(), booking);
-    show(StatusCode::CREATED, app.router.served(ask, context).await, view)
+    show(StatusCode::CREATED, app.router.served(request, context).await, view)
 }
 
 /// Returns the terms of a new booking, or why it is refused. If the price has changed, the problem
-/// has a new quote. A wish that names no payment method gets the usual one.
+/// has a new quote. A booking request that names no payment method gets the usual one.
 pub(crate) async fn terms(
     app: &App,
     rider: RiderId,
     tier: u8,
-    wish: &mut Wish,
+    valid: &mut ValidBooking,
 ) -> Result<Terms, Problem> {
-    let from = wish.details.pickup.point;
-    let to = wish.details.destination.point;
+    let from = valid.details.pickup.point;
+    let to = valid.details.destination.point;
     let book = app.documents.current().policy.load_full();
     let drive = app.eta.drive(&book, from, to);
     let city = open_city(app, &book, (from, to), drive)?;
     let now = app.clock.wall();
-    let need = Need { city, ..wish.need };
+    let need = Need { city, ..valid.need };
     let policy = book.for_subject(&book.subject(&need, from, tier, now));
     let need = Need { also: policy.also_vehicles, ..need };
     let (payment_method, payment) =
-        policy.payment(&wish.details.payment_method).ok_or_else(|| {
+        policy.payment(&valid.details.payment_method).ok_or_else(|| {
             let allowed = policy.payment_methods.join(", ");
             Problem::bad("payment_method", format!("this ride can be paid with {allowed}"))
         })?;
-    wish.details.payment_method = payment_method;
+    valid.details.payment_method = payment_method;
     let current = Terms { tier, payment, ..price(app, &book, &policy, need, (from, drive)).await };
-    if app.faults.make(Fault::QuoteIgnored) {
+    if app.seeded_bugs.has(SeededBug::QuoteIgnored) {
         return Ok(current);
     }
-    let held = wish.quote.as_deref().and_then(|text| app.quotes.open(text));
+    let held = valid.quote.as_deref().and_then(|text| app.quotes.open(text));
     let is_valid = held.as_ref().is_some_and(|held| held.covers(rider, &need, from, to, now));
     match agreed(held.as_ref(), is_valid, &current.quote) {
         Ok((tariff, surge_bp)) => {

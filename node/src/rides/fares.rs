@@ -66,6 +66,6 @@ pub(crate) async fn totals(
     let ended = bookings.iter().filter(|booking| booking.state.is_over());
     let trips: Vec<TripId> = ended.filter_map(|booking| booking.trip).collect();
     let Some(first) = trips.first() else { return BTreeMap::new() };
-    let ask = GetBills { slot: first.slot(), trips };
-    app.router.served(ask, context).await.result.unwrap_or_default().into_iter().collect()
+    let request = GetBills { slot: first.slot(), trips };
+    app.router.served(request, context).await.result.unwrap_or_default().into_iter().collect()
 }

@@ -45,8 +45,8 @@ pub(crate) async fn bookings(
     eligibility::not_banned(&app, &call).await?;
     let before = page.cursor::<BookingId>()?;
     let max = page.limit()?;
-    let ask = RiderBookings { rider, before, max };
-    let mut served = app.router.served(ask, call.context()).await;
+    let request = RiderBookings { rider, before, max };
+    let mut served = app.router.served(request, call.context()).await;
     let mut totals = BTreeMap::new();
     if let Ok(found) = &mut served.result {
         charges::mark_paid(&app, &call, found).await;
@@ -98,13 +98,13 @@ pub(crate) async fn driven(
     let before = page.cursor::<DrivenBefore>()?;
     let max = page.limit()?;
     let before = before.map(|DrivenBefore(at, trip)| (at, trip));
-    let ask = DriverTrips { driver, before, max };
+    let request = DriverTrips { driver, before, max };
     let is_driver = call.acts_as() == Identity::Driver(driver);
     let reader = if is_driver { Reader::Driver } else { Reader::Office };
     let now = app.clock.wall();
     let view = |driven| past_trip(privacy::driven(reader, driven, now));
     let mut served =
-        app.router.served(ask, call.context()).await.and_then(|found: Vec<PastTrip>| {
+        app.router.served(request, call.context()).await.and_then(|found: Vec<PastTrip>| {
             let last = found.last().filter(|_| found.len() == usize::from(max));
             Ok(TripsPage {
                 next_cursor: last.map(|driven| format!("{}.{}", driven.at.0, driven.trip)),

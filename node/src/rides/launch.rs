@@ -1,7 +1,7 @@
 //! The first screen of riders' apps in one request.
 //!
 //! All parts are found at the same time. Each has a deadline, so a partition without a leader
-//! delays the answer only a little, and hides only the parts that need it.
+//! delays the response only a little, and hides only the parts that need it.
 
 use crate::App;
 use crate::documents::flags;
@@ -39,7 +39,7 @@ use tokio::time::timeout;
 
 /// The time for reading a record, in milliseconds.
 const READ_WITHIN_MS: u32 = 250;
-/// The time for a part, which may read two records. The whole answer takes 400 ms at most.
+/// The time for a part, which may read two records. The whole response takes 400 ms at most.
 const PART_WITHIN: Duration = Duration::from_millis(350);
 /// The number of earlier bookings whose places are shown.
 const BOOKINGS: u16 = 10;
@@ -53,7 +53,7 @@ type Record<'a> = Shared<BoxFuture<'a, Result<Rider, Refusal>>>;
 
 /// Returns what an app shows first: city, ride types, cars, places, flags, and the rider's state.
 ///
-/// Each part is either `ok` or a `problem`. The answer takes at most 400 ms.
+/// Each part is either `ok` or a `problem`. The response takes at most 400 ms.
 #[utoipa::path(
     get,
     path = "/v1/launch",
@@ -155,8 +155,8 @@ async fn places(
     context: Context,
     here: Point,
 ) -> Result<Vec<api::Place>, Refusal> {
-    let ask = RiderBookings { rider, before: None, max: BOOKINGS };
-    let (record, found) = tokio::join!(record, app.router.served(ask, context));
+    let request = RiderBookings { rider, before: None, max: BOOKINGS };
+    let (record, found) = tokio::join!(record, app.router.served(request, context));
     if is_banned(record?.ban.as_ref(), app.clock.wall()) {
         let why = "a banned party sees only receipts of past rides";
         return Err(Refusal::new(Code::Forbidden, why));
@@ -251,7 +251,7 @@ mod tests {
         let id = RiderId::from_raw(7);
         let mut rider = rider::newcomer(id, None, "ada".to_owned(), Profile::default());
         assert_eq!(to_rate(&rider), None);
-        let trip = TripId::mint(id.slot(), WallMs(1), 1);
+        let trip = TripId::generate(id.slot(), WallMs(1), 1);
         let driver = DriverId::from_raw(8);
         for rated_by_rider in [false, true] {
             let last = LastTrip { trip, driver, rated_by_rider, rated_by_driver: true };

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
     use proto::RegionId;
     use proto::record::rides::trip::Transition;
-    use proto::record::{Actor, Phone, TripState};
+    use proto::record::{Initiator, Phone, TripState};
 
     #[test]
     fn half_an_hour_after_a_ride_neither_side_sees_the_phone_number_of_the_other() {
@@ -158,7 +158,7 @@ mod tests {
             sequence: 1,
             from: None,
             to: TripState::Completed,
-            by: Actor::Driver,
+            by: Initiator::Driver,
             reason: String::new(),
             at: WallMs(1),
             region: RegionId::FIRST,

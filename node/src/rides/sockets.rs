@@ -165,7 +165,7 @@ mod tests {
     use proto::{Slot, TripId};
 
     fn push() -> Push {
-        Push::Trip { trip: TripId::mint(Slot(1), WallMs(1), 1), state: TripState::Arrived }
+        Push::Trip { trip: TripId::generate(Slot(1), WallMs(1), 1), state: TripState::Arrived }
     }
 
     #[test]
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_message_is_shown_once_the_one_after_it_is_asked_for() {
+    async fn a_message_is_shown_once_the_one_after_it_is_requested() {
         let registry = Arc::new(SocketRegistry::default());
         let mut connection = registry.open(DriverId::from_raw(7), NodeId(1), WallMs(5));
         let mut shown = registry.show(connection.session, push());

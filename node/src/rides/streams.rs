@@ -3,11 +3,11 @@
 //!
 //! A few times a second, each node that leads partitions of the followed bookings and drivers gets
 //! one message for all of them. It contains the last event that was sent on each stream, and the
-//! answer contains the newer ones. No other state exists: a client that reconnects to another node
-//! sends its last position in the log, and the stream continues there.
+//! response contains the newer ones. No other state exists: a client that reconnects to another
+//! node sends its last position in the log, and the stream continues there.
 //!
 //! Streams that can't wait are polled at once: new ones, and those for which a push announced an
-//! event. Once a second, the owners of the cells are asked for the drivers' positions.
+//! event. Once a second, the owners of the cells are queried for the drivers' positions.
 
 mod booking;
 mod driver;
@@ -27,7 +27,7 @@ use futures_util::future::join_all;
 use membership::Membership;
 use parking_lot::Mutex;
 use proto::record::Booking;
-use proto::rpc::{Ask, Follow, Following, LastPosition, Mark, Push};
+use proto::rpc::{Follow, Following, LastPosition, Mark, Push, Rpc};
 use proto::{DriverId, NodeId, Point};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -48,9 +48,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 const DRIVERS_LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Positions are sent in every fourth interval: once a second.
 const LOOKS_A_FIX: u32 = 4;
-/// The most questions in one message. A leader accepts no more.
+/// The most queries in one message. A leader accepts no more.
 const BATCH_MAX: usize = 256;
-/// How long a node may take to answer, in milliseconds. The other streams wait for it.
+/// How long a node may take to respond, in milliseconds. The other streams wait for it.
 const WITHIN_MS: u32 = 500;
 
 /// How many driving times are estimated before other tasks run. With roads, one takes up to about
@@ -58,7 +58,7 @@ const WITHIN_MS: u32 = 500;
 const ESTIMATES_AT_ONCE: usize = 32;
 
 /// A driver, and the place to which they are heading.
-type Way = (DriverId, Point);
+type Heading = (DriverId, Point);
 
 /// What the streams need from the node.
 pub(crate) struct StreamDeps {
@@ -80,8 +80,8 @@ impl<S: StreamState> Kind<S> {
         Self { table: Mutex::new(Table::new(max)), hurried: Notify::new() }
     }
 
-    fn open(&self, story: S) -> Option<(StreamId, mpsc::Receiver<S::Down>)> {
-        let opened = self.table.lock().open(story);
+    fn open(&self, follower: S) -> Option<(StreamId, mpsc::Receiver<S::Down>)> {
+        let opened = self.table.lock().open(follower);
         self.hurried.notify_one();
         opened
     }
@@ -184,8 +184,8 @@ impl Streams {
         }
     }
 
-    /// Polls at once for streams that can't wait. Both loops may send the same question at the same
-    /// time. A stream ignores the second answer.
+    /// Polls at once for streams that can't wait. Both loops may send the same query at the same
+    /// time. A stream ignores the second response.
     async fn look_hurried<S: StreamState>(&self, kind: &Kind<S>) {
         loop {
             kind.hurried.notified().await;
@@ -213,26 +213,26 @@ impl Streams {
                 by_leader.entry(leader).or_default().push((id, question));
             }
         }
-        let asks = by_leader.into_iter().flat_map(|(node, questions)| {
+        let requests = by_leader.into_iter().flat_map(|(node, questions)| {
             let batches: Vec<_> = questions.chunks(BATCH_MAX).map(<[_]>::to_vec).collect();
-            batches.into_iter().map(move |batch| self.ask_news(kind, node, batch))
+            batches.into_iter().map(move |batch| self.request_news(kind, node, batch))
         });
-        join_all(asks).await;
+        join_all(requests).await;
     }
 
-    async fn ask_news<S: StreamState>(
+    async fn request_news<S: StreamState>(
         &self,
         kind: &Kind<S>,
         node: NodeId,
         batch: Vec<(StreamId, Following)>,
     ) {
         let follows = batch.iter().map(|(_, question)| *question).collect();
-        let Some(answers) = self.ask(Follow { node, follows }).await else { return };
+        let Some(responses) = self.request(Follow { node, follows }).await else { return };
         let mut table = kind.table.lock();
         let mut due = false;
-        for ((id, question), answer) in batch.iter().zip(answers) {
-            if let Some(answer) = answer {
-                due |= table.apply_events(*id, question, answer);
+        for ((id, question), response) in batch.iter().zip(responses) {
+            if let Some(response) = response {
+                due |= table.apply_events(*id, question, response);
             }
         }
         drop(table);
@@ -243,22 +243,22 @@ impl Streams {
 
     /// Gets the positions of drivers who are on their way, and sends them to the riders.
     async fn tell_positions(&self) {
-        let ways: BTreeSet<Way> =
-            self.riders.table.lock().stories().filter_map(BookingStream::way).collect();
+        let ways: BTreeSet<Heading> =
+            self.riders.table.lock().explanations().filter_map(BookingStream::way).collect();
         if ways.is_empty() {
             return;
         }
-        let fixes = self.fixes(ways.iter().map(|(driver, _)| *driver).collect()).await;
-        let estimates = estimates(ways, &fixes, |from, to| self.eta_s(from, to)).await;
-        self.riders.table.lock().tell_all(|story| {
-            let (fix, eta_s) = estimates.get(&story.way()?)?;
-            story.position(*fix, *eta_s)
+        let positions = self.positions(ways.iter().map(|(driver, _)| *driver).collect()).await;
+        let estimates = estimates(ways, &positions, |from, to| self.eta_s(from, to)).await;
+        self.riders.table.lock().tell_all(|follower| {
+            let (fix, eta_s) = estimates.get(&follower.way()?)?;
+            follower.position(*fix, *eta_s)
         });
     }
 
     /// Returns the last position of a driver, if it is at most a minute old.
     pub(crate) async fn fix(&self, driver: DriverId) -> Option<LastPosition> {
-        self.fixes(BTreeSet::from([driver])).await.remove(&driver)
+        self.positions(BTreeSet::from([driver])).await.remove(&driver)
     }
 
     /// Returns the estimated duration of a drive, in seconds, rounded up.
@@ -268,7 +268,7 @@ impl Streams {
         u32::try_from(ms.div_ceil(1_000)).unwrap_or(u32::MAX)
     }
 
-    async fn fixes(&self, drivers: BTreeSet<DriverId>) -> BTreeMap<DriverId, LastPosition> {
+    async fn positions(&self, drivers: BTreeSet<DriverId>) -> BTreeMap<DriverId, LastPosition> {
         let StreamDeps { router, membership, .. } = &self.means;
         let Some(partitions) = router.partitions() else { return BTreeMap::new() };
         let router = &**router;
@@ -276,9 +276,9 @@ impl Streams {
         Directory { partitions, membership, router, context }.locate(drivers).await
     }
 
-    async fn ask<A: Ask>(&self, ask: A) -> Option<A::Answer> {
-        // If a node does not answer, the next poll repeats the question, perhaps to a new leader.
-        self.means.router.served(ask, self.context()).await.result.ok()
+    async fn request<A: Rpc>(&self, request: A) -> Option<A::Response> {
+        // If a node does not respond, the next poll repeats the query, perhaps to a new leader.
+        self.means.router.served(request, self.context()).await.result.ok()
     }
 
     fn context(&self) -> Context {
@@ -289,13 +289,13 @@ impl Streams {
 /// Returns the position of each driver, and the estimated time to their place in seconds. The lock
 /// of the table must be free meanwhile: a thousand rides take up to 0.1 s.
 async fn estimates(
-    ways: BTreeSet<Way>,
-    fixes: &BTreeMap<DriverId, LastPosition>,
+    ways: BTreeSet<Heading>,
+    positions: &BTreeMap<DriverId, LastPosition>,
     eta_s: impl Fn(Point, Point) -> u32,
-) -> BTreeMap<Way, (LastPosition, u32)> {
+) -> BTreeMap<Heading, (LastPosition, u32)> {
     let mut estimates = BTreeMap::new();
     for (driver, to) in ways {
-        let Some(fix) = fixes.get(&driver) else { continue };
+        let Some(fix) = positions.get(&driver) else { continue };
         estimates.insert((driver, to), (*fix, eta_s(fix.point, to)));
         if estimates.len().is_multiple_of(ESTIMATES_AT_ONCE) {
             tokio::task::yield_now().await;
@@ -319,13 +319,13 @@ mod tests {
         let fix = |driver| LastPosition { driver, point, at: WallMs(1), accuracy_m: 0 };
         let drivers = || (1..).take(RIDES).map(DriverId::from_raw);
         let ways = drivers().map(|driver| (driver, point)).collect();
-        let fixes = drivers().map(|driver| (driver, fix(driver))).collect();
+        let positions = drivers().map(|driver| (driver, fix(driver))).collect();
         let estimated = Cell::new(0);
         let eta_s = |_, _| {
             estimated.update(|times| times + 1);
             60
         };
-        let mut all = pin!(estimates(ways, &fixes, eta_s));
+        let mut all = pin!(estimates(ways, &positions, eta_s));
         assert_eq!(all.as_mut().now_or_never(), None);
         assert_eq!(estimated.get(), ESTIMATES_AT_ONCE);
         assert_eq!(all.await.len(), RIDES);

@@ -66,9 +66,9 @@ async fn add_trail(
 ) -> Reply {
     let driver = call.driver()?;
     let Recorded { points, current } = recorded(sent, driver, app.clock.wall())?;
-    let ask = AddTrail { trip, driver, piece: TrailPiece::pack(&points) };
+    let request = AddTrail { trip, driver, piece: TrailPiece::pack(&points) };
     let context = call.context().within_ms(TRAIL_WITHIN_MS);
-    let served = app.router.served(ask, context).await;
+    let served = app.router.served(request, context).await;
     if let Some(current) = current
         && matches!(&served.result, Ok(trip) if !trip.state.is_over())
     {
@@ -115,8 +115,8 @@ pub(crate) async fn trail(
     if read.value()?.state.is_over() {
         eligibility::not_banned(&app, &call).await?;
     }
-    let ask = ReadTrail { trip, before, max };
-    let served = app.router.served(ask, call.context()).await;
+    let request = ReadTrail { trip, before, max };
+    let served = app.router.served(request, call.context()).await;
     show(StatusCode::OK, served, |pieces: Vec<_>| views::trail(&pieces, max))
 }
 
@@ -272,8 +272,8 @@ mod tests {
 
     #[test]
     fn an_accepted_offer_is_a_trip_as_soon_as_its_booking_says_so() {
-        let offer = |n| OfferId::mint(Slot(7), WallMs(1), n);
-        let trip = TripId::mint(Slot(7), WallMs(1), 1);
+        let offer = |n| OfferId::generate(Slot(7), WallMs(1), n);
+        let trip = TripId::generate(Slot(7), WallMs(1), 1);
         let assigned =
             |offer| BookingState::Assigned { offer, driver: DriverId::from_raw(1), trip };
         for (booking, made, result) in [

@@ -13,13 +13,14 @@ use api::{
 };
 use axum::extract::State;
 use axum::http::StatusCode;
-use proto::record::Actor;
+use proto::record::Initiator;
 use proto::record::command::{Idempotency, TripStep};
 use proto::rpc::{Accept, Decline, DriverStep, GetDriver, OperatorStep, RiderStep};
 use proto::{DriverId, OfferId, TripId};
 
 /// Timeout of an accept, in milliseconds: three commits in two partitions. With this much time, an
-/// overloaded node can answer the first request, and does not get all the work again with a retry.
+/// overloaded node can respond to the first request, and does not get all the work again with a
+/// retry.
 const ACCEPT_WITHIN_MS: u32 = 2_000;
 
 /// Accepts an offer.
@@ -49,8 +50,8 @@ pub(crate) async fn accept(
     let idempotency = call.idempotency(&sent);
     let offer = sent.value.offer_id;
     let context = call.context().within_ms(ACCEPT_WITHIN_MS);
-    let ask = Accept { driver, offer, idempotency };
-    show_as(app.router.served(ask, context).await, views::accepted)
+    let request = Accept { driver, offer, idempotency };
+    show_as(app.router.served(request, context).await, views::accepted)
 }
 
 /// Declines an offer, or gives up an accepted next ride.
@@ -70,8 +71,8 @@ pub(crate) async fn decline(
 ) -> Reply {
     let driver = call.driver()?;
     let idempotency = call.idempotency(&sent);
-    let ask = Decline { driver, offer, idempotency };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, people::views::driver)
+    let request = Decline { driver, offer, idempotency };
+    show(StatusCode::OK, app.router.served(request, call.context()).await, people::views::driver)
 }
 
 macro_rules! driver_steps {
@@ -131,8 +132,8 @@ pub(crate) async fn start(
 
 /// Completes a trip, which sets its fare.
 ///
-/// The rider cannot book before that. If the driver's phone is dead, a dispatcher or an operator can end
-/// the trip, with `X-Driver-ID`.
+/// The rider cannot book before that. If the driver's phone is dead, a dispatcher or an operator
+/// can end the trip, with `X-Driver-ID`.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/end",
@@ -156,8 +157,8 @@ pub(crate) async fn end(
 ///
 /// After a ride with the `payment_method` `CASH`, the driver collects the fare and reports it.
 /// Before that, they get no other ride. If the rider did not pay, the driver's earnings are held,
-/// and the rider can't book before they have paid by card. A dispatcher or an operator can report it
-/// too.
+/// and the rider can't book before they have paid by card. A dispatcher or an operator can report
+/// it too.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/cash",
@@ -205,19 +206,19 @@ pub(crate) async fn cancel(
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
     let by = match (call.driver(), call.rider()) {
-        (Ok(_), _) => Actor::Driver,
-        (_, Ok(_)) => Actor::Rider,
+        (Ok(_), _) => Initiator::Driver,
+        (_, Ok(_)) => Initiator::Rider,
         // Other callers get the error that a party is missing.
-        _ if call.identity().operates().is_ok() => Actor::System,
+        _ if call.identity().operates().is_ok() => Initiator::System,
         (Err(missing), _) => return Err(missing),
     };
     let step = TripStep::Cancel { reason: validate::cancel_reason(sent.value, by)? };
     match by {
-        Actor::Driver => driver_step(&app, &call, trip, step, idempotency).await,
-        Actor::System => operator_step(&app, &call, trip, step, idempotency).await,
-        Actor::Rider => {
-            let ask = RiderStep { trip, rider: call.rider()?, step, idempotency };
-            show(StatusCode::OK, app.router.served(ask, call.context()).await, views::trip)
+        Initiator::Driver => driver_step(&app, &call, trip, step, idempotency).await,
+        Initiator::System => operator_step(&app, &call, trip, step, idempotency).await,
+        Initiator::Rider => {
+            let request = RiderStep { trip, rider: call.rider()?, step, idempotency };
+            show(StatusCode::OK, app.router.served(request, call.context()).await, views::trip)
         }
     }
 }
@@ -243,8 +244,8 @@ async fn operator_step(
     step: TripStep,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    let ask = OperatorStep { trip, step, idempotency };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::trip)
+    let request = OperatorStep { trip, step, idempotency };
+    show(StatusCode::OK, app.router.served(request, call.context()).await, views::trip)
 }
 
 async fn driver_step(
@@ -254,8 +255,8 @@ async fn driver_step(
     step: TripStep,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    let ask = DriverStep { trip, driver: call.driver()?, step, idempotency };
-    show(StatusCode::OK, app.router.served(ask, call.context()).await, views::trip)
+    let request = DriverStep { trip, driver: call.driver()?, step, idempotency };
+    show(StatusCode::OK, app.router.served(request, call.context()).await, views::trip)
 }
 
 /// Lists the offers that a driver can answer now.

@@ -6,7 +6,7 @@ use crate::input::position;
 use crate::input::position::MILLISECONDS_FROM;
 use crate::input::ride::need;
 use crate::input::text::{self, reason};
-use crate::people::views::actor;
+use crate::people::views::initiator;
 use actors::rides::trip::OWN_REASONS;
 use api::{LatLng, RecordedPosition, TrailUpload, TripCancellation, TripEnd, TripStart};
 use proto::code::Refusal;
@@ -16,7 +16,7 @@ use proto::record::positions::cell::Ping;
 use proto::record::rides::booking::{BookingDetails, Need};
 use proto::record::rides::trail::{PIECE_MAX, TrailPoint};
 use proto::record::rides::trip::Ending;
-use proto::record::{Actor, VehicleType};
+use proto::record::{Initiator, VehicleType};
 use proto::units::Point;
 use proto::{Code, DriverId, WallMs};
 
@@ -59,11 +59,14 @@ fn odometer_m(km: f64) -> Result<u32, Problem> {
 
 /// Returns the reason of a cancellation. Fails if the body names another party than `by`.
 ///
-/// The cluster sends no notice for its own reasons, such as `SETTLED`. If a party gives one of
-/// them, it becomes lower-case, so that the notice is still sent.
-pub(crate) fn cancel_reason(cancellation: TripCancellation, by: Actor) -> Result<String, Problem> {
+/// The cluster sends no notification for its own reasons, such as `SETTLED`. If a party gives one
+/// of them, it becomes lower-case, so that the notification is still sent.
+pub(crate) fn cancel_reason(
+    cancellation: TripCancellation,
+    by: Initiator,
+) -> Result<String, Problem> {
     spot("location", cancellation.location)?;
-    if cancellation.cancelled_by.is_some_and(|named| named != actor(by)) {
+    if cancellation.cancelled_by.is_some_and(|named| named != initiator(by)) {
         return Err(Problem::bad("cancelled_by", "must be the party that sends the request"));
     }
     own_reason(cancellation.reason)
@@ -131,7 +134,7 @@ pub(crate) fn recorded(
 }
 
 /// The checked values of a new booking.
-pub(crate) struct Wish {
+pub(crate) struct ValidBooking {
     /// Its payment method is empty if the booking names none.
     pub(crate) details: BookingDetails,
     /// The city is not known yet.
@@ -140,8 +143,8 @@ pub(crate) struct Wish {
 }
 
 /// Checks a new booking.
-pub(crate) fn wish(new: api::NewBooking) -> Result<Wish, Problem> {
-    Ok(Wish {
+pub(crate) fn valid(new: api::NewBooking) -> Result<ValidBooking, Problem> {
+    Ok(ValidBooking {
         details: BookingDetails {
             pickup: place("pickup", new.pickup)?,
             destination: place("destination", new.destination)?,
@@ -214,7 +217,7 @@ mod tests {
         let given = |text: &str| {
             let reason = Some(text.to_owned());
             let cancellation = TripCancellation { reason, ..TripCancellation::default() };
-            cancel_reason(cancellation, Actor::Driver).unwrap()
+            cancel_reason(cancellation, Initiator::Driver).unwrap()
         };
         assert_eq!([given("SETTLED"), given(" REASSIGNED\n")], ["settled", "reassigned"]);
         assert_eq!(given("NO_SHOW"), "NO_SHOW");

@@ -3,7 +3,7 @@
 pub(crate) mod dispatch;
 mod trip;
 
-use crate::people::views::{actor, names};
+use crate::people::views::{initiator, names};
 pub(crate) use dispatch::{attempts, search_log};
 pub(crate) use trip::{past_trip, receipt, trail, trip, trip_at, trip_for, trip_paid, trip_status};
 
@@ -103,12 +103,12 @@ pub(crate) fn booking(booking: Booking) -> api::Booking {
 }
 
 /// Shows a booking without the ids of drivers that `asker` may not see.
-pub(crate) fn booking_for(asker: Identity, booking: Booking) -> api::Booking {
+pub(crate) fn booking_for(caller: Identity, booking: Booking) -> api::Booking {
     let status = booking_status(BookingPhase::from(&booking.state));
     let mut cancelled_by = None;
     let mut cancellation_reason = None;
     if let BookingState::Cancelled { by, reason } = &booking.state {
-        cancelled_by = Some(actor(*by));
+        cancelled_by = Some(initiator(*by));
         cancellation_reason = Some(reason.clone()).filter(|reason| !reason.is_empty());
     }
     let has = |state: &OfferState| matches!(state, OfferState::Accepted | OfferState::Promised);
@@ -124,7 +124,7 @@ pub(crate) fn booking_for(asker: Identity, booking: Booking) -> api::Booking {
         driver_id: won.map(|(offer, _)| offer.driver),
         trip_id: booking.trip,
         dispatch_attempts: attempts(&booking),
-        offers: dispatch::offers(&booking, asker),
+        offers: dispatch::offers(&booking, caller),
         cancelled_by,
         cancellation_reason,
         payment_method: booking.payment_method,

@@ -1,5 +1,6 @@
-//! New bookings for overloaded nodes. When a node refuses one, this node refuses further ones for
-//! it, for a moment. Otherwise each refusal would load two nodes, and wait for both of them.
+//! Load shedding of new bookings for overloaded nodes. When a node refuses one, this node refuses
+//! further ones for it, for a moment. Otherwise each refusal would load two nodes, and wait for
+//! both of them.
 
 use super::{NodeRouter, Owner, Served};
 use actors::load_shedding::SAVED_MS;
@@ -24,13 +25,13 @@ const NODES_MAX: usize = 256;
 pub(super) struct OverloadedNodes(BTreeMap<NodeId, (MonoMs, Refusal)>);
 
 impl OverloadedNodes {
-    /// Stores the refusal of a node. It holds for the retry delay that the node asked for, at most
+    /// Stores the refusal of a node. It holds for the retry delay that the node requested, at most
     /// for [`HOLDS_MAX_MS`].
     fn refused(&mut self, now: MonoMs, node: NodeId, refusal: &Refusal) {
         self.0.retain(|_, (until, _)| now < *until);
         if self.0.len() < NODES_MAX || self.0.contains_key(&node) {
-            let asked_ms = refusal.retry_after_ms.unwrap_or(RETRY_AFTER_MS);
-            let until = now.plus_ms(u64::from(asked_ms).min(HOLDS_MAX_MS));
+            let sent_ms = refusal.retry_after_ms.unwrap_or(RETRY_AFTER_MS);
+            let until = now.plus_ms(u64::from(sent_ms).min(HOLDS_MAX_MS));
             let detail =
                 format!("{node} is overloaded; this request created no booking; retry later");
             self.0.insert(node, (until, Refusal { detail, ..refusal.clone() }));
@@ -46,12 +47,16 @@ impl OverloadedNodes {
 
 impl NodeRouter {
     /// Refuses a new booking if the leader of the rider's partition has just refused another one
-    /// because of overload. `asked` is the key of the request. A repeat of an admitted booking is
-    /// not refused.
-    pub fn may_book(&self, rider: RiderId, asked: Option<Idempotency>) -> Result<(), Refusal> {
+    /// because of overload. A repeat of an admitted booking
+    /// is not refused.
+    pub fn may_book(
+        &self,
+        rider: RiderId,
+        idempotency: Option<Idempotency>,
+    ) -> Result<(), Refusal> {
         let Some(leader) = self.leader_of(rider) else { return Ok(()) };
         let refusal = self.overloaded.lock().refusal(self.clock.mono(), leader);
-        match refusal.filter(|_| self.is_new(rider, asked)) {
+        match refusal.filter(|_| self.is_new(rider, idempotency)) {
             Some(refusal) => {
                 self.count_refusal(&refusal);
                 Err(refusal)
@@ -61,8 +66,8 @@ impl NodeRouter {
     }
 
     /// Sends a new booking to the leader of the rider's partition.
-    pub async fn book(&self, ask: CreateBooking, context: Context) -> Served<Booking> {
-        let served = self.served(ask, context).await;
+    pub async fn book(&self, request: CreateBooking, context: Context) -> Served<Booking> {
+        let served = self.served(request, context).await;
         if let Err(refusal) = &served.result
             && refusal.code == Code::Overloaded
         {
@@ -84,11 +89,11 @@ impl NodeRouter {
     /// Returns true if this node's replica shows that a request is no repeat. Without a replica,
     /// only the leader knows. A replica is some milliseconds behind. A repeat that comes earlier is
     /// refused once more, and its next try gets the booking.
-    fn is_new(&self, rider: RiderId, asked: Option<Idempotency>) -> bool {
-        let Some(asked) = asked else { return true };
+    fn is_new(&self, rider: RiderId, idempotency: Option<Idempotency>) -> bool {
+        let Some(idempotency) = idempotency else { return true };
         let Some(partitions) = self.partitions.get() else { return false };
         let slot = rider.slot();
-        let key = Key::RiderAnswer(rider, asked.key).to_bytes();
+        let key = Key::RiderResponse(rider, idempotency.key).to_bytes();
         partitions.replicas(slot).contains(&self.me)
             && matches!(partitions.ledger().read_stale(partitions.group(slot), &key), Ok(None))
     }

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_owner_at_every_hop_has_one_answer() {
+    fn every_owner_at_every_hop_has_one_decision() {
         let at: SocketAddr = "127.0.0.1:7102".parse().expect("an address");
         let alive = Owner::Other { id: NodeId(2), at: Some(at) };
         let dead = Owner::Other { id: NodeId(2), at: None };

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ledger::{FRAME_MAX, Receive};
 use proto::NodeId;
 use proto::code::{Code, Refusal};
-use proto::rpc::{Ask, Consensus};
+use proto::rpc::{Consensus, Rpc};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -37,10 +37,10 @@ impl Frames {
         self.ledger.detach();
     }
 
-    /// Returns the ledger's answer to a frame.
-    pub(super) async fn take(&self, ask: Consensus) -> Result<Vec<u8>, Refusal> {
-        let responder = ask.responder();
-        let Consensus { node, frame } = ask;
+    /// Returns the ledger's response to a frame.
+    pub(super) async fn take(&self, request: Consensus) -> Result<Vec<u8>, Refusal> {
+        let responder = request.responder();
+        let Consensus { node, frame } = request;
         if node != self.me {
             let detail = format!("the frame is for {node}, this is {}", self.me);
             return Err(Refusal::new(Code::BadPeer, detail));
@@ -52,16 +52,17 @@ impl Frames {
         };
         // The ledger's deadlines are short, and a caller that gives up must not interrupt a frame.
         let received = tokio::spawn(async move {
-            let answer = ledger.receive(frame.into()).await;
+            let response = ledger.receive(frame.into()).await;
             drop(permit);
-            answer
+            response
         });
-        let answer =
+        let response =
             received.await.map_err(|_| Refusal::new(Code::Retry, "the frame's task failed"))?;
-        if answer.len() > FRAME_MAX {
-            let detail = format!("the answer has {} bytes, the limit is {FRAME_MAX}", answer.len());
+        if response.len() > FRAME_MAX {
+            let detail =
+                format!("the response has {} bytes, the limit is {FRAME_MAX}", response.len());
             return Err(Refusal::new(Code::TooLarge, detail));
         }
-        responder.encode(Ok(Bytes::from(answer)))
+        responder.encode(Ok(Bytes::from(response)))
     }
 }

@@ -1,9 +1,9 @@
 //! Finds the owner of a request. The request is served here, forwarded to the owner, or refused
 //! with a hint.
 //!
-//! Any node accepts any request. The owner of durable state is the leader of its slot's group. The
-//! owner of a cell follows from the hash ring. The owner of a socket is the node that holds it. A
-//! request is forwarded at most twice. A node that only relays it reads the envelope's header and
+//! Any node accepts any request. The owner of durable state is the leader of its slot's partition.
+//! The owner of a cell follows from the hash ring. The owner of a socket is the node that holds it.
+//! A request is forwarded at most twice. A node that only relays it reads the envelope's header and
 //! not the payload.
 
 mod attached;
@@ -18,7 +18,7 @@ pub use services::{Actors, Service, Services};
 
 use crate::peer::pool::Pool;
 use crate::peer::service::Serve;
-use crate::telemetry::metrics::{AskLabels, HopsLabels, Metrics, OutcomeLabels, outcome};
+use crate::telemetry::metrics::{HopsLabels, Metrics, OutcomeLabels, RequestLabels, outcome};
 use actors::runtime::deps::{Context, Router};
 use actors::runtime::{NearbyQuery, NearbyResult};
 use bookings::OverloadedNodes;
@@ -27,19 +27,19 @@ use ledger::Partitions;
 use membership::Membership;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
-use proto::envelope::{Envelope, HOPS_MAX, Reply, Route, Subject, VERSION, decode_answer};
+use proto::envelope::{Envelope, HOPS_MAX, Reply, Route, Subject, VERSION, decode_response};
 use proto::record::command::{Command, Entity, Idempotency};
-use proto::rpc::{Ask, Request, Submit};
+use proto::rpc::{Request, Rpc, Submit};
 use proto::units::Clock;
 use proto::{MonoMs, NodeId, codec};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// The longest time that a request may wait for its answer, in milliseconds, whatever its sender
+/// The longest time that a request may wait for its response, in milliseconds, whatever its sender
 /// requests.
 pub const DEADLINE_MAX_MS: u32 = 10_000;
-/// The time for the answer to a forward, in milliseconds. The next node waits this much less, so
+/// The time for the response to a forward, in milliseconds. The next node waits this much less, so
 /// that its refusal arrives before the sender gives up.
 const HOP_MS: u32 = 1;
 /// After this many milliseconds without a request, a node is unreachable for the others. Each live
@@ -62,10 +62,10 @@ pub struct NodeRouter {
     reached_at: AtomicU64,
 }
 
-/// An answer, the node that gave it, and the number of forwards.
+/// A response, the node that gave it, and the number of forwards.
 #[derive(Debug)]
 pub struct Served<T> {
-    /// The answer or the refusal.
+    /// The response or the refusal.
     pub result: Result<T, Refusal>,
     /// The node that served or refused the request.
     pub by: NodeId,
@@ -74,7 +74,7 @@ pub struct Served<T> {
 }
 
 impl<T> Served<T> {
-    /// Applies `then` to the answer. A refusal stays as it is.
+    /// Applies `then` to the response. A refusal stays as it is.
     pub(crate) fn and_then<U>(self, then: impl FnOnce(T) -> Result<U, Refusal>) -> Served<U> {
         let Self { result, by, hops } = self;
         Served { result: result.and_then(then), by, hops }
@@ -135,13 +135,14 @@ impl NodeRouter {
         Ok(self.services.actors.get()?.nearby(wanted).await)
     }
 
-    /// Sends a request to its owner. Returns the typed answer, the node that gave it, and the
+    /// Sends a request to its owner. Returns the typed response, the node that gave it, and the
     /// number of forwards.
-    pub async fn served<A: Ask>(&self, ask: A, context: Context) -> Served<A::Answer> {
-        self.answer(ask.wrap(), context).await.and_then(|bytes| decode_answer(&bytes))
+    pub async fn served<A: Rpc>(&self, request: A, context: Context) -> Served<A::Response> {
+        self.respond(request.wrap(), context).await.and_then(|bytes| decode_response(&bytes))
     }
 
-    /// Has a command applied by the partition of its subject. Returns the record that it has changed.
+    /// Has a command applied by the partition of its subject. Returns the record that it has
+    /// changed.
     pub async fn submit<T: TryFrom<Entity, Error = Refusal>>(
         &self,
         command: Command,
@@ -175,7 +176,7 @@ impl NodeRouter {
         }
     }
 
-    async fn answer(&self, request: Request, context: Context) -> Served<Vec<u8>> {
+    async fn respond(&self, request: Request, context: Context) -> Served<Vec<u8>> {
         let context = context.within_ms(context.deadline_ms.min(DEADLINE_MAX_MS));
         let route = request.route();
         match decide(0, self.owner(route)) {
@@ -246,7 +247,7 @@ impl NodeRouter {
         let reply = self.call(to, at, Envelope { hops, ..envelope }).await;
         let reply = reply.unwrap_or_else(|refusal| Reply::seal(self.me, hops - 1, Err(refusal)));
         // If the receiver forwarded the request again, the next one goes directly to the node that
-        // answered.
+        // responded.
         if let (Route::Slot(slot), Some(partitions)) = (route, self.partitions.get()) {
             match &reply.result {
                 // An overloaded leader still leads.
@@ -270,12 +271,12 @@ impl NodeRouter {
         context: Context,
         hops: u8,
     ) -> Result<Vec<u8>, Refusal> {
-        let ask = request.name();
+        let request_name = request.name();
         // These are always sent directly, and would hide how often requests are forwarded.
         let is_direct = matches!(request, Request::Ledger(_) | Request::Sos(_));
         let result = in_time(context, self.services.serve(request, context)).await;
-        let labels = AskLabels { ask, outcome: outcome(&result) };
-        self.metrics.asks.get_or_create(&labels).inc();
+        let labels = RequestLabels { ask: request_name, outcome: outcome(&result) };
+        self.metrics.rpcs.get_or_create(&labels).inc();
         if !is_direct {
             self.metrics.hops.get_or_create(&HopsLabels { hops }).inc();
         }
@@ -288,7 +289,7 @@ impl NodeRouter {
     }
 }
 
-/// Waits for the answer until the deadline.
+/// Waits for the response until the deadline.
 async fn in_time(
     context: Context,
     serving: impl Future<Output = Result<Vec<u8>, Refusal>>,
@@ -329,7 +330,7 @@ impl Router for NodeRouter {
         request: Request,
         context: Context,
     ) -> ledger::BoxFuture<'_, Result<Vec<u8>, Refusal>> {
-        Box::pin(async move { self.answer(request, context).await.result })
+        Box::pin(async move { self.respond(request, context).await.result })
     }
 }
 

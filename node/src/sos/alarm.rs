@@ -1,7 +1,7 @@
 //! Incidents that begin without an app's emergency button. The app has asked a rider whether they
 //! are safe, and they ask for help or do not answer.
 
-use super::table::Known;
+use super::table::StoredIncident;
 use super::{Origin, Sender, Sos, SosCaller, records};
 use actors::runtime::deps::{Alarm, Alarms};
 use actors::sos::safety::Sign;
@@ -17,7 +17,7 @@ use proto::{IncidentId, TripId};
 const AUTHOR: &str = "safety check";
 /// While this node has reported more riders who do not answer, it reports no further ones. In a
 /// blocked city there may be thousands, and real callers need the places.
-const UNANSWERED_MAX: usize = 100;
+const PENDING_MAX: usize = 100;
 
 impl Alarms for Sos {
     fn raise(&self, alarm: Alarm) -> BoxFuture<'_, Result<IncidentId, Refusal>> {
@@ -62,9 +62,9 @@ impl Sos {
     /// Notes that a rider does not answer. Returns false if too many such incidents are open.
     fn may_report(&self, id: IncidentId) -> bool {
         let table = self.store.table();
-        let mut unanswered = self.unanswered.lock();
-        unanswered.retain(|id| table.get(*id).is_some_and(Known::is_open));
-        unanswered.len() < UNANSWERED_MAX && unanswered.insert(id)
+        let mut pending = self.pending.lock();
+        pending.retain(|id| table.get(*id).is_some_and(StoredIncident::is_open));
+        pending.len() < PENDING_MAX && pending.insert(id)
     }
 
     /// Begins an incident, as if the phone had sent a tap. If the rider does not answer, it counts
@@ -72,7 +72,8 @@ impl Sos {
     /// the same incident until an agent has closed it.
     async fn report(&self, alarm: Alarm) -> Result<IncidentId, Refusal> {
         let (last, id) = self.incidents_of(alarm.trip.id, alarm.wants_help);
-        let is_open = |id: &IncidentId| self.store.table().get(*id).is_some_and(Known::is_open);
+        let is_open =
+            |id: &IncidentId| self.store.table().get(*id).is_some_and(StoredIncident::is_open);
         if let Some(open) = last.filter(is_open) {
             return Ok(open);
         }
@@ -96,7 +97,7 @@ impl Sos {
 /// Returns the tap, and what the cluster knows of the ride.
 fn raised(alarm: Alarm) -> (Raised, Caller) {
     let Alarm { trip, car, sign, wants_help, contacts, language } = alarm;
-    let answer = match wants_help {
+    let response = match wants_help {
         true => "The rider asks for help.",
         false => "The rider does not answer whether they are safe.",
     };
@@ -109,7 +110,7 @@ fn raised(alarm: Alarm) -> (Raised, Caller) {
     };
     let raised = Raised {
         fix: car.map(|car| Fix { point: car.point, accuracy_m: car.accuracy_m }),
-        text: Private(format!("{answer}{why}")),
+        text: Private(format!("{response}{why}")),
         ..Raised::default()
     };
     (raised, Caller { language, contacts, ..records::of_trip(&trip, Party::Rider(trip.rider)) })

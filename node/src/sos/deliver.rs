@@ -3,13 +3,13 @@
 
 use super::Sos;
 use super::settings::Reach;
-use super::table::{Known, Table};
-use actors::seeded_bugs::Fault;
+use super::table::{StoredIncident, Table};
+use actors::seeded_bugs::SeededBug;
 use actors::sos::incident::contacts::InformedContacts;
 use actors::sos::incident::escalation::{Due, due, is_mine, order};
 use actors::sos::incident::{self, State, is_anonymous, lacks_records, state};
-use connectors::notifications::{Channel, Delivered, Failed, Notice, Recipient, Service};
-use connectors::sos::ANSWER_WITHIN;
+use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient, Service};
+use connectors::sos::RESPONSE_WITHIN;
 use proto::record::Phone;
 use proto::record::sos::incident::{
     Action, DETAIL_MAX, Delivery, DeliveryOutcome, EntryKind, Incident, Turn, cut,
@@ -88,7 +88,7 @@ fn look(sos: &Arc<Sos>) {
             if is_spoken_for && due.action == Action::InformSupport {
                 continue;
             }
-            let is_left = sos.faults.make(Fault::SosNoTakeover) && !accepted;
+            let is_left = sos.seeded_bugs.has(SeededBug::SosNoTakeover) && !accepted;
             let can = due.action != Action::InformContact || sos.has(Service::Sms);
             if can && !is_left && is_mine(&known.incident, &due, sos.node(), accepted, &order) {
                 all.push((id, due));
@@ -119,7 +119,7 @@ fn representative(table: &Table) -> Option<IncidentId> {
     let waiting = table.open().filter(|(_, known)| {
         is_anonymous(&known.incident) && state(&known.incident) == State::Open
     });
-    let rank = |(id, known): &(IncidentId, &Known)| {
+    let rank = |(id, known): &(IncidentId, &StoredIncident)| {
         let mut deliveries = known.incident.deliveries.keys();
         (!deliveries.any(|(action, _)| *action == Action::InformSupport), *id)
     };
@@ -253,36 +253,38 @@ async fn inform(sos: &Sos, id: IncidentId, due: &Due) -> Result<Delivered, Faile
             _,
         ) => (Recipient::Centre(due.recipient.clone()), own),
     };
-    let notice = notice(sos, id, &incident, due.action, recipient);
+    let notification = notification(sos, id, &incident, due.action, recipient);
     let key = due.key(id);
     let sending = match (&sos.simulated, own) {
-        (Some(all), _) => all.deliver(&key, &notice),
-        (None, Some(centre)) => centre.deliver(&key, &notice),
-        (None, None) => sos.channels.deliver(&key, &notice),
+        (Some(all), _) => all.deliver(&key, &notification),
+        (None, Some(centre)) => centre.deliver(&key, &notification),
+        (None, None) => sos.channels.deliver(&key, &notification),
     };
-    let sent = timeout(ANSWER_WITHIN, sending).await;
-    sent.unwrap_or_else(|_| Err(Failed::Unanswered("no answer in time".to_owned())))
+    let sent = timeout(RESPONSE_WITHIN, sending).await;
+    sent.unwrap_or_else(|_| Err(Failed::NoResponse("no response in time".to_owned())))
 }
 
 /// Returns the message about an incident.
-fn notice(
+fn notification(
     sos: &Sos,
     id: IncidentId,
     incident: &Incident,
     action: Action,
     recipient: Recipient,
-) -> Notice {
+) -> Notification {
     let language = incident::caller(incident).map(|caller| caller.language).unwrap_or_default();
     let language = if language.is_empty() { "en" } else { &language };
     let text = sos.text(id, incident, action);
-    let mut notice = Notice::new(recipient, language, text, sos.clock.wall().plus_ms(VALID_MS));
+    let mut notification =
+        Notification::new(recipient, language, text, sos.clock.wall().plus_ms(VALID_MS));
     if action == Action::InformContact {
-        notice.budget = connectors::notifications::Budget::Contacts;
+        notification.budget = connectors::notifications::Budget::Contacts;
     }
-    notice.title = "Emergency".to_owned();
-    notice.data = [("notice", "emergency".to_owned()), ("incident_id", id.to_string())].into();
-    if matches!(notice.recipient, Recipient::Centre(_)) {
-        notice.incident = serde_json::to_value(sos.shown(id, incident, Vec::new())).ok();
+    notification.title = "Emergency".to_owned();
+    notification.data =
+        [("notice", "emergency".to_owned()), ("incident_id", id.to_string())].into();
+    if matches!(notification.recipient, Recipient::Centre(_)) {
+        notification.incident = serde_json::to_value(sos.shown(id, incident, Vec::new())).ok();
     }
-    notice
+    notification
 }

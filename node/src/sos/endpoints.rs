@@ -9,7 +9,7 @@ mod support;
 
 pub(crate) use phone::SosRates;
 
-use crate::auth::{BadToken, Held, Identity, Job, KeyMark, Verifier};
+use crate::auth::{BadToken, Identity, Job, KeyMark, VerifiedToken, Verifier};
 use crate::config::WebOrigin;
 use crate::http::extractors::{parse, query};
 use crate::http::identity::{bearer, prove};
@@ -52,7 +52,7 @@ pub(crate) struct SosApp(Arc<SosParts>);
 pub(crate) struct SosParts {
     pub(crate) sos: Arc<Sos>,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) mint: Arc<SeededRandom>,
+    pub(crate) rng: Arc<SeededRandom>,
     /// Verifies tokens. `None` if the node trusts the identity headers.
     pub(crate) verifier: Option<Arc<Verifier>>,
     /// True if the node trusts them because only programs on this machine reach it.
@@ -116,7 +116,7 @@ pub(crate) fn guarded(router: Router<SosApp>, app: SosApp) -> Router {
 /// Does the work that is common to all requests of that listener: it refuses those of foreign
 /// pages, and writes errors.
 async fn around(State(app): State<SosApp>, request: Request, next: Next) -> Response {
-    let trace = app.mint.random_u128();
+    let trace = app.rng.random_u128();
     let mut response = match foreign::check(&request, &app.web_origins, app.local_only) {
         Ok(()) => timeout(REQUEST_WITHIN, next.run(request)).await.unwrap_or_else(|_| {
             let detail = "the request timed out, but may still take effect";
@@ -127,7 +127,7 @@ async fn around(State(app): State<SosApp>, request: Request, next: Next) -> Resp
     if let Some(problem) = response.extensions_mut().remove::<Problem>() {
         response = problem.write(&response, trace, None);
     }
-    guard::mark_answered(&mut response, app.sos.node(), trace);
+    guard::mark_responded(&mut response, app.sos.node(), trace);
     response
 }
 
@@ -142,7 +142,7 @@ impl FromRequestParts<SosApp> for InPath {
     }
 }
 
-/// Reads the beginning of a body. If the connection breaks, nobody gets the answer.
+/// Reads the beginning of a body. If the connection breaks, nobody gets the response.
 pub(crate) async fn body(request: Request) -> Vec<u8> {
     let mut parts = request.into_body().into_data_stream();
     let mut body = Vec::new();
@@ -169,7 +169,7 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
-    /// Returns true if the token is still valid. Streams ask every few seconds.
+    /// Returns true if the token is still valid. Streams check every few seconds.
     fn is_valid(&self, app: &SosApp) -> bool {
         self.token.is_none_or(|(until, key)| {
             let has_key = app.verifier.as_ref().is_none_or(|verifier| verifier.has(key));
@@ -189,7 +189,7 @@ impl FromRequestParts<SosApp> for Agent {
             |why: BadToken| Problem::from(Refusal::new(Code::Unauthenticated, why.to_string()));
         let token = bearer(&parts.headers).ok_or_else(|| unknown(BadToken::Missing))?;
         let held = verifier.identify_or_read(token).await.map_err(unknown)?;
-        let Held { identity, operator, until, key } = held;
+        let VerifiedToken { identity, operator, until, key } = held;
         prove(&parts.extensions, identity);
         match identity {
             Identity::Staff(Job::Support | Job::Dispatcher)

@@ -15,7 +15,7 @@ use proto::slot::frozen_hash;
 use proto::{IncidentId, Point, WallMs};
 use serde_json::{Value, json};
 
-/// The most entries that a node takes of a request. The answer lists the others as missing.
+/// The most entries that a node takes of a request. The response lists the others as missing.
 const ENTRIES_MAX: usize = 120;
 /// The highest number of an entry.
 const NUMBER_MAX: u32 = 99_999;
@@ -37,7 +37,7 @@ pub(crate) fn entries(
             };
             list.iter().take(ENTRIES_MAX).map(read).collect()
         }
-        // The phone asks for the state.
+        // The phone requests the state.
         Some(_) if state.is_some() => Vec::new(),
         Some(_) | None => {
             vec![odd(value.as_ref().unwrap_or(&Value::Null), &String::from_utf8_lossy(body))]
@@ -249,7 +249,7 @@ mod tests {
     #[test]
     fn only_what_may_be_a_tap_opens_a_closed_emergency() {
         let closed = |body: &str| read(body, Some(State::Closed));
-        assert_eq!(closed(r#"{"entries": []}"#), [], "the phone asks for the state");
+        assert_eq!(closed(r#"{"entries": []}"#), [], "the phone requests the state");
         for body in [
             r#"{"entries": [{"position": {"lat": 1, "lng": 2}}]}"#,
             r#"{"entries": [{"n": 100000, "raised": null, "note": null, "safe": true}]}"#,

@@ -1,17 +1,18 @@
 //! The emergency service. Any node accepts an emergency alone, also before its ledger is open. It
 //! then informs the dispatch centre, support and the caller's contacts.
 //!
-//! An incident is a set of immutable entries, and nodes merge their sets by union. So it needs no
-//! quorum, and no ride decision may read it: two nodes can know different entries for some seconds.
+//! An incident is a grow-only set of immutable entries (a CRDT), and nodes merge their sets by
+//! union. So it needs no quorum, and no ride decision may read it: two nodes can know different
+//! entries for some seconds.
 //!
 //! * `intake`: what phones send. `alarm`: riders who were asked whether they are safe. `store`:
 //!   entries on disk. `table`: their summaries in memory.
-//! * `copies`: entries on other nodes. `deliver`: messages and voice tasks. `centre`: the adapter
-//!   for dispatch centres.
+//! * `replication`: entries on other nodes. `deliver`: messages and voice tasks. `connectors::sos`:
+//!   the adapter for dispatch centres.
 //! * `settings`: the file of `--sos-settings`. `views`, `texts`: what people and systems get.
 //! * `records`: what the cluster knows of a caller. `retention`: when closed incidents leave.
 //!
-//! The endpoints are in `http::sos`.
+//! The endpoints are in `endpoints` and `safety`.
 //!
 //! # Not done
 //! * No location document for dispatch centres: they get the position once, with each message.
@@ -42,7 +43,7 @@ use crate::peer::pool::Pool;
 use crate::random::SeededRandom;
 use crate::telemetry::metrics::Metrics;
 use actors::runtime::deps::{RandomSource as _, Router};
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 use actors::sos::incident::{self, State};
 use arc_swap::ArcSwap;
 use connectors::notifications::{Channel, Channels, Service};
@@ -70,7 +71,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
-use store::{Held, IncidentStore};
+use store::{IncidentStore, OnSynced};
 use texts::Facts;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, broadcast};
@@ -81,7 +82,7 @@ const CHANGES_MAX: usize = 256;
 /// A stream begins with what was closed in this time, in milliseconds. Its reader may have missed
 /// the closing, because streams end each minute, and with their node.
 const JUST_CLOSED_MS: u64 = 300_000;
-/// The most numbers of missing entries in an answer to a phone, as many as its next request has.
+/// The most numbers of missing entries in a response to a phone, as many as its next request has.
 const MISSING_MAX: usize = 120;
 
 /// How many anonymous incidents are closed at the same time. They share the syncs of the disk.
@@ -118,7 +119,7 @@ pub(crate) type ListPlace = (bool, WallMs, IncidentId);
 /// What the service needs.
 pub(crate) struct SosDeps {
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) mint: Arc<SeededRandom>,
+    pub(crate) rng: Arc<SeededRandom>,
     pub(crate) metrics: Arc<Metrics>,
     /// The file of `--sos-settings`.
     pub(crate) settings: Option<PathBuf>,
@@ -127,7 +128,7 @@ pub(crate) struct SosDeps {
     /// Takes all messages in a simulation.
     pub(crate) simulated: Option<Arc<dyn Channel>>,
     pub(crate) monitor: TaskMonitor,
-    pub(crate) faults: Faults,
+    pub(crate) seeded_bugs: SeededBugs,
 }
 
 /// The emergency service of a node.
@@ -155,10 +156,10 @@ pub(crate) struct Sos {
     wake: Notify,
     attempts: Mutex<Attempts>,
     /// The incidents of riders who did not answer, as far as this node has reported them.
-    unanswered: Mutex<BTreeSet<IncidentId>>,
+    pending: Mutex<BTreeSet<IncidentId>>,
     metrics: Arc<Metrics>,
     clock: Arc<dyn Clock>,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
     threads: Handle,
 }
 
@@ -182,13 +183,27 @@ impl Sos {
         journal: Journal,
         stored: Vec<(IncidentId, Incident)>,
     ) -> Result<Arc<Self>, BadSosSettings> {
-        let SosDeps { clock, mint, metrics, settings: file, channels, simulated, monitor, faults } =
-            deps;
+        let SosDeps {
+            clock,
+            rng,
+            metrics,
+            settings: file,
+            channels,
+            simulated,
+            monitor,
+            seeded_bugs,
+        } = deps;
         let settings = file.as_deref().map(settings::read).transpose()?.unwrap_or_default();
         let _threads = threads.enter();
-        let source = mint.random();
-        let store =
-            IncidentStore::start(journal, stored, source, Arc::clone(&clock), &monitor, faults);
+        let source = rng.random();
+        let store = IncidentStore::start(
+            journal,
+            stored,
+            source,
+            Arc::clone(&clock),
+            &monitor,
+            seeded_bugs,
+        );
         let sos = Arc::new(Self {
             node: OnceLock::new(),
             store,
@@ -204,10 +219,10 @@ impl Sos {
             changes: broadcast::Sender::new(CHANGES_MAX),
             wake: Notify::new(),
             attempts: Mutex::default(),
-            unanswered: Mutex::default(),
+            pending: Mutex::default(),
             metrics,
             clock,
-            faults,
+            seeded_bugs,
             threads: threads.clone(),
         });
         let service = Arc::downgrade(&sos);
@@ -306,7 +321,7 @@ impl Sos {
     }
 
     /// Adds entries of other nodes. Returns how many are new.
-    async fn merge(&self, entries: &[Entry], held: Held) -> Result<usize, Refusal> {
+    async fn merge(&self, entries: &[Entry], held: OnSynced) -> Result<usize, Refusal> {
         let new = self.store.merge(entries, held).await?;
         if new > 0 {
             self.changed(entries);
@@ -350,7 +365,7 @@ impl Sos {
         self.settings.load().app.clone()
     }
 
-    /// Accepts a request of a phone. Returns the answer, and whether the incident is new.
+    /// Accepts a request of a phone. Returns the response, and whether the incident is new.
     ///
     /// Once a token has named the caller, the incident is theirs. Entries of other senders are kept
     /// apart and replace nothing, and these senders do not learn where the caller is.
@@ -380,7 +395,7 @@ impl Sos {
             entries.iter().filter(|entry| entry.key.source == source).map(|it| it.key.n).max();
         let held = self.take(id, entries, sender).await?;
         let took = Duration::from_micros(self.clock.precise_us().saturating_sub(began_us));
-        self.metrics.sos.answer_seconds.observe(took.as_secs_f64());
+        self.metrics.sos.response_seconds.observe(took.as_secs_f64());
         Ok((state.is_none(), self.receipt(id, (source, sent), held)))
     }
 
@@ -419,7 +434,8 @@ impl Sos {
         Ok(copies.wait(members).await)
     }
 
-    /// Returns the answer to a phone. `sent` is the highest number in its request, of this source.
+    /// Returns the response to a phone. `sent` is the highest number in its request, of this
+    /// source.
     fn receipt(
         &self,
         id: IncidentId,
@@ -527,7 +543,7 @@ impl Sos {
         let mut found: Vec<(Reverse<ListPlace>, Incident)> = Vec::new();
         {
             let table = self.store.table();
-            let is_wanted = |known: &table::Known| match state {
+            let is_wanted = |known: &table::StoredIncident| match state {
                 Some(state) => {
                     incident::state(&known.incident) == state && !self.has_left(&known.incident)
                 }
@@ -559,7 +575,7 @@ impl Sos {
     /// Returns the incidents that were closed a moment ago.
     pub(crate) fn just_closed(&self) -> Vec<api::Incident> {
         let now = self.clock.wall();
-        let is_wanted = |known: &table::Known| {
+        let is_wanted = |known: &table::StoredIncident| {
             !known.is_open() && now.since(known.incident.closed.at) < JUST_CLOSED_MS
         };
         let found: Vec<(IncidentId, Incident)> = {
@@ -697,7 +713,7 @@ impl Sos {
     ) -> Result<api::Incident, Refusal> {
         let agent = agent.to_owned();
         let reason = cut(reason, DETAIL_MAX).to_owned();
-        let is_blind = self.faults.make(actors::seeded_bugs::Fault::SosCloseIgnoresTaps);
+        let is_blind = self.seeded_bugs.has(actors::seeded_bugs::SeededBug::SosCloseIgnoresTaps);
         let decide = |incident: &Incident| {
             let known = incident::taps(incident);
             if taps < known && !is_blind {
@@ -716,6 +732,6 @@ impl Sos {
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let served = OpenApiRouter::new().routes(routes!(safety::answer));
+    let served = OpenApiRouter::new().routes(routes!(safety::respond));
     Routes { served, ..Routes::default() }
 }

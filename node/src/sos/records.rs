@@ -7,7 +7,7 @@
 use super::Sos;
 use actors::notifications::described;
 use actors::runtime::deps::{Context, Router};
-use actors::seeded_bugs::Fault;
+use actors::seeded_bugs::SeededBug;
 use actors::sos::incident;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
@@ -33,7 +33,7 @@ impl Sos {
 
     /// Returns true if this node has a way to the partitions.
     pub(crate) fn reads_records(&self) -> bool {
-        self.records.get().is_some() && !self.faults.make(Fault::SosWithoutRecords)
+        self.records.get().is_some() && !self.seeded_bugs.has(SeededBug::SosWithoutRecords)
     }
 
     /// Reads the records of the caller of an incident, and stores them.
@@ -58,15 +58,15 @@ async fn read(router: &dyn Router, party: Party, now: WallMs) -> Result<Caller, 
     let context = Context { trace: 0, subject: Subject::Anonymous, deadline_ms: READ_WITHIN_MS };
     let (name, vehicle, trip) = match party {
         Party::Rider(rider) => {
-            let rider = router.ask(GetRider { rider }, context).await?;
+            let rider = router.request(GetRider { rider }, context).await?;
             let current = match rider.active {
-                Some(booking) => router.ask(GetBooking { booking }, context).await?.trip,
+                Some(booking) => router.request(GetBooking { booking }, context).await?.trip,
                 None => None,
             };
             (rider.name, None, current.or(rider.last_trip.map(|last| last.trip)))
         }
         Party::Driver(driver) => {
-            let driver = router.ask(GetDriver { driver }, context).await?;
+            let driver = router.request(GetDriver { driver }, context).await?;
             let trip = match driver.current {
                 Some(Commitment::Accepted { trip, .. }) => trip,
                 Some(Commitment::Offered { .. }) | None => None,
@@ -75,7 +75,7 @@ async fn read(router: &dyn Router, party: Party, now: WallMs) -> Result<Caller, 
         }
     };
     let trip = match trip {
-        Some(trip) => match router.ask(GetTrip { trip }, context).await {
+        Some(trip) => match router.request(GetTrip { trip }, context).await {
             // Another region may have the trip.
             Err(refusal) if !refusal.code.retryable() => None,
             trip => Some(trip?),
@@ -91,7 +91,7 @@ async fn read(router: &dyn Router, party: Party, now: WallMs) -> Result<Caller, 
         caller.vehicle = detail(&described(&vehicle));
         caller.plate = detail(&vehicle.plate);
     }
-    let reach = router.ask(GetReach { party }, context).await?;
+    let reach = router.request(GetReach { party }, context).await?;
     Ok(Caller {
         name: Private(detail(&name)),
         phone: reach.phone.unwrap_or_default(),

@@ -1,11 +1,13 @@
-//! Copies of entries on other nodes. Every node stores every incident.
+//! Replicates incidents without consensus. An incident is a grow-only set of entries (a CRDT), so
+//! any node can accept one during a network partition. Every node stores every incident.
 //!
-//! New entries go to all live members at once. Each node also compares its incidents with those of
-//! each live member every two seconds, and fetches what it lacks. This repairs lost messages,
-//! merges both sides after a partition, and fills new nodes.
+//! New entries are pushed to all live members at once, and anti-entropy replication repairs gaps:
+//! each node compares its incidents with those of each live member every two seconds, and fetches
+//! what it lacks. This repairs lost messages, merges both sides after a network partition, and
+//! fills new nodes.
 
 use super::Sos;
-use super::store::{Held, Numbered};
+use super::store::{Numbered, OnSynced};
 use crate::peer::pool::{Lane, Pool};
 use crate::router::Service;
 use actors::runtime::deps::Context;
@@ -15,7 +17,7 @@ use membership::{Membership, View};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::record::sos::incident::{Entry, SentEntries};
-use proto::rpc::{Ask, CompareIncidents, FetchEntries, SosRequest, StoreEntries};
+use proto::rpc::{CompareIncidents, FetchEntries, Rpc, SosRequest, StoreEntries};
 use proto::{IncidentId, NodeId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -29,13 +31,13 @@ use tokio::time::{sleep, timeout};
 const QUEUE_MAX: usize = 1_024;
 /// Requests whose entries go into one message. Each has 64 KiB at most.
 const TOGETHER_MAX: usize = 8;
-/// How long a message waits for its answer, in milliseconds. The other node syncs its disk.
-const ANSWER_MS: u32 = 1_000;
+/// How long a message waits for its response, in milliseconds. The other node syncs its disk.
+const RESPONSE_MS: u32 = 1_000;
 /// The pause between two comparisons with a member.
 const COMPARE_EVERY: Duration = Duration::from_secs(2);
-/// How long an answer to a phone waits for a second copy. A sync and a round trip take less.
+/// How long a response to a phone waits for a second copy. A sync and a round trip take less.
 const SECOND_WITHIN: Duration = Duration::from_millis(150);
-/// How much longer it waits for a copy on any disk. The phone has its answer within 500 ms.
+/// How much longer it waits for a copy on any disk. The phone has its response within 500 ms.
 const FIRST_WITHIN: Duration = Duration::from_millis(250);
 /// The most disks that a request waits for: this node's and those of 64 members.
 const HOLDERS_MAX: usize = 65;
@@ -53,11 +55,11 @@ impl Copies {
     }
 
     /// Returns what a disk calls when it has the entries.
-    pub(crate) fn holder(&self) -> Held {
+    pub(crate) fn holder(&self) -> OnSynced {
         let told = self.told.clone();
         Box::new(move |is_held| {
             if is_held {
-                let _ = told.try_send(()); // the phone has its answer already
+                let _ = told.try_send(()); // the phone has its response already
             }
         })
     }
@@ -87,7 +89,7 @@ impl Copies {
 /// The entries of a request on their way to a member.
 struct Parcel {
     entries: Arc<[Entry]>,
-    held: Held,
+    held: OnSynced,
 }
 
 /// The connections to the emergency services of other nodes.
@@ -118,7 +120,7 @@ impl Peers {
     pub(crate) fn send(&self, entries: &Arc<[Entry]>, copies: Option<&Copies>) -> usize {
         let members = self.members.lock();
         for member in members.values() {
-            let held = copies.map_or_else(|| Box::new(|_: bool| {}) as Held, Copies::holder);
+            let held = copies.map_or_else(|| Box::new(|_: bool| {}) as OnSynced, Copies::holder);
             // If the queue is full, the member fetches the entries.
             let _ = member.queue.try_send(Parcel { entries: Arc::clone(entries), held });
         }
@@ -145,10 +147,10 @@ impl Peers {
     }
 
     /// Calls the emergency service of a node, on a connection of its own.
-    async fn ask<A: Ask>(&self, to: NodeId, ask: A) -> Result<A::Answer, Refusal> {
+    async fn request<A: Rpc>(&self, to: NodeId, request: A) -> Result<A::Response, Refusal> {
         let at = self.membership.view().member(to).map(|member| member.peer);
         let at = at.ok_or_else(|| Refusal::new(Code::Retry, format!("{to} is not live")))?;
-        self.pool.ask(Lane::Incidents, to, at, ask, ANSWER_MS).await
+        self.pool.request(Lane::Incidents, to, at, request, RESPONSE_MS).await
     }
 }
 
@@ -172,7 +174,7 @@ async fn deliver(sos: Weak<Sos>, to: NodeId, mut parcels: mpsc::Receiver<Parcel>
         let Some(sos) = sos.upgrade() else { return };
         let Some(peers) = sos.peers() else { return };
         let entries = SentEntries::new(some.iter().flat_map(|parcel| parcel.entries.iter()));
-        let stored = peers.ask(to, StoreEntries { node: to, entries }).await;
+        let stored = peers.request(to, StoreEntries { node: to, entries }).await;
         if let Err(refusal) = &stored {
             tracing::debug!(member = %to, %refusal, "a member has not taken entries of incidents");
         }
@@ -195,14 +197,14 @@ async fn compare(sos: Weak<Sos>, with: NodeId) {
 async fn fetch(sos: &Sos, from: NodeId) -> Result<(), Refusal> {
     let Some(peers) = sos.peers() else { return Ok(()) };
     let hashes = sos.store.table().hashes().to_vec();
-    let differing = peers.ask(from, CompareIncidents { node: from, hashes }).await?;
+    let differing = peers.request(from, CompareIncidents { node: from, hashes }).await?;
     for (incident, theirs) in differing {
         loop {
             let Numbered { hash, known } = sos.store.numbered(incident);
             if hash == theirs {
                 break;
             }
-            let sent = peers.ask(from, FetchEntries { node: from, incident, known }).await?;
+            let sent = peers.request(from, FetchEntries { node: from, incident, known }).await?;
             let (entries, _) = sent.read();
             if entries.is_empty() || sos.merge(&entries, Box::new(|_| {})).await? == 0 {
                 break;
@@ -217,15 +219,15 @@ impl Service<SosRequest> for Sos {
     fn serve(&self, request: SosRequest, _: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
         Box::pin(async move {
             match request {
-                SosRequest::StoreEntries(ask) => {
-                    ask.responder().encode(self.store_entries(&ask.entries).await)
+                SosRequest::StoreEntries(rpc) => {
+                    rpc.responder().encode(self.store_entries(&rpc.entries).await)
                 }
-                SosRequest::CompareIncidents(ask) => {
-                    ask.responder().encode(Ok(self.store.differing(&ask.hashes)))
+                SosRequest::CompareIncidents(rpc) => {
+                    rpc.responder().encode(Ok(self.store.differing(&rpc.hashes)))
                 }
-                SosRequest::FetchEntries(ask) => {
-                    let entries = self.store.lacking(ask.incident, &ask.known).await?;
-                    ask.responder().encode(Ok(SentEntries::new(&entries)))
+                SosRequest::FetchEntries(rpc) => {
+                    let entries = self.store.lacking(rpc.incident, &rpc.known).await?;
+                    rpc.responder().encode(Ok(SentEntries::new(&entries)))
                 }
             }
         })
@@ -233,11 +235,11 @@ impl Service<SosRequest> for Sos {
 }
 
 impl Sos {
-    /// Stores entries of another node, and answers once they are on disk.
+    /// Stores entries of another node, and responds once they are on disk.
     async fn store_entries(&self, sent: &SentEntries) -> Result<u32, Refusal> {
         let (entries, unknown) = sent.read();
         let (told, held) = oneshot::channel();
-        let holder: Held = Box::new(move |is_held| {
+        let holder: OnSynced = Box::new(move |is_held| {
             let _ = told.send(is_held); // the other node does not wait any more
         });
         let new = self.merge(&entries, holder).await?;
@@ -267,10 +269,10 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_waits_for_a_second_copy_but_not_long() {
+    async fn a_response_waits_for_a_second_copy_but_not_long() {
         let count = async |members, holders: usize, after_ms: u64| {
             let copies = Copies::new();
-            let holders: Vec<Held> = (0..holders).map(|_| copies.holder()).collect();
+            let holders: Vec<OnSynced> = (0..holders).map(|_| copies.holder()).collect();
             let silent = copies.holder();
             tokio::spawn(async move {
                 sleep(Duration::from_millis(after_ms)).await;
@@ -281,7 +283,7 @@ mod tests {
             let waiting = copies.wait(members);
             timeout(Duration::from_millis(401), waiting).await.unwrap()
         };
-        assert_eq!(count(0, 1, 20).await, 1, "a node alone answers after its own sync");
+        assert_eq!(count(0, 1, 20).await, 1, "a node alone responds after its own sync");
         assert_eq!(count(2, 3, 20).await, 3);
         assert_eq!(count(2, 1, 20).await, 1, "the others are silent");
         assert_eq!(count(2, 2, 300).await, 2);

@@ -22,7 +22,7 @@ pub(crate) async fn run(sos: Weak<Sos>) {
     loop {
         let Some(sos) = sos.upgrade() else { return };
         let keep_ms = sos.settings.load().keep_ms;
-        if let Err(refusal) = sos.store.let_leave(keep_ms).await {
+        if let Err(refusal) = sos.store.archive_expired(keep_ms).await {
             tracing::debug!(%refusal, "old incidents stay for another minute");
         }
         drop(sos);

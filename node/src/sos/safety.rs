@@ -31,13 +31,13 @@ const WITHIN_MS: u32 = 2_000;
         openapi::AnswerSafetyCheck,
     ),
 )]
-pub(crate) async fn answer(
+pub(crate) async fn respond(
     State(app): State<App>,
     call: RequestContext,
     Id(trip): Id<TripId>,
     sent: JsonBody<SafetyAnswer>,
 ) -> Reply {
-    let ask = AnswerSafetyCheck { trip, rider: call.rider()?, safe: sent.value.safe };
-    let served = app.router.served(ask, call.context().within_ms(WITHIN_MS)).await;
+    let request = AnswerSafetyCheck { trip, rider: call.rider()?, safe: sent.value.safe };
+    let served = app.router.served(request, call.context().within_ms(WITHIN_MS)).await;
     show(StatusCode::OK, served, |incident_id| SafetyOutcome { incident_id })
 }

@@ -14,9 +14,9 @@ mod limits;
 
 pub(crate) use limits::is_full;
 
-use super::table::{Known, Table};
+use super::table::{StoredIncident, Table};
 use super::{Origin, Sender, SosCaller};
-use actors::seeded_bugs::{Fault, Faults};
+use actors::seeded_bugs::{SeededBug, SeededBugs};
 use actors::sos::incident::{self, retention};
 use ledger::replicated::{Journal, JournalFailed};
 use ledger::{Batch, Pair, Store, StoreError, TaskMonitor};
@@ -44,17 +44,17 @@ const QUEUE_MAX: usize = 1_024;
 const QUEUE_WITHIN: Duration = Duration::from_millis(200);
 /// Rows in one read.
 const PAGE: usize = 1_000;
-/// The most bytes of entries in one answer to another node.
+/// The most bytes of entries in one response to another node.
 const FETCH_BYTES_MAX: usize = 512 << 10;
-/// The most incidents in the answer to a comparison.
+/// The most incidents in the response to a comparison.
 const DIFFERING_MAX: usize = 10_000;
 
 /// Called with true once entries are on disk, or with false if the disk has failed.
-pub(crate) type Held = Box<dyn FnOnce(bool) + Send>;
+pub(crate) type OnSynced = Box<dyn FnOnce(bool) + Send>;
 
 struct Write {
     batch: Batch,
-    held: Held,
+    held: OnSynced,
 }
 
 /// What the numbers of an incident are, for a comparison with another node.
@@ -72,7 +72,7 @@ pub(crate) struct IncidentStore {
     /// The source of the entries of this node, drawn at each start.
     source: u64,
     clock: Arc<dyn Clock>,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
 }
 
 impl std::fmt::Debug for IncidentStore {
@@ -193,14 +193,14 @@ impl IncidentStore {
         source: u64,
         clock: Arc<dyn Clock>,
         monitor: &TaskMonitor,
-        faults: Faults,
+        seeded_bugs: SeededBugs,
     ) -> Self {
         let (queue, writes) = mpsc::channel(QUEUE_MAX);
         let writing = write_in_order(journal.clone(), writes);
         tokio::spawn(monitor.must_not_panic("store of emergencies", writing));
         let table = Mutex::new(Table::new(stored, clock.mono()));
         // The sources up to that one are those of phones.
-        Self { table, queue, journal, source: source.max(UNVERIFIED + 1), clock, faults }
+        Self { table, queue, journal, source: source.max(UNVERIFIED + 1), clock, seeded_bugs }
     }
 
     /// Returns the random number that names the entries of this node.
@@ -229,7 +229,7 @@ impl IncidentStore {
         place: mpsc::Permit<'_, Write>,
         entries: &[Entry],
         from_phone: bool,
-        held: Held,
+        held: OnSynced,
     ) -> usize {
         let now = self.clock.mono();
         let mut batch = Batch::default();
@@ -249,7 +249,7 @@ impl IncidentStore {
             }
         }
         // Without new rows, the sync still proves that the known ones are on disk.
-        if self.faults.make(Fault::SosAckBeforeSync) {
+        if self.seeded_bugs.has(SeededBug::SosAckBeforeSync) {
             held(true);
             place.send(Write { batch, held: Box::new(|_| {}) });
         } else {
@@ -259,30 +259,31 @@ impl IncidentStore {
     }
 
     /// Adds entries of other nodes. Known ones are ignored. Returns how many are new.
-    pub(crate) async fn merge(&self, entries: &[Entry], held: Held) -> Result<usize, Refusal> {
+    pub(crate) async fn merge(&self, entries: &[Entry], held: OnSynced) -> Result<usize, Refusal> {
         let place = self.place().await?;
         Ok(self.commit(&mut self.table(), place, entries, false, held))
     }
 
     /// Refuses a sender who may begin no further incident.
     pub(crate) fn admit(&self, sender: &Sender) -> Result<(), Refusal> {
-        limits::admit(&self.table(), sender, self.faults).map(drop)
+        limits::admit(&self.table(), sender, self.seeded_bugs).map(drop)
     }
 
     /// Adds entries that a phone has sent to this node, and drops those without room. Returns the
-    /// added entries, with one about the caller if that is new. Refuses a new incident if too many are open.
+    /// added entries, with one about the caller if that is new. Refuses a new incident if too many
+    /// are open.
     pub(crate) async fn accept(
         &self,
         id: IncidentId,
         mut entries: Vec<Entry>,
         sender: Sender,
-        held: Held,
+        held: OnSynced,
     ) -> Result<Vec<Entry>, Refusal> {
         let place = self.place().await?;
         let mut table = self.table();
         let known = table.get(id).map(|known| &known.incident);
         let quota_key = match limits::begins(known, &entries) {
-            true => limits::admit(&table, &sender, self.faults)?,
+            true => limits::admit(&table, &sender, self.seeded_bugs)?,
             false => None,
         };
         if let Some(incident) = known {
@@ -324,11 +325,11 @@ impl IncidentStore {
         &self,
         id: IncidentId,
         decide: impl FnOnce(&Incident) -> Result<Vec<EntryKind>, Refusal>,
-        held: Held,
+        held: OnSynced,
     ) -> Result<Vec<Entry>, Refusal> {
         let place = self.place().await?;
         let mut table = self.table();
-        let Some(Known { incident, .. }) = table.get(id) else {
+        let Some(StoredIncident { incident, .. }) = table.get(id) else {
             return Err(Code::IncidentNotFound.into());
         };
         let first = self.next_number(Some(incident));
@@ -346,7 +347,9 @@ impl IncidentStore {
     /// Returns the hash and the numbers of an incident. Both are empty if it is not known.
     pub(crate) fn numbered(&self, id: IncidentId) -> Numbered {
         let table = self.table();
-        let Some(Known { incident, .. }) = table.get(id) else { return Numbered::default() };
+        let Some(StoredIncident { incident, .. }) = table.get(id) else {
+            return Numbered::default();
+        };
         Numbered { hash: incident.hash, known: incident.known.clone() }
     }
 
@@ -356,7 +359,7 @@ impl IncidentStore {
         let table = self.table();
         let mut all = table.differing(hashes, DIFFERING_MAX);
         // Each node forgets incidents at its own moment. They must not come back meanwhile.
-        let stays = |known: &Known| !retention::is_forgotten(&known.incident, now);
+        let stays = |known: &StoredIncident| !retention::is_forgotten(&known.incident, now);
         all.retain(|(id, _)| table.get(*id).is_none_or(stays));
         all
     }
@@ -370,7 +373,7 @@ impl IncidentStore {
         Ok(rows.map_err(unreadable)?.iter().filter_map(entry).collect())
     }
 
-    /// Returns entries that another node lacks, until there are enough for one answer.
+    /// Returns entries that another node lacks, until there are enough for one response.
     pub(crate) async fn lacking(
         &self,
         id: IncidentId,
@@ -462,7 +465,7 @@ impl IncidentStore {
     /// Writes what is queued, and closes the store.
     pub(crate) async fn stop(&self) {
         let (told, written) = oneshot::channel();
-        let held: Held = Box::new(move |_| {
+        let held: OnSynced = Box::new(move |_| {
             let _ = told.send(()); // `stop` was dropped
         });
         if self.queue.send(Write { batch: Batch::default(), held }).await.is_ok() {
@@ -487,10 +490,10 @@ mod tests {
         let store = disk.open();
         let stored = load(&store).unwrap();
         let journal =
-            Journal::on_task(store, Duration::ZERO, ledger::replicated::Faults::default());
+            Journal::on_task(store, Duration::ZERO, ledger::replicated::SeededBugs::default());
         let clock = Arc::new(SystemClock::starting_at(WallMs(day * DAY_MS)));
         let monitor = TaskMonitor::default();
-        IncidentStore::start(journal, stored, source, clock, &monitor, Faults::default())
+        IncidentStore::start(journal, stored, source, clock, &monitor, SeededBugs::default())
     }
 
     /// Returns a phone on this machine.
@@ -498,7 +501,7 @@ mod tests {
         Sender { caller, origin: Origin::Address(IpAddr::from([127, 0, 0, 1]).into()) }
     }
 
-    pub(super) fn nobody() -> Held {
+    pub(super) fn nobody() -> OnSynced {
         Box::new(|_| {})
     }
 

@@ -15,7 +15,7 @@ pub(crate) const BUCKETS: usize = 256;
 
 /// The times of an incident on this node.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Seen {
+pub(crate) struct LocalTimes {
     /// When it was not closed any more.
     open_at: MonoMs,
     /// How long it was open before, in milliseconds: on other nodes, or until this one restarted.
@@ -28,7 +28,7 @@ pub(crate) struct Seen {
     pub(crate) accepted: bool,
 }
 
-impl Seen {
+impl LocalTimes {
     /// Returns how long the state has lasted.
     pub(crate) fn ages(&self, now: MonoMs) -> Ages {
         Ages {
@@ -41,9 +41,9 @@ impl Seen {
 
 /// An incident as this node knows it.
 #[derive(Debug, Clone)]
-pub(crate) struct Known {
+pub(crate) struct StoredIncident {
     pub(crate) incident: Incident,
-    pub(crate) seen: Seen,
+    pub(crate) seen: LocalTimes,
     /// Whose quota it uses, if it is anonymous and began at this node. It is never stored or sent.
     quota_key: Option<QuotaKey>,
 }
@@ -57,13 +57,18 @@ pub(crate) enum QuotaKey {
     Address(Source),
 }
 
-impl Known {
+impl StoredIncident {
     /// Returns an incident that begins now on this node, as after a restart.
     fn new(incident: Incident, now: MonoMs) -> Self {
         let verified_at = incident.verified.then_some(now);
         let open_before_ms = open_for_ms(&incident);
-        let seen =
-            Seen { open_at: now, open_before_ms, verified_at, heard_at: now, accepted: false };
+        let seen = LocalTimes {
+            open_at: now,
+            open_before_ms,
+            verified_at,
+            heard_at: now,
+            accepted: false,
+        };
         Self { incident, seen, quota_key: None }
     }
 
@@ -81,7 +86,7 @@ impl Known {
 /// All incidents.
 #[derive(Debug)]
 pub(crate) struct Table {
-    incidents: BTreeMap<IncidentId, Known>,
+    incidents: BTreeMap<IncidentId, StoredIncident>,
     /// Those that are not closed. The table has the closed ones of two years, but support and
     /// `deliver` look at the others several times a second.
     open: BTreeSet<IncidentId>,
@@ -104,22 +109,23 @@ impl Table {
         for (id, incident) in &stored {
             hashes[bucket(*id)] ^= part(*id, incident.hash);
         }
-        let known = stored.into_iter().map(|(id, incident)| (id, Known::new(incident, now)));
-        let incidents: BTreeMap<IncidentId, Known> = known.collect();
+        let known =
+            stored.into_iter().map(|(id, incident)| (id, StoredIncident::new(incident, now)));
+        let incidents: BTreeMap<IncidentId, StoredIncident> = known.collect();
         let open = incidents.iter().filter(|(_, known)| known.is_open()).map(|(id, _)| *id);
         Self { open: open.collect(), incidents, hashes }
     }
 
-    pub(crate) fn get(&self, id: IncidentId) -> Option<&Known> {
+    pub(crate) fn get(&self, id: IncidentId) -> Option<&StoredIncident> {
         self.incidents.get(&id)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (IncidentId, &Known)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (IncidentId, &StoredIncident)> {
         self.incidents.iter().map(|(id, known)| (*id, known))
     }
 
     /// Returns the incidents that are not closed.
-    pub(crate) fn open(&self) -> impl Iterator<Item = (IncidentId, &Known)> {
+    pub(crate) fn open(&self) -> impl Iterator<Item = (IncidentId, &StoredIncident)> {
         self.open.iter().filter_map(move |id| Some((*id, self.incidents.get(id)?)))
     }
 
@@ -149,8 +155,10 @@ impl Table {
     pub(crate) fn add(&mut self, entry: &Entry, from_phone: bool, now: MonoMs) -> bool {
         let id = entry.key.incident;
         let is_new = !self.incidents.contains_key(&id);
-        let known =
-            self.incidents.entry(id).or_insert_with(|| Known::new(Incident::default(), now));
+        let known = self
+            .incidents
+            .entry(id)
+            .or_insert_with(|| StoredIncident::new(Incident::default(), now));
         let before = if is_new { 0 } else { part(id, known.incident.hash) };
         let was_open = known.is_open();
         if !incident::add(&mut known.incident, entry) {
@@ -158,7 +166,7 @@ impl Table {
         }
         self.hashes[bucket(id)] ^= before ^ part(id, known.incident.hash);
         if !was_open && known.is_open() {
-            known.seen = Known::new(Incident::default(), now).seen;
+            known.seen = StoredIncident::new(Incident::default(), now).seen;
         }
         match known.is_open() {
             true => self.open.insert(id),
@@ -211,7 +219,7 @@ impl Table {
 
     /// Returns how many open anonymous incidents a sender has begun at this node since its start.
     pub(crate) fn anonymous_of(&self, quota_key: QuotaKey) -> usize {
-        let is_theirs = |known: &Known| {
+        let is_theirs = |known: &StoredIncident| {
             known.quota_key == Some(quota_key) && incident::is_anonymous(&known.incident)
         };
         self.open().filter(|(_, known)| is_theirs(known)).count()
@@ -256,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_node_gets_all_incidents_although_an_answer_names_only_some() {
+    fn a_new_node_gets_all_incidents_although_a_response_names_only_some() {
         let tap = |incident| entry(incident, PHONE, 0, EntryKind::Raised(Box::default()));
         let mut full = Table::new(Vec::new(), MonoMs(0));
         for incident in 0..1_000 {

@@ -128,7 +128,7 @@ impl<'a> Facts<'a> {
             ("car", listed(&[&vehicle, &plate])),
         ];
         let locales: Vec<&str> = [language.as_str()].into_iter().chain(city_language).collect();
-        texts.notice(&locales, Message::Emergency, &values.into()).text
+        texts.notification(&locales, Message::Emergency, &values.into()).text
     }
 
     /// Returns the message to a person of the support team. `more` is the number of further

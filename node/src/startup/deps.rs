@@ -22,7 +22,7 @@ pub struct NodeDeps {
     pub clock: Arc<dyn Clock>,
     /// Randomness, including the nonces of handshakes and gossip. The operating system seeds it,
     /// except in a simulation.
-    pub mint: Arc<SeededRandom>,
+    pub rng: Arc<SeededRandom>,
     /// Where durable state is stored.
     pub storage: Storage,
     /// The threads for gossip and the ledger.
@@ -69,7 +69,7 @@ impl NodeDeps {
         Ok(Self {
             net: Arc::new(Tcp),
             clock: Arc::new(clock),
-            mint: Arc::new(SeededRandom::from_os().map_err(|_| StartError::NoChance)?),
+            rng: Arc::new(SeededRandom::from_os().map_err(|_| StartError::NoChance)?),
             storage: Storage::Directory,
             threads: PriorityThreads::own().map_err(StartError::PriorityThreads)?,
             provider: None,

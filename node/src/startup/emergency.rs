@@ -1,5 +1,5 @@
 //! Starts the emergency service before all that can take long or fail. It has its own threads, disk
-//! directory and listener, so it answers while the rest of the node starts or is busy.
+//! directory and listener, so it responds while the rest of the node starts or is busy.
 
 use super::{PriorityThreads, StartError, Storage};
 use crate::auth::Verifier;
@@ -10,7 +10,7 @@ use crate::sos::endpoints::{CONNECTIONS_MAX, SosApp, SosParts, SosRates, listene
 use crate::sos::{self, Sos, SosDeps};
 use crate::startup::listeners::{address, bind};
 use crate::startup::stores::ThisStart;
-use ledger::replicated::{Faults, Journal};
+use ledger::replicated::{Journal, SeededBugs};
 use ledger::{DirectoryError, DiskId, LogStore, MemoryDisk};
 use proto::IncidentId;
 use proto::record::sos::incident::Incident;
@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Two threads, so that one can verify a token while the other one answers.
+/// Two threads, so that one can verify a token while the other one responds.
 const THREADS: usize = 2;
 /// The users of the listener, for errors.
 const WHOM: &str = "emergencies";
@@ -33,7 +33,7 @@ pub(super) struct Emergency {
     /// The state of its endpoints. The listener for all clients serves them too.
     pub(super) app: SosApp,
     pub(super) at: SocketAddr,
-    door: JoinSet<()>,
+    serving_task: JoinSet<()>,
     /// Kept until the service has stopped.
     _threads: PriorityThreads,
 }
@@ -61,7 +61,7 @@ impl Emergency {
         let monitor = deps.monitor.clone();
         let app = SosParts {
             clock: Arc::clone(&deps.clock),
-            mint: Arc::clone(&deps.mint),
+            rng: Arc::clone(&deps.rng),
             rates: SosRates::new(&deps.clock),
             sos: Sos::start(deps, &threads.handle(), journal, incidents)?,
             verifier,
@@ -71,24 +71,25 @@ impl Emergency {
         };
         let sos = Arc::clone(&app.sos);
         let app = SosApp::new(app);
-        let bound = threads.run(open_door(net, config.sos, config.sos_is_default)).await?;
+        let bound = threads.run(open_listener(net, config.sos, config.sos_is_default)).await?;
         let at = address(&*bound, config.sos);
-        let mut door = JoinSet::new();
+        let mut serving_task = JoinSet::new();
         let clients = ClientListener::new(bound, CONNECTIONS_MAX);
         let serving = clients.serve(listener(app.clone()));
-        door.spawn_on(monitor.must_run("listener for emergencies", serving), &threads.handle());
-        Ok(Self { sos, app, at, door, _threads: threads })
+        serving_task
+            .spawn_on(monitor.must_run("listener for emergencies", serving), &threads.handle());
+        Ok(Self { sos, app, at, serving_task, _threads: threads })
     }
 
     /// Closes the listener, and then the store.
     pub(super) async fn stop(&mut self) {
-        self.door.shutdown().await;
+        self.serving_task.shutdown().await;
         self.sos.stop().await;
     }
 }
 
 /// Binds the listener. If nobody has chosen its port, another one is better than no service.
-async fn open_door(
+async fn open_listener(
     net: Arc<dyn Net>,
     at: SocketAddr,
     is_default: bool,
@@ -116,7 +117,7 @@ async fn open(
             let store = incidents.take().unwrap_or_else(|| MemoryDisk::default().open());
             let stored = sos::load(&store).map_err(DirectoryError::from);
             let incidents = stored.map_err(refused(&data))?;
-            let journal = Journal::on_task(store, *sync_takes, Faults::default());
+            let journal = Journal::on_task(store, *sync_takes, SeededBugs::default());
             Ok(Stored { journal, incidents })
         }
         Storage::Directory => {

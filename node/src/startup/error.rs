@@ -48,7 +48,7 @@ pub enum StartError {
     /// The disk of the incidents has failed.
     #[error("the store of the emergency service has failed")]
     Incidents,
-    /// The file with the services for notices is not usable.
+    /// The file with the services for notifications is not usable.
     #[error("cannot use the services of --channels")]
     Channels(#[from] BadChannels),
     /// The file with the sinks of events is not usable.

@@ -1,7 +1,7 @@
 //! The parts that other nodes wait for: gossip, the listener for peers, and the ledger. In a real
 //! node they have their own threads. Even if the rest of the node is overloaded, peers get their
-//! answers in time, and the partitions that this node leads keep their leader. With one task queue
-//! for everything, a burst of searches causes elections, and these cause another burst.
+//! responses in time, and the partitions that this node leads keep their leader. With one task
+//! queue for everything, a burst of searches causes elections, and these cause another burst.
 
 use super::{Build, StartError};
 use crate::config::Config;
@@ -96,7 +96,7 @@ impl Drop for PriorityThreads {
 pub(super) struct JoinDeps {
     pub(super) net: Arc<dyn Net>,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) mint: Arc<SeededRandom>,
+    pub(super) rng: Arc<SeededRandom>,
     pub(super) stores: Stores,
     pub(super) start: ThisStart,
     pub(super) discovery: Arc<Discovery>,
@@ -117,7 +117,8 @@ pub(super) struct Joined {
     pub(super) tasks: JoinSet<()>,
 }
 
-/// Finds the cluster, joins its gossip and opens the ledger. An empty node waits here for its seeds.
+/// Finds the cluster, joins its gossip and opens the ledger. An empty node waits here for its
+/// seeds.
 pub(super) async fn join(
     threads: &PriorityThreads,
     config: &Arc<Config>,
@@ -158,7 +159,7 @@ async fn join_here(
     means: JoinDeps,
     build: Build,
 ) -> Result<Joined, StartError> {
-    let JoinDeps { net, clock, mint, mut stores, start, discovery, http, metrics, sos, monitor } =
+    let JoinDeps { net, clock, rng, mut stores, start, discovery, http, metrics, sos, monitor } =
         means;
     let (origin, last) = read_origin(&config, stores.log(), start.disk).await?;
     let peers = bind(&*net, config.peer, "peers").await?;
@@ -170,7 +171,7 @@ async fn join_here(
     discovery.listen_as(origin);
     let services = Services::of_probes(Arc::clone(&discovery) as Arc<dyn ServeProbes>);
     let mut tasks = JoinSet::new();
-    let listening = service::listen(peers, Arc::clone(&services), Arc::clone(&mint));
+    let listening = service::listen(peers, Arc::clone(&services), Arc::clone(&rng));
     tasks.spawn(monitor.must_run("listener for peers", listening));
 
     // A member must be able to restart while the name server is down.
@@ -211,10 +212,10 @@ async fn join_here(
         kept_in: matches!(stores, Stores::Disk { .. }).then(|| config.data_dir.clone()),
     };
     let membership =
-        Membership::start(gossip, AnyDatagrams(datagrams), Arc::clone(&clock), mint.fork()).await?;
+        Membership::start(gossip, AnyDatagrams(datagrams), Arc::clone(&clock), rng.fork()).await?;
 
     let identity = Arc::new(Identity { cluster, node: member.node, key: config.hello_key.clone() });
-    let pool = Pool::new(net, Arc::clone(&identity), Arc::clone(&mint), Arc::clone(&clock));
+    let pool = Pool::new(net, Arc::clone(&identity), Arc::clone(&rng), Arc::clone(&clock));
     let router = NodeRouter::new(
         membership.clone(),
         Arc::clone(&pool),
@@ -241,7 +242,7 @@ async fn join_here(
     tasks.spawn(monitor.must_run("calls to seeds", contacts.clone().call_seeds()));
 
     let lines = LedgerPeers::new(addresses, Arc::clone(&pool), metrics);
-    let ledger = open_ledger(&config, stores, &membership, lines, &clock, &mint, build).await?;
+    let ledger = open_ledger(&config, stores, &membership, lines, &clock, &rng, build).await?;
     router.services().ledger.attach(Arc::new(ledger.clone()));
     discovery.attach_ledger(ledger.clone());
     let following = contacts.follow_addresses(ledger.clone(), bound, last);

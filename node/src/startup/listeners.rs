@@ -14,7 +14,7 @@ pub(super) async fn bind(
 
 /// Returns the address of a listener, with the actual port if any port was requested. The IP
 /// address stays the configured one, because a simulated network may only know an unspecified one.
-pub(super) fn address(listener: &dyn Listener, asked: SocketAddr) -> SocketAddr {
-    let port = listener.local_addr().map_or(asked.port(), |bound| bound.port());
-    SocketAddr::new(asked.ip(), port)
+pub(super) fn address(listener: &dyn Listener, requested: SocketAddr) -> SocketAddr {
+    let port = listener.local_addr().map_or(requested.port(), |bound| bound.port());
+    SocketAddr::new(requested.ip(), port)
 }

@@ -14,7 +14,7 @@ pub(super) fn refresh(frame: &NodeParts) {
     let metrics = &frame.metrics;
     metrics.sockets.set(gauge(frame.sockets.count()));
     let dropped = frame.sockets.dropped();
-    metrics.stories_dropped.inner().store(frame.stories.dropped(), Ordering::Relaxed);
+    metrics.explanations_dropped.inner().store(frame.explanations.dropped(), Ordering::Relaxed);
     metrics.pushes_dropped.inner().store(dropped, Ordering::Relaxed);
     metrics.peers_connected.set(gauge(frame.pool.peers_connected()));
     let view = frame.membership.view();
@@ -109,10 +109,10 @@ fn gossip(metrics: &Metrics, counts: GossipCounts) {
 
 fn actors(metrics: &Metrics, gauges: Gauges) {
     let Gauges {
-        driver_shells,
-        booking_shells,
-        trip_shells,
-        cell_shells,
+        driver_actors,
+        booking_actors,
+        trip_actors,
+        cell_actors,
         queued_drivers,
         lag_us,
         payment_open_ms,
@@ -121,11 +121,11 @@ fn actors(metrics: &Metrics, gauges: Gauges) {
     metrics.lag_seconds.set(Duration::from_micros(lag_us).as_secs_f64());
     metrics.payments_open_seconds.set(i64::try_from(payment_open_ms / 1_000).unwrap_or(i64::MAX));
     for (kind, count) in [
-        ("driver", driver_shells),
-        ("booking", booking_shells),
-        ("trip", trip_shells),
-        ("cell", cell_shells),
+        ("driver", driver_actors),
+        ("booking", booking_actors),
+        ("trip", trip_actors),
+        ("cell", cell_actors),
     ] {
-        metrics.shells.get_or_create(&KindLabels { kind }).set(gauge(count));
+        metrics.actors.get_or_create(&KindLabels { kind }).set(gauge(count));
     }
 }

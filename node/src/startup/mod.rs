@@ -114,8 +114,8 @@ impl Node {
             None => std::future::pending().await,
         }
     }
-    /// Prepares a planned stop: reports that this node is not ready, and hands its partitions over to
-    /// other leaders, for at most 5 s. It serves clients meanwhile.
+    /// Prepares a planned stop: reports that this node is not ready, and hands its partitions over
+    /// to other leaders, for at most 5 s. It serves clients meanwhile.
     pub async fn resign(&self) {
         if timeout(HAND_OVER_WITHIN, self.parts.ledger.resign()).await.is_err() {
             tracing::warn!("some partitions were not handed over, and will elect their leaders");
@@ -136,7 +136,7 @@ impl Node {
             runtime.stop();
         }
         self.parts.ledger.stop().await;
-        self.parts.stories.close();
+        self.parts.explanations.close();
     }
 }
 
@@ -164,7 +164,7 @@ pub async fn run_as(args: Args, build: Build) -> ExitCode {
     let log_format = args.log_format;
     let complain = |sentence: &str, status: u8| {
         match log_format {
-            LogFormat::Text => print::talk(sentence),
+            LogFormat::Text => print::print_message(sentence),
             LogFormat::Json => log::log_as_json(sentence),
         }
         ExitCode::from(status)

@@ -14,12 +14,12 @@ use utoipa::{Modify, OpenApi};
 #[openapi(
     info(
         title = "Hansom",
-        description = "Dispatch for rides and deliveries. Every node answers every request.\n\n\
-            **Retries.** Send each change with an `Idempotency-Key` of your own. If the answer \
+        description = "Dispatch for rides and deliveries. Every node serves every request.\n\n\
+            **Retries.** Send each change with an `Idempotency-Key` of your own. If the response \
             has status 429 or 503, or is missing, wait `retry_after_ms` and send the same request \
             with the same key again, to any node. The cluster applies it once and returns the \
-            first answer again. It keeps that answer for 24 hours, or until the rider or driver \
-            has used 64 more keys. The same key with another body is refused.\n\n\
+            first response again. It keeps that response for 24 hours, or until the rider or \
+            driver has used 64 more keys. The same key with another body is refused.\n\n\
             **Errors** are `application/problem+json` (RFC 9457). Their `code` never changes its \
             meaning.\n\n\
             **Authentication.** Send `Authorization: Bearer <JWT>` with these claims: `aud` (the \

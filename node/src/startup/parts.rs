@@ -10,7 +10,7 @@ use crate::events::{EventServer, Feed, Outbox};
 use crate::http::server::ClientListener;
 use crate::matching::explanations::ExplanationStore;
 use crate::net::Listener;
-use crate::notifications::NoticeQueue;
+use crate::notifications::NotificationQueue;
 use crate::peer::discovery::Discovery;
 use crate::peer::pool::Pool;
 use crate::positions::splits::Balancer;
@@ -51,12 +51,12 @@ pub(crate) const WEIGHT: u32 = 1;
 pub(super) struct NodeParts {
     pub(super) config: Arc<Config>,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) mint: Arc<SeededRandom>,
+    pub(super) rng: Arc<SeededRandom>,
     pub(super) membership: Membership,
     pub(super) pool: Arc<Pool>,
     pub(super) router: Arc<NodeRouter>,
     pub(super) sockets: Arc<SocketRegistry>,
-    pub(super) stories: Arc<ExplanationStore>,
+    pub(super) explanations: Arc<ExplanationStore>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) traces: Option<Arc<Traces>>,
     pub(super) ledger: Replicated,
@@ -69,8 +69,8 @@ pub(super) struct NodeParts {
     pub(super) provider: Arc<dyn Provider>,
     /// The keys in the file of `--seal-keys`.
     pub(super) vault: Arc<SealKeys>,
-    /// The commands that may lead to notices.
-    pub(super) notices: Arc<NoticeQueue>,
+    /// The commands that may lead to notifications.
+    pub(super) notifications: Arc<NotificationQueue>,
     /// Sends events to other systems.
     pub(super) outbox: Arc<Outbox>,
     pub(super) roads: Option<Arc<Roads>>,
@@ -105,25 +105,27 @@ impl NodeParts {
             membership: self.membership.clone(),
             router: Arc::clone(&self.router) as Arc<dyn actors::runtime::deps::Router>,
             sockets: Arc::clone(&self.sockets) as Arc<dyn actors::runtime::deps::Sockets>,
-            stories: Arc::clone(&self.stories) as Arc<dyn actors::runtime::deps::Explanations>,
-            notices: Arc::clone(&self.notices) as Arc<dyn actors::runtime::deps::Notices>,
+            explanations: Arc::clone(&self.explanations)
+                as Arc<dyn actors::runtime::deps::Explanations>,
+            notifications: Arc::clone(&self.notifications)
+                as Arc<dyn actors::runtime::deps::Notifications>,
             alarms: Arc::clone(&self.emergencies.sos) as Arc<dyn actors::runtime::deps::Alarms>,
             provider: Arc::clone(&self.provider),
             vault: Arc::clone(&self.vault) as Arc<dyn actors::runtime::deps::Vault>,
             stages: Arc::new(DispatchStages::new(Arc::clone(&self.metrics), self.traces.clone())),
             clock: Arc::clone(&self.clock),
             eta: Arc::clone(&self.eta),
-            mint: Arc::clone(&self.mint) as Arc<dyn actors::runtime::deps::RandomSource>,
+            rng: Arc::clone(&self.rng) as Arc<dyn actors::runtime::deps::RandomSource>,
             policy: Arc::clone(&self.documents.current().policy),
             off: Arc::clone(&self.documents.current().off),
             cell_replicas: usize::from(self.config.cell_replicas),
-            urgent: self.threads.handle(),
+            control_runtime: self.threads.handle(),
             monitor: self.monitor.clone(),
             may_have_left: Arc::new(move |city| {
                 documents.current().may_have_left(city, clock.wall())
             }),
             figures: Arc::new(move || figures(&ledger, &discovery, &metrics, &config)),
-            faults: self.config.faults,
+            seeded_bugs: self.config.seeded_bugs,
         });
         // The node takes its share of the ring last. Positions that arrive before would be refused,
         // while the current owners of their cells still accept them.
@@ -168,7 +170,7 @@ impl NodeParts {
             u32::try_from(lag_us / 1_000).unwrap_or(u32::MAX)
         };
         let clock = Arc::clone(&self.clock);
-        Live::new(self.facts(), clock, Box::new(lag_ms), self.config.faults)
+        Live::new(self.facts(), clock, Box::new(lag_ms), self.config.seeded_bugs)
     }
 
     /// Returns the key that seals quotes. Without a cluster key, it would follow from a public
@@ -177,8 +179,7 @@ impl NodeParts {
     pub(super) fn quote_key(&self) -> ClusterKey {
         let config = &self.config;
         let own = (config.key_is_public && config.auth_keys.is_some()).then(|| {
-            let secret =
-                format!("{:032x}{:032x}", self.mint.random_u128(), self.mint.random_u128());
+            let secret = format!("{:032x}{:032x}", self.rng.random_u128(), self.rng.random_u128());
             ClusterKey::derive(&config.cluster, &secret, Purpose::Quote)
                 .expect("64 digits are enough")
         });
@@ -198,7 +199,7 @@ impl NodeParts {
 }
 
 /// The bound listeners.
-pub(crate) struct Doors {
+pub(crate) struct Listeners {
     pub(crate) clients: ClientListener,
     pub(crate) gateways: Option<Box<dyn Listener>>,
     pub(crate) scrapers: Option<Box<dyn Listener>>,

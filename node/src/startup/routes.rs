@@ -62,7 +62,8 @@ pub(crate) fn endpoints(app: App) -> Router {
         .layer(from_fn_with_state(app.clone(), guard::serves))
         .split_for_parts();
     let (open, _) = open.split_for_parts();
-    // They authenticate on their own. They have their own limits too, so that no overload refuses them.
+    // They authenticate on their own. They have their own limits too, so that no overload refuses
+    // them.
     let (emergencies, _) = sos::endpoints::routes().split_for_parts();
     let web_origins = app.web_origins.clone();
     let router = Router::new()

@@ -12,12 +12,12 @@ use crate::http::rates::Rates;
 use crate::http::server::ClientListener;
 use crate::matching::explanations::ExplanationStore;
 use crate::net::Net;
-use crate::notifications::{NoticeQueue, Notifier, NotifierDeps, Receipts};
+use crate::notifications::{NotificationQueue, Notifier, NotifierDeps, Receipts};
 use crate::peer::discovery::Discovery;
 use crate::positions::pings::Ingest;
 use crate::positions::{edge, splits};
 use crate::pricing::seal::QuoteSeal;
-use crate::pricing::surge::Markets;
+use crate::pricing::surge::SurgeTables;
 use crate::random::SeededRandom;
 use crate::regions::{RegionDeps, RegionService};
 use crate::rides::sockets::session_refresh::SessionRefresher;
@@ -29,8 +29,8 @@ pub(crate) use crate::startup::error::StartError;
 use crate::startup::join::Joined;
 use crate::startup::listeners::{address, bind};
 use crate::startup::metrics;
-use crate::startup::parts::{Doors, NodeParts, SCRAPERS_MAX};
-use crate::startup::stores::{count_start, open_stores, open_stories};
+use crate::startup::parts::{Listeners, NodeParts, SCRAPERS_MAX};
+use crate::startup::stores::{count_start, open_explanations, open_stores};
 use crate::startup::{routes, starting};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::traces::Traces;
@@ -60,43 +60,43 @@ pub(super) async fn start(
     build: Build,
     hangups: Option<Signal>,
 ) -> Result<Node, StartError> {
-    let NodeDeps { net, clock, mint, mut storage, threads, provider, channel, sinks, monitor } =
+    let NodeDeps { net, clock, rng, mut storage, threads, provider, channel, sinks, monitor } =
         seams;
     let config = Arc::new(config);
     let open_keys = |sources| {
         Verifier::open(sources, &config.tokens, &config.cluster, Arc::clone(&clock)).map(Arc::new)
     };
     let verifier = config.auth_keys.as_ref().map(open_keys).transpose()?;
-    let (start, new_log) = count_start(&config, &storage, &mint).await?;
+    let (start, new_log) = count_start(&config, &storage, &rng).await?;
     let metrics = Arc::new(Metrics::default());
     let channels = Arc::new(Channels::open(config.channels.as_deref(), Arc::clone(&clock))?);
     let sos_deps = SosDeps {
         clock: Arc::clone(&clock),
-        mint: Arc::clone(&mint),
+        rng: Arc::clone(&rng),
         metrics: Arc::clone(&metrics),
         settings: config.sos_settings.clone(),
         channels: Arc::clone(&channels),
         simulated: channel,
-        faults: config.faults,
+        seeded_bugs: config.seeded_bugs,
         monitor: monitor.clone(),
     };
     let keys = verifier.clone();
     let emergency =
         Emergency::start(&config, &mut storage, start, Arc::clone(&net), keys, &threads, sos_deps);
     let emergency = Box::pin(emergency).await?;
-    let basics = Basics { config, clock, mint, metrics, threads, monitor };
+    let basics = Basics { config, clock, rng, metrics, threads, monitor };
     let files = Files::open(&basics, verifier, channels, sinks, &emergency.sos).await?;
-    let Basics { config, clock, mint, metrics, threads, monitor } = &basics;
+    let Basics { config, clock, rng, metrics, threads, monitor } = &basics;
     let stores = open_stores(config, storage, start.disk, new_log).await?;
-    let stories = open_stories(config, &stores, clock)?;
+    let explanations = open_explanations(config, &stores, clock)?;
 
-    let (mut doors, http, edge) = bind_doors(&*net, config).await?;
+    let (mut listeners, http, edge) = bind_listeners(&*net, config).await?;
     let discovery =
-        Discovery::new(Arc::clone(config), Arc::clone(&net), Arc::clone(clock), Arc::clone(mint));
+        Discovery::new(Arc::clone(config), Arc::clone(&net), Arc::clone(clock), Arc::clone(rng));
     let means = join::JoinDeps {
         net,
         clock: Arc::clone(clock),
-        mint: Arc::clone(mint),
+        rng: Arc::clone(rng),
         stores,
         start,
         discovery: Arc::clone(&discovery),
@@ -109,14 +109,15 @@ pub(super) async fn start(
     let joined = tokio::select! {
         biased;
         joined = join::join(threads, config, means, build) => joined?,
-        never = Box::pin(doors.clients.serve_for_now(meanwhile)) => match never {},
+        never = Box::pin(listeners.clients.serve_for_now(meanwhile)) => match never {},
     };
     let peer = joined.peer;
     let app = emergency.app.clone();
-    let (parts, mut tasks) = assemble(basics, &files, joined, discovery, app, stories, provider)?;
+    let (parts, mut tasks) =
+        assemble(basics, &files, joined, discovery, app, explanations, provider)?;
     let failures = parts.watch_failures(&mut tasks);
     parts.spawn_tasks(&files, &mut tasks);
-    parts.open_doors(doors, files.verifier.clone(), &mut tasks);
+    parts.open_listeners(listeners, files.verifier.clone(), &mut tasks);
     if let Some(hangups) = hangups {
         let reloading = files.reload_at(hangups, Arc::clone(&emergency.sos));
         tasks.spawn(parts.monitor.must_not_panic("reload of files", reloading));
@@ -130,7 +131,7 @@ pub(super) async fn start(
 struct Basics {
     config: Arc<Config>,
     clock: Arc<dyn Clock>,
-    mint: Arc<SeededRandom>,
+    rng: Arc<SeededRandom>,
     metrics: Arc<Metrics>,
     threads: PriorityThreads,
     monitor: TaskMonitor,
@@ -151,7 +152,7 @@ struct Files {
 impl Files {
     /// Reads the files that the emergency service has not needed for its start.
     async fn open(
-        Basics { config, clock, mint, metrics, .. }: &Basics,
+        Basics { config, clock, rng, metrics, .. }: &Basics,
         verifier: Option<Arc<Verifier>>,
         channels: Arc<Channels>,
         more_sinks: Vec<Target>,
@@ -166,7 +167,7 @@ impl Files {
         let vault = SealKeys::open(
             config.seal_keys.as_deref(),
             &config.cluster,
-            Arc::clone(mint),
+            Arc::clone(rng),
             Arc::clone(clock),
             Arc::clone(metrics),
         );
@@ -179,8 +180,8 @@ impl Files {
         Ok(Self { verifier, key_reader, channels, providers, sinks, vault, roads, eta })
     }
 
-    /// Reads the token keys, the seal keys and the files with services, sinks and emergency settings
-    /// again at each SIGHUP, so that operators can change them while the node runs.
+    /// Reads the token keys, the seal keys and the files with services, sinks and emergency
+    /// settings again at each SIGHUP, so that operators can change them while the node runs.
     async fn reload_at(self, mut hangups: Signal, sos: Arc<Sos>) {
         let Self { verifier, channels, providers, sinks, vault, .. } = self;
         while hangups.recv().await.is_some() {
@@ -210,10 +211,10 @@ impl Files {
             match channels.reload() {
                 Ok(()) if channels.is_empty() => {}
                 Ok(()) => {
-                    tracing::info!(channels = ?channels.names(), "took the services for notices")
+                    tracing::info!(channels = ?channels.names(), "took the notification services")
                 }
                 Err(error) => {
-                    tracing::error!(%error, "cannot read the services for notices, previous ones stay");
+                    tracing::error!(%error, "cannot read notification services, previous ones stay");
                 }
             }
             sos.warn_of_unreached();
@@ -233,10 +234,10 @@ impl Files {
 }
 
 /// Binds the ports for clients, gateways and monitoring. Also returns the first two addresses.
-async fn bind_doors(
+async fn bind_listeners(
     net: &dyn Net,
     config: &Config,
-) -> Result<(Doors, SocketAddr, Option<SocketAddr>), StartError> {
+) -> Result<(Listeners, SocketAddr, Option<SocketAddr>), StartError> {
     let clients = bind(net, config.http, "clients").await?;
     let http = address(&*clients, config.http);
     let clients = ClientListener::new(clients, config.limits.connections_max);
@@ -244,22 +245,22 @@ async fn bind_doors(
         Some(at) => Some(bind(net, at, "edge gateways").await?),
         None => None,
     };
-    let edge = config.edge.zip(gateways.as_deref()).map(|(at, door)| address(door, at));
+    let edge = config.edge.zip(gateways.as_deref()).map(|(at, listener)| address(listener, at));
     let scrapers = match config.metrics {
         Some(at) => Some(bind(net, at, "metrics").await?),
         None => None,
     };
-    Ok((Doors { clients, gateways, scrapers }, http, edge))
+    Ok((Listeners { clients, gateways, scrapers }, http, edge))
 }
 
 /// Creates the parts that need the ledger. Returns them with the tasks that run so far.
 fn assemble(
-    Basics { config, clock, mint, metrics, threads, monitor }: Basics,
+    Basics { config, clock, rng, metrics, threads, monitor }: Basics,
     Files { channels, providers, sinks, vault, roads, eta, .. }: &Files,
     Joined { membership, pool, router, ledger, mut tasks, .. }: Joined,
     discovery: Arc<Discovery>,
     emergencies: SosApp,
-    stories: Arc<ExplanationStore>,
+    explanations: Arc<ExplanationStore>,
     provider: Option<Arc<dyn Provider>>,
 ) -> Result<(Arc<NodeParts>, JoinSet<()>), StartError> {
     let documents = Documents::new(ledger.clone(), config.policy.clone(), config.region);
@@ -270,7 +271,8 @@ fn assemble(
     });
     let traces = traces.transpose().map_err(StartError::Collector)?;
     let off = Arc::clone(&documents.current().off);
-    let (notices, committed) = NoticeQueue::new(Arc::clone(channels), off, Arc::clone(&metrics));
+    let (notifications, committed) =
+        NotificationQueue::new(Arc::clone(channels), off, Arc::clone(&metrics));
     let notifier = Arc::new(Notifier::new(NotifierDeps {
         ledger: ledger.clone(),
         router: Arc::clone(&router),
@@ -288,7 +290,7 @@ fn assemble(
         let sinks = Arc::clone(sinks);
         let clock = Arc::clone(&clock);
         let metrics = Arc::clone(&metrics);
-        Arc::new(Outbox::new(sinks, ledger.clone(), clock, metrics, config.faults))
+        Arc::new(Outbox::new(sinks, ledger.clone(), clock, metrics, config.seeded_bugs))
     };
     let regions = RegionService::new(RegionDeps {
         config: Arc::clone(&config),
@@ -298,14 +300,14 @@ fn assemble(
         router: Arc::clone(&router),
         vault: Arc::clone(vault),
         clock: Arc::clone(&clock),
-        mint: Arc::clone(&mint),
+        rng: Arc::clone(&rng),
         metrics: Arc::clone(&metrics),
     });
     tasks.spawn(monitor.must_run("notices", notifier.run(committed)));
     let parts = Arc::new(NodeParts {
         config,
         clock,
-        mint,
+        rng,
         membership,
         pool,
         router,
@@ -316,12 +318,12 @@ fn assemble(
         ledger,
         discovery,
         sockets: Arc::default(),
-        stories,
+        explanations,
         metrics,
         providers: Arc::clone(providers),
         provider: provider.unwrap_or_else(|| Arc::clone(providers) as Arc<dyn Provider>),
         vault: Arc::clone(vault),
-        notices,
+        notifications,
         outbox,
         traces,
         regions,
@@ -426,7 +428,7 @@ impl NodeParts {
             let balance = move |parts: Arc<Self>| parts.balancer(adaptive).run();
             keep(tasks, "balancer of cells", self, balance);
         }
-        keep(tasks, "explanations", &self.stories, ExplanationStore::run);
+        keep(tasks, "explanations", &self.explanations, ExplanationStore::run);
         if let Some(traces) = &self.traces {
             keep(tasks, "spans", traces, Traces::run);
         }
@@ -439,9 +441,9 @@ impl NodeParts {
     }
 
     /// Starts to accept clients, edge gateways and monitoring.
-    pub(crate) fn open_doors(
+    pub(crate) fn open_listeners(
         self: &Arc<Self>,
-        Doors { clients, gateways, scrapers }: Doors,
+        Listeners { clients, gateways, scrapers }: Listeners,
         verifier: Option<Arc<Verifier>>,
         tasks: &mut JoinSet<()>,
     ) {
@@ -452,12 +454,12 @@ impl NodeParts {
             Arc::clone(&self.metrics),
             self.monitor.clone(),
         );
-        let keeper = SessionRefresher {
+        let refresher = SessionRefresher {
             sockets: Arc::clone(&self.sockets),
             router: Arc::clone(&self.router),
             membership: self.membership.clone(),
         };
-        keep(tasks, "sessions", &keeper, SessionRefresher::run);
+        keep(tasks, "sessions", &refresher, SessionRefresher::run);
         let streams = Streams::new(streams::StreamDeps {
             router: Arc::clone(&self.router),
             membership: self.membership.clone(),
@@ -476,15 +478,15 @@ impl NodeParts {
             eta: Arc::clone(&self.eta),
             roads: self.roads.clone(),
             live: self.live(),
-            quotes: QuoteSeal::new(&self.config.cluster, &self.quote_key(), Arc::clone(&self.mint)),
-            markets: Markets::new(Arc::clone(&self.router), Arc::clone(&self.clock)),
+            quotes: QuoteSeal::new(&self.config.cluster, &self.quote_key(), Arc::clone(&self.rng)),
+            surge_tables: SurgeTables::new(Arc::clone(&self.router), Arc::clone(&self.clock)),
             router: Arc::clone(&self.router),
             membership: self.membership.clone(),
             pings,
             sockets: Arc::clone(&self.sockets),
             streams,
             clock: Arc::clone(&self.clock),
-            mint: Arc::clone(&self.mint) as Arc<dyn actors::runtime::deps::RandomSource>,
+            rng: Arc::clone(&self.rng) as Arc<dyn actors::runtime::deps::RandomSource>,
             metrics: Arc::clone(&self.metrics),
             emergencies: self.emergencies.clone(),
             regions: Arc::clone(&self.regions),
@@ -508,11 +510,11 @@ impl NodeParts {
             ),
             limits: self.config.limits,
             in_flight: Semaphore::new(self.config.limits.in_flight_max),
-            faults: self.config.faults,
+            seeded_bugs: self.config.seeded_bugs,
         });
         if let Some(scrapers) = scrapers {
-            let door = ClientListener::new(scrapers, SCRAPERS_MAX);
-            let serving = door.serve(routes::metrics_only(app.clone()));
+            let listener = ClientListener::new(scrapers, SCRAPERS_MAX);
+            let serving = listener.serve(routes::metrics_only(app.clone()));
             tasks.spawn(self.monitor.must_run("listener for monitoring", serving));
         }
         if let Some(gateways) = gateways {

@@ -1,5 +1,5 @@
-//! What a node answers until it has found its cluster and opened its ledger. Its port is bound
-//! before that, so clients can connect. Without these answers, each request would wait until its
+//! How a node responds until it has found its cluster and opened its ledger. Its port is bound
+//! before that, so clients can connect. Without these responses, each request would wait until its
 //! client gives up.
 
 use crate::http::problem::Problem;
@@ -41,7 +41,7 @@ fn readyz(discovery: &Discovery) -> (StatusCode, Json<Readiness>) {
 }
 
 /// Refuses a request after its body was read. A client whose connection is closed while it writes
-/// never sees the answer.
+/// never sees the response.
 async fn refuse(request: Request, discovery: Arc<Discovery>) -> Problem {
     let _ignored = endpoints::body(request).await;
     let detail = match discovery.problems().is_empty() {
@@ -53,7 +53,7 @@ async fn refuse(request: Request, discovery: Arc<Discovery>) -> Problem {
     Refusal::new(Code::NotReady, detail).into()
 }
 
-/// Closes the connection after the answer. The next request then reaches the endpoints of the
+/// Closes the connection after the response. The next request then reaches the endpoints of the
 /// started node.
 async fn close(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;

@@ -128,7 +128,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 }
 
 /// Opens the store of dispatch explanations, beside the ledger's stores.
-pub(super) fn open_stories(
+pub(super) fn open_explanations(
     config: &Config,
     stores: &Stores,
     clock: &Arc<dyn Clock>,
@@ -151,19 +151,19 @@ pub(super) async fn open_ledger(
     membership: &Membership,
     peers: Arc<LedgerPeers>,
     clock: &Arc<dyn Clock>,
-    mint: &Arc<SeededRandom>,
+    rng: &Arc<SeededRandom>,
     build: Build,
 ) -> Result<Replicated, StartError> {
     let zone = config.zone.clone();
     let mut settings = Settings { zone, grace_ms: config.replace_after_ms, ..Settings::default() };
-    settings.seed = mint.random();
+    settings.seed = rng.random();
     settings.level = build.level;
-    settings.faults = config.ledger_faults;
+    settings.seeded_bugs = config.ledger_bugs;
     let view = membership.watch();
-    let faults = config.faults;
+    let seeded_bugs = config.seeded_bugs;
     let living =
         move || view.borrow().members().iter().map(|member| member.id).collect::<BTreeSet<_>>();
-    let machine = move |_| (build.machine)(faults);
+    let machine = move |_| (build.machine)(seeded_bugs);
     let clock = Arc::clone(clock);
     let living = Arc::new(living);
     let new_machine = Arc::new(machine);

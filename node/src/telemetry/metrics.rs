@@ -38,7 +38,7 @@ const WAITS_S: [f64; 10] = [1.0, 2.5, 5.0, 7.5, 10.0, 15.0, 20.0, 30.0, 60.0, 12
 /// and an alert fires above three.
 const TAKEOVERS_S: [f64; 9] = [0.25, 0.5, 0.75, 1.0, 1.5, 2.0, 3.0, 5.0, 10.0];
 
-/// The labels of an HTTP request and its answer.
+/// The labels of an HTTP request and its response.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct HttpLabels {
     /// The method, or `other`.
@@ -56,9 +56,9 @@ pub struct PathLabels {
     pub path: String,
 }
 
-/// The labels of a request between nodes and its answer.
+/// The labels of a request between nodes and its response.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct AskLabels {
+pub struct RequestLabels {
     /// The request's name.
     pub ask: &'static str,
     /// `OK` or the code of the refusal.
@@ -103,10 +103,10 @@ pub struct KindLabels {
     pub kind: &'static str,
 }
 
-/// The labels of a notice to a rider or driver.
+/// The labels of a notification to a rider or driver.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct NoticeLabels {
-    /// The service, or `none` if the notice was lost before it had a recipient.
+pub struct NotificationLabels {
+    /// The service, or `none` if the notification was lost before it had a recipient.
     pub channel: &'static str,
     /// `sent`, `failed`, `late` if it was no longer valid, or `dropped` if too many were under way.
     pub outcome: &'static str,
@@ -171,7 +171,7 @@ pub struct Metrics {
     /// The durations of HTTP requests, by route.
     pub http_seconds: Family<PathLabels, Histogram>,
     /// Requests served by this node's own actors.
-    pub asks: Family<AskLabels, Counter>,
+    pub rpcs: Family<RequestLabels, Counter>,
     /// The same requests, by number of forwards.
     pub hops: Family<HopsLabels, Counter>,
     /// Requests forwarded to another node.
@@ -180,11 +180,11 @@ pub struct Metrics {
     pub detours: Counter,
     /// Requests that this node refused to route.
     pub refusals: Family<OutcomeLabels, Counter>,
-    /// Frames sent to other nodes' ledgers. Those served here are among [`Self::asks`].
+    /// Frames sent to other nodes' ledgers. Those served here are among [`Self::requests`].
     pub ledger_frames: Family<FrameLabels, Counter>,
     /// Pings by result.
     pub pings: Family<FateLabels, Counter>,
-    /// Frames of edge gateways: answered `pings` and `near`, and those that were `refused`.
+    /// Frames of edge gateways: served `pings` and `near`, and those that were `refused`.
     pub edge_frames: Family<KindLabels, Counter>,
     /// Connections to the port for edge gateways, by outcome: accepted (`OK`), refused with a code,
     /// disconnected before HELLO (`GONE`), or dropped for a newer connection because HELLO was late
@@ -195,11 +195,11 @@ pub struct Metrics {
     /// Split cells, whose children have their own owners.
     pub split_cells: Gauge,
     /// Explanations that were dropped because their queue was full.
-    pub stories_dropped: Counter,
+    pub explanations_dropped: Counter,
     /// Pushes that found no socket or a full queue.
     pub pushes_dropped: Counter,
-    /// Notices to riders and drivers.
-    pub notices: Family<NoticeLabels, Counter>,
+    /// Notifications to riders and drivers.
+    pub notifications: Family<NotificationLabels, Counter>,
     /// Gossip datagrams by result.
     pub gossip_datagrams: Family<FateLabels, Counter>,
     /// Writes to the write-ahead log, and its syncs.
@@ -248,7 +248,7 @@ pub struct Metrics {
     /// Events that a partition keeps longer than a day, because a sink lacks them.
     pub events_held_bytes: Gauge,
     /// Actors by kind.
-    pub shells: Family<KindLabels, Gauge>,
+    pub actors: Family<KindLabels, Gauge>,
     /// The counters of the actor runtime, by name. The runtime counts by itself, so its values are
     /// copied here. Their table is in `actors/src/runtime/counters.rs`.
     pub runtime: BTreeMap<&'static str, Counter>,
@@ -324,10 +324,10 @@ impl Default for Metrics {
             http_seconds: add(
                 r,
                 "http_request_duration_seconds",
-                "Time to answer",
+                "Time to respond",
                 Family::new_with_constructor(by_label),
             ),
-            asks: new(r, "asks", "Requests served by this node's actors"),
+            rpcs: new(r, "asks", "Requests served by this node's actors"),
             hops: new(r, "asks_by_hops", "Served requests by number of forwards"),
             forwards: new(r, "forwards", "Requests forwarded to another node"),
             detours: new(r, "detours", "Forwards through a third node"),
@@ -338,9 +338,9 @@ impl Default for Metrics {
             edge_hellos: new(r, "edge_hellos", "Connections of edge gateways by outcome"),
             edge_connections: new(r, "edge_connections", "Open connections of edge gateways"),
             split_cells: new(r, "split_cells", "Cells whose children have their own owners"),
-            stories_dropped: new(r, "stories_dropped", "Explanations dropped by a full queue"),
+            explanations_dropped: new(r, "stories_dropped", "Explanations dropped by a full queue"),
             pushes_dropped: new(r, "pushes_dropped", "Pushes without socket or room"),
-            notices: new(r, "notices", "Notices to riders and drivers"),
+            notifications: new(r, "notices", "Notifications to riders and drivers"),
             gossip_datagrams: new(r, "gossip_datagrams", "Gossip datagrams by result"),
             journal_writes: new(r, "journal_writes", "Appends and votes made durable"),
             journal_syncs: new(r, "journal_syncs", "Syncs of the write-ahead log"),
@@ -383,7 +383,7 @@ impl Default for Metrics {
                 "clock_offset_seconds",
                 "How far the clock is ahead of the other nodes",
             ),
-            shells: new(r, "shells", "Actors by kind"),
+            actors: new(r, "shells", "Actors by kind"),
             sink_lag_seconds: new(
                 r,
                 "sink_lag_seconds",
@@ -415,7 +415,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Counts the answer to a batch of pings.
+    /// Counts the response to a batch of pings.
     pub fn count_pings(&self, counts: PingCounts) {
         let PingCounts { applied, stale, refused, lost } = counts;
         let fates = [("applied", applied), ("stale", stale), ("refused", refused), ("lost", lost)];
@@ -429,9 +429,9 @@ impl Metrics {
             self.pings.get_or_create(&FateLabels { fate }).inc_by(n);
         }
     }
-    /// Counts a notice. See [`NoticeLabels`].
-    pub fn notice(&self, channel: &'static str, outcome: &'static str) {
-        self.notices.get_or_create(&NoticeLabels { channel, outcome }).inc();
+    /// Counts a notification. See [`NotificationLabels`].
+    pub fn notification(&self, channel: &'static str, outcome: &'static str) {
+        self.notifications.get_or_create(&NotificationLabels { channel, outcome }).inc();
     }
     /// Copies the current values of the actor runtime's counters.
     pub fn set_counters(&self, counters: &Counters) {

@@ -94,7 +94,7 @@ const fn parent(part: Part) -> Option<Part> {
 /// Returns the id of a span. `began_us` tells repeated parts apart, such as two claims on a driver.
 /// Other nodes do not know it, so it does not count for parts that contain others.
 fn id(booking: BookingId, part: Part, began_us: u64) -> u64 {
-    let (number, asked) = match part {
+    let (number, requested) = match part {
         Part::Dispatch => (0, 0),
         Part::Search { age_ms } => (age_ms.into(), 0),
         Part::Owner { age_ms, node } => (age_ms.into(), node.0),
@@ -105,7 +105,8 @@ fn id(booking: BookingId, part: Part, began_us: u64) -> u64 {
         }
     };
     let booking = booking.to_raw().to_be_bytes();
-    let bytes = [&booking[..], name(part).as_bytes(), &number.to_be_bytes(), &asked.to_be_bytes()];
+    let bytes =
+        [&booking[..], name(part).as_bytes(), &number.to_be_bytes(), &requested.to_be_bytes()];
     frozen_hash(&bytes.concat()).max(1) // 0 means no span
 }
 
@@ -144,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_spans_of_all_nodes_form_one_tree() {
-        let booking = BookingId::mint(Slot(3), WallMs(1_700_000_000_000), 7);
+        let booking = BookingId::generate(Slot(3), WallMs(1_700_000_000_000), 7);
         let age_ms = 12;
         let node = NodeId(2);
         let driver = DriverId::from_raw(9);
@@ -185,7 +186,7 @@ mod tests {
     fn stages_with_a_budget_have_a_histogram() {
         let metrics = Arc::new(Metrics::default());
         let stages = DispatchStages::new(Arc::clone(&metrics), None);
-        let booking = BookingId::mint(Slot(3), WallMs(1_700_000_000_000), 7);
+        let booking = BookingId::generate(Slot(3), WallMs(1_700_000_000_000), 7);
         let ended = |part| {
             stages.ended(Stage { booking, part, began_us: 0, ended_us: 40_000, outcome: "OK" });
         };

@@ -2,7 +2,8 @@
 //! keys takes the trip back.
 
 use crate::support::{
-    Disks, accept, alone, ask, driver, insist, ping, rider, start, text, until, until_ready, wish,
+    Disks, accept, alone, driver, insist, new_booking, ping, request, rider, start, text, until,
+    until_ready,
 };
 use node::Node;
 use serde_json::{Value, json};
@@ -31,7 +32,8 @@ async fn region(number: u16, keys: &NamedTempFile) -> Node {
 /// Books a ride, which the driver accepts. Returns the trip.
 pub(crate) async fn accepted(at: SocketAddr, rider: &str, driver: &str) -> String {
     let me = [("x-user-id", rider)];
-    let (status, booking) = insist(at, "POST", "/v1/bookings", &me, wish(HERE.0, HERE.1)).await;
+    let (status, booking) =
+        insist(at, "POST", "/v1/bookings", &me, new_booking(HERE.0, HERE.1)).await;
     assert_eq!(status, 201, "{booking}");
     text(&accept(at, driver).await["trip_id"])
 }
@@ -52,7 +54,7 @@ pub(crate) async fn becomes_free(at: SocketAddr, driver: &str) {
     .await;
 }
 
-/// Sends what a phone has. Returns the status and the answer.
+/// Sends what a phone has. Returns the status and the response.
 async fn exchange(at: SocketAddr, driver: &str, keys: &[&str], values: Value) -> (u16, Value) {
     let body = json!({ "app": "test/1.0", "keys": keys, "values": values });
     insist(at, "POST", &format!("/v1/drivers/{driver}/backup"), &[], body).await
@@ -131,7 +133,7 @@ async fn another_region_takes_a_trip_back_only_from_the_unchanged_copy_of_its_dr
     let (_, orders) = exchange(at, &dee, &has, json!({})).await;
     let ended = format!("{trip}@1.1-2.3+over");
     assert!(orders["set"][&ended].is_string() && orders["delete"] == json!([key]), "{orders}");
-    let metrics = ask(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
+    let metrics = request(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
     for line in [
         "hansom_backup_restored_total{result=\"restored\"} 1",
         "hansom_backup_restored_total{result=\"unreadable\"} 2",

@@ -1,6 +1,6 @@
-//! Tests of invalid requests: each gets a typed answer, and the node continues to serve.
+//! Tests of invalid requests: each gets a typed response, and the node continues to serve.
 
-use crate::support::{TS, ask, driver, insist, rider, solo, text, wish};
+use crate::support::{TS, driver, insist, new_booking, request, rider, solo, text};
 use api::Problem;
 use proto::{BookingId, DriverId, OfferId, RiderId, Slot, TripId, WallMs};
 use serde_json::{Value, json};
@@ -18,12 +18,12 @@ async fn every_bad_request_is_refused_with_its_code_and_field() {
     let nobody = DriverId::of_name("nobody").to_string();
     let no_rider = RiderId::of_name("nobody").to_string();
     let slot = Slot(7);
-    let booking = BookingId::mint(slot, WallMs(1), 1).to_string();
-    let trip = TripId::mint(slot, WallMs(1), 1).to_string();
-    let offer = OfferId::mint(slot, WallMs(1), 1).to_string();
+    let booking = BookingId::generate(slot, WallMs(1), 1).to_string();
+    let trip = TripId::generate(slot, WallMs(1), 1).to_string();
+    let offer = OfferId::generate(slot, WallMs(1), 1).to_string();
     let accept = json!({ "offer_id": offer }).to_string();
-    let good = wish(40.75, -73.98).to_string();
-    let off = wish(91.0, 0.0).to_string();
+    let good = new_booking(40.75, -73.98).to_string();
+    let off = new_booking(91.0, 0.0).to_string();
     let huge = format!("{{\"name\":\"{}\"}}", "x".repeat(300_000));
     let long = json!({ "name": "x".repeat(200) }).to_string();
     let place = json!({ "lat": 1, "lng": 1 });
@@ -37,7 +37,7 @@ async fn every_bad_request_is_refused_with_its_code_and_field() {
     .to_string();
     let tomorrow =
         json!({ "pickup": place, "destination": place, "scheduled_at_ms": TS }).to_string();
-    let nowhere = wish(0.0, 0.0).to_string();
+    let nowhere = new_booking(0.0, 0.0).to_string();
     let sedan = |more: &str| format!("{{\"name\":\"x\",\"vehicle\":{{\"type\":\"SEDAN\"{more}}}}}");
     let no_seats = sedan(",\"seats\":0");
     let flying = sedan(",\"capabilities\":[\"flying\"]");
@@ -49,7 +49,7 @@ async fn every_bad_request_is_refused_with_its_code_and_field() {
     let fix = json!({ "lat": 1, "lng": 1, "ts": TS }).to_string();
 
     // Method, path, headers and body of a request; then status, code and a part of the detail of
-    // its answer.
+    // its response.
     type Row<'a> = (&'a str, &'a str, &'a [(&'a str, &'a str)], &'a str, u16, &'a str, &'a str);
     let rows: &[Row<'_>] = &[
         ("GET", "/", &[], "", 404, "NO_SUCH_PATH", "/"),
@@ -212,7 +212,7 @@ async fn every_bad_request_is_refused_with_its_code_and_field() {
     ];
     for (method, path, headers, body, status, code, part) in rows {
         let what = format!("{method} {path} {headers:?} {}", body.get(..80).unwrap_or(body));
-        let response = ask(at, method, path, headers, body).await;
+        let response = request(at, method, path, headers, body).await;
         assert_eq!(response.status().as_u16(), *status, "{what}");
         let header = |name: &str| {
             response.headers().get(name).map(|v| v.to_str().unwrap().to_owned()).unwrap_or_default()
@@ -247,33 +247,33 @@ async fn a_body_without_end_is_cut_off_and_the_node_goes_on() {
             }
         }
     };
-    let answer = async {
+    let response = async {
         let mut start = [0; 12];
         reading.read_exact(&mut start).await.map(|_| start)
     };
-    let (_, answer) = tokio::join!(flood, answer);
-    if let Ok(start) = answer {
+    let (_, response) = tokio::join!(flood, response);
+    if let Ok(start) = response {
         assert_eq!(&start, b"HTTP/1.1 413");
-    } // or the connection was reset before the answer was read
-    assert_eq!(ask(node.http(), "GET", "/healthz", &[], "").await.status(), 200);
+    } // or the connection was reset before the response was read
+    assert_eq!(request(node.http(), "GET", "/healthz", &[], "").await.status(), 200);
     node.stop().await;
 }
 
 #[tokio::test]
-async fn a_repeat_with_the_same_key_gets_the_same_answer_and_another_body_is_refused() {
+async fn a_repeat_with_the_same_key_gets_the_same_response_and_another_body_is_refused() {
     let node = solo().await;
     let at = node.http();
     let rider = rider(at, "ada").await;
     let headers = [(R, rider.as_str()), ("idempotency-key", "k1")];
-    let first = insist(at, "POST", "/v1/bookings", &headers, wish(40.75, -73.98)).await;
+    let first = insist(at, "POST", "/v1/bookings", &headers, new_booking(40.75, -73.98)).await;
     assert_eq!(first.0, 201, "{}", first.1);
-    let again = insist(at, "POST", "/v1/bookings", &headers, wish(40.75, -73.98)).await;
+    let again = insist(at, "POST", "/v1/bookings", &headers, new_booking(40.75, -73.98)).await;
     assert_eq!(again.1["booking_id"], first.1["booking_id"]);
     assert_eq!(again.0, 201);
-    let other = insist(at, "POST", "/v1/bookings", &headers, wish(40.76, -73.98)).await;
+    let other = insist(at, "POST", "/v1/bookings", &headers, new_booking(40.76, -73.98)).await;
     assert_eq!((other.0, text(&other.1["code"])), (422, "IDEMPOTENCY_KEY_REUSED".to_owned()));
     let second = [(R, rider.as_str()), ("x-idempotency-key", "k2")];
-    let busy = insist(at, "POST", "/v1/bookings", &second, wish(40.75, -73.98)).await;
+    let busy = insist(at, "POST", "/v1/bookings", &second, new_booking(40.75, -73.98)).await;
     assert_eq!((busy.0, text(&busy.1["code"])), (409, "RIDER_HAS_ACTIVE_BOOKING".to_owned()));
     node.stop().await;
 }
@@ -294,12 +294,12 @@ async fn a_repeated_registration_does_not_tell_which_pin_is_right() {
 async fn a_trace_that_a_client_gives_comes_back() {
     let node = solo().await;
     let trace = "0123456789abcdef0123456789abcdef";
-    let response = ask(node.http(), "GET", "/v1/x", &[("x-trace-id", trace)], "").await;
+    let response = request(node.http(), "GET", "/v1/x", &[("x-trace-id", trace)], "").await;
     assert_eq!(response.headers()["x-trace-id"], trace);
-    let response = ask(node.http(), "GET", "/v1/x", &[("x-trace-id", "nonsense")], "").await;
+    let response = request(node.http(), "GET", "/v1/x", &[("x-trace-id", "nonsense")], "").await;
     assert_eq!(response.headers()["x-trace-id"].len(), 32);
     let parent = format!("00-{trace}-00f067aa0ba902b7-01");
-    let response = ask(node.http(), "GET", "/v1/x", &[("traceparent", &parent)], "").await;
+    let response = request(node.http(), "GET", "/v1/x", &[("traceparent", &parent)], "").await;
     assert_eq!(response.headers()["x-trace-id"], trace);
     node.stop().await;
 }

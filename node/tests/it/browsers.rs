@@ -1,6 +1,6 @@
 //! Tests of web apps on other hosts: what a node permits them, and that it refuses all others.
 
-use crate::support::{Disks, alone, ask, insist, start, until_ready};
+use crate::support::{Disks, alone, insist, request, start, until_ready};
 use proto::RiderId;
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ async fn preflight(at: SocketAddr, origin: &str) -> reqwest::Response {
         ("access-control-request-method", "POST"),
         ("access-control-request-headers", "authorization,idempotency-key"),
     ];
-    ask(at, "OPTIONS", "/v1/riders", &headers, "").await
+    request(at, "OPTIONS", "/v1/riders", &headers, "").await
 }
 
 #[tokio::test]
@@ -36,7 +36,7 @@ async fn only_listed_apps_get_permission_also_to_read_errors() {
     assert!(!refused.headers().contains_key("access-control-allow-origin"));
 
     let nobody = format!("/v1/riders/{}", RiderId::of_name("ada"));
-    let missing = ask(at, "GET", &nobody, &[("origin", APP)], "").await;
+    let missing = request(at, "GET", &nobody, &[("origin", APP)], "").await;
     assert_eq!(missing.status(), 404);
     assert_eq!(missing.headers()["access-control-allow-origin"], APP);
     let shown = missing.headers()["access-control-expose-headers"].to_str().unwrap();
@@ -44,14 +44,14 @@ async fn only_listed_apps_get_permission_also_to_read_errors() {
 
     // Browsers send some requests of foreign pages without a preflight request.
     let ada = r#"{"name":"ada","external_id":"ada"}"#;
-    let foreign = ask(at, "POST", "/v1/riders", &[("origin", OTHER)], ada).await;
+    let foreign = request(at, "POST", "/v1/riders", &[("origin", OTHER)], ada).await;
     assert_eq!(foreign.status(), 403);
     let detail: Value = foreign.json().await.unwrap();
     assert!(detail["detail"].as_str().unwrap().contains("--web-origins"), "{detail}");
     assert_eq!(insist(at, "GET", &nobody, &[], Value::Null).await.0, 404, "nothing has changed");
     let own = format!("http://{at}");
     for origin in [APP, &own] {
-        let made = ask(at, "POST", "/v1/riders", &[("origin", origin)], ada).await;
+        let made = request(at, "POST", "/v1/riders", &[("origin", origin)], ada).await;
         assert_eq!(made.status(), 201, "{origin}");
     }
     node.stop().await;

@@ -1,14 +1,14 @@
 //! Tests of a cluster with several cities, and of rules that hold in one of them.
 
-use crate::support::{driver, insist, ping, rider, solo, text, until, wish};
+use crate::support::{driver, insist, new_booking, ping, rider, solo, text, until};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
-/// Sends a request as an operator. Returns the answer.
+/// Sends a request as an operator. Returns the response.
 async fn operate(at: SocketAddr, method: &str, path: &str, body: Value) -> Value {
-    let (status, answer) = insist(at, method, path, &[], body).await;
-    assert_eq!(status, 200, "{method} {path}: {answer}");
-    answer
+    let (status, response) = insist(at, method, path, &[], body).await;
+    assert_eq!(status, 200, "{method} {path}: {response}");
+    response
 }
 
 /// Sets the first version of a city that is a square of one degree around a place.
@@ -57,7 +57,7 @@ async fn a_rule_decides_about_the_order_of_rides_the_time_of_offers_and_the_star
     let dee = driver(at, "dee", 40.75, -73.98).await;
     let ada = rider(at, "ada").await;
     let as_ada = [("x-user-id", ada.as_str())];
-    let ride = || wish(40.75, -73.98);
+    let ride = || new_booking(40.75, -73.98);
     until("the type of the only car comes first", || async {
         ping(at, &dee, 40.75, -73.98).await;
         let (_, quotes) = insist(at, "POST", "/v1/quotes", &as_ada, ride()).await;

@@ -1,15 +1,15 @@
-//! Tests of three nodes in one process. Each of them answers every request, and a node that
+//! Tests of three nodes in one process. Each of them responds to every request, and a node that
 //! restarts has all acknowledged changes.
 
 use crate::support::{
-    Disks, ask, config, driver, insist, own_address, peer_pool, ping, rider, start, text, until,
-    wish,
+    Disks, config, driver, insist, new_booking, own_address, peer_pool, ping, request, rider,
+    start, text, until,
 };
 use futures_util::future::join_all;
 use node::{Config, Node};
 use proto::code::Refusal;
 use proto::envelope::{Envelope, Reply, Route, Subject};
-use proto::rpc::{Ask, GetRider};
+use proto::rpc::{GetRider, Rpc};
 use proto::{Code, NodeId, RiderId, codec};
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -53,7 +53,7 @@ impl Cluster {
 }
 
 async fn cluster_view(at: SocketAddr) -> Value {
-    ask(at, "GET", "/v1/cluster", &[], "").await.json().await.unwrap()
+    request(at, "GET", "/v1/cluster", &[], "").await.json().await.unwrap()
 }
 
 async fn members(at: SocketAddr) -> usize {
@@ -62,7 +62,7 @@ async fn members(at: SocketAddr) -> usize {
 
 /// Returns true if every partition is led by its preferred leader, as far as a node knows.
 async fn spread(at: SocketAddr) -> bool {
-    let view = ask(at, "GET", "/v1/cluster/partitions", &[], "").await;
+    let view = request(at, "GET", "/v1/cluster/partitions", &[], "").await;
     let view: Value = view.json().await.unwrap();
     let partitions = view["partitions"].as_array();
     partitions.is_some_and(|all| {
@@ -73,7 +73,7 @@ async fn spread(at: SocketAddr) -> bool {
 /// Returns the number of the node that leads a key's partition; `None` while there is no leader.
 async fn home(at: SocketAddr, key: &str) -> Option<usize> {
     let path = format!("/v1/cluster/lookup?key={key}");
-    let found: Value = ask(at, "GET", &path, &[], "").await.json().await.unwrap();
+    let found: Value = request(at, "GET", &path, &[], "").await.json().await.unwrap();
     found["owner"].as_str().map(|owner| owner[1..].parse().unwrap())
 }
 
@@ -91,9 +91,14 @@ async fn any_node_carries_a_booking_to_its_end_with_at_most_one_forward_each() {
     let http = cluster.http();
     let rider = rider(http[0], "ada").await;
     let driver = driver(http[1], "bob", 40.75, -73.98).await;
-    let (status, booking) =
-        insist(http[2], "POST", "/v1/bookings", &[("x-user-id", &rider)], wish(40.7501, -73.98))
-            .await;
+    let (status, booking) = insist(
+        http[2],
+        "POST",
+        "/v1/bookings",
+        &[("x-user-id", &rider)],
+        new_booking(40.7501, -73.98),
+    )
+    .await;
     assert_eq!(status, 201, "{booking}");
 
     let offers = format!("/v1/drivers/{driver}/offers");
@@ -132,7 +137,7 @@ async fn any_node_carries_a_booking_to_its_end_with_at_most_one_forward_each() {
             insist(*at, "GET", &path, &[], Value::Null).await.1["status"] == "COMPLETED"
         })
         .await;
-        let response = ask(*at, "GET", &format!("/v1/trips/{trip}"), &[], "").await;
+        let response = request(*at, "GET", &format!("/v1/trips/{trip}"), &[], "").await;
         let hops = response.headers()["x-hansom-hops"].to_str().unwrap().to_owned();
         let by = response.headers()["x-hansom-served-by"].to_str().unwrap()[1..].parse().unwrap();
         assert_eq!(home(*at, &trip).await, Some(by));
@@ -229,9 +234,9 @@ async fn a_relay_forwards_unread_and_nobody_forwards_a_third_time() {
     let at = cluster.configs[relay].peer;
 
     let pool = peer_pool(&cluster.configs[0], cluster.nodes[0].as_ref().unwrap());
-    let ask = GetRider { rider };
-    let route = ask.route();
-    let payload = codec::encode(&ask.wrap());
+    let request = GetRider { rider };
+    let route = request.route();
+    let payload = codec::encode(&request.wrap());
     let envelope = |payload: Vec<u8>, hops: u8| {
         let sealed = Envelope::seal(route, Subject::Anonymous, 1, 2_000, payload.into());
         Envelope { hops, ..sealed.unwrap() }

@@ -1,18 +1,18 @@
 //! The files of the operators' console, as a browser loads them.
 
-use crate::support::{ask, solo};
+use crate::support::{request, solo};
 use reqwest::Response;
 use serde_json::Value;
 
-fn header<'a>(answer: &'a Response, name: &str) -> &'a str {
-    answer.headers().get(name).map_or("", |value| value.to_str().unwrap())
+fn header<'a>(response: &'a Response, name: &str) -> &'a str {
+    response.headers().get(name).map_or("", |value| value.to_str().unwrap())
 }
 
 #[tokio::test]
 async fn the_page_names_files_that_browsers_may_keep_and_may_load_nothing_else() {
     let node = solo().await;
     let at = node.http();
-    let get = async |path: &str| ask(at, "GET", path, &[], "").await;
+    let get = async |path: &str| request(at, "GET", path, &[], "").await;
     let config: Value = get("/console/config.json").await.json().await.unwrap();
     assert_eq!(config["tokens"], false, "{config}");
     assert_eq!(config["demo"], false, "{config}");
@@ -35,10 +35,10 @@ async fn the_page_names_files_that_browsers_may_keep_and_may_load_nothing_else()
             "css" => "text/css; charset=utf-8",
             _ => "image/svg+xml",
         };
-        let answer = get(&format!("/console/{file}")).await;
-        assert_eq!((answer.status().as_u16(), header(&answer, "content-type")), (200, kind));
-        assert!(header(&answer, "cache-control").contains("immutable"), "{file}");
-        assert_eq!(header(&answer, "content-security-policy"), policy);
+        let response = get(&format!("/console/{file}")).await;
+        assert_eq!((response.status().as_u16(), header(&response, "content-type")), (200, kind));
+        assert!(header(&response, "cache-control").contains("immutable"), "{file}");
+        assert_eq!(header(&response, "content-security-policy"), policy);
     }
 
     // Another node may have sent the page of another build. The first script loads it again.

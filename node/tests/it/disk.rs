@@ -51,8 +51,8 @@ async fn a_change_of_the_policy_keeps_the_values_of_a_newer_build() {
     policy["base"]["weather"] = json!({ "rain_pct": 7 });
     node.ledger().set_document(newer_policy(&policy)).await.unwrap().unwrap();
     let set = json!({ "version": 2, "set": { "seats": 6 } });
-    let (status, answer) = insist(at, "PATCH", "/v1/policy", &[], set).await;
-    assert_eq!(status, 200, "{answer}");
+    let (status, response) = insist(at, "PATCH", "/v1/policy", &[], set).await;
+    assert_eq!(status, 200, "{response}");
     policy["base"]["seats"] = json!(6);
     let (_, stored) = insist(at, "GET", path, &[], Value::Null).await;
     assert_eq!((&stored["version"], &stored["body"]), (&json!(3), &policy));
@@ -66,8 +66,8 @@ async fn a_node_that_cannot_read_the_policy_at_its_start_uses_the_version_before
     let config = in_directory(directory.path(), "");
     let node = Node::start(config.clone(), NodeDeps::real().unwrap()).await.unwrap();
     let set = json!({ "version": 0, "set": { "pickup_cap_ms": 240_000 } });
-    let (status, answer) = insist(node.http(), "PATCH", "/v1/policy", &[], set).await;
-    assert_eq!(status, 200, "{answer}");
+    let (status, response) = insist(node.http(), "PATCH", "/v1/policy", &[], set).await;
+    assert_eq!(status, 200, "{response}");
     let rule = json!({ "where": { "weather": "rain" }, "set": {} });
     let body = json!({ "base": { "pickup_cap_ms": 120_000 }, "rules": [rule] });
     let stored = node.ledger().set_document(newer_policy(&body)).await.unwrap();

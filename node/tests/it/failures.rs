@@ -1,6 +1,6 @@
 //! Tests of a node that loses a task. It must fail, but a stop must raise no false alarm.
 
-use crate::support::{Disks, PATIENCE, alone, environment, until_ready};
+use crate::support::{Disks, TIMEOUT, alone, environment, until_ready};
 use ledger::TaskMonitor;
 use node::Node;
 use node::clock::SystemClock;
@@ -22,7 +22,7 @@ async fn watched() -> (Node, TaskMonitor) {
 async fn a_node_fails_if_one_of_its_tasks_panics() {
     let (mut node, monitor) = watched().await;
     tokio::spawn(monitor.must_run("sweep", async { panic!("for this test") }));
-    let failure = timeout(PATIENCE, node.failed()).await.unwrap();
+    let failure = timeout(TIMEOUT, node.failed()).await.unwrap();
     assert!(matches!(failure, StartError::Task("sweep")), "{failure}");
     node.stop().await;
 }

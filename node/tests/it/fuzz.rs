@@ -1,12 +1,13 @@
 //! Sends damaged requests to every endpoint that has a body, and to those that only read. The node
 //! runs in this process. Bodies are damaged as JSON and as bytes, and headers and paths as bytes.
-//! Each request must get an answer that a client can rely on, and nothing in the node may panic.
+//! Each request must get a response that a client can rely on, and nothing in the node may panic.
 //!
 //! `PROPTEST_CASES=1000000 cargo test --release --workspace fuzz` runs a long search.
 
 use crate::backup::seal_keys;
 use crate::support::{
-    Disks, PATIENCE, alone, ask, driver, insist, rider, start, text, until, until_ready, wish,
+    Disks, TIMEOUT, alone, driver, insist, new_booking, request, rider, start, text, until,
+    until_ready,
 };
 use fuzz::corrupted;
 use proptest::collection::vec;
@@ -208,7 +209,8 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
     let r = ("x-user-id", rider.clone());
     let d = ("x-driver-id", driver.clone());
     let me = [(r.0, rider.as_str())];
-    let (status, booking) = insist(at, "POST", "/v1/bookings", &me, wish(40.7501, -73.98)).await;
+    let (status, booking) =
+        insist(at, "POST", "/v1/bookings", &me, new_booking(40.7501, -73.98)).await;
     assert_eq!(status, 201, "{booking}");
     let booking = text(&booking["booking_id"]);
     let offers = format!("/v1/drivers/{driver}/offers");
@@ -237,7 +239,7 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
     let mut named = fix.clone();
     named["driver_id"] = driver.clone().into();
     let vehicle = json!({ "type": "SUV", "seats": 4, "capabilities": ["child_seat"], "plate": "B 7", "make": "m", "model": "o", "color": "red" });
-    let mut booked = wish(40.75, -73.98);
+    let mut booked = new_booking(40.75, -73.98);
     booked["vehicle_type"] = "SEDAN".into();
     booked["capabilities"] = json!(["wheelchair"]);
     booked["quote"] = "AZ".into();
@@ -261,7 +263,7 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
     let details = json!({ "name": "dan", "phone": "+49 1", "vehicle": vehicle, "city_id": 1 });
     add("PATCH", format!("/v1/drivers/{driver}"), &d, details);
     add("PUT", format!("/v1/drivers/{driver}/kyc"), &nobody, json!({ "for_s": 3_600 }));
-    let mut quoted = wish(40.75, -73.98);
+    let mut quoted = new_booking(40.75, -73.98);
     quoted["seats"] = 2.into();
     add("POST", "/v1/quotes".into(), &r, quoted);
     add("POST", "/v1/search".into(), &r, json!({ "text": "+49 30 555 0142" }));
@@ -403,7 +405,8 @@ fn is_of(path: &str, template: &str) -> bool {
 
 /// Returns the endpoints with a body in the API document for which there is no request.
 async fn forgotten(at: SocketAddr, good: &[Good]) -> BTreeSet<String> {
-    let document: Value = ask(at, "GET", "/v1/openapi.json", &[], "").await.json().await.unwrap();
+    let document: Value =
+        request(at, "GET", "/v1/openapi.json", &[], "").await.json().await.unwrap();
     let paths = document["paths"].as_object().unwrap();
     let with_body = paths.iter().flat_map(|(path, of)| {
         let of = of.as_object().unwrap().iter();
@@ -416,7 +419,7 @@ async fn forgotten(at: SocketAddr, good: &[Good]) -> BTreeSet<String> {
     missing.map(|(method, path)| format!("{method} {path}")).collect()
 }
 
-/// Returns what is wrong with the answer to a request; `None` if a client can rely on it.
+/// Returns what is wrong with the response to a request; `None` if a client can rely on it.
 async fn wrong(client: &reqwest::Client, at: SocketAddr, sent: &Sent) -> Option<String> {
     let method = sent.method.parse().unwrap();
     let mut request = client.request(method, format!("http://{at}{}", sent.path));
@@ -429,30 +432,30 @@ async fn wrong(client: &reqwest::Client, at: SocketAddr, sent: &Sent) -> Option<
             request = request.header(HeaderName::from_static(name), value);
         }
     }
-    let response = match request.timeout(PATIENCE).send().await {
+    let response = match request.timeout(TIMEOUT).send().await {
         Ok(response) => response,
         Err(error) if error.is_builder() => return None,
-        Err(error) => return Some(format!("no answer: {error:?}")),
+        Err(error) => return Some(format!("no response: {error:?}")),
     };
     let status = response.status();
     if status.is_success() || status.is_redirection() || status.is_informational() {
         return None; // also a stream that has not ended
     }
-    let answer = match response.bytes().await {
-        Ok(answer) => answer,
-        Err(error) => return Some(format!("incomplete answer, {status}: {error:?}")),
+    let reply = match response.bytes().await {
+        Ok(reply) => reply,
+        Err(error) => return Some(format!("incomplete response, {status}: {error:?}")),
     };
-    let problem: Value = serde_json::from_slice(&answer).unwrap_or_default();
+    let problem: Value = serde_json::from_slice(&reply).unwrap_or_default();
     let code = problem["code"].as_str().unwrap_or_default();
     // The protocol of flags has errors of its own.
     let of_flags = sent.path.starts_with("/ofrep/") && problem["errorCode"].is_string();
     let known = of_flags || Code::ALL.iter().any(|known| known.as_str() == code);
     let bad = status.as_u16() >= 500 && status.as_u16() != 503;
-    (bad || !known).then(|| format!("{status} {}", String::from_utf8_lossy(&answer)))
+    (bad || !known).then(|| format!("{status} {}", String::from_utf8_lossy(&reply)))
 }
 
 #[test]
-fn fuzz_no_request_that_is_almost_right_ends_a_handler_or_gets_an_answer_that_means_nothing() {
+fn fuzz_no_request_that_is_almost_right_ends_a_handler_or_gets_a_response_that_means_nothing() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
         PANICS.fetch_add(1, Ordering::Relaxed);

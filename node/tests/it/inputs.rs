@@ -1,6 +1,6 @@
 //! Input as people, keyboards and phones produce it.
 
-use crate::support::{ask, complete, driver, insist, rider, solo, text, until, wish};
+use crate::support::{complete, driver, insist, new_booking, request, rider, solo, text, until};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
@@ -71,7 +71,7 @@ async fn a_refusal_names_the_value_that_is_wrong() {
     let node = solo().await;
     let at = node.http();
     let ada = rider(at, "ada").await;
-    let mut by_wallet = wish(40.0, -73.0);
+    let mut by_wallet = new_booking(40.0, -73.0);
     by_wallet["payment_method"] = "WALLET".into();
     let rule = json!({ "rules": [{ "where": { "hours": ["22:00-06:00"] }, "set": {} }] });
     let city = json!({
@@ -116,10 +116,10 @@ async fn overlapping_rings_are_served_and_a_closed_city_opens_for_the_same_key()
     assert_eq!(set(at, "off.bookings.1", json!(true)).await.0, 200);
     let ada = rider(at, "ada").await;
     let dee = driver(at, "dee", 41.18, -8.67).await;
-    let mut ride = wish(41.18, -8.67);
+    let mut ride = new_booking(41.18, -8.67);
     ride["pickup"]["address"] = "Rua Nova 5".into();
     let by = [("x-user-id", ada.as_str()), ("idempotency-key", "one")];
-    let quote = || insist(at, "POST", "/v1/quotes", &by[..1], wish(41.18, -8.67));
+    let quote = || insist(at, "POST", "/v1/quotes", &by[..1], new_booking(41.18, -8.67));
     until("the city is closed", || async { quote().await.1["code"] == "CITY_CLOSED" }).await;
     let book = || insist(at, "POST", "/v1/bookings", &by, ride.clone());
     assert_eq!(book().await.1["code"], "CITY_CLOSED");
@@ -164,8 +164,8 @@ async fn an_emergency_keeps_the_good_values_beside_odd_ones_and_a_stranger_sets_
     assert_eq!(shown["caller"]["contacts"].as_array().unwrap().len(), 2, "{shown}");
 
     // A stranger makes up a release of an app.
-    ask(at, "GET", "/healthz", &[("x-app-version", "fake/1")], "").await;
-    let metrics = ask(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
+    request(at, "GET", "/healthz", &[("x-app-version", "fake/1")], "").await;
+    let metrics = request(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
     assert!(!metrics.contains("fake/1"));
     node.stop().await;
 }
@@ -179,7 +179,7 @@ async fn a_phone_number_in_an_address_is_no_card_number_and_a_fixed_price_has_no
     for (address, status) in
         [("4111.1111.1111.1111", 400), ("Musterstr. 5, Tel. +49 151 07500030", 201)]
     {
-        let mut ride = wish(52.52, 13.4);
+        let mut ride = new_booking(52.52, 13.4);
         ride["pickup"]["address"] = address.into();
         assert_eq!(insist(at, "POST", "/v1/bookings", &by, ride).await.0, status, "{address}");
     }
@@ -193,7 +193,7 @@ async fn a_phone_number_in_an_address_is_no_card_number_and_a_fixed_price_has_no
     let set = json!({ "version": 0, "set": { "tariff": tariff } });
     assert_eq!(insist(at, "PATCH", "/v1/policy", &[], set).await.0, 200);
     until("the quote has one price", || async {
-        let (_, quotes) = insist(at, "POST", "/v1/quotes", &by, wish(52.52, 13.4)).await;
+        let (_, quotes) = insist(at, "POST", "/v1/quotes", &by, new_booking(52.52, 13.4)).await;
         ["low_minor", "expected_minor", "high_minor"]
             .iter()
             .all(|it| quotes["rides"][0][it] == 2_500)

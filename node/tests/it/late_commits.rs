@@ -1,12 +1,12 @@
 //! Tests of changes that are committed late, most of them after their node has given up on them.
 
 use crate::support::{
-    Disks, ask, config, driver, insist, own_address, peer_pool, ping, rider, solo_on, start, text,
-    until, wish,
+    Disks, config, driver, insist, new_booking, own_address, peer_pool, ping, request, rider,
+    solo_on, start, text, until,
 };
 use node::peer::pool::Pool;
-use proto::envelope::{Envelope, Subject, decode_answer};
-use proto::rpc::{Ask, Claim, ClaimAnswer, HoldAnswer, HoldDriver};
+use proto::envelope::{Envelope, Subject, decode_response};
+use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldResponse, Rpc};
 use proto::{BookingId, NodeId, OfferId, Slot, WallMs, codec};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How long the disk still hangs after the answer. The time limits of a request and of its command
-/// are equal, and that of the command begins a moment later.
+/// How long the disk still hangs after the response. The time limits of a request and of its
+/// command are equal, and that of the command begins a moment later.
 const MOMENT: Duration = Duration::from_millis(300);
 /// How long the disk hangs until the node has given up on an offer. It records an offer four times,
 /// and each time waits for a second. A search may begin two seconds later.
@@ -25,7 +25,8 @@ const GIVEN_UP: Duration = Duration::from_secs(8);
 async fn book(at: SocketAddr) -> String {
     let rider = rider(at, "ada").await;
     let headers = [("x-user-id", rider.as_str())];
-    let (status, booking) = insist(at, "POST", "/v1/bookings", &headers, wish(40.75, -73.98)).await;
+    let (status, booking) =
+        insist(at, "POST", "/v1/bookings", &headers, new_booking(40.75, -73.98)).await;
     assert_eq!(status, 201, "{booking}");
     text(&booking["booking_id"])
 }
@@ -49,9 +50,9 @@ async fn a_booking_that_is_committed_late_gets_its_search_when_the_rider_repeats
     let rider = rider(at, "ada").await;
     let driver = driver(at, "dee", 40.75, -73.98).await;
     let headers = [("x-user-id", rider.as_str()), ("idempotency-key", "late")];
-    let body = wish(40.75, -73.98);
+    let body = new_booking(40.75, -73.98);
     disks.stand_still(true);
-    let late = ask(at, "POST", "/v1/bookings", &headers, &body.to_string()).await;
+    let late = request(at, "POST", "/v1/bookings", &headers, &body.to_string()).await;
     assert_eq!(late.status(), 503);
     sleep(MOMENT).await;
     disks.stand_still(false);
@@ -61,7 +62,7 @@ async fn a_booking_that_is_committed_late_gets_its_search_when_the_rider_repeats
     node.stop().await;
 }
 
-/// The map showed the driver, but their shell refused each booking. Searches find them within 15 s.
+/// The map showed the driver, but their actor refused each booking. Searches find them within 15 s.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_driver_who_went_online_late_gets_offers_without_a_repeat() {
     let disks = Disks::default();
@@ -71,7 +72,7 @@ async fn a_driver_who_went_online_late_gets_offers_without_a_repeat() {
     let offline = format!("/v1/drivers/{driver}/offline");
     assert_eq!(insist(at, "POST", &offline, &[], Value::Null).await.0, 200);
     disks.stand_still(true);
-    let late = ask(at, "POST", &format!("/v1/drivers/{driver}/online"), &[], "").await;
+    let late = request(at, "POST", &format!("/v1/drivers/{driver}/online"), &[], "").await;
     assert_eq!(late.status(), 503);
     sleep(MOMENT).await;
     disks.stand_still(false);
@@ -105,7 +106,7 @@ async fn an_operators_offer_that_is_committed_late_is_sent_when_they_repeat_it()
     // No search goes that far.
     let driver = driver(at, "dee", 40.95, -73.98).await;
     until("the driver's position is known", || async {
-        ask(at, "GET", &format!("/v1/drivers/{driver}/meta"), &[], "").await.status() == 200
+        request(at, "GET", &format!("/v1/drivers/{driver}/meta"), &[], "").await.status() == 200
     })
     .await;
     let path = format!("/v1/bookings/{}/offers", book(at).await);
@@ -113,7 +114,7 @@ async fn an_operators_offer_that_is_committed_late_is_sent_when_they_repeat_it()
     let body = json!({ "driver_id": driver });
     disks.stand_still(true);
     let text = body.to_string();
-    let (late, ()) = tokio::join!(ask(at, "POST", &path, &headers, &text), sleep(GIVEN_UP));
+    let (late, ()) = tokio::join!(request(at, "POST", &path, &headers, &text), sleep(GIVEN_UP));
     assert_eq!(late.status(), 503);
     disks.stand_still(false);
     let (status, offered) = insist(at, "POST", &path, &headers, body).await;
@@ -123,12 +124,12 @@ async fn an_operators_offer_that_is_committed_late_is_sent_when_they_repeat_it()
 }
 
 /// Sends a request to node 1, as another node does.
-async fn call<A: Ask>(pool: &Arc<Pool>, at: SocketAddr, ask: A) -> A::Answer {
-    let route = ask.route();
-    let payload = codec::encode(&ask.wrap()).into();
+async fn call<A: Rpc>(pool: &Arc<Pool>, at: SocketAddr, request: A) -> A::Response {
+    let route = request.route();
+    let payload = codec::encode(&request.wrap()).into();
     let envelope = Envelope::seal(route, Subject::Anonymous, 1, 10_000, payload).unwrap();
     let reply = pool.call(NodeId(1), at, envelope).await.unwrap();
-    decode_answer(&reply.open().unwrap()).unwrap()
+    decode_response(&reply.open().unwrap()).unwrap()
 }
 
 /// Recording the offer has taken longer than its own reservation lasted. The driver was refused. If
@@ -141,11 +142,11 @@ async fn a_recorded_offer_reaches_a_driver_who_is_reserved_for_another_booking()
     let node = start(config.clone(), &Disks::default(), 1).await;
     let pool = peer_pool(&config, &node);
     let driver = driver(node.http(), "dee", 40.75, -73.98).await.parse().unwrap();
-    let [first, next] = [1, 2].map(|n| BookingId::mint(Slot(1), WallMs(1), n));
+    let [first, next] = [1, 2].map(|n| BookingId::generate(Slot(1), WallMs(1), n));
     let claim =
         Claim { driver, booking: next, cost_ms: 0, priority_ms: 0, contended: false, soon: false };
-    assert_eq!(call(&pool, peer, claim).await, ClaimAnswer::Granted);
-    let offer = samples::offer(OfferId::mint(Slot(1), WallMs(1), 1), first, driver);
-    assert_eq!(call(&pool, peer, HoldDriver { offer }).await, HoldAnswer::Held);
+    assert_eq!(call(&pool, peer, claim).await, ClaimResponse::Granted);
+    let offer = samples::offer(OfferId::generate(Slot(1), WallMs(1), 1), first, driver);
+    assert_eq!(call(&pool, peer, HoldDriver { offer }).await, HoldResponse::Held);
     node.stop().await;
 }

@@ -1,6 +1,6 @@
 //! Tests of the live map on one node.
 
-use crate::support::{ask, driver, solo, text, told};
+use crate::support::{driver, request, solo, text, told};
 use serde_json::{Value, json};
 
 #[tokio::test]
@@ -9,13 +9,13 @@ async fn a_tab_gets_the_events_that_it_names() {
     let at = node.http();
     driver(at, "bob", 40.75, -73.98).await;
     let city = "/v1/live?box=40.70,-74.02,40.80,-73.93&layers=cars,bookings";
-    let mut map = ask(at, "GET", city, &[], "").await;
+    let mut map = request(at, "GET", city, &[], "").await;
     assert_eq!(map.status(), 200);
     assert_eq!(map.headers()["content-type"], "text/event-stream");
     let events = told(&mut map, "\"state\":\"F\"").await;
     assert!(events.contains("event: extent") && !events.contains("event: nodes"), "{events}");
     // Without a box there is no map.
-    let mut nodes = ask(at, "GET", "/v1/live", &[], "").await;
+    let mut nodes = request(at, "GET", "/v1/live", &[], "").await;
     let events = told(&mut nodes, "event: nodes").await;
     let extent = events.lines().find_map(|line| line.strip_prefix("data: ")).unwrap();
     let extent: Value = serde_json::from_str(extent).unwrap();
@@ -40,12 +40,12 @@ async fn a_map_needs_a_valid_box_and_known_layers() {
         "/v1/streets?box=1,1,99,2",
     ];
     for path in paths {
-        let answer = ask(at, "GET", path, &[], "").await;
-        assert_eq!(answer.status(), 400, "{path}");
-        let problem: Value = answer.json().await.unwrap();
+        let response = request(at, "GET", path, &[], "").await;
+        assert_eq!(response.status(), 400, "{path}");
+        let problem: Value = response.json().await.unwrap();
         assert_eq!(text(&problem["code"]), "BAD_REQUEST", "{path}");
     }
-    let streets = ask(at, "GET", "/v1/streets?box=1,1,2,2", &[], "").await;
+    let streets = request(at, "GET", "/v1/streets?box=1,1,2,2", &[], "").await;
     let none = json!({ "partial": false, "streets": [] });
     assert_eq!(streets.json::<Value>().await.unwrap(), none, "this node has no roads");
     node.stop().await;

@@ -1,6 +1,6 @@
 //! Tests of host names that move, with a name server that the test controls.
 
-use crate::support::{Disks, ask, config, environment, insist, own_address, rider, until};
+use crate::support::{Disks, config, environment, insist, own_address, request, rider, until};
 use connectors::stream::BoxStream;
 use futures_util::future::{BoxFuture, join_all};
 use membership::{Address, Datagrams};
@@ -67,7 +67,7 @@ async fn until_together(nodes: &[Node], places: [SocketAddr; 3]) {
     for node in nodes {
         until("all know the addresses", || async {
             node.membership().view().members().iter().map(|member| member.peer).eq(places)
-                && ask(node.http(), "GET", "/readyz", &[], "").await.status() == 200
+                && request(node.http(), "GET", "/readyz", &[], "").await.status() == 200
         })
         .await;
     }
@@ -90,7 +90,8 @@ async fn nodes_follow_names_that_move_and_need_no_name_server_for_a_restart() {
     // All three move. Their names follow only after they have started, as with a cache.
     let second = HOSTS.map(|_| own_address());
     let nodes = start_all(second, 2).await;
-    let ready: Value = ask(nodes[0].http(), "GET", "/readyz", &[], "").await.json().await.unwrap();
+    let ready: Value =
+        request(nodes[0].http(), "GET", "/readyz", &[], "").await.json().await.unwrap();
     assert!(ready["reasons"][0].as_str().unwrap().contains("misses n2, n3"), "{ready}");
     HOSTS.iter().zip(second).for_each(|(host, at)| names.set(host, at));
     until_together(&nodes, second).await;

@@ -1,7 +1,7 @@
 //! Tests of the peer port: unauthenticated peers are disconnected, connections are restored, and an
 //! oversized call affects no other.
 
-use crate::support::{PATIENCE, own_address, until};
+use crate::support::{TIMEOUT, own_address, until};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use membership::{ClusterKey, Purpose};
@@ -26,7 +26,7 @@ fn identity(node: u64, secret: &str) -> Arc<Identity> {
 
 const SECRET: &str = "sixteen bytes or more";
 
-/// Answers with the payload. The payload `sleep` gets no answer.
+/// Responds with the payload. The payload `sleep` gets no response.
 struct Echo;
 
 impl Serve for Echo {
@@ -42,17 +42,17 @@ impl Serve for Echo {
 
 async fn listen(at: SocketAddr) -> JoinHandle<()> {
     let listener = Tcp.bind(at).await.unwrap();
-    let mint = Arc::new(SeededRandom::from_seed(2));
+    let rng = Arc::new(SeededRandom::from_seed(2));
     tokio::spawn(service::listen(
         listener,
         service::Services::of_calls(identity(2, SECRET), Arc::new(Echo)),
-        mint,
+        rng,
     ))
 }
 
 fn pool(secret: &str) -> Arc<Pool> {
-    let mint = Arc::new(SeededRandom::from_seed(1));
-    Pool::new(Arc::new(Tcp), identity(1, secret), mint, Arc::new(SystemClock::new()))
+    let rng = Arc::new(SeededRandom::from_seed(1));
+    Pool::new(Arc::new(Tcp), identity(1, secret), rng, Arc::new(SystemClock::new()))
 }
 
 fn envelope(payload: impl Into<Bytes>, deadline_ms: u32) -> Envelope {
@@ -66,7 +66,7 @@ async fn call(pool: &Arc<Pool>, at: SocketAddr, payload: &'static str) -> Result
 }
 
 #[tokio::test]
-async fn a_call_is_answered_and_the_largest_too() {
+async fn a_call_gets_a_response_and_the_largest_too() {
     let at = own_address();
     let _server = listen(at).await;
     let pool = pool(SECRET);
@@ -91,12 +91,12 @@ async fn a_payload_too_large_is_refused_here_and_the_connection_lives() {
 }
 
 #[tokio::test]
-async fn a_call_that_is_not_answered_is_given_up_at_its_deadline() {
+async fn a_call_without_a_response_is_given_up_at_its_deadline() {
     let at = own_address();
     let _server = listen(at).await;
     let pool = pool(SECRET);
     let slow = pool.call(NodeId(2), at, envelope("sleep", 50)).await;
-    let refusal = slow.expect_err("there is no answer");
+    let refusal = slow.expect_err("there is no response");
     assert_eq!((refusal.code, refusal.owner), (Code::Retry, Some(NodeId(2))));
     assert_eq!(call(&pool, at, "others go on").await, Ok(Bytes::from("others go on")));
 }
@@ -107,8 +107,8 @@ async fn a_peer_that_comes_back_is_found_again() {
     let pool = pool(SECRET);
     assert_eq!(call(&pool, at, "nobody there").await, Err(Code::Retry));
     // The peer is known to be down, so the call is refused at once, without waiting for a dial.
-    let asked = tokio::time::timeout(Duration::from_millis(500), call(&pool, at, "x")).await;
-    assert_eq!(asked, Ok(Err(Code::Retry)));
+    let requested = tokio::time::timeout(Duration::from_millis(500), call(&pool, at, "x")).await;
+    assert_eq!(requested, Ok(Err(Code::Retry)));
 
     let server = listen(at).await;
     until("the peer is reached", || async { call(&pool, at, "x").await.is_ok() }).await;
@@ -125,21 +125,21 @@ async fn a_peer_that_swallows_everything_is_dialled_again() {
     let at = own_address();
     let mut listener = Tcp.bind(at).await.unwrap();
     let swallowing = tokio::spawn(async move {
-        let mint = SeededRandom::from_seed(2);
+        let rng = SeededRandom::from_seed(2);
         let (mut stream, _) = listener.accept().await.unwrap();
         let me = identity(2, SECRET);
-        node::peer::handshake::answer(&mut stream, |_| Some(&*me), &mint).await.unwrap();
+        node::peer::handshake::respond(&mut stream, |_| Some(&*me), &rng).await.unwrap();
         let mut sink = vec![0; 1024];
         while stream.read(&mut sink).await.is_ok_and(|n| n > 0) {}
         drop(listener); // the pool has closed the connection
     });
     let pool = pool(SECRET);
-    let asking = async {
+    let sending = async {
         while !swallowing.is_finished() {
             let _ = pool.call(NodeId(2), at, envelope("x", 100)).await;
         }
     };
-    assert!(tokio::time::timeout(PATIENCE, asking).await.is_ok());
+    assert!(tokio::time::timeout(TIMEOUT, sending).await.is_ok());
     let _server = listen(at).await;
     until("the peer is reached", || async { call(&pool, at, "x").await.is_ok() }).await;
 }
@@ -166,7 +166,7 @@ async fn a_stranger_gets_no_byte_and_costs_the_others_nothing() {
         let mut stranger = tokio::net::TcpStream::connect(at).await.unwrap();
         stranger.write_all(greeting).await.unwrap();
         let mut heard = Vec::new();
-        let closed = tokio::time::timeout(PATIENCE, stranger.read_to_end(&mut heard)).await;
+        let closed = tokio::time::timeout(TIMEOUT, stranger.read_to_end(&mut heard)).await;
         assert!(closed.is_ok(), "still open after {greeting:?}");
         assert!(heard.is_empty(), "{heard:?}");
     }

@@ -1,6 +1,6 @@
 //! Tests of the search for people, bookings and trips, and of what operators see and do.
 
-use crate::support::{ask, complete, insist, solo, text, until, wish};
+use crate::support::{complete, insist, new_booking, request, solo, text, until};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
@@ -26,7 +26,8 @@ async fn an_operator_finds_people_by_what_they_know_of_them() {
     let dee = register(at, "driver", dee).await;
     let fang = register(at, "rider", json!({ "name": "王芳" })).await;
     let me = [("x-user-id", ada.as_str())];
-    let (status, booking) = insist(at, "POST", "/v1/bookings", &me, wish(40.75, -73.98)).await;
+    let (status, booking) =
+        insist(at, "POST", "/v1/bookings", &me, new_booking(40.75, -73.98)).await;
     assert_eq!(status, 201, "{booking}");
     let booking = text(&booking["booking_id"]);
 
@@ -62,9 +63,9 @@ async fn an_operator_finds_people_by_what_they_know_of_them() {
         ("trp_142", "26 digits"),
     ] {
         let body = json!({ "text": text }).to_string();
-        let answer = ask(at, "POST", "/v1/search", &[], &body).await;
-        assert_eq!(answer.status(), 400, "{text}");
-        let problem: Value = answer.json().await.unwrap();
+        let response = request(at, "POST", "/v1/search", &[], &body).await;
+        assert_eq!(response.status(), 400, "{text}");
+        let problem: Value = response.json().await.unwrap();
         assert!(problem["detail"].as_str().unwrap().contains(part), "{text}: {problem}");
     }
     node.stop().await;
@@ -79,7 +80,7 @@ async fn a_search_that_finds_too_many_shows_the_first_ones() {
     }
     let expected: Vec<String> = (0..20).map(|n| format!("Robert {n:02}")).collect();
     let body = json!({ "text": "robert" });
-    // The answer says that it lacks results, also if a partition was late.
+    // The response says that it lacks results, also if a partition was late.
     until("the first ones of all partitions are shown", || async {
         let (status, found) = insist(at, "POST", "/v1/search", &[], body.clone()).await;
         assert_eq!((status, &found["partial"]), (200, &json!(true)), "{found}");
@@ -130,7 +131,8 @@ async fn a_booking_that_an_operator_cancels_is_no_strike_for_its_rider() {
     let nobody: &[(&str, &str)] = &[];
     for (by, headers) in [("SYSTEM", nobody), ("RIDER", &me[..])] {
         // A banned rider could not book again.
-        let (status, booking) = insist(at, "POST", "/v1/bookings", &me, wish(40.75, -73.98)).await;
+        let (status, booking) =
+            insist(at, "POST", "/v1/bookings", &me, new_booking(40.75, -73.98)).await;
         assert_eq!(status, 201, "{booking}");
         let path = format!("/v1/bookings/{}/cancel", text(&booking["booking_id"]));
         let reason = json!({ "reason": "no car came" });

@@ -1,10 +1,10 @@
 //! The emergency service of one node: what phones send, whom it informs, and what support sees.
 
 use crate::support::{
-    Disks, PATIENCE, TS, accept, alone, ask, driver, environment, insist, rider, solo, start, text,
-    told, until, wish,
+    Disks, TIMEOUT, TS, accept, alone, driver, environment, insist, new_booking, request, rider,
+    solo, start, text, told, until,
 };
-use connectors::notifications::{Channel, Delivered, Failed, Notice, Recipient};
+use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient};
 use ledger::BoxFuture;
 use node::clock::SystemClock;
 use node::{Node, NodeDeps};
@@ -29,7 +29,7 @@ async fn whatever_a_phone_sends_is_accepted_and_counts_once() {
     let node = start(alone(""), &Disks::default(), 1).await;
     for at in [node.sos(), node.http()] {
         for body in ["help", "help", "help"] {
-            let receipt = ask(at, "POST", "/v1/sos/ada's%20phone", &[], body).await;
+            let receipt = request(at, "POST", "/v1/sos/ada's%20phone", &[], body).await;
             assert!([200, 201].contains(&receipt.status().as_u16()), "{receipt:?}");
         }
     }
@@ -42,7 +42,7 @@ async fn whatever_a_phone_sends_is_accepted_and_counts_once() {
     assert_eq!(details["notes"][0]["text"], "help", "{details}");
 
     let foreign = [("origin", "https://evil.example")];
-    let refused = ask(node.sos(), "POST", "/v1/sos/1", &foreign, "help").await;
+    let refused = request(node.sos(), "POST", "/v1/sos/1", &foreign, "help").await;
     assert_eq!(refused.status(), 403);
     node.stop().await;
 }
@@ -86,10 +86,10 @@ async fn support_reads_the_whole_trail_and_bad_requests_change_nothing() {
         ("GET /v1/riders", json!(null), 404),
     ] {
         let (method, path) = what.split_once(' ').unwrap();
-        let answer = ask(at, method, path, &[], &body.to_string()).await;
-        let answered = answer.status();
-        let problem: Value = answer.json().await.unwrap();
-        assert_eq!(answered, status, "{what} {body}: {problem}");
+        let response = request(at, method, path, &[], &body.to_string()).await;
+        let responded = response.status();
+        let problem: Value = response.json().await.unwrap();
+        assert_eq!(responded, status, "{what} {body}: {problem}");
     }
     let (_, details) = say(at, "GET /v1/sos/7", &Value::Null).await;
     assert_eq!((&details["state"], &details["notes"]), (&json!("OPEN"), &json!([])));
@@ -102,13 +102,13 @@ async fn a_stream_begins_with_open_incidents_and_continues_with_changes() {
     let at = node.sos();
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
     assert_eq!(say(at, "POST /v1/sos/1", &tap).await.0, 201);
-    let mut stream = ask(at, "GET", "/v1/sos/stream", &[], "").await;
+    let mut stream = request(at, "GET", "/v1/sos/stream", &[], "").await;
     told(&mut stream, r#""state":"OPEN""#).await;
     assert_eq!(say(at, "POST /v1/sos/1/acknowledge", &json!({})).await.0, 201);
     told(&mut stream, r#""state":"ACKNOWLEDGED""#).await;
     drop(stream);
     assert_eq!(say(at, "POST /v1/sos/1/close", &json!({ "taps": 1 })).await.0, 201);
-    let mut next = ask(at, "GET", "/v1/sos/stream", &[], "").await;
+    let mut next = request(at, "GET", "/v1/sos/stream", &[], "").await;
     told(&mut next, r#""state":"CLOSED""#).await;
     node.stop().await;
 }
@@ -138,7 +138,7 @@ async fn a_node_stops_although_the_disk_of_its_emergencies_hangs() {
     let disks = Disks::default();
     let node = start(alone(""), &disks, 1).await;
     disks.hang_emergencies();
-    timeout(PATIENCE, node.stop()).await.expect("it stops");
+    timeout(TIMEOUT, node.stop()).await.expect("it stops");
 }
 
 #[tokio::test]
@@ -166,7 +166,7 @@ async fn a_closed_emergency_leaves_after_its_time_and_a_new_tap_is_heard() {
     }
     let (_, page) = say(node.sos(), "GET /v1/sos?state=CLOSED", &Value::Null).await;
     assert_eq!(page["incidents"], json!([]), "{page}");
-    let metrics = ask(node.http(), "GET", "/metrics", &[], "").await.text().await.unwrap();
+    let metrics = request(node.http(), "GET", "/metrics", &[], "").await.text().await.unwrap();
     assert!(metrics.contains("hansom_sos_stored_incidents 0"), "{metrics}");
     // The phone was away too. It learns that it can stop.
     let (_, receipt) = say(node.sos(), "POST /v1/sos/1", &tap(0)).await;
@@ -179,7 +179,7 @@ async fn a_closed_emergency_leaves_after_its_time_and_a_new_tap_is_heard() {
 }
 
 #[tokio::test]
-async fn a_phone_that_asks_for_the_state_does_not_open_a_closed_emergency() {
+async fn a_phone_that_requests_the_state_does_not_open_a_closed_emergency() {
     let node = start(alone(""), &Disks::default(), 1).await;
     let at = node.sos();
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
@@ -200,18 +200,19 @@ async fn a_rider_who_is_not_safe_has_an_emergency_with_what_the_cluster_knows() 
     let contacts = json!({ "emergency_contacts": [{ "name": "bob", "phone": "+351 4" }] });
     let path = format!("/v1/riders/{ada}/contact");
     assert_eq!(insist(at, "PUT", &path, &by_ada, contacts).await.0, 200);
-    let (status, booking) = insist(at, "POST", "/v1/bookings", &by_ada, wish(40.0, -73.0)).await;
+    let (status, booking) =
+        insist(at, "POST", "/v1/bookings", &by_ada, new_booking(40.0, -73.0)).await;
     assert_eq!(status, 201, "{booking}");
     let trip = text(&accept(at, &dee).await["trip_id"]);
 
     let path = format!("/v1/trips/{trip}/safety-check");
-    let answer =
+    let respond =
         async |safe: Value| insist(at, "POST", &path, &by_ada, json!({ "safe": safe })).await;
-    assert_eq!(answer(json!("yes")).await.0, 400);
-    assert_eq!(answer(json!(true)).await, (200, json!({})));
-    let (status, outcome) = answer(json!(false)).await;
+    assert_eq!(respond(json!("yes")).await.0, 400);
+    assert_eq!(respond(json!(true)).await, (200, json!({})));
+    let (status, outcome) = respond(json!(false)).await;
     assert_eq!(status, 200, "{outcome}");
-    assert_eq!(answer(json!(false)).await.1, outcome, "one emergency for a repeated request");
+    assert_eq!(respond(json!(false)).await.1, outcome, "one emergency for a repeated request");
     let incident = format!("GET /v1/sos/{}", text(&outcome["incident_id"]));
     let (_, details) = say(node.sos(), &incident, &Value::Null).await;
     let caller = &details["caller"];
@@ -223,7 +224,7 @@ async fn a_rider_who_is_not_safe_has_an_emergency_with_what_the_cluster_knows() 
     // An agent has closed it, and the rider needs help again.
     let close = format!("POST /v1/sos/{}/close", text(&outcome["incident_id"]));
     assert_eq!(say(node.sos(), &close, &json!({ "taps": 1 })).await.0, 201);
-    let (status, again) = answer(json!(false)).await;
+    let (status, again) = respond(json!(false)).await;
     assert_eq!(status, 200, "{again}");
     let incident = format!("GET /v1/sos/{}", text(&again["incident_id"]));
     let (_, details) = say(node.sos(), &incident, &Value::Null).await;
@@ -233,19 +234,19 @@ async fn a_rider_who_is_not_safe_has_an_emergency_with_what_the_cluster_knows() 
 
 /// Takes all messages. It loses the first one to a dispatch centre.
 #[derive(Default)]
-struct Desk(Mutex<Vec<(String, Notice)>>);
+struct Desk(Mutex<Vec<(String, Notification)>>);
 
 impl Channel for Desk {
     fn deliver<'a>(
         &'a self,
         key: &'a str,
-        notice: &'a Notice,
+        notification: &'a Notification,
     ) -> BoxFuture<'a, Result<Delivered, Failed>> {
         let mut taken = self.0.lock();
         let is_first = taken.iter().all(|(known, _)| known != key);
-        taken.push((key.to_owned(), notice.clone()));
-        Box::pin(ready(match notice.recipient {
-            Recipient::Centre(_) if is_first => Err(Failed::Unanswered("lost".to_owned())),
+        taken.push((key.to_owned(), notification.clone()));
+        Box::pin(ready(match notification.recipient {
+            Recipient::Centre(_) if is_first => Err(Failed::NoResponse("lost".to_owned())),
             Recipient::Centre(_) => Ok(Delivered::Confirmed),
             Recipient::Device(_) | Recipient::Phone(_) | Recipient::Mail(_) => Ok(Delivered::Sent),
         }))
@@ -280,8 +281,8 @@ async fn centre_contacts_and_support_are_informed_once_and_a_lost_message_is_rep
     })
     .await;
     let taken = desk.0.lock();
-    let to = |recipient: Recipient| -> Vec<&(String, Notice)> {
-        taken.iter().filter(|(_, notice)| notice.recipient == recipient).collect()
+    let to = |recipient: Recipient| -> Vec<&(String, Notification)> {
+        taken.iter().filter(|(_, notification)| notification.recipient == recipient).collect()
     };
     let centre = to(Recipient::Centre("city".to_owned()));
     assert_eq!((centre.len(), &centre[0].0), (2, &centre[1].0), "one key for both");
@@ -310,7 +311,7 @@ async fn a_caller_who_names_new_contacts_with_each_tap_has_ten_informed() {
     };
     let informed = |incident: &str| {
         let taken = desk.0.lock();
-        let phones = taken.iter().filter_map(|(_, notice)| match &notice.recipient {
+        let phones = taken.iter().filter_map(|(_, notification)| match &notification.recipient {
             Recipient::Phone(Phone(phone)) => Some(phone.clone()),
             Recipient::Centre(_) | Recipient::Device(_) | Recipient::Mail(_) => None,
         });

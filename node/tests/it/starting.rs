@@ -17,8 +17,8 @@ async fn a_starting_node_refuses_clients_at_once_and_accepts_emergencies() {
     // The client keeps its connections, as apps do.
     let client = reqwest::Client::new();
     let get = |path: &str| client.get(format!("http://{http}{path}")).send();
-    let asking = async {
-        until("there is an answer", || async { get("/healthz").await.is_ok() }).await;
+    let sending = async {
+        until("there is a response", || async { get("/healthz").await.is_ok() }).await;
         assert_eq!(get("/healthz").await.unwrap().status(), 200);
         let ready = get("/readyz").await.unwrap();
         assert_eq!(ready.status(), 503);
@@ -34,7 +34,7 @@ async fn a_starting_node_refuses_clients_at_once_and_accepts_emergencies() {
         assert_eq!(get("/v1/sos/settings").await.unwrap().status(), 200);
         disks.stand_still(false);
     };
-    let (node, ()) = tokio::join!(Node::start(config, environment), asking);
+    let (node, ()) = tokio::join!(Node::start(config, environment), sending);
     let node = node.unwrap();
     until("the node is ready", || async { get("/readyz").await.unwrap().status() == 200 }).await;
     node.stop().await;

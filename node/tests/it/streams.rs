@@ -1,7 +1,8 @@
 //! Tests of drivers' WebSockets: positions, offers, and invalid messages.
 
 use crate::support::{
-    ClockAhead, PATIENCE, TS, ask, driver, insist, rider, solo, solo_by, text, until, wish,
+    ClockAhead, TIMEOUT, TS, driver, insist, new_booking, request, rider, solo, solo_by, text,
+    until,
 };
 use futures_util::{SinkExt, StreamExt};
 use proto::units::Clock;
@@ -36,7 +37,7 @@ async fn hear(socket: &mut Socket) -> Value {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, hearing).await.expect("a message")
+    tokio::time::timeout(TIMEOUT, hearing).await.expect("a message")
 }
 
 async fn say(socket: &mut Socket, value: Value) {
@@ -54,7 +55,8 @@ async fn an_offer_reaches_the_socket_and_a_new_socket_is_told_of_it_again() {
     assert_eq!((text(&hello["type"]), text(&hello["driver_id"])), ("hello".into(), driver.clone()));
 
     let me = [("x-user-id", rider.as_str())];
-    let (status, booking) = insist(at, "POST", "/v1/bookings", &me, wish(40.7501, -73.98)).await;
+    let (status, booking) =
+        insist(at, "POST", "/v1/bookings", &me, new_booking(40.7501, -73.98)).await;
     assert_eq!(status, 201);
     let offer = hear(&mut socket).await;
     assert_eq!(text(&offer["type"]), "offer", "{offer}");
@@ -82,10 +84,10 @@ async fn the_end_of_a_ride_is_pushed_to_the_phone() {
     let at = node.http();
     // All outcomes count, because one request may be late on a busy machine.
     let served = |what: &str, at_least: usize| {
-        let ask_of = format!("hansom_asks_total{{ask=\"{what}\"");
+        let label_of = format!("hansom_asks_total{{ask=\"{what}\"");
         async move {
-            let metrics = ask(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
-            let lines = metrics.lines().filter(|line| line.starts_with(&ask_of));
+            let metrics = request(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
+            let lines = metrics.lines().filter(|line| line.starts_with(&label_of));
             let counts = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok());
             counts.sum::<usize>() >= at_least
         }
@@ -96,7 +98,7 @@ async fn the_end_of_a_ride_is_pushed_to_the_phone() {
     assert_eq!(text(&hear(&mut socket).await["type"]), "hello");
     until("pushes find the socket", || served("RegisterSession", 1)).await;
     let me = [("x-user-id", rider.as_str())];
-    assert_eq!(insist(at, "POST", "/v1/bookings", &me, wish(40.7501, -73.98)).await.0, 201);
+    assert_eq!(insist(at, "POST", "/v1/bookings", &me, new_booking(40.7501, -73.98)).await.0, 201);
     let body = json!({ "offer_id": hear(&mut socket).await["offer_id"] });
     let as_driver = [("x-driver-id", driver.as_str())];
     let (status, trip) = insist(at, "POST", "/v1/trips/accept", &as_driver, body).await;
@@ -165,7 +167,7 @@ async fn a_bad_message_gets_an_error_and_only_repeated_abuse_closes() {
             }
         }
     };
-    let code = tokio::time::timeout(PATIENCE, closed).await.expect("closed");
+    let code = tokio::time::timeout(TIMEOUT, closed).await.expect("closed");
     assert_eq!(code, Some(1008));
     node.stop().await;
 }
@@ -177,8 +179,8 @@ async fn a_message_too_large_closes_the_socket_but_not_the_node() {
     let mut socket = open(node.http(), &driver).await;
     let _ = socket.send(Message::text("x".repeat(1 << 20))).await;
     let closed = async { while let Some(Ok(_)) = socket.next().await {} };
-    assert!(tokio::time::timeout(PATIENCE, closed).await.is_ok());
-    assert_eq!(ask(node.http(), "GET", "/healthz", &[], "").await.status(), 200);
+    assert!(tokio::time::timeout(TIMEOUT, closed).await.is_ok());
+    assert_eq!(request(node.http(), "GET", "/healthz", &[], "").await.status(), 200);
     node.stop().await;
 }
 
@@ -192,7 +194,8 @@ async fn the_time_left_of_an_offer_is_right_although_the_clocks_of_nodes_differ(
     let mut socket = open(at, &driver).await;
     assert_eq!(text(&hear(&mut socket).await["type"]), "hello");
     let me = [("x-user-id", rider.as_str())];
-    let (status, booking) = insist(at, "POST", "/v1/bookings", &me, wish(40.7501, -73.98)).await;
+    let (status, booking) =
+        insist(at, "POST", "/v1/bookings", &me, new_booking(40.7501, -73.98)).await;
     assert_eq!(status, 201);
     assert_eq!(text(&hear(&mut socket).await["type"]), "offer");
 
@@ -233,7 +236,7 @@ async fn a_message_that_never_ends_does_not_keep_a_socket_open() {
             }
         }
     };
-    assert_eq!(timeout(PATIENCE, closed).await.expect("closed"), Some(1013));
+    assert_eq!(timeout(TIMEOUT, closed).await.expect("closed"), Some(1013));
     node.stop().await;
 }
 

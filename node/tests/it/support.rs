@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The longest time that a test waits for an expected state. Builds share two cores.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Parser)]
 #[command(args_override_self = true)]
@@ -139,7 +139,7 @@ pub(crate) fn environment(
     NodeDeps {
         net: Arc::new(Tcp),
         clock,
-        mint: Arc::new(SeededRandom::from_os().unwrap()),
+        rng: Arc::new(SeededRandom::from_os().unwrap()),
         storage,
         threads: PriorityThreads::own().unwrap(),
         provider,
@@ -181,7 +181,7 @@ async fn solo_of(
 /// Waits until a node serves clients.
 pub(crate) async fn until_ready(at: SocketAddr) {
     until("the node is ready", || async move {
-        ask(at, "GET", "/readyz", &[], "").await.status() == 200
+        request(at, "GET", "/readyz", &[], "").await.status() == 200
     })
     .await;
 }
@@ -191,12 +191,12 @@ pub(crate) fn peer_pool(config: &Config, member: &Node) -> Arc<Pool> {
     let key = config.hello_key.clone();
     let cluster = config.name_among_members(member.ledger().member().cluster_id);
     let me = Arc::new(Identity { cluster, node: NodeId(9), key });
-    let mint = Arc::new(SeededRandom::from_seed(1));
-    Pool::new(Arc::new(Tcp), me, mint, Arc::new(SystemClock::new()))
+    let rng = Arc::new(SeededRandom::from_seed(1));
+    Pool::new(Arc::new(Tcp), me, rng, Arc::new(SystemClock::new()))
 }
 
 /// Sends a request to a node. The body is text, so that it can be invalid.
-pub(crate) async fn ask(
+pub(crate) async fn request(
     at: SocketAddr,
     method: &str,
     path: &str,
@@ -212,8 +212,8 @@ pub(crate) async fn ask(
     request.send().await.unwrap()
 }
 
-/// Repeats a request until the answer is not a temporary refusal. Returns its status and body. On a
-/// slow machine, the nodes of other tests overload this one.
+/// Repeats a request until the response is not a temporary refusal. Returns its status and body. On
+/// a slow machine, the nodes of other tests overload this one.
 pub(crate) async fn insist(
     at: SocketAddr,
     method: &str,
@@ -223,27 +223,27 @@ pub(crate) async fn insist(
 ) -> (u16, Value) {
     let text = if body.is_null() { String::new() } else { body.to_string() };
     let mut refusal = Value::Null;
-    let asking = async {
+    let sending = async {
         loop {
-            let response = ask(at, method, path, headers, &text).await;
+            let response = request(at, method, path, headers, &text).await;
             let status = response.status().as_u16();
-            let answer: Value = response.json().await.unwrap_or_default();
-            if status != 503 && answer["code"] != "OVERLOADED" {
-                return (status, answer);
+            let reply: Value = response.json().await.unwrap_or_default();
+            if status != 503 && reply["code"] != "OVERLOADED" {
+                return (status, reply);
             }
-            refusal = answer;
+            refusal = reply;
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let answered = tokio::time::timeout(PATIENCE, asking).await;
-    answered.unwrap_or_else(|_| panic!("{method} {path} is still refused: {refusal}"))
+    let responded = tokio::time::timeout(TIMEOUT, sending).await;
+    responded.unwrap_or_else(|_| panic!("{method} {path} is still refused: {refusal}"))
 }
 
 /// Reads a resource that must exist.
 pub(crate) async fn get(at: SocketAddr, path: &str) -> Value {
-    let (status, answer) = insist(at, "GET", path, &[], Value::Null).await;
-    assert_eq!(status, 200, "{path}: {answer}");
-    answer
+    let (status, response) = insist(at, "GET", path, &[], Value::Null).await;
+    assert_eq!(status, 200, "{path}: {response}");
+    response
 }
 
 /// Reads a stream until it has told this. Returns all of its text so far.
@@ -255,25 +255,25 @@ pub(crate) async fn told(stream: &mut Response, what: &str) -> String {
             told.push_str(std::str::from_utf8(&chunk).unwrap());
         }
     };
-    assert!(tokio::time::timeout(PATIENCE, reading).await.is_ok(), "not told: {what}");
+    assert!(tokio::time::timeout(TIMEOUT, reading).await.is_ok(), "not told: {what}");
     told
 }
 
-/// Repeats a request until its answer is complete. An answer lacks partitions that take longer than
-/// 400 ms.
+/// Repeats a request until its response is complete. A response lacks partitions that take longer
+/// than 400 ms.
 pub(crate) async fn complete(at: SocketAddr, method: &str, path: &str, body: Value) -> Value {
-    let asking = async {
+    let sending = async {
         loop {
-            let (status, answer) = insist(at, method, path, &[], body.clone()).await;
-            assert_eq!(status, 200, "{method} {path}: {answer}");
-            if answer["partial"] == false {
-                return answer;
+            let (status, response) = insist(at, method, path, &[], body.clone()).await;
+            assert_eq!(status, 200, "{method} {path}: {response}");
+            if response["partial"] == false {
+                return response;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let answered = tokio::time::timeout(PATIENCE, asking).await;
-    answered.unwrap_or_else(|_| panic!("{method} {path} always lacks a part"))
+    let responded = tokio::time::timeout(TIMEOUT, sending).await;
+    responded.unwrap_or_else(|_| panic!("{method} {path} always lacks a part"))
 }
 
 /// Waits until a condition is true.
@@ -283,7 +283,7 @@ pub(crate) async fn until<F: Future<Output = bool>>(what: &str, mut so: impl FnM
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    assert!(tokio::time::timeout(PATIENCE, waiting).await.is_ok(), "not in time: {what}");
+    assert!(tokio::time::timeout(TIMEOUT, waiting).await.is_ok(), "not in time: {what}");
 }
 
 pub(crate) fn text(value: &Value) -> String {
@@ -340,6 +340,6 @@ pub(crate) async fn accept(at: SocketAddr, driver: &str) -> Value {
     trip
 }
 
-pub(crate) fn wish(lat: f64, lng: f64) -> Value {
+pub(crate) fn new_booking(lat: f64, lng: f64) -> Value {
     json!({ "pickup": { "lat": lat, "lng": lng }, "destination": { "lat": lat + 0.02, "lng": lng } })
 }

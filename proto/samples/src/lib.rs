@@ -17,7 +17,7 @@ use proto::record::rides::driver::Kyc;
 use proto::record::rides::trail::Meter;
 use proto::record::rides::trip::{Ended, Ending, RiderCard};
 use proto::record::{
-    Actor, Booking, BookingState, CityId, Driver, Duty, Offer, Place, Profile, Rider, Trip,
+    Booking, BookingState, CityId, Driver, Duty, Initiator, Offer, Place, Profile, Rider, Trip,
     TripState, Vehicle, VehicleType,
 };
 use proto::units::{Clock, MonoMs};
@@ -40,12 +40,12 @@ pub fn dee() -> DriverId {
 
 /// Returns the id of booking `n`, which was created at millisecond `n`.
 pub fn booking_id(n: u64) -> BookingId {
-    BookingId::mint(SLOT, WallMs(n), n)
+    BookingId::generate(SLOT, WallMs(n), n)
 }
 
 /// Returns the id of trip `n`, which was created at millisecond `n`.
 pub fn trip_id(n: u64) -> TripId {
-    TripId::mint(SLOT, WallMs(n), n)
+    TripId::generate(SLOT, WallMs(n), n)
 }
 
 /// Returns the point where each sample ride begins and ends.
@@ -182,7 +182,7 @@ pub fn offer(id: OfferId, booking: BookingId, driver: DriverId) -> Offer {
         cost_ms: 22_000,
         pickup: point(),
         destination: point(),
-        created_at: id.minted_at(),
+        created_at: id.created_at(),
         ttl_ms: 15_000,
         shown_ms: 10_000,
     }
@@ -190,13 +190,13 @@ pub fn offer(id: OfferId, booking: BookingId, driver: DriverId) -> Offer {
 
 /// Returns the offer of booking `n` to [`dee`].
 pub fn nth_offer(n: u64) -> Offer {
-    offer(OfferId::mint(SLOT, WallMs(n), n), booking_id(n), dee())
+    offer(OfferId::generate(SLOT, WallMs(n), n), booking_id(n), dee())
 }
 
 /// Returns the trip of [`ada`] with the driver of an offer. It has no steps.
 pub fn trip(offer: &Offer) -> Trip {
     Trip {
-        id: TripId::mint(offer.booking.slot(), offer.created_at, 1),
+        id: TripId::generate(offer.booking.slot(), offer.created_at, 1),
         booking: offer.booking,
         offer: offer.id,
         rider: ada(),
@@ -280,7 +280,7 @@ pub fn step_trip_with(
     region: RegionId,
 ) -> Command {
     let driver = Some(driver);
-    let by = Actor::Driver;
+    let by = Initiator::Driver;
     Command::StepTrip { trip, step, by, driver, rider: None, rebook, region, car: None }
 }
 

@@ -62,15 +62,15 @@ impl<'a> Hello<'a> {
 /// |---|---|
 /// | 0..8 | the number of the node, u64 |
 /// | 8..12 | the most pings in a frame, u32 |
-/// | 12..16 | the most unanswered frames, u32 |
+/// | 12..16 | the most frames in flight, u32 |
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Welcome {
-    /// The node that answers.
+    /// The node that responds.
     pub node: NodeId,
     /// The most pings in a frame.
     pub pings_max: u32,
-    /// The most unanswered frames.
-    pub unanswered_max: u32,
+    /// The most frames in flight.
+    pub pending_max: u32,
 }
 
 impl Welcome {
@@ -79,7 +79,7 @@ impl Welcome {
         put(Kind::Welcome, number, to, |to| {
             to.extend_from_slice(&self.node.0.to_le_bytes());
             to.extend_from_slice(&self.pings_max.to_le_bytes());
-            to.extend_from_slice(&self.unanswered_max.to_le_bytes());
+            to.extend_from_slice(&self.pending_max.to_le_bytes());
         });
     }
     /// Parses a body.
@@ -87,9 +87,9 @@ impl Welcome {
         let mut reader = Reader::new(body);
         let node = NodeId(reader.u64()?);
         let pings_max = reader.u32()?;
-        let unanswered_max = reader.u32()?;
+        let pending_max = reader.u32()?;
         reader.end()?;
-        Ok(Self { node, pings_max, unanswered_max })
+        Ok(Self { node, pings_max, pending_max })
     }
 }
 
@@ -100,7 +100,7 @@ impl Welcome {
 /// | 0..4 | applied, u32 |
 /// | 4..8 | stale, u32: not newer than the driver's known position |
 /// | 8..12 | refused, u32: the position was invalid, or its owner had no room |
-/// | 12..16 | lost, u32: the owner did not answer in time; the ping may have been applied |
+/// | 12..16 | lost, u32: the owner did not respond in time; the ping may have been applied |
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pinged(pub PingCounts);
 
@@ -196,7 +196,7 @@ impl Near {
 ///
 /// | bytes | contents |
 /// |---|---|
-/// | 0 | flags, u8: bit 0, some owner did not answer in time, so drivers may be missing |
+/// | 0 | flags, u8: bit 0, some owner did not respond in time, so drivers may be missing |
 /// | 1 | reserved: 0 |
 /// | 2..4 | the number of drivers, u16 |
 /// | 4.. | the drivers, 28 bytes each |
@@ -211,7 +211,7 @@ impl Near {
 /// | 27 | vehicle type, u8, as in [`Near`]; 0 if the node does not send it |
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Found {
-    /// Whether some owner did not answer in time, so that drivers may be missing.
+    /// Whether some owner did not respond in time, so that drivers may be missing.
     pub partial: bool,
     /// The drivers, nearest first.
     pub drivers: Vec<Spotted>,

@@ -1,5 +1,5 @@
 //! The binary protocol of edge gateways. It carries positions to the node, and nearby drivers back,
-//! on one TCP connection with many unanswered frames. A phone's WebSocket accepts the same PINGS
+//! on one TCP connection with many frames in flight. A phone's WebSocket accepts the same PINGS
 //! frame as a binary message.
 //!
 //! # Frames
@@ -12,10 +12,10 @@
 //! | 4 | version, u8: 1 |
 //! | 5 | kind, u8, see below |
 //! | 6..8 | reserved: send 0; receivers ignore it |
-//! | 8..12 | number, u32: chosen by the client, repeated in the answer; never [`CONNECTION`] |
+//! | 8..12 | number, u32: chosen by the client, repeated in the response; never [`CONNECTION`] |
 //! | 12..16 | CRC-32C of bytes 0..12 and the body, u32 |
 //!
-//! | kind | name | from | answered by | body |
+//! | kind | name | from | response | body |
 //! |---|---|---|---|---|
 //! | 1 | HELLO | client | WELCOME | [`Hello`] |
 //! | 2 | WELCOME | node | | [`Welcome`] |
@@ -28,16 +28,16 @@
 //! # Connections
 //!
 //! The client sends HELLO at once. It has two seconds. While many other new connections have not
-//! sent theirs, only a quarter of a second is guaranteed. The node answers with WELCOME, and the
+//! sent theirs, only a quarter of a second is guaranteed. The node responds with WELCOME, and the
 //! client may already send frames while it waits.
 //!
-//! After WELCOME, the client sends PINGS and NEAR frames without waiting for answers. WELCOME
-//! limits the number of unanswered frames. The client must read the answers: if it does not, the
+//! After WELCOME, the client sends PINGS and NEAR frames without waiting for responses. WELCOME
+//! limits the number of frames in flight. The client must read the responses: if it does not, the
 //! node stops reading from it.
 //!
-//! Each frame is answered once, in order. The answer is of the kind in the table above, or REFUSED
-//! with the number of the frame. After REFUSED, the connection continues, and nothing of that frame
-//! was executed.
+//! Each frame gets one response, in order. The response is of the kind in the table above, or
+//! REFUSED with the number of the frame. After REFUSED, the connection continues, and nothing of
+//! that frame was executed.
 //!
 //! PINGED arrives when the pings are in the index. A search that begins then finds these drivers,
 //! if the node has their availability. Drivers who are new to the node are found a moment later,
@@ -59,7 +59,7 @@
 //! | driver | their own pings, at most a hundred per frame; 20 per second and bursts of 400, over all their connections. Each driver has at most two connections, and all drivers together use at most half of a node's |
 //! | rider | nothing: FORBIDDEN |
 //!
-//! A node without free connections answers HELLO with REFUSED, OVERLOADED and a retry delay.
+//! A node without free connections responds to HELLO with REFUSED, OVERLOADED and a retry delay.
 //! Another node may have free connections.
 //!
 //! Neither side repeats frames. After a broken connection, the client sends its newest positions on

@@ -48,7 +48,7 @@ fn spotted() -> Spotted {
 fn one_of_each() -> Vec<u8> {
     let mut bytes = Vec::new();
     Hello { version: 1, token: "abc" }.put(1, &mut bytes);
-    Welcome { node: NodeId(3), pings_max: 4_096, unanswered_max: 256 }.put(1, &mut bytes);
+    Welcome { node: NodeId(3), pings_max: 4_096, pending_max: 256 }.put(1, &mut bytes);
     put_pings(2, &[ping(1), ping(2)], &mut bytes);
     Pinged(COUNTS).put(2, &mut bytes);
     near().put(3, &mut bytes);
@@ -88,7 +88,7 @@ fn each_kind_comes_back_as_it_went() {
     let kinds: Vec<Kind> = frames.iter().map(|frame| frame.kind().unwrap()).collect();
     assert_eq!(kinds, Kind::ALL);
     assert_eq!(Hello::get(frames[0].body), Ok(Hello { version: 1, token: "abc" }));
-    let welcome = Welcome { node: NodeId(3), pings_max: 4_096, unanswered_max: 256 };
+    let welcome = Welcome { node: NodeId(3), pings_max: 4_096, pending_max: 256 };
     assert_eq!(Welcome::get(frames[1].body), Ok(welcome));
     let pings: Vec<Ping> = frames[2].pings().unwrap().map(Result::unwrap).collect();
     assert_eq!(pings, [ping(1), ping(2)]);

@@ -8,7 +8,7 @@ mod outcome;
 mod steps;
 
 pub use changes::{DriverChanges, RiderChanges};
-pub use idempotency::{Answer, DRIVERS, Idempotency, is_drivers};
+pub use idempotency::{DRIVERS, Idempotency, StoredResponse, is_drivers};
 pub use outcome::{Entity, Outcome};
 pub use steps::{CodeRule, OfferFate, TripStep};
 
@@ -18,13 +18,13 @@ use super::matching::queue::QueueStep;
 use super::notifications::ContactsChange;
 use super::payments::{BalanceChange, Card, Charge, Refunds, Returned, Signature};
 use super::people::party::Party;
-use super::pricing::surge::Market;
+use super::pricing::surge::SurgeTable;
 use super::rides::booking::{BookingDetails, Offer, Terms};
 use super::rides::driver::Kyc;
 use super::rides::rider::OwedRating;
 use super::rides::trail::{TrailPiece, TrailPoint};
 use super::rides::trip::{DriverCard, Ended};
-use super::{Actor, Attempt, Ban, CityId, Driver, Key, Payment, Profile};
+use super::{Attempt, Ban, CityId, Driver, Initiator, Key, Payment, Profile};
 use crate::code::Code;
 use crate::ids::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId};
 use crate::record::people::vehicle::Vehicle;
@@ -93,7 +93,7 @@ commands! {
         rider: RiderId,
         details: BookingDetails,
         /// City, price and requirements, or why the booking is refused. The refusal is part of the
-        /// command, so that a repeated request gets its first answer.
+        /// command, so that a repeated request gets its first response.
         terms: Result<Terms, Code>,
     } => Key::Rider(*rider);
     /// Records the intent to offer, before a driver is held. Refused for a past attempt, and for a
@@ -120,7 +120,7 @@ commands! {
     CancelBooking {
         booking: BookingId,
         /// The party that cancels.
-        by: Actor,
+        by: Initiator,
         reason: String,
         /// The attempts, if available.
         attempts: Vec<Attempt>,
@@ -146,7 +146,7 @@ commands! {
         trip: TripId,
         step: TripStep,
         /// The party that sends the step. It must belong to the trip.
-        by: Actor,
+        by: Initiator,
         /// The driver, if a driver sends the step.
         driver: Option<DriverId>,
         /// The rider, if a rider sends the step.
@@ -200,7 +200,7 @@ commands! {
         driver: DriverId,
         offer: OfferId,
     } => Key::Driver(*driver);
-    /// Accepts an offer. From now on, only the booking's answer frees the driver.
+    /// Accepts an offer. From now on, only the booking's response frees the driver.
     Accept {
         driver: DriverId,
         offer: OfferId,
@@ -305,7 +305,7 @@ commands! {
         /// The new values.
         changes: DriverChanges,
         /// The party that changes them. If it is the driver, a new vehicle ends the verification.
-        by: Actor,
+        by: Initiator,
     } => Key::Driver(*driver);
     /// Verifies a driver, or ends the verification. The driver then goes off duty, after the trip
     /// if there is one.
@@ -316,10 +316,10 @@ commands! {
     } => Key::Driver(*driver);
     /// Stores the surge table of a city. A table that is not later than the last one changes
     /// nothing. Belongs to the city's partition.
-    SetMarket {
+    SetSurge {
         /// The table.
-        market: Market,
-    } => Key::Market(market.city, market.minute);
+        surge_table: SurgeTable,
+    } => Key::SurgeTable(surge_table.city, surge_table.minute);
     /// Stores a rating of a rider's last completed trip. Each side can rate it once. The rating of
     /// the driver is stored as owed, because it belongs to the driver's partition.
     Rate {
@@ -478,7 +478,7 @@ commands! {
     } => Key::Rider(*rider);
     /// Makes the refunds and disputes of a paid payment equal to those of the provider.
     CorrectRefunds {
-        /// What the cluster had before it asked the provider. The record may be in the archive.
+        /// What the cluster had before it called the provider. The record may be in the archive.
         known: Refunds,
         /// What the provider has.
         returned: Returned,

@@ -17,27 +17,27 @@ pub enum Key {
     Driver(DriverId),
     Booking(BookingId),
     Trip(TripId),
-    /// The first answer to a client's idempotency key, stored in the rider's partition.
-    RiderAnswer(RiderId, u64),
-    /// The first answer to a client's idempotency key, stored in the driver's partition.
-    DriverAnswer(DriverId, u64),
+    /// The first response to a client's idempotency key, stored in the rider's partition.
+    RiderResponse(RiderId, u64),
+    /// The first response to a client's idempotency key, stored in the driver's partition.
+    DriverResponse(DriverId, u64),
     /// Links a rider to one of their bookings. Sorts by age, oldest first.
     RiderBooking(RiderId, BookingId),
     /// A trip that a driver has ended, and when they were released from it. Sorts oldest first.
     DriverTrip(DriverId, WallMs, TripId),
-    /// An answer of a rider's partition that was moved to the archive.
-    OldRiderAnswer(RiderId, u64),
-    /// An answer of a driver's partition that was moved to the archive.
-    OldDriverAnswer(DriverId, u64),
+    /// A response of a rider's partition that was moved to the archive.
+    OldRiderResponse(RiderId, u64),
+    /// A response of a driver's partition that was moved to the archive.
+    OldDriverResponse(DriverId, u64),
     /// A piece of a trip's trail, and when it arrived. Sorts in order of arrival.
     TripTrail(TripId, WallMs),
     Queue(ZoneId),
     /// The surge table of a city in one minute since 1970. Sorts by minute, oldest first.
-    Market(CityId, u64),
+    SurgeTable(CityId, u64),
     Payment(PaymentId),
     Refunds(PaymentId),
     /// The accounts of a slot.
-    Books(Slot),
+    Accounts(Slot),
     /// How a rider or driver is reached.
     Contacts(Party),
     /// The cursors of a partition's sinks, under the first slot of the partition.
@@ -54,17 +54,17 @@ impl Key {
             Self::Driver(id) => id.slot(),
             Self::Booking(id) => id.slot(),
             Self::Trip(id) => id.slot(),
-            Self::RiderAnswer(id, _) => id.slot(),
-            Self::DriverAnswer(id, _) => id.slot(),
+            Self::RiderResponse(id, _) => id.slot(),
+            Self::DriverResponse(id, _) => id.slot(),
             Self::RiderBooking(id, _) => id.slot(),
             Self::DriverTrip(id, ..) | Self::Adjustment(id, _) => id.slot(),
-            Self::OldRiderAnswer(id, _) => id.slot(),
-            Self::OldDriverAnswer(id, _) => id.slot(),
+            Self::OldRiderResponse(id, _) => id.slot(),
+            Self::OldDriverResponse(id, _) => id.slot(),
             Self::TripTrail(id, _) => id.slot(),
             Self::Queue(id) => id.slot(),
-            Self::Market(city, _) => city.slot(),
+            Self::SurgeTable(city, _) => city.slot(),
             Self::Payment(id) | Self::Refunds(id) => id.slot(),
-            Self::Books(slot) | Self::Cursors(slot) => slot,
+            Self::Accounts(slot) | Self::Cursors(slot) => slot,
             Self::Contacts(party) => party.slot(),
         }
     }
@@ -83,8 +83,8 @@ impl Key {
             Self::Driver(id) => (DRIVER, id.to_raw().to_be_bytes().into()),
             Self::Booking(id) => (3, id.to_raw().to_be_bytes().into()),
             Self::Trip(id) => (4, id.to_raw().to_be_bytes().into()),
-            Self::RiderAnswer(id, key) => (5, pair(id.to_raw(), key)),
-            Self::DriverAnswer(id, key) => (6, pair(id.to_raw(), key)),
+            Self::RiderResponse(id, key) => (5, pair(id.to_raw(), key)),
+            Self::DriverResponse(id, key) => (6, pair(id.to_raw(), key)),
             Self::RiderBooking(id, booking) => (
                 RIDER_BOOKING,
                 [&id.to_raw().to_be_bytes()[..], &booking.to_raw().to_be_bytes()].concat(),
@@ -92,18 +92,18 @@ impl Key {
             Self::DriverTrip(id, at, trip) => {
                 (DRIVER_TRIP, [&pair(id.to_raw(), at.0)[..], &trip.to_raw().to_be_bytes()].concat())
             }
-            Self::OldRiderAnswer(id, key) => (9, pair(id.to_raw(), key)),
-            Self::OldDriverAnswer(id, key) => (10, pair(id.to_raw(), key)),
+            Self::OldRiderResponse(id, key) => (9, pair(id.to_raw(), key)),
+            Self::OldDriverResponse(id, key) => (10, pair(id.to_raw(), key)),
             Self::TripTrail(id, at) => {
                 (TRIP_TRAIL, [&id.to_raw().to_be_bytes()[..], &at.0.to_be_bytes()].concat())
             }
             Self::Queue(id) => (12, id.to_raw().to_be_bytes().into()),
-            Self::Market(city, minute) => {
-                (MARKET, [&city.0.to_be_bytes()[..], &minute.to_be_bytes()].concat())
+            Self::SurgeTable(city, minute) => {
+                (SURGE, [&city.0.to_be_bytes()[..], &minute.to_be_bytes()].concat())
             }
             Self::Payment(id) => (14, id.to_raw().to_be_bytes().into()),
             Self::Refunds(id) => (15, id.to_raw().to_be_bytes().into()),
-            Self::Books(slot) => (BOOKS, slot.0.to_be_bytes().into()),
+            Self::Accounts(slot) => (ACCOUNTS, slot.0.to_be_bytes().into()),
             Self::Contacts(Party::Rider(id)) => (RIDER_CONTACTS, id.to_raw().to_be_bytes().into()),
             Self::Contacts(Party::Driver(id)) => {
                 (DRIVER_CONTACTS, id.to_raw().to_be_bytes().into())
@@ -126,8 +126,8 @@ impl Key {
             DRIVER => Self::Driver(DriverId::from_raw(narrow(id)?)),
             3 => Self::Booking(BookingId::from_raw(wide(id)?)),
             4 => Self::Trip(TripId::from_raw(wide(id)?)),
-            5 => Self::RiderAnswer(RiderId::from_raw(narrow(id)?), narrow(id)?),
-            6 => Self::DriverAnswer(DriverId::from_raw(narrow(id)?), narrow(id)?),
+            5 => Self::RiderResponse(RiderId::from_raw(narrow(id)?), narrow(id)?),
+            6 => Self::DriverResponse(DriverId::from_raw(narrow(id)?), narrow(id)?),
             RIDER_BOOKING => {
                 Self::RiderBooking(RiderId::from_raw(narrow(id)?), BookingId::from_raw(wide(id)?))
             }
@@ -135,14 +135,14 @@ impl Key {
                 let driver = DriverId::from_raw(narrow(id)?);
                 Self::DriverTrip(driver, WallMs(narrow(id)?), TripId::from_raw(wide(id)?))
             }
-            9 => Self::OldRiderAnswer(RiderId::from_raw(narrow(id)?), narrow(id)?),
-            10 => Self::OldDriverAnswer(DriverId::from_raw(narrow(id)?), narrow(id)?),
+            9 => Self::OldRiderResponse(RiderId::from_raw(narrow(id)?), narrow(id)?),
+            10 => Self::OldDriverResponse(DriverId::from_raw(narrow(id)?), narrow(id)?),
             TRIP_TRAIL => Self::TripTrail(TripId::from_raw(wide(id)?), WallMs(narrow(id)?)),
             12 => Self::Queue(ZoneId::from_raw(narrow(id)?)),
-            MARKET => Self::Market(CityId(short(id)?), narrow(id)?),
+            SURGE => Self::SurgeTable(CityId(short(id)?), narrow(id)?),
             14 => Self::Payment(PaymentId::from_raw(wide(id)?)),
             15 => Self::Refunds(PaymentId::from_raw(wide(id)?)),
-            BOOKS => Self::Books(Slot(short(id)?)),
+            ACCOUNTS => Self::Accounts(Slot(short(id)?)),
             17 => Self::Cursors(Slot(short(id)?)),
             RIDER_CONTACTS => Self::Contacts(Party::Rider(RiderId::from_raw(narrow(id)?))),
             DRIVER_CONTACTS => Self::Contacts(Party::Driver(DriverId::from_raw(narrow(id)?))),
@@ -175,11 +175,11 @@ impl Key {
     }
     /// Returns the prefix of the keys of all surge tables of a city.
     pub fn of_city(city: CityId) -> Vec<u8> {
-        [&[MARKET], &city.0.to_be_bytes()[..]].concat()
+        [&[SURGE], &city.0.to_be_bytes()[..]].concat()
     }
     /// Returns the prefix of the keys of all accounts.
-    pub fn of_books() -> Vec<u8> {
-        vec![BOOKS]
+    pub fn of_accounts() -> Vec<u8> {
+        vec![ACCOUNTS]
     }
 }
 
@@ -187,8 +187,8 @@ const DRIVER: u8 = 2;
 const RIDER_BOOKING: u8 = 7;
 const DRIVER_TRIP: u8 = 8;
 const TRIP_TRAIL: u8 = 11;
-const MARKET: u8 = 13;
-const BOOKS: u8 = 16;
+const SURGE: u8 = 13;
+const ACCOUNTS: u8 = 16;
 const RIDER_CONTACTS: u8 = 18;
 const DRIVER_CONTACTS: u8 = 19;
 const ADJUSTMENT: u8 = 20;
@@ -216,18 +216,18 @@ impl fmt::Debug for Key {
             Self::Driver(id) => fmt::Display::fmt(id, f),
             Self::Booking(id) => fmt::Display::fmt(id, f),
             Self::Trip(id) => fmt::Display::fmt(id, f),
-            Self::RiderAnswer(id, key) => write!(f, "{id}/{key:016x}"),
-            Self::DriverAnswer(id, key) => write!(f, "{id}/{key:016x}"),
+            Self::RiderResponse(id, key) => write!(f, "{id}/{key:016x}"),
+            Self::DriverResponse(id, key) => write!(f, "{id}/{key:016x}"),
             Self::RiderBooking(id, booking) => write!(f, "{id}/{booking}"),
-            Self::OldRiderAnswer(id, key) => write!(f, "{id}/{key:016x} (archived)"),
-            Self::OldDriverAnswer(id, key) => write!(f, "{id}/{key:016x} (archived)"),
+            Self::OldRiderResponse(id, key) => write!(f, "{id}/{key:016x} (archived)"),
+            Self::OldDriverResponse(id, key) => write!(f, "{id}/{key:016x} (archived)"),
             Self::TripTrail(id, at) => write!(f, "{id}/{}", at.0),
             Self::Queue(id) => fmt::Display::fmt(id, f),
-            Self::Market(city, minute) => write!(f, "city.{}/{minute}", city.0),
+            Self::SurgeTable(city, minute) => write!(f, "city.{}/{minute}", city.0),
             Self::DriverTrip(id, at, trip) => write!(f, "{id}/{}/{trip}", at.0),
             Self::Payment(id) => fmt::Display::fmt(id, f),
             Self::Refunds(id) => write!(f, "{id}/refunds"),
-            Self::Books(slot) => write!(f, "books.{}", slot.0),
+            Self::Accounts(slot) => write!(f, "books.{}", slot.0),
             Self::Contacts(party) => write!(f, "{party}/contacts"),
             Self::Cursors(slot) => write!(f, "cursors.{}", slot.0),
             Self::Adjustment(id, number) => write!(f, "{id}/adjustment.{number}"),
@@ -248,18 +248,18 @@ mod tests {
                 Key::Driver(DriverId::from_raw(small)),
                 Key::Booking(BookingId::from_raw(wide)),
                 Key::Trip(TripId::from_raw(wide)),
-                Key::RiderAnswer(RiderId::from_raw(small), key),
-                Key::DriverAnswer(DriverId::from_raw(small), key),
+                Key::RiderResponse(RiderId::from_raw(small), key),
+                Key::DriverResponse(DriverId::from_raw(small), key),
                 Key::RiderBooking(RiderId::from_raw(small), BookingId::from_raw(wide)),
                 Key::DriverTrip(DriverId::from_raw(small), WallMs(key), TripId::from_raw(wide)),
-                Key::OldRiderAnswer(RiderId::from_raw(small), key),
-                Key::OldDriverAnswer(DriverId::from_raw(small), key),
+                Key::OldRiderResponse(RiderId::from_raw(small), key),
+                Key::OldDriverResponse(DriverId::from_raw(small), key),
                 Key::TripTrail(TripId::from_raw(wide), WallMs(key)),
                 Key::Queue(ZoneId::from_raw(small)),
-                Key::Market(CityId(7), key),
+                Key::SurgeTable(CityId(7), key),
                 Key::Payment(PaymentId::from_raw(wide)),
                 Key::Refunds(PaymentId::from_raw(wide)),
-                Key::Books(Slot(7)),
+                Key::Accounts(Slot(7)),
                 Key::Contacts(Party::Rider(RiderId::from_raw(small))),
                 Key::Contacts(Party::Driver(DriverId::from_raw(small))),
                 Key::Cursors(Slot(7)),

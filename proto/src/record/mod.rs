@@ -53,7 +53,7 @@ pub struct Place {
 
 /// The party that caused a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Actor {
+pub enum Initiator {
     /// The rider of the booking.
     Rider,
     /// The driver of the trip.

@@ -250,7 +250,7 @@ impl Account {
 /// The accounts of one slot, or of a partition: debits less credits, by account and currency. The
 /// sums of a currency are 0 together.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Books {
+pub struct Accounts {
     pub sums: BTreeMap<(Account, Currency), i64>,
 }
 

@@ -1,17 +1,17 @@
 //! The remote procedure calls (RPCs) between nodes. One table gives each request its service, its
-//! fields, the type of its response, and its route. So `router.ask(GetTrip { .. })` returns a trip
-//! or a refusal, and the compiler checks that the serving node returns nothing else.
+//! fields, the type of its response, and its route. So `router.request(GetTrip { .. })` returns a
+//! trip or a refusal, and the compiler checks that the serving node returns nothing else.
 
 mod responses;
 mod table;
 
 pub use responses::{
-    AcceptReply, AreaCount, AreaSet, AvailabilityReply, ClaimAnswer, DrillCounts, EventPage,
-    Followed, Followee, Following, Found, Happened, HoldAnswer, LastPosition, Mark, Now, OfferNews,
-    PaymentReply, Push, Session, SinkState, Turn,
+    AcceptReply, AreaCount, AreaSet, AvailabilityReply, ClaimResponse, DrillCounts, EventPage,
+    Followed, Followee, Following, Found, Happened, HoldResponse, LastPosition, Mark, Now,
+    OfferNews, PaymentReply, Push, Session, SinkState, Turn,
 };
 
-pub use table::{Ask, Responder};
+pub use table::{Responder, Rpc};
 
 use crate::code::Code;
 use crate::envelope::Route;
@@ -24,12 +24,12 @@ use crate::record::backup::{BackupKey, BackupOrders, PhoneState, RideCopy};
 use crate::record::command::{Command, Entity, Idempotency, TripStep};
 use crate::record::matching::explain::Explanation;
 use crate::record::notifications::Reach;
-use crate::record::payments::{Books, DayTotal, PastAdjustment, Refunds};
+use crate::record::payments::{Accounts, DayTotal, PastAdjustment, Refunds};
 use crate::record::people::party::Party;
 use crate::record::people::search::{FoundPeople, SearchText};
 use crate::record::positions::cell::{Candidate, Demand, PingFates, Seek};
 use crate::record::positions::pings::PingBatch;
-use crate::record::pricing::surge::Market;
+use crate::record::pricing::surge::SurgeTable;
 use crate::record::rides::booking::{BookingDetails, Need, Terms};
 use crate::record::rides::driver::DriverAvailability;
 use crate::record::rides::trail::TrailPiece;
@@ -53,7 +53,7 @@ impl Request {
 }
 
 // A new request goes to the end of its service, because peers know a request by its position.
-table::asks! {
+table::rpcs! {
 
 /// Requests to the ledger. It serves them before there are partitions, and under overload.
 Ledger(LedgerRequest) {
@@ -62,7 +62,7 @@ Ledger(LedgerRequest) {
         node: NodeId,
         /// The frame, which only ledgers can read.
         frame: Bytes,
-    } -> Bytes, |ask| Route::Node(ask.node);
+    } -> Bytes, |request| Route::Node(request.node);
 }
 
 /// Requests to the actors.
@@ -73,33 +73,33 @@ Actors(ActorRequest) {
     Submit {
         command: Box<Command>,
         idempotency: Option<Idempotency>,
-    } -> Entity, |ask| Route::Slot(ask.command.subject().slot());
+    } -> Entity, |request| Route::Slot(request.command.subject().slot());
 
     // People.
     /// Reads a rider.
     GetRider {
         rider: RiderId,
-    } -> Rider, |ask| Route::Slot(ask.rider.slot());
+    } -> Rider, |request| Route::Slot(request.rider.slot());
     /// Reads a driver.
     GetDriver {
         driver: DriverId,
-    } -> Driver, |ask| Route::Slot(ask.driver.slot());
+    } -> Driver, |request| Route::Slot(request.driver.slot());
     /// Searches the riders and drivers of the partitions that the node leads.
     FindPeople {
         node: NodeId,
         /// A phone number, a number plate or a name.
         text: SearchText,
-    } -> FoundPeople, |ask| Route::Node(ask.node);
+    } -> FoundPeople, |request| Route::Node(request.node);
     /// Returns how a party can be reached now.
     GetReach {
         /// The rider or driver.
         party: Party,
-    } -> Reach, |ask| Route::Slot(ask.party.slot());
+    } -> Reach, |request| Route::Slot(request.party.slot());
     /// Lists live records of one partition.
     ListRecords {
         /// Which records.
         query: ListQuery,
-    } -> ListPage, |ask| Route::Slot(ask.query.slot);
+    } -> ListPage, |request| Route::Slot(request.query.slot);
 
     // Rides: the driver's partition.
     /// Claims a driver for a booking. If granted, the driver is reserved for a moment; nothing is
@@ -116,29 +116,29 @@ Actors(ActorRequest) {
         /// Whether the driver has a rider on board, so that the booking would wait for the end of
         /// that ride.
         soon: bool,
-    } -> ClaimAnswer, |ask| Route::Slot(ask.driver.slot());
+    } -> ClaimResponse, |request| Route::Slot(request.driver.slot());
     /// Stores an offer at a free driver and pushes it to their phone.
     HoldDriver {
         /// The offer; names the driver.
         offer: Offer,
-    } -> HoldAnswer, |ask| Route::Slot(ask.offer.driver.slot());
+    } -> HoldResponse, |request| Route::Slot(request.offer.driver.slot());
     /// Sends a driver on a trip an offer for the next ride.
     HoldNext {
         /// The offer; names the driver.
         offer: Offer,
-    } -> HoldAnswer, |ask| Route::Slot(ask.offer.driver.slot());
+    } -> HoldResponse, |request| Route::Slot(request.offer.driver.slot());
     /// Accepts an offer. Returns the trip, or that it follows the current ride.
     Accept {
         driver: DriverId,
         offer: OfferId,
         idempotency: Option<Idempotency>,
-    } -> AcceptReply, |ask| Route::Slot(ask.driver.slot());
+    } -> AcceptReply, |request| Route::Slot(request.driver.slot());
     /// Declines an offer.
     Decline {
         driver: DriverId,
         offer: OfferId,
         idempotency: Option<Idempotency>,
-    } -> Driver, |ask| Route::Slot(ask.driver.slot());
+    } -> Driver, |request| Route::Slot(request.driver.slot());
     /// Frees the driver from this offer only.
     ReleaseDriver {
         driver: DriverId,
@@ -147,7 +147,7 @@ Actors(ActorRequest) {
         ended: Option<Ended>,
         /// Whether the driver has cancelled the trip, which counts as a strike.
         with_strike: bool,
-    } -> (), |ask| Route::Slot(ask.driver.slot());
+    } -> (), |request| Route::Slot(request.driver.slot());
     /// Reports that a rider got in with a driver, or that the ride was paused. The report
     /// may be lost: that costs no ride.
     SetRiderAboard {
@@ -156,7 +156,7 @@ Actors(ActorRequest) {
         offer: OfferId,
         /// Whether the ride is in progress.
         aboard: bool,
-    } -> (), |ask| Route::Slot(ask.driver.slot());
+    } -> (), |request| Route::Slot(request.driver.slot());
     /// Returns the past trips of a driver, newest first.
     DriverTrips {
         driver: DriverId,
@@ -164,7 +164,7 @@ Actors(ActorRequest) {
         before: Option<(WallMs, TripId)>,
         /// The most trips to return.
         max: u16,
-    } -> Vec<PastTrip>, |ask| Route::Slot(ask.driver.slot());
+    } -> Vec<PastTrip>, |request| Route::Slot(request.driver.slot());
 
     // Rides: the rider's partition.
     /// Creates a booking and starts the search for a driver.
@@ -174,11 +174,11 @@ Actors(ActorRequest) {
         /// City, price and requirements, or why the booking is refused.
         terms: Result<Terms, Code>,
         idempotency: Option<Idempotency>,
-    } -> Booking, |ask| Route::Slot(ask.rider.slot());
+    } -> Booking, |request| Route::Slot(request.rider.slot());
     /// Reads a booking.
     GetBooking {
         booking: BookingId,
-    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    } -> Booking, |request| Route::Slot(request.booking.slot());
     /// Cancels a booking.
     CancelBooking {
         booking: BookingId,
@@ -186,13 +186,13 @@ Actors(ActorRequest) {
         rider: Option<RiderId>,
         reason: String,
         idempotency: Option<Idempotency>,
-    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    } -> Booking, |request| Route::Slot(request.booking.slot());
     /// Offers a booking to a driver whom an operator has chosen.
     OfferTo {
         booking: BookingId,
         driver: DriverId,
         idempotency: Option<Idempotency>,
-    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    } -> Booking, |request| Route::Slot(request.booking.slot());
     /// Asks the booking to assign the driver who accepted. A refusal is final and frees the driver.
     AssignBooking {
         booking: BookingId,
@@ -202,7 +202,7 @@ Actors(ActorRequest) {
         driver: DriverId,
         /// The driver's details, for the rider.
         card: DriverCard,
-    } -> Trip, |ask| Route::Slot(ask.booking.slot());
+    } -> Trip, |request| Route::Slot(request.booking.slot());
     /// Asks the booking to wait for a driver who accepted it as their next ride. A refusal
     /// is final and frees the driver.
     PromiseBooking {
@@ -211,13 +211,13 @@ Actors(ActorRequest) {
         offer: OfferId,
         /// The driver who accepted.
         driver: DriverId,
-    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    } -> Booking, |request| Route::Slot(request.booking.slot());
     /// Reports that a promised driver does not come; the booking continues its search.
     /// Refused if the driver already has the trip.
     EndPromise {
         booking: BookingId,
         offer: OfferId,
-    } -> Booking, |ask| Route::Slot(ask.booking.slot());
+    } -> Booking, |request| Route::Slot(request.booking.slot());
     /// Asks a booking to give up its driver, who is on the way, for a booking that no other
     /// driver can reach in time. The booking agrees if another driver arrives not much
     /// later. No caller waits for the result, and the request may be lost.
@@ -225,38 +225,38 @@ Actors(ActorRequest) {
         booking: BookingId,
         /// The driver. Nothing happens if the booking has another driver.
         driver: DriverId,
-    } -> (), |ask| Route::Slot(ask.booking.slot());
+    } -> (), |request| Route::Slot(request.booking.slot());
     /// Reports to the booking that an offer ended at the driver.
     TellBooking {
         booking: BookingId,
         offer: OfferId,
         /// How the offer ended.
         news: OfferNews,
-    } -> (), |ask| Route::Slot(ask.booking.slot());
+    } -> (), |request| Route::Slot(request.booking.slot());
     /// Reads a trip.
     GetTrip {
         trip: TripId,
-    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    } -> Trip, |request| Route::Slot(request.trip.slot());
     /// Changes the state of a trip at the driver's request.
     DriverStep {
         trip: TripId,
         driver: DriverId,
         step: TripStep,
         idempotency: Option<Idempotency>,
-    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    } -> Trip, |request| Route::Slot(request.trip.slot());
     /// Cancels a trip at the rider's request.
     RiderStep {
         trip: TripId,
         rider: RiderId,
         step: TripStep,
         idempotency: Option<Idempotency>,
-    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    } -> Trip, |request| Route::Slot(request.trip.slot());
     /// Changes the state of a trip at an operator's request, without a start code.
     OperatorStep {
         trip: TripId,
         step: TripStep,
         idempotency: Option<Idempotency>,
-    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    } -> Trip, |request| Route::Slot(request.trip.slot());
     /// Adds points to a trip's trail. Returns the trip, once the points are durable.
     AddTrail {
         trip: TripId,
@@ -264,7 +264,7 @@ Actors(ActorRequest) {
         driver: DriverId,
         /// The points.
         piece: TrailPiece,
-    } -> Trip, |ask| Route::Slot(ask.trip.slot());
+    } -> Trip, |request| Route::Slot(request.trip.slot());
     /// Returns a trip's trail, newest piece first.
     ReadTrail {
         trip: TripId,
@@ -272,7 +272,7 @@ Actors(ActorRequest) {
         before: Option<WallMs>,
         /// The most pieces to return.
         max: u16,
-    } -> Vec<(WallMs, TrailPiece)>, |ask| Route::Slot(ask.trip.slot());
+    } -> Vec<(WallMs, TrailPiece)>, |request| Route::Slot(request.trip.slot());
     /// Rates the other party of a trip.
     RateTrip {
         trip: TripId,
@@ -281,7 +281,7 @@ Actors(ActorRequest) {
         /// 1 to 5 stars.
         stars: u8,
         idempotency: Option<Idempotency>,
-    } -> (), |ask| Route::Slot(ask.trip.slot());
+    } -> (), |request| Route::Slot(request.trip.slot());
     /// Takes the answer of a rider to the question whether they are safe. If they are not,
     /// begins an incident and returns it.
     AnswerSafetyCheck {
@@ -290,7 +290,7 @@ Actors(ActorRequest) {
         rider: RiderId,
         /// False if the rider needs help.
         safe: bool,
-    } -> Option<IncidentId>, |ask| Route::Slot(ask.trip.slot());
+    } -> Option<IncidentId>, |request| Route::Slot(request.trip.slot());
     /// Returns a rider's bookings, newest first.
     RiderBookings {
         rider: RiderId,
@@ -298,7 +298,7 @@ Actors(ActorRequest) {
         before: Option<BookingId>,
         /// The most bookings to return.
         max: u16,
-    } -> Vec<Booking>, |ask| Route::Slot(ask.rider.slot());
+    } -> Vec<Booking>, |request| Route::Slot(request.rider.slot());
 
     // Sockets and streams.
     /// Registers the socket of a driver. Returns the driver's pending offer, so that a reconnecting
@@ -307,14 +307,14 @@ Actors(ActorRequest) {
         driver: DriverId,
         /// The socket.
         session: Session,
-    } -> Vec<Push>, |ask| Route::Slot(ask.driver.slot());
+    } -> Vec<Push>, |request| Route::Slot(request.driver.slot());
     /// Registers all sockets of a node at once. The node repeats this, because sessions are lost
     /// when the process that stores them stops. Returns the pending offers of these drivers.
     RefreshSessions {
         node: NodeId,
         /// The drivers and their sockets.
         sessions: Vec<(DriverId, Session)>,
-    } -> Vec<(DriverId, Push)>, |ask| Route::Node(ask.node);
+    } -> Vec<(DriverId, Push)>, |request| Route::Node(request.node);
     /// Sends a message through a socket that the node holds. Returns false if the socket is closed.
     /// The connection number alone could be another driver's, because a restarted node counts from
     /// the beginning again.
@@ -323,20 +323,20 @@ Actors(ActorRequest) {
         session: Session,
         /// The message.
         push: Push,
-    } -> bool, |ask| Route::Node(ask.session.node);
+    } -> bool, |request| Route::Node(request.session.node);
     /// Returns whether a socket is still open.
     HasSocket {
         /// The socket.
         session: Session,
-    } -> bool, |ask| Route::Node(ask.session.node);
-    /// Returns new events of bookings and drivers that clients of the asking node follow. The
-    /// answers are in the order of the questions. An answer is `None` if this node can't give it.
+    } -> bool, |request| Route::Node(request.session.node);
+    /// Returns new events of bookings and drivers that clients of the calling node follow. The
+    /// responses are in the order of the queries. A response is `None` if this node can't give it.
     Follow {
         /// The node that leads the partitions.
         node: NodeId,
         /// The questions, at most a few hundred.
         follows: Vec<Following>,
-    } -> Vec<Option<Followed>>, |ask| Route::Node(ask.node);
+    } -> Vec<Option<Followed>>, |request| Route::Node(request.node);
 
     // Positions.
     /// Sends positions to the node that owns their cells.
@@ -345,7 +345,7 @@ Actors(ActorRequest) {
         node: NodeId,
         /// The positions, at most a few thousand.
         pings: PingBatch,
-    } -> PingFates, |ask| Route::Node(ask.node);
+    } -> PingFates, |request| Route::Node(request.node);
     /// Searches the cells that the node owns for the nearest drivers within a circle.
     Search {
         node: NodeId,
@@ -372,7 +372,7 @@ Actors(ActorRequest) {
         /// True searches only the node's copies of these cells. False also searches all other cells
         /// within the circle that the node owns.
         copies: bool,
-    } -> Found, |ask| Route::Node(ask.node);
+    } -> Found, |request| Route::Node(request.node);
     /// Removes a booking from the demand boards of the node.
     Withdraw {
         node: NodeId,
@@ -383,28 +383,28 @@ Actors(ActorRequest) {
         radius_m: u32,
         /// Whether the booking found a driver.
         found: bool,
-    } -> (), |ask| Route::Node(ask.node);
+    } -> (), |request| Route::Node(request.node);
     /// Reports a driver who became free near waiting bookings.
     Wake {
         /// The node that leads the bookings' partitions.
         node: NodeId,
         /// The bookings, each with the driver as a candidate for it.
         woken: Vec<(BookingId, Candidate)>,
-    } -> (), |ask| Route::Node(ask.node);
+    } -> (), |request| Route::Node(request.node);
     /// Sends the leader of driver partitions the cells in which drivers were seen. Returns the
-    /// drivers' availability. Drivers are missing in the answer if the node has no replica of their
-    /// partition.
+    /// drivers' availability. Drivers are missing in the response if the node has no replica of
+    /// their partition.
     GetAvailability {
         node: NodeId,
         /// Drivers, the ring keys of their cells, and the phone times of their last pings there.
         seen: Vec<(DriverId, u64, WallMs)>,
-    } -> AvailabilityReply, |ask| Route::Node(ask.node);
+    } -> AvailabilityReply, |request| Route::Node(request.node);
     /// Sends a driver's changed availability to their cell.
     UpdateAvailability {
         /// The ring key of the cell in which the driver was last seen.
         ring_key: u64,
-        standing: DriverAvailability,
-    } -> (), |ask| Route::Cell(ask.ring_key);
+        availability: DriverAvailability,
+    } -> (), |request| Route::Cell(request.ring_key);
     /// Removes drivers from cells after they were seen in cells of other ring keys.
     Moved {
         /// The node that owns the former cells.
@@ -412,47 +412,47 @@ Actors(ActorRequest) {
         /// The former ring key, the driver, and the phone time of the ping elsewhere. A newer
         /// position in the cell is kept.
         moved: Vec<(u64, DriverId, WallMs)>,
-    } -> (), |ask| Route::Node(ask.node);
+    } -> (), |request| Route::Node(request.node);
     /// Sends changes of another node's cells to a node that keeps copies of them.
     ReplicateCells {
         node: NodeId,
         /// The pings that were applied.
         pings: PingBatch,
         /// Changed availability of drivers, with the ring keys of their cells.
-        standings: Vec<(u64, DriverAvailability)>,
-    } -> (), |ask| Route::Node(ask.node);
+        availabilities: Vec<(u64, DriverAvailability)>,
+    } -> (), |request| Route::Node(request.node);
     /// Returns the cells in which drivers were last seen, as ring keys, in the order of the
     /// question.
     GetDriverCells {
         /// The node that leads the drivers' partitions.
         node: NodeId,
         drivers: Vec<DriverId>,
-    } -> Vec<Option<u64>>, |ask| Route::Node(ask.node);
+    } -> Vec<Option<u64>>, |request| Route::Node(request.node);
     /// Returns the last known positions of drivers. Drivers who are not in the given cell are
-    /// missing in the answer.
+    /// missing in the response.
     GetPositions {
         /// The node that owns the cells.
         node: NodeId,
         /// Drivers, and the ring keys of the cells in which they were seen.
         sought: Vec<(DriverId, u64)>,
-    } -> Vec<LastPosition>, |ask| Route::Node(ask.node);
+    } -> Vec<LastPosition>, |request| Route::Node(request.node);
     /// Returns supply and demand in some areas, as counted by the node's cells.
     Areas {
         node: NodeId,
         of: AreaSet,
-    } -> Vec<AreaCount>, |ask| Route::Node(ask.node);
+    } -> Vec<AreaCount>, |request| Route::Node(request.node);
     /// Returns the load of the node's cells since the last request: r8 cells and their weight per
     /// second. At most 8,192 are returned, the heaviest.
     Loads {
         node: NodeId,
-    } -> Vec<(u64, u64)>, |ask| Route::Node(ask.node);
+    } -> Vec<(u64, u64)>, |request| Route::Node(request.node);
     /// Returns what a member shows of its own cells, and its figures.
     GetMapView {
         /// The member.
         node: NodeId,
         /// What to show.
         query: MapQuery,
-    } -> MapView, |ask| Route::Node(ask.node);
+    } -> MapView, |request| Route::Node(request.node);
 
     // Matching.
     /// Returns the next drivers in a queue zone for a booking with its pickup there.
@@ -468,87 +468,87 @@ Actors(ActorRequest) {
         passed_over: Vec<DriverId>,
         /// The most drivers to return.
         max: u16,
-    } -> Turn, |ask| Route::Slot(ask.zone.slot());
+    } -> Turn, |request| Route::Slot(request.zone.slot());
     /// Reads the queue of a zone.
     GetQueue {
         zone: ZoneId,
-    } -> Queue, |ask| Route::Slot(ask.zone.slot());
+    } -> Queue, |request| Route::Slot(request.zone.slot());
     /// Returns how the node searched for a booking's driver, one explanation per term that it has
     /// stored.
     Explain {
         node: NodeId,
         booking: BookingId,
-    } -> Vec<Explanation>, |ask| Route::Node(ask.node);
+    } -> Vec<Explanation>, |request| Route::Node(request.node);
 
     // Pricing.
     /// Returns surge tables of a city, newest first.
-    GetMarkets {
+    GetSurgeTables {
         city: CityId,
         /// Only return tables of minutes before this one.
         before: Option<u64>,
         /// The most tables to return.
         max: u16,
-    } -> Vec<Market>, |ask| Route::Slot(ask.city.slot());
+    } -> Vec<SurgeTable>, |request| Route::Slot(request.city.slot());
     /// Returns what a trip's cancellation by its rider would cost now, in minor units.
     GetCancellationFee {
         trip: TripId,
-    } -> u64, |ask| Route::Slot(ask.trip.slot());
+    } -> u64, |request| Route::Slot(request.trip.slot());
 
     // Payments.
-    /// Reads payments of one rider. Those that do not exist are missing in the answer.
+    /// Reads payments of one rider. Those that do not exist are missing in the response.
     GetPayments {
         /// The slot of the rider.
         slot: Slot,
         /// The payments, at most as many as a page has entries.
         payments: Vec<PaymentId>,
-    } -> Vec<PaymentReply>, |ask| Route::Slot(ask.slot);
-    /// Charges the rider's card again after a failure. Answers after the provider, or after
+    } -> Vec<PaymentReply>, |request| Route::Slot(request.slot);
+    /// Charges the rider's card again after a failure. Responds after the provider, or after
     /// 8 seconds.
     PayAgain {
         payment: PaymentId,
         /// The rider. The payment must be theirs.
         rider: RiderId,
         idempotency: Option<Idempotency>,
-    } -> PaymentReply, |ask| Route::Slot(ask.payment.slot());
-    /// Asks the provider for the state of a payment.
+    } -> PaymentReply, |request| Route::Slot(request.payment.slot());
+    /// Queries the provider for the state of a payment.
     LookUpPayment {
         payment: PaymentId,
         /// Whether to read the refunds and disputes of a paid payment too. That takes two more
         /// requests to the provider.
         audit: bool,
-    } -> PaymentReply, |ask| Route::Slot(ask.payment.slot());
+    } -> PaymentReply, |request| Route::Slot(request.payment.slot());
     /// Cancels the payment intent and gives up the amount.
     WriteOff {
         payment: PaymentId,
         idempotency: Option<Idempotency>,
-    } -> PaymentReply, |ask| Route::Slot(ask.payment.slot());
-    /// Refunds a payment, or a part of it. Answers after the provider, or after 8 seconds.
+    } -> PaymentReply, |request| Route::Slot(request.payment.slot());
+    /// Refunds a payment, or a part of it. Responds after the provider, or after 8 seconds.
     RefundPayment {
         payment: PaymentId,
         /// The amount. `None` refunds all that is left.
         minor: Option<u64>,
         idempotency: Option<Idempotency>,
-    } -> Refunds, |ask| Route::Slot(ask.payment.slot());
+    } -> Refunds, |request| Route::Slot(request.payment.slot());
     /// Returns the accounts of a partition.
-    GetBooks {
+    GetAccounts {
         /// A slot of the partition.
         slot: Slot,
-    } -> Books, |ask| Route::Slot(ask.slot);
+    } -> Accounts, |request| Route::Slot(request.slot);
     /// Returns what a rider paid or a driver earned on each day.
     GetTotals {
         /// The rider or driver.
         party: Party,
         /// The beginnings of the days in ascending order, and the end of the last one.
         days: Vec<WallMs>,
-    } -> Vec<DayTotal>, |ask| Route::Slot(ask.party.slot());
+    } -> Vec<DayTotal>, |request| Route::Slot(request.party.slot());
     /// Returns what a rider pays for some of their trips, in minor units with tax. Trips
-    /// without a bill are missing in the answer.
+    /// without a bill are missing in the response.
     GetBills {
         /// The slot of the rider.
         slot: Slot,
         /// The trips, at most as many as a page has entries.
         trips: Vec<TripId>,
-    } -> Vec<(TripId, u64)>, |ask| Route::Slot(ask.slot);
+    } -> Vec<(TripId, u64)>, |request| Route::Slot(request.slot);
     /// Returns the adjustments of a driver's balance, newest first.
     DriverAdjustments {
         driver: DriverId,
@@ -556,34 +556,34 @@ Actors(ActorRequest) {
         before: Option<u32>,
         /// The most adjustments to return.
         max: u16,
-    } -> Vec<PastAdjustment>, |ask| Route::Slot(ask.driver.slot());
+    } -> Vec<PastAdjustment>, |request| Route::Slot(request.driver.slot());
 
     // Copies of trips on phones.
     /// The actors' part of [`BackUp`], after the checks that concern other regions.
     ExchangeCopies {
         phone: BackUp,
-    } -> BackupOrders, |ask| Route::Slot(ask.phone.driver.slot());
+    } -> BackupOrders, |request| Route::Slot(request.phone.driver.slot());
     /// Returns what the last exchange with a driver's phone said. `None` if the leader of
     /// the driver's partition has seen none.
     GetPhone {
         driver: DriverId,
-    } -> Option<PhoneState>, |ask| Route::Slot(ask.driver.slot());
+    } -> Option<PhoneState>, |request| Route::Slot(request.driver.slot());
     /// Returns the records of a trip that its driver's phone stores.
     GetRideCopy {
         trip: TripId,
-    } -> RideCopy, |ask| Route::Slot(ask.trip.slot());
+    } -> RideCopy, |request| Route::Slot(request.trip.slot());
     /// Takes back a trip, or joins both versions. Returns the trip as it is now.
     RestoreTrip {
         /// The copy of the phone.
         copy: Box<RideCopy>,
-    } -> Trip, |ask| Route::Slot(ask.copy.trip.id.slot());
+    } -> Trip, |request| Route::Slot(request.copy.trip.id.slot());
     /// Ends a trip that another region has ended. Returns the trip.
     SettleTrip {
         /// The trip, and how it ended.
         ended: Ended,
         /// The region that ended it.
         region: RegionId,
-    } -> Trip, |ask| Route::Slot(ask.ended.trip.slot());
+    } -> Trip, |request| Route::Slot(request.ended.trip.slot());
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.
@@ -593,14 +593,14 @@ Sos(SosRequest) {
         node: NodeId,
         /// The entries, at most 1,000.
         entries: SentEntries,
-    } -> u32, |ask| Route::Node(ask.node);
+    } -> u32, |request| Route::Node(request.node);
     /// Returns the incidents of a node that may differ from those of the sender, each with
     /// the hash of its entries.
     CompareIncidents {
         node: NodeId,
         /// A hash for each last byte of incident ids.
         hashes: Vec<u64>,
-    } -> Vec<(IncidentId, u64)>, |ask| Route::Node(ask.node);
+    } -> Vec<(IncidentId, u64)>, |request| Route::Node(request.node);
     /// Returns entries of an incident that the sender lacks, some of them if there are
     /// many.
     FetchEntries {
@@ -608,7 +608,7 @@ Sos(SosRequest) {
         incident: IncidentId,
         /// The numbers of the entries that the sender has, by source.
         known: BTreeMap<u64, Numbers>,
-    } -> SentEntries, |ask| Route::Node(ask.node);
+    } -> SentEntries, |request| Route::Node(request.node);
 }
 
 /// Requests about the event log and its sinks.
@@ -623,7 +623,7 @@ Events(EventRequest) {
         topic: Option<String>,
         /// The most messages to return.
         max: u16,
-    } -> EventPage, |ask| Route::Slot(ask.slot);
+    } -> EventPage, |request| Route::Slot(request.slot);
     /// Returns how far a sink has received the events of a partition. `None` if there is no
     /// such sink.
     GetSink {
@@ -631,7 +631,7 @@ Events(EventRequest) {
         slot: Slot,
         /// The name of the sink.
         sink: String,
-    } -> Option<SinkState>, |ask| Route::Slot(ask.slot);
+    } -> Option<SinkState>, |request| Route::Slot(request.slot);
     /// Lets a sink receive the events of a partition again from a time on. Returns false if
     /// there is no such sink.
     RewindSink {
@@ -640,7 +640,7 @@ Events(EventRequest) {
         /// The name of the sink.
         sink: String,
         at: WallMs,
-    } -> bool, |ask| Route::Slot(ask.slot);
+    } -> bool, |request| Route::Slot(request.slot);
     /// Forgets how far a sink has received the events of a partition. Returns false if
     /// there is no such sink.
     ForgetSink {
@@ -648,7 +648,7 @@ Events(EventRequest) {
         slot: Slot,
         /// The name of the sink.
         sink: String,
-    } -> bool, |ask| Route::Slot(ask.slot);
+    } -> bool, |request| Route::Slot(request.slot);
 }
 
 /// Requests that depend on other regions.
@@ -662,16 +662,16 @@ Regions(RegionRequest) {
         /// The keys of trips under way on the phone, at most
         /// [`KEYS_MAX`](crate::record::backup::KEYS_MAX).
         keys: Vec<BackupKey>,
-        /// All sealed values of the trips that the last answer asked for. The list of a
+        /// All sealed values of the trips that the last response asked for. The list of a
         /// trip is empty if the phone has none.
         values: BTreeMap<TripId, Vec<(BackupKey, Vec<u8>)>>,
-    } -> BackupOrders, |ask| Route::Slot(ask.driver.slot());
+    } -> BackupOrders, |request| Route::Slot(request.driver.slot());
     /// Returns what a node has counted in a drill. `None` if it has not finished its part.
     GetDrill {
         node: NodeId,
         /// When the drill began.
         began_at: WallMs,
-    } -> Option<DrillCounts>, |ask| Route::Node(ask.node);
+    } -> Option<DrillCounts>, |request| Route::Node(request.node);
 }
 
 }

@@ -1,4 +1,4 @@
-//! Answers that are not entities, and the parts of requests.
+//! Responses that are not entities, and the parts of requests.
 
 use crate::ids::{BookingId, DriverId, NodeId, OfferId, TripId};
 use crate::record::events::event::EventKind;
@@ -13,9 +13,9 @@ use crate::slot::Slot;
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 
-/// The answer to a claim on a driver.
+/// The response to a claim on a driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ClaimAnswer {
+pub enum ClaimResponse {
     /// The driver is reserved for the booking for a moment. The caller must now start the offer.
     Granted,
     /// Another booking's claim was better. Contains that booking, if known.
@@ -25,7 +25,7 @@ pub enum ClaimAnswer {
     Busy(Option<BookingId>),
 }
 
-impl ClaimAnswer {
+impl ClaimResponse {
     /// Fills in the booking that the driver is busy with, if it is unknown.
     pub fn or_busy_with(self, booking: Option<BookingId>) -> Self {
         match self {
@@ -54,9 +54,9 @@ pub struct PaymentReply {
     pub client_secret: Option<String>,
 }
 
-/// The answer to sending an offer to a driver.
+/// The response to sending an offer to a driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum HoldAnswer {
+pub enum HoldResponse {
     /// The driver received the offer.
     Held,
     /// The driver is off duty or committed to another offer.
@@ -72,7 +72,7 @@ pub enum Turn {
     Next(Vec<Candidate>),
     /// No driver in the queue can serve the booking. Any driver nearby may get it.
     Nobody,
-    /// The answer is not yet known, because the leader of the queue's partition or of the first
+    /// The response is not yet known, because the leader of the queue's partition or of the first
     /// driver's has just changed.
     Wait,
 }
@@ -81,7 +81,7 @@ pub enum Turn {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AvailabilityReply {
     /// The registered drivers whose partition this node leads.
-    pub standings: Vec<DriverAvailability>,
+    pub availabilities: Vec<DriverAvailability>,
     /// Drivers who are not registered.
     pub unregistered: Vec<DriverId>,
     /// Drivers whose partition the node only follows. Their availability may be outdated.
@@ -149,11 +149,11 @@ pub enum Followee {
     /// A booking and its trip.
     Booking {
         booking: BookingId,
-        /// The trip, if the asking node knows it.
+        /// The trip, if the calling node knows it.
         trip: Option<TripId>,
     },
     Driver(DriverId),
-    /// A trip that its booking has left for a better driver. Its answers always contain the
+    /// A trip that its booking has left for a better driver. Its responses always contain the
     /// records.
     Former {
         booking: BookingId,
@@ -178,8 +178,8 @@ pub struct Following {
     pub of: Followee,
     /// Return events after this position. `None` starts with the current state.
     pub after: Option<Mark>,
-    /// Return the records even if there are no new events. The answer then includes everything that
-    /// was acknowledged before the request.
+    /// Return the records even if there are no new events. The response then includes everything
+    /// that was acknowledged before the request.
     pub confirm: bool,
 }
 
@@ -207,7 +207,7 @@ pub enum Now {
 pub struct Followed {
     /// The position up to which events are included. The next request names it.
     pub upto: Mark,
-    /// Whether the answer starts with the current state, because the request named no position in
+    /// Whether the response starts with the current state, because the request named no position in
     /// this log.
     pub afresh: bool,
     /// Whether more events may be available already.
@@ -260,7 +260,7 @@ pub struct AreaCount {
     /// Bookings that wait there for a driver.
     pub waiting: u32,
     /// Riders who booked there within the last five minutes, each once.
-    pub asked: u32,
+    pub requested: u32,
     /// Those of them who got a driver.
     pub found: u32,
     /// Drivers who went off duty there within the last five minutes.
@@ -283,7 +283,7 @@ impl Default for AreaCount {
             silent_ms: 0,
             bookings_5m: 0,
             waiting: 0,
-            asked: 0,
+            requested: 0,
             found: 0,
             left: 0,
             is_new: false,
@@ -295,14 +295,14 @@ impl AreaCount {
     /// Adds the sums of another count.
     pub const fn add(&mut self, other: &Self) {
         let Self { drivers, busy, accepts_pct, silent_ms, bookings_5m, waiting, .. } = *other;
-        let Self { asked, found, left, is_new, .. } = *other;
+        let Self { requested, found, left, is_new, .. } = *other;
         self.drivers += drivers;
         self.busy += busy;
         self.accepts_pct += accepts_pct;
         self.silent_ms += silent_ms;
         self.bookings_5m += bookings_5m;
         self.waiting += waiting;
-        self.asked += asked;
+        self.requested += requested;
         self.found += found;
         self.left += left;
         self.is_new |= is_new;
@@ -336,7 +336,7 @@ pub struct SinkState {
 /// another region.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DrillCounts {
-    /// The trips under way whose driver's phone was asked.
+    /// The trips under way whose driver's phone was queried.
     pub trips: u32,
     /// Those whose copy on the phone was current and readable.
     pub stored: u32,

@@ -9,15 +9,15 @@ use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
 
 /// A request that defines its route and the type of its response.
-pub trait Ask: Serialize + Send + 'static {
+pub trait Rpc: Serialize + Send + 'static {
     /// The response if the request is not refused.
-    type Answer: Serialize + DeserializeOwned + Send + 'static;
+    type Response: Serialize + DeserializeOwned + Send + 'static;
     /// Returns which node must serve the request.
     fn route(&self) -> Route;
     /// Returns the request as sent to the node.
     fn wrap(self) -> Request;
     /// Returns the encoder of the response, for the node that serves the request.
-    fn responder(&self) -> Responder<Self::Answer> {
+    fn responder(&self) -> Responder<Self::Response> {
         Responder(PhantomData)
     }
 }
@@ -34,7 +34,7 @@ impl<T: Serialize> Responder<T> {
 }
 
 /// Declares a struct for each row, an enum for each service, and [`Request`] over all services.
-macro_rules! asks {
+macro_rules! rpcs {
     ($($(#[doc = $service_doc:literal])* $service:ident($requests:ident) {
         $($(#[doc = $doc:literal])* $name:ident {
             $($(#[doc = $field_doc:literal])* $field:ident: $type:ty,)*
@@ -48,8 +48,8 @@ macro_rules! asks {
                 $(#[doc = $doc])*
                 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
                 pub struct $name { $($(#[doc = $field_doc])* pub $field: $type,)* }
-                impl Ask for $name {
-                    type Answer = $response;
+                impl Rpc for $name {
+                    type Response = $response;
                     fn route(&self) -> Route { let $me = self; $route }
                     fn wrap(self) -> Request { Request::$service($requests::$name(self)) }
                 }
@@ -72,4 +72,4 @@ macro_rules! asks {
     };
 }
 
-pub(super) use asks;
+pub(super) use rpcs;

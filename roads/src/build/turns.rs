@@ -188,10 +188,10 @@ mod tests {
             .prop_map(|streets| Grid::of(streets, JUNCTIONS as usize))
     }
 
-    /// Returns some walks along a grid, chosen by `dice`.
-    fn walks(grid: &Grid, dice: &[(usize, usize, usize)]) -> BTreeSet<Sequence> {
+    /// Returns some walks along a grid, chosen by `draws`.
+    fn walks(grid: &Grid, draws: &[(usize, usize, usize)]) -> BTreeSet<Sequence> {
         let mut walks = BTreeSet::new();
-        for (start, length, step) in dice.iter().filter(|_| !grid.edges.is_empty()) {
+        for (start, length, step) in draws.iter().filter(|_| !grid.edges.is_empty()) {
             let mut walk = vec![number(start % grid.edges.len())];
             while walk.len() < 2 + length % (SEQUENCE_MAX - 1) {
                 let out = grid.out(grid.edge(walk[walk.len() - 1]).head);
@@ -238,10 +238,10 @@ mod tests {
         #[test]
         fn restrictions_hold_as_an_oracle_that_remembers_the_whole_way_says(
             grid in grids(),
-            dice in prop::collection::vec((0_usize..99, 0_usize..9, 0_usize..9), 0..6),
+            draws in prop::collection::vec((0_usize..99, 0_usize..9, 0_usize..9), 0..6),
             blocked in 0..JUNCTIONS * 2,
         ) {
-            let forbidden = walks(&grid, &dice);
+            let forbidden = walks(&grid, &draws);
             let junctions = Junctions { blocked: &|junction| junction == blocked, gated: &|_| false, signal: &|_| false, about: false };
             let turns = turns(&grid, &forbidden, &junctions, Prices::Free);
             for start in 0..number(grid.edges.len()) {

@@ -1,6 +1,6 @@
 //! `hansom roads bench`.
 
-use super::{City, Failure, answer, bar, percentile};
+use super::{City, Failure, bar, percentile, print_result};
 use crate::places::Places;
 use crate::roads::{Oracle, Roads};
 use crate::routing::hierarchy::Direction;
@@ -66,7 +66,7 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
             let pickup = roads.snap(pickup)?;
             let cars = snapped?;
             if !kinds.round(&roads, &oracle, &pickup, &cars, clock) {
-                return Err(Failure::Wrong { wrong: 1, asked: args.rounds });
+                return Err(Failure::Wrong { wrong: 1, requested: args.rounds });
             }
         }
         bar.inc(1);
@@ -86,7 +86,7 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
     rows.extend(near.rows(&format!("{n} within {km} km")));
     rows.extend(anywhere.rows(&format!("{n} anywhere")));
     rows.push(Row::of("customize to new times", customize, None));
-    answer(args.json, &rows, || table(&rows).to_string())
+    print_result(args.json, &rows, || table(&rows).to_string())
 }
 
 /// The most customizations that are measured. One takes a thousand times as long as a query.
@@ -115,9 +115,9 @@ impl Kinds {
     ) -> bool {
         let timed = |into: &mut Vec<f64>, work: &dyn Fn() -> Vec<u64>| {
             let began = clock.precise_us();
-            let answer = work();
+            let response = work();
             into.push(micros(clock.precise_us() - began));
-            answer
+            response
         };
         let Self { into, into_slow, out, out_slow, pair } = self;
         let to_pickup = timed(into, &|| roads.many_to_one(cars, pickup));

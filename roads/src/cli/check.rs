@@ -1,6 +1,6 @@
 //! `hansom roads check`.
 
-use super::{City, Failure, answer, bar};
+use super::{City, Failure, bar, print_result};
 use crate::places::Places;
 use crate::report::figures;
 use crate::routing::hierarchy::Direction;
@@ -47,14 +47,14 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
         let from = roads.snap(a)?;
         let to = roads.snap(b)?;
         let truth = roads.slow(&oracle, Direction::Out, &from, std::slice::from_ref(&to))[0];
-        let answers = [
+        let responses = [
             roads.one_to_many(&from, std::slice::from_ref(&to))[0],
             roads.many_to_one(std::slice::from_ref(&from), &to)[0],
             roads.route(a, b)?.duration_ms(),
         ];
-        if answers.iter().any(|answer| *answer != truth) {
+        if responses.iter().any(|response| *response != truth) {
             wrong += 1;
-            bar.println(format!("{a:?} to {b:?}: {answers:?} ms, expected {truth}"));
+            bar.println(format!("{a:?} to {b:?}: {responses:?} ms, expected {truth}"));
         }
         total_ms += truth;
         bar.inc(1);
@@ -67,7 +67,7 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
         mean_eta_s: total_ms / 1_000 / args.pairs.max(1),
         took_ms: clock.mono().since(began),
     };
-    answer(args.json, &checked, || {
+    print_result(args.json, &checked, || {
         let rows = [
             ("drives compared with Dijkstra", checked.pairs),
             ("equal to the millisecond", checked.equal),
@@ -77,5 +77,5 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
         ];
         figures(&rows.map(|(name, figure)| (name.to_owned(), figure.to_string()))).to_string()
     })?;
-    if wrong > 0 { Err(Failure::Wrong { wrong, asked: args.pairs }) } else { Ok(()) }
+    if wrong > 0 { Err(Failure::Wrong { wrong, requested: args.pairs }) } else { Ok(()) }
 }

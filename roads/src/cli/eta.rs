@@ -1,6 +1,6 @@
 //! `hansom roads eta`.
 
-use super::{City, Failure, answer, place};
+use super::{City, Failure, place, print_result};
 use crate::report::figures;
 use proto::Point;
 use serde::Serialize;
@@ -45,7 +45,7 @@ pub(super) fn run(args: &Args) -> Result<(), Failure> {
         to_off_m: roads.snap(to)?.off_m,
         stops: route.stops.iter().map(|(ms, at)| (*ms, at.lat(), at.lng())).collect(),
     };
-    answer(args.json, &drive, || {
+    print_result(args.json, &drive, || {
         let seconds = drive.eta_ms.div_ceil(1_000);
         let rows = [
             ("driving time", format!("{} min {:02} s", seconds / 60, seconds % 60)),

@@ -1,6 +1,6 @@
 //! `hansom roads eval`: compares estimates with recorded taxi trips.
 
-use super::{City, Failure, answer, bar, percentile};
+use super::{City, Failure, bar, percentile, print_result};
 use crate::geometry::metres;
 use crate::input::SourceError;
 use crate::roads::Roads;
@@ -53,7 +53,7 @@ pub(super) enum TripsError {
 /// A recorded trip with its estimates.
 #[derive(Debug, Clone)]
 struct Trip {
-    fixes: Vec<Point>,
+    positions: Vec<Point>,
     real_s: f64,
     straight_s: f64,
     roads_s: f64,
@@ -65,7 +65,7 @@ type Estimate = fn(&Trip) -> f64;
 
 impl Trip {
     fn ends(&self) -> (Point, Point) {
-        (self.fixes[0], self.fixes[self.fixes.len() - 1])
+        (self.positions[0], self.positions[self.positions.len() - 1])
     }
 }
 
@@ -114,7 +114,7 @@ pub(super) fn run(args: &Args) -> Result<(), Failure> {
     reals.sort_by(f64::total_cmp);
     found.median_trip_s = percentile(&reals, 50);
     let fit: Vec<Trip> = trips.iter().step_by(2).cloned().collect();
-    let judge: Vec<Trip> = trips.iter().skip(1).step_by(2).cloned().collect();
+    let holdout: Vec<Trip> = trips.iter().skip(1).step_by(2).cloned().collect();
     let kinds: [(&str, Estimate); 3] = [
         ("straight line", |trip| trip.straight_s),
         ("roads", |trip| trip.roads_s),
@@ -124,15 +124,15 @@ pub(super) fn run(args: &Args) -> Result<(), Failure> {
         found.rows.push(row(&format!("{name}, all trips"), &trips, *estimate, 1.0));
     }
     for (name, estimate) in &kinds {
-        found.rows.push(row(&format!("{name}, odd trips"), &judge, *estimate, 1.0));
+        found.rows.push(row(&format!("{name}, odd trips"), &holdout, *estimate, 1.0));
     }
     for (name, estimate) in &kinds {
         let factor = factor(&fit, *estimate);
         let name = format!("{name}, x {factor:.2}, odd trips");
-        found.rows.push(row(&name, &judge, *estimate, factor));
+        found.rows.push(row(&name, &holdout, *estimate, factor));
     }
     found.time_pct = (f64::from(args.city.time_pct) * factor(&fit, kinds[1].1)).round();
-    answer(args.json, &found, || text(&found))
+    print_result(args.json, &found, || text(&found))
 }
 
 /// Number of positions from the start to the end of one drive that the roads learn from. It is a
@@ -151,7 +151,7 @@ fn factor(trips: &[Trip], estimate: Estimate) -> f64 {
 /// Passes a trip to the roads as observed drives. Returns how many drives they could learn from.
 fn teach(roads: &Roads, trip: &Trip, every_s: u32) -> usize {
     let took_ms = u64::from(every_s) * 1_000 * HOP_FIXES as u64;
-    let hops = trip.fixes.windows(HOP_FIXES + 1).step_by(HOP_FIXES);
+    let hops = trip.positions.windows(HOP_FIXES + 1).step_by(HOP_FIXES);
     hops.filter(|hop| roads.observe(hop[0], hop[HOP_FIXES], took_ms).is_ok()).count()
 }
 
@@ -166,23 +166,23 @@ fn trips(args: &Args, roads: &Roads, found: &mut Evaluation) -> Result<Vec<Trip>
     let mut trips = Vec::new();
     for (row, polyline) in rows.iter().enumerate() {
         bar.inc(1);
-        let fixes: Vec<(f64, f64)> = serde_json::from_str(polyline)
+        let positions: Vec<(f64, f64)> = serde_json::from_str(polyline)
             .map_err(|source| TripsError::Polyline { row: row + 1, source })?;
-        let fixes: Vec<Point> = fixes.into_iter().filter_map(fix).collect();
-        let real_ms = fixes.len().saturating_sub(1) as u64 * u64::from(args.every_s) * 1_000;
-        if fixes.len() < 2 || real_ms < u64::from(args.at_least_s) * 1_000 {
+        let positions: Vec<Point> = positions.into_iter().filter_map(fix).collect();
+        let real_ms = positions.len().saturating_sub(1) as u64 * u64::from(args.every_s) * 1_000;
+        if positions.len() < 2 || real_ms < u64::from(args.at_least_s) * 1_000 {
             found.too_short += 1;
             continue;
         }
-        let from = fixes[0];
-        let to = fixes[fixes.len() - 1];
+        let from = positions[0];
+        let to = positions[positions.len() - 1];
         let Ok(eta_ms) = roads.eta_ms(from, to) else {
             found.off_road += 1;
             continue;
         };
         let road_cm = metres(from, to) * f64::from(args.detour_pct);
         trips.push(Trip {
-            fixes,
+            positions,
             real_s: seconds(real_ms),
             straight_s: road_cm / f64::from(args.speed_cms.max(1)),
             roads_s: seconds(eta_ms),

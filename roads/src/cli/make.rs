@@ -1,6 +1,6 @@
 //! `hansom roads build`.
 
-use super::{Failure, answer, bar};
+use super::{Failure, bar, print_result};
 use crate::build::{Plan, build};
 use proto::units::Clock;
 use std::path::PathBuf;
@@ -32,7 +32,7 @@ pub(super) fn run(args: Args, clock: &dyn Clock) -> Result<(), Failure> {
     bar.finish_and_clear();
     report.took_ms = clock.mono().since(began);
     report.peak_kb = peak_kb();
-    answer(json, &report, || report.table().to_string())
+    print_result(json, &report, || report.table().to_string())
 }
 
 /// Returns the peak memory of this process in kB; `None` if the system does not report it.

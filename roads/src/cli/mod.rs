@@ -88,8 +88,8 @@ enum Failure {
     Json(#[from] serde_json::Error),
     #[error("{0}")]
     Trips(eval::TripsError),
-    #[error("{wrong} of {asked} driving times differ from Dijkstra's algorithm")]
-    Wrong { wrong: u64, asked: u64 },
+    #[error("{wrong} of {requested} driving times differ from Dijkstra's algorithm")]
+    Wrong { wrong: u64, requested: u64 },
 }
 
 /// Runs a command. The exit status is 0 on success and 1 on failure.
@@ -104,14 +104,14 @@ pub fn run(command: Command, clock: &dyn Clock) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            crate::output::talk(format_args!("hansom roads: {failure}"));
+            crate::output::print_message(format_args!("hansom roads: {failure}"));
             ExitCode::FAILURE
         }
     }
 }
 
 /// Prints a result, as text or as JSON.
-fn answer<T: serde::Serialize>(
+fn print_result<T: serde::Serialize>(
     json: bool,
     value: &T,
     text: impl FnOnce() -> String,

@@ -209,12 +209,12 @@ impl Hierarchy {
             Direction::Out => (&times.out, &times.back),
             Direction::Into => (&times.back, &times.out),
         };
-        let answer = scratch.run(&self.cch, (out, back), sources, targets);
+        let response = scratch.run(&self.cch, (out, back), sources, targets);
         let mut kept = self.scratch.lock();
         if kept.len() < SCRATCH_MAX {
             kept.push(scratch);
         }
-        answer
+        response
     }
 
     /// Returns the states of a shortest drive, including both ends.

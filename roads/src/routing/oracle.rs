@@ -34,8 +34,8 @@ impl Backward {
     }
 }
 
-/// Returns the same as [`crate::routing::hierarchy::Hierarchy::times`]. It stops when all targets are
-/// settled.
+/// Returns the same as [`crate::routing::hierarchy::Hierarchy::times`]. It stops when all targets
+/// are settled.
 pub(crate) fn times(
     network: &Network,
     backward: &Backward,

@@ -21,7 +21,7 @@ pub(crate) struct Streets<'a> {
 
 /// Function that returns the shortest times in milliseconds, from sources with start costs to
 /// targets.
-pub(crate) type Ask<'a> = dyn Fn(&[(u32, u32)], &[u32]) -> Vec<u32> + 'a;
+pub(crate) type Query<'a> = dyn Fn(&[(u32, u32)], &[u32]) -> Vec<u32> + 'a;
 
 /// A state in which a drive can begin or end, and the time between the state and the place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl Streets<'_> {
         direction: Direction,
         one: &Snap,
         many: &[Snap],
-        ask: &Ask<'_>,
+        request: &Query<'_>,
     ) -> Vec<u64> {
         let (ours, theirs): (_, Vec<_>) = match direction {
             Direction::Out => {
@@ -122,8 +122,8 @@ impl Streets<'_> {
         };
         let sources: Vec<_> = ours.iter().map(End::head_start).collect();
         let targets: Vec<_> = theirs.iter().flatten().map(|end| end.state).collect();
-        let mut between = ask(&sources, &targets).into_iter();
-        let mut answers = Vec::with_capacity(many.len());
+        let mut between = request(&sources, &targets).into_iter();
+        let mut responses = Vec::with_capacity(many.len());
         for (place, ends) in many.iter().zip(&theirs) {
             let direct = match direction {
                 Direction::Out => self.direct(one, place),
@@ -133,8 +133,8 @@ impl Streets<'_> {
             let through = ends.iter().zip(&mut between);
             let through_ms = through.map(|(end, ms)| end.total_ms(ms)).min();
             let best_ms = direct_ms.into_iter().chain(through_ms).min();
-            answers.push(best_ms.map_or(u64::MAX, |ms| ms % u64::from(GATE_MS)));
+            responses.push(best_ms.map_or(u64::MAX, |ms| ms % u64::from(GATE_MS)));
         }
-        answers
+        responses
     }
 }

@@ -1,6 +1,6 @@
-//! Deterministic simulation: three to seven real nodes in one process, with random faults. The
-//! network is turmoil's, time is virtual, and disks lose what was not synced. The same seed always
-//! gives the same trace.
+//! Deterministic simulation testing: three to seven real nodes in one process, with random faults.
+//! The network is turmoil's, time is virtual, and disks lose what was not synced. The same seed
+//! always gives the same trace.
 //!
 //! * [`run`]: one simulation, from a seed to its outcome. [`search`]: many seeds, in child
 //!   processes, with their report.
@@ -8,7 +8,7 @@
 //! * [`plan`]: the faults of one run, as values. [`injector`] executes them.
 //! * [`world`]: real nodes whose network, disks, time and randomness are simulated.
 //! * [`clients`]: riders, drivers and probes, which send requests to any node.
-//! * [`laws`]: what must be true of a run, one function for each law.
+//! * [`invariants`]: what must be true of a run, one function for each invariant.
 
 #[cfg(not(any(tokio_unstable, doc)))]
 compile_error!(

@@ -3,7 +3,7 @@
 use clap::Parser;
 use sim_cluster::plan::fault::Kind;
 use sim_cluster::plan::schedule::{FaultWeights, Scenario, Schedule, of_kinds, usual};
-use sim_cluster::plan::seeded_bugs::{ALL, Mutant};
+use sim_cluster::plan::seeded_bugs::{ALL, SeededBug};
 use sim_cluster::run::{Job, Outcome, Run, run};
 use sim_cluster::search::report::Figures;
 use sim_cluster::search::results_file::ResultsFile;
@@ -36,16 +36,16 @@ Examples:
   Rush hours: riders arrive at a constant rate, and each request costs a node time:
     cargo sim --rush --seeds 1..200
 
-  Storms in which riders pay by card, and the payment provider fails too:
+  Simulation runs in which riders pay by card, and the payment provider fails too:
     cargo sim --paid --seeds 1..200
 
-  Storms in which riders call for help, and the dispatch centre fails too:
+  Simulation runs in which riders call for help, and the dispatch centre fails too:
     cargo sim --emergencies --seeds 1..200
 
-  Storms in which an operator opens the live map:
+  Simulation runs in which an operator opens the live map:
     cargo sim --map --seeds 1..200
 
-  Storms in two regions, of which the first loses all machines and disks:
+  Simulation runs in two regions, of which the first loses all machines and disks:
     cargo sim --regions 2 --seeds 1..200
 
   Clusters that start from a seed list, while seeds crash, are cut off and lose their disks:
@@ -57,8 +57,9 @@ Examples:
   Only lost disks and power cuts, besides crashes, as JSON:
     cargo sim --seeds 1..200 --only wipe,power-loss --json
 
-Exit status: 0 if no law was broken, 1 if one was, 2 if the command is invalid or failed. A run in
-which too little happened is invalid: it is counted separately, and is no evidence either way.
+Exit status: 0 if no invariant was violated, 1 if one was, 2 if the command is invalid or failed. A
+run in which too little happened is invalid: it is counted separately, and is no evidence either
+way.
 ";
 
 /// Runs a simulated cluster under random faults, and checks its guarantees.
@@ -81,32 +82,33 @@ struct Args {
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = kind)]
     only: Vec<Kind>,
 
-    /// Simulate rush hours instead of storms: after the last fault, riders must be served as
+    /// Simulate rush hours instead of ordinary runs: after the last fault, riders must be served as
     /// before.
     #[arg(long)]
     rush: bool,
 
-    /// Let riders pay by card in every storm. Otherwise they do in one of eight.
+    /// Let riders pay by card in every run. Otherwise they do in one of eight.
     #[arg(long, conflicts_with = "rush")]
     paid: bool,
 
-    /// Let riders call for help in every storm. Otherwise they do in one of eight.
+    /// Let riders call for help in every run. Otherwise they do in one of eight.
     #[arg(long, conflicts_with = "rush")]
     emergencies: bool,
 
-    /// Let an operator open the live map in every storm. Otherwise they do in one of 16.
+    /// Let an operator open the live map in every run. Otherwise they do in one of 16.
     #[arg(long, conflicts_with = "rush")]
     map: bool,
-    /// Let every storm have two cities and their operators. Otherwise one of eight has.
+    /// Let every run have two cities and their operators. Otherwise one of eight has.
     #[arg(long, conflicts_with_all = ["rush", "paid"])]
     cities: bool,
 
-    /// Simulate the bootstrap of clusters instead of storms: one seed list must never give two
-    /// clusters.
+    /// Simulate the bootstrap of clusters instead of ordinary runs: one seed list must never give
+    /// two clusters.
     #[arg(long, conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities", "regions", "only"])]
     bootstrap: bool,
 
-    /// Simulate cheating drivers and riders, and a flood of fake emergencies, instead of storms.
+    /// Simulate cheating drivers and riders, and a flood of fake emergencies, instead of ordinary
+    /// runs.
     #[arg(long, conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities", "regions", "only", "bootstrap"])]
     adversaries: bool,
 
@@ -132,11 +134,11 @@ struct Args {
     #[arg(long)]
     json: bool,
 
-    /// Plant this known mistake in all nodes, or each known mistake in turn (`all`), until a run
-    /// breaks a law. This shows that the search can find mistakes.
-    #[cfg(feature = "plant")]
-    #[arg(long, value_name = "NAME", conflicts_with = "keep", value_parser = mistake)]
-    plant: Option<String>,
+    /// Enable this seeded bug in all nodes, or each seeded bug in turn (`all`), until a run
+    /// violates an invariant. This shows that the search can find bugs.
+    #[cfg(feature = "seeded-bugs")]
+    #[arg(long, value_name = "NAME", conflicts_with = "keep", value_parser = bug)]
+    seeded_bug: Option<String>,
 
     /// Read seeds from standard input, and write their outcomes. A search starts such processes.
     #[arg(long, hide = true)]
@@ -152,16 +154,16 @@ fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
 }
 
 fn kind(text: &str) -> Result<Kind, String> {
-    let all = || Kind::STORM.into_iter().chain([Kind::Blank]);
+    let all = || Kind::RANDOM.into_iter().chain([Kind::Blank]);
     all().find(|kind| kind.as_str() == text).ok_or_else(|| {
         let names: Vec<&str> = all().map(Kind::as_str).collect();
         format!("must be one of {}", names.join(", "))
     })
 }
 
-#[cfg(feature = "plant")]
-fn mistake(text: &str) -> Result<String, String> {
-    let names: Vec<&str> = ALL.iter().map(|mutant| mutant.name).collect();
+#[cfg(feature = "seeded-bugs")]
+fn bug(text: &str) -> Result<String, String> {
+    let names: Vec<&str> = ALL.iter().map(|bug| bug.name).collect();
     if text == "all" || names.contains(&text) {
         return Ok(text.to_owned());
     }
@@ -169,22 +171,22 @@ fn mistake(text: &str) -> Result<String, String> {
 }
 
 impl Args {
-    /// The name of the planted mistake.
-    #[cfg(feature = "plant")]
-    fn plant(&self) -> Option<&str> {
-        self.plant.as_deref()
+    /// The name of the seeded bug.
+    #[cfg(feature = "seeded-bugs")]
+    fn seeded_bug(&self) -> Option<&str> {
+        self.seeded_bug.as_deref()
     }
-    #[cfg(not(feature = "plant"))]
-    #[expect(clippy::unused_self, reason = "the same signature as with the feature `plant`")]
-    const fn plant(&self) -> Option<&str> {
+    #[cfg(not(feature = "seeded-bugs"))]
+    #[expect(clippy::unused_self, reason = "the same signature as with the feature `seeded-bugs`")]
+    const fn seeded_bug(&self) -> Option<&str> {
         None
     }
 
     /// The mistakes to search for.
-    fn planted(&self) -> Vec<Mutant> {
-        match self.plant() {
+    fn seeded(&self) -> Vec<SeededBug> {
+        match self.seeded_bug() {
             Some("all") => ALL.into(),
-            Some(name) => Mutant::named(name).into_iter().collect(),
+            Some(name) => SeededBug::named(name).into_iter().collect(),
             None => Vec::new(),
         }
     }
@@ -195,66 +197,75 @@ impl Args {
     }
 
     fn diet(&self) -> FaultWeights {
-        let planted = self.plant().and_then(Mutant::named);
-        match planted {
+        let seeded = self.seeded_bug().and_then(SeededBug::named);
+        match seeded {
             _ if !self.only.is_empty() => of_kinds(&self.only),
-            Some(mutant) => mutant.diet(),
+            Some(bug) => bug.diet(),
             None => usual(),
         }
     }
 
     /// The job of a seed.
     fn job(&self, seed: u64, detail: Detail) -> Job {
-        let planted = self.plant().and_then(Mutant::named);
-        let rush = self.rush || planted.is_some_and(|it| it.rush);
-        let paid = self.paid || planted.is_some_and(|it| it.pays);
-        let calls = self.emergencies || planted.is_some_and(|it| it.calls);
-        let map = self.map || planted.is_some_and(|it| it.map);
-        let regions = self.regions > 1 || planted.is_some_and(|it| it.regions);
-        let asked =
+        let seeded = self.seeded_bug().and_then(SeededBug::named);
+        let rush = self.rush || seeded.is_some_and(|it| it.rush);
+        let paid = self.paid || seeded.is_some_and(|it| it.pays);
+        let calls = self.emergencies || seeded.is_some_and(|it| it.calls);
+        let map = self.map || seeded.is_some_and(|it| it.map);
+        let regions = self.regions > 1 || seeded.is_some_and(|it| it.regions);
+        let requested =
             [(self.bootstrap, Scenario::Bootstrap), (self.adversaries, Scenario::Adversaries)];
-        let asked = asked.into_iter().find_map(|(is, scenario)| is.then_some(scenario));
-        let scenario = asked.or(planted.map(|it| it.scenario)).unwrap_or(Scenario::City);
+        let requested = requested.into_iter().find_map(|(is, scenario)| is.then_some(scenario));
+        let scenario = requested.or(seeded.map(|it| it.scenario)).unwrap_or(Scenario::City);
         let job = if scenario != Scenario::City {
             Job::of(scenario, seed, detail)
         } else if rush {
             Job::rush(seed, Schedule::rush(seed, &self.diet()), detail)
         } else {
-            let storm = Schedule::storm(seed, &self.diet());
-            let storm = if paid { storm.paid() } else { storm };
-            let storm = if calls { storm.called() } else { storm };
-            let storm = if map { storm.watched() } else { storm };
-            let storm = if self.cities { storm.with_cities() } else { storm };
-            Job::storm(seed, if regions { storm.in_two_regions(seed) } else { storm }, detail)
+            let random = Schedule::random(seed, &self.diet());
+            let random = if paid { random.paid() } else { random };
+            let random = if calls { random.called() } else { random };
+            let random = if map { random.watched() } else { random };
+            let random = if self.cities { random.with_cities() } else { random };
+            Job::random(seed, if regions { random.in_two_regions(seed) } else { random }, detail)
         };
-        Job { plant: self.plant().map(Into::into), ..job }
+        Job { seeded_bug: self.seeded_bug().map(Into::into), ..job }
     }
 
     /// The flags with which a worker, or a replay, repeats the same runs.
     fn flags(&self) -> Vec<String> {
         let names: Vec<&str> = self.only.iter().map(|kind| kind.as_str()).collect();
         let only = (!names.is_empty()).then(|| vec!["--only".to_owned(), names.join(",")]);
-        let plant = self.plant().map(|name| vec!["--plant".to_owned(), name.to_owned()]);
+        let seeded_bug =
+            self.seeded_bug().map(|name| vec!["--seeded-bug".to_owned(), name.to_owned()]);
         let rush = self.rush.then(|| vec!["--rush".to_owned()]);
         let paid = self.paid.then(|| vec!["--paid".to_owned()]);
         let calls = self.emergencies.then(|| vec!["--emergencies".to_owned()]);
         let map = self.map.then(|| vec!["--map".to_owned()]);
         let cities = self.cities.then(|| vec!["--cities".to_owned()]);
         let regions = (self.regions > 1).then(|| vec!["--regions=2".to_owned()]);
-        let manners =
+        let workload =
             rush.into_iter().chain(paid).chain(calls).chain(map).chain(cities).chain(regions);
         let bootstrap = self.bootstrap.then(|| vec!["--bootstrap".to_owned()]);
         let adversaries = self.adversaries.then(|| vec!["--adversaries".to_owned()]);
-        manners.chain(bootstrap).chain(adversaries).chain(only).chain(plant).flatten().collect()
+        workload
+            .chain(bootstrap)
+            .chain(adversaries)
+            .chain(only)
+            .chain(seeded_bug)
+            .flatten()
+            .collect()
     }
 }
 
 fn main() -> ExitCode {
     let args = Args::parse();
     let done = match (&args.seed, &args.seeds) {
-        _ if args.worker => work(|seed| args.job(seed, Detail::Story)).map(|()| true),
+        _ if args.worker => work(|seed| args.job(seed, Detail::Excerpt)).map(|()| true),
         (Some(seed), _) => replay(&args, *seed),
-        (None, Some(seeds)) if args.plant().is_some() => mutants(&args, &args.planted(), seeds),
+        (None, Some(seeds)) if args.seeded_bug().is_some() => {
+            seeded_bugs(&args, &args.seeded(), seeds)
+        }
         (None, Some(seeds)) => many(&args, seeds.clone()),
         (None, None) => {
             let _closed = writeln!(
@@ -275,37 +286,38 @@ fn main() -> ExitCode {
 }
 
 /// Searches for each of these mistakes until a run detects it. Prints the number of seeds that this
-/// took, and the broken laws.
-fn mutants(args: &Args, wanted: &[Mutant], seeds: &RangeInclusive<u64>) -> io::Result<bool> {
+/// took, and the violations.
+fn seeded_bugs(args: &Args, wanted: &[SeededBug], seeds: &RangeInclusive<u64>) -> io::Result<bool> {
     let mut missed = 0;
     let seeds: Vec<u64> = seeds.clone().collect();
-    for mutant in wanted {
-        let (tried, found) = hunt(args.jobs(), mutant, &seeds)?;
+    for bug in wanted {
+        let (tried, found) = hunt(args.jobs(), bug, &seeds)?;
         missed += usize::from(found.is_none());
         let told = found.map_or("NOT FOUND".into(), |bad| {
-            let laws: BTreeSet<&str> = bad.broken.iter().map(|one| one.law.as_str()).collect();
-            let laws: Vec<&str> = laws.into_iter().collect();
-            format!("seed {}: {}", bad.seed, laws.join(", "))
+            let invariants: BTreeSet<&str> =
+                bad.violations.iter().map(|one| one.invariant.as_str()).collect();
+            let invariants: Vec<&str> = invariants.into_iter().collect();
+            format!("seed {}: {}", bad.seed, invariants.join(", "))
         });
-        writeln!(io::stdout(), "{:22} {tried:>3} seeds  {told}\n    {}", mutant.name, mutant.what)?;
+        writeln!(io::stdout(), "{:22} {tried:>3} seeds  {told}\n    {}", bug.name, bug.what)?;
     }
     writeln!(io::stdout(), "{} of {} found", wanted.len() - missed, wanted.len())?;
     Ok(missed == 0)
 }
 
-/// Returns the first outcome that breaks a law with the planted mistake, and none without it. Also
-/// returns the number of seeds tried.
-fn hunt(jobs: usize, mutant: &Mutant, seeds: &[u64]) -> io::Result<(usize, Option<Outcome>)> {
-    let planted = ["--plant".to_owned(), mutant.name.to_owned()];
+/// Returns the first outcome that violates an invariant with the seeded bug, and none without it.
+/// Also returns the number of seeds tried.
+fn hunt(jobs: usize, bug: &SeededBug, seeds: &[u64]) -> io::Result<(usize, Option<Outcome>)> {
+    let seeded = ["--seeded-bug".to_owned(), bug.name.to_owned()];
     let mut left = seeds;
     let mut tried = 0;
     loop {
-        let outcomes = search(left, jobs, &planted, |outcome| Ok(outcome.is_bad()))?;
+        let outcomes = search(left, jobs, &seeded, |outcome| Ok(outcome.is_bad()))?;
         tried += outcomes.len();
         let Some(bad) = outcomes.into_iter().find(Outcome::is_bad) else {
             return Ok((tried, None));
         };
-        let sound = search(&[bad.seed], 1, &mutant.sound(), |_| Ok(false))?;
+        let sound = search(&[bad.seed], 1, &bug.sound(), |_| Ok(false))?;
         if !sound.iter().any(Outcome::is_bad) {
             return Ok((tried, Some(bad)));
         }
@@ -327,7 +339,7 @@ fn many(args: &Args, seeds: RangeInclusive<u64>) -> io::Result<bool> {
     outcomes.sort_by_key(|outcome| outcome.seed);
     let figures = Figures::of(&outcomes);
     tell(args, &figures)?;
-    Ok(figures.broken.is_empty())
+    Ok(figures.violations.is_empty())
 }
 
 fn tell(args: &Args, figures: &Figures) -> io::Result<()> {
@@ -343,22 +355,22 @@ fn replay(args: &Args, seed: u64) -> io::Result<bool> {
     let detail = match (args.trace.is_some(), args.deep) {
         (_, true) => Detail::Deep,
         (true, false) => Detail::Full,
-        (false, false) => Detail::Story,
+        (false, false) => Detail::Excerpt,
     };
     let told = run(&args.job(seed, detail));
     if let Some(path) = &args.trace {
         told.trace.write(path);
     }
     if !args.json {
-        story(&told)?;
+        excerpt(&told)?;
     }
     tell(args, &Figures::of(std::slice::from_ref(&told.outcome)))?;
     Ok(!told.outcome.is_bad())
 }
 
-fn story(run: &Run) -> io::Result<()> {
+fn excerpt(run: &Run) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    writeln!(out, "{}", run.story())?;
+    writeln!(out, "{}", run.excerpt())?;
     writeln!(out, "\nplan: {}\nfaults:", run.plan)?;
     for fault in &run.outcome.faults {
         let at = fault.at_ms.map_or("never".into(), |at| format!("{at} ms"));

@@ -1,6 +1,6 @@
 //! Random test of the saga between two partitions over the worst network. Every message may arrive
-//! late, repeatedly, out of order or never. Every step may be taken by a shell that has only the
-//! records. These laws are checked after each step, from the records alone:
+//! late, repeatedly, out of order or never. Every step may be taken by an actor that has only the
+//! records. These invariants are checked after each step, from the records alone:
 //!
 //! * S1: a driver has at most one trip that is not over.
 //! * S2: a booking has at most one driver, and its decision never changes, except to a better
@@ -15,14 +15,14 @@
 
 use actors::machine::{Machine, system};
 use actors::rides::booking::reassign::former;
-use actors::seeded_bugs::Faults;
+use actors::seeded_bugs::SeededBugs;
 use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, Entity, OfferFate, Outcome, TripStep};
 use proto::record::rides::attempt::ATTEMPTS_MAX;
 use proto::record::rides::booking::OfferState;
 use proto::record::rides::trip::{Ended, Ending};
 use proto::record::{
-    Actor, Attempt, AttemptStatus, Booking, BookingState, Commitment, Driver, Key, Offer, Trip,
+    Attempt, AttemptStatus, Booking, BookingState, Commitment, Driver, Initiator, Key, Offer, Trip,
     TripState,
 };
 use proto::{
@@ -67,14 +67,14 @@ fn driver(n: u64) -> DriverId {
     DriverId::of_name(&format!("driver {n}"))
 }
 fn booking(n: u64) -> BookingId {
-    BookingId::mint(Slot(1), WallMs(1), n)
+    BookingId::generate(Slot(1), WallMs(1), n)
 }
 
 impl World {
-    fn new(seed: u64, faults: Faults) -> Self {
+    fn new(seed: u64, seeded_bugs: SeededBugs) -> Self {
         let mut world = Self {
-            riders: Machine::with_faults(faults),
-            drivers: Machine::with_faults(faults),
+            riders: Machine::with_seeded_bugs(seeded_bugs),
+            drivers: Machine::with_seeded_bugs(seeded_bugs),
             sent: Vec::new(),
             decided: BTreeMap::new(),
             rng: ChaCha8Rng::seed_from_u64(seed),
@@ -144,7 +144,7 @@ impl World {
         }
     }
 
-    /// Everything that some shell could do now, if it has only the records.
+    /// Everything that some actor could do now, if it has only the records.
     #[expect(clippy::too_many_lines, reason = "a table of all steps")]
     fn possible(&mut self) -> Vec<(To, Command)> {
         let mut all = Vec::new();
@@ -161,7 +161,7 @@ impl World {
                         To::Rider,
                         Command::ExpireBooking { booking: id, attempts: Vec::new() },
                     ));
-                    let by = Actor::Rider;
+                    let by = Initiator::Rider;
                     let reason = String::new();
                     let cancel =
                         Command::CancelBooking { booking: id, by, reason, attempts: Vec::new() };
@@ -179,7 +179,7 @@ impl World {
                 && self.rng.random_bool(0.2)
             {
                 all.push((To::Rider, Command::EndPromise { booking: id, offer }));
-                let by = Actor::Rider;
+                let by = Initiator::Rider;
                 let reason = String::new();
                 let cancel =
                     Command::CancelBooking { booking: id, by, reason, attempts: Vec::new() };
@@ -241,7 +241,7 @@ impl World {
                     }
                 }
                 Some(Commitment::Accepted { offer, .. }) => {
-                    let trip = TripId::mint(Slot(1), WallMs(1), self.rng.random());
+                    let trip = TripId::generate(Slot(1), WallMs(1), self.rng.random());
                     all.push((To::Rider, assign(&offer, trip)));
                     all.push((To::Driver, Command::ExpireHold { driver, offer: offer.id }));
                 }
@@ -372,7 +372,7 @@ fn create(n: u64) -> Command {
 fn offer(booking: BookingId, driver: DriverId, attempt: u16) -> Offer {
     let name = format!("{booking} {driver} {attempt}");
     let number = proto::slot::frozen_hash(name.as_bytes());
-    let id = OfferId::mint(Slot(1), WallMs(1), number);
+    let id = OfferId::generate(Slot(1), WallMs(1), number);
     Offer { attempt, created_at: WallMs(0), ..samples::offer(id, booking, driver) }
 }
 
@@ -394,7 +394,7 @@ fn attempts(offer: &Offer) -> Vec<Attempt> {
 
 /// Counts of one run.
 #[derive(Default)]
-struct Tally {
+struct Counts {
     trips: usize,
     /// The most offers of one booking that were out at once.
     at_once: usize,
@@ -405,8 +405,8 @@ struct Tally {
 }
 
 /// Runs one seed. The error names the first violation.
-fn run(seed: u64, steps: u32, faults: Faults) -> Result<Tally, String> {
-    let mut world = World::new(seed, faults);
+fn run(seed: u64, steps: u32, seeded_bugs: SeededBugs) -> Result<Counts, String> {
+    let mut world = World::new(seed, seeded_bugs);
     for n in 0..steps {
         world.step();
         world.check().map_err(|violation| format!("seed {seed} step {n}: {violation}"))?;
@@ -414,30 +414,32 @@ fn run(seed: u64, steps: u32, faults: Faults) -> Result<Tally, String> {
     let trips = world.trips();
     let nexts = trips.iter().filter(|trip| world.waited.contains(&trip.offer)).count();
     let World { at_once, changes, .. } = world;
-    Ok(Tally { trips: trips.len(), at_once, changes, nexts })
+    Ok(Counts { trips: trips.len(), at_once, changes, nexts })
 }
 
 #[test]
 fn no_order_of_messages_puts_a_driver_on_two_trips() {
-    let mut all = Tally::default();
+    let mut all = Counts::default();
     for seed in 0..350 {
-        let Tally { trips, at_once, changes, nexts } = run(seed, 600, Faults::default()).unwrap();
+        let Counts { trips, at_once, changes, nexts } =
+            run(seed, 600, SeededBugs::default()).unwrap();
         all.at_once = all.at_once.max(at_once);
         all.trips += trips;
         all.changes += changes;
         all.nexts += nexts;
     }
     assert_eq!(all.at_once, 3, "offers of one booking out at once");
-    // A saga in which nothing happens breaks no law either, so these counts must be high enough.
+    // A saga in which nothing happens violates no invariant either, so these counts must be high
+    // enough.
     assert!(all.trips > 100, "only {} trips in all", all.trips);
     assert!(all.changes > 20, "only {} changes in all", all.changes);
     assert!(all.nexts > 20, "only {} next rides in all", all.nexts);
 }
 
-#[cfg(feature = "plant")]
+#[cfg(feature = "seeded-bugs")]
 #[test]
 fn a_timer_that_frees_a_taken_driver_is_found() {
-    let faults = Faults::named("ttl-frees-taken").unwrap();
-    let found = (0..10).find_map(|seed| run(seed, 600, faults).err());
+    let seeded_bugs = SeededBugs::named("ttl-frees-taken").unwrap();
+    let found = (0..10).find_map(|seed| run(seed, 600, seeded_bugs).err());
     assert!(found.is_some_and(|violation| violation.contains("S1") || violation.contains("S3")));
 }

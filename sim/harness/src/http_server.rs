@@ -1,5 +1,5 @@
 //! A small HTTP/1 server for services outside the cluster that a run emulates, such as the payment
-//! provider. A handler may lose its answer. Then the connection is closed.
+//! provider. A handler may lose its response. Then the connection is closed.
 
 use axum::body::Body;
 use axum::http::Response;
@@ -18,15 +18,15 @@ use tokio::task::JoinSet;
 const CONNECTIONS_MAX: usize = 1_024;
 /// The pause after the system could not accept a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How long a connection without an answer stays open. Clients give up earlier.
+/// How long a connection without a response stays open. Clients give up earlier.
 pub(crate) const SILENCE: Duration = Duration::from_secs(60);
 
-/// The caller gets no answer.
+/// The caller gets no response.
 #[derive(Debug, thiserror::Error)]
-#[error("the answer is lost")]
+#[error("the response is lost")]
 pub(crate) struct Lost;
 
-/// Answers requests until it is dropped. All connections end with it.
+/// Serves requests until it is dropped. All connections end with it.
 pub(crate) async fn serve<H, A>(listener: TcpListener, handle: H)
 where
     H: Fn(hyper::Request<Incoming>) -> A + Clone + Send + 'static,
@@ -43,7 +43,7 @@ where
         let service = service_fn(handle.clone());
         connections.spawn(async move {
             let http = http1::Builder::new();
-            // An error is a lost answer, or a client that has gone.
+            // An error is a lost response, or a client that has gone.
             let _ended = http.serve_connection(TokioIo::new(stream), service).await;
             drop(permit);
         });

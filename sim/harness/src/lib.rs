@@ -10,11 +10,11 @@
 //! * [`city`]: demand, fleet and driving times as values, from a seed or from files.
 //! * [`history`]: what the clients observed. [`checker`]: checks the guarantees, as a pure function
 //!   of the history and of the records at the end.
-//! * [`event_records`]: what a consumer of events has received. `events`: the consumer.
-//! * [`provider`]: an emulator of the payment provider. [`payment_records`]: what it and the
+//! * `events`: a consumer of events. [`history::events`]: what it has received.
+//! * [`payments`]: an emulator of the payment provider. [`payments::records`]: what it and the
 //!   cluster have at the end.
-//! * [`incidents`]: callers and agents in emergencies. [`centre`]: a simulated dispatch centre.
-//!   [`incident_records`]: what it and the nodes have at the end.
+//! * [`sos`]: callers and agents in emergencies. [`sos::centre`]: a simulated dispatch centre.
+//!   [`sos::records`]: what it and the nodes have at the end.
 //! * [`report`]: figures, tables and progress.
 
 pub mod bench;
@@ -29,7 +29,7 @@ mod http_server;
 pub mod money;
 pub mod nodes;
 pub mod payments;
-mod random;
+pub mod random;
 pub mod report;
 mod rounding;
 mod scheduler_delay;

@@ -5,29 +5,31 @@ use api::client::Key;
 use proto::slot::frozen_hash;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
+use std::ops::Range;
+use std::time::Duration;
 
 /// The random generator of one client.
 #[derive(Debug)]
-pub(crate) struct SeededRng(ChaCha8Rng);
+pub struct SeededRng(ChaCha8Rng);
 
 impl SeededRng {
     /// Creates the generator of `who` in the run with this seed.
-    pub(crate) fn of(seed: u64, who: &str) -> Self {
+    pub fn of(seed: u64, who: &str) -> Self {
         Self(ChaCha8Rng::seed_from_u64(seed ^ frozen_hash(who.as_bytes())))
     }
 
     /// Creates an independent generator, for a parallel task of the same client.
-    pub(crate) fn fork(&mut self) -> Self {
+    pub fn fork(&mut self) -> Self {
         Self(ChaCha8Rng::seed_from_u64(self.0.random()))
     }
 
     /// Returns a random number of `0..n`, or 0 if `n` is 0.
-    pub(crate) fn below(&mut self, n: usize) -> usize {
+    pub fn below(&mut self, n: usize) -> usize {
         if n < 2 { 0 } else { self.0.random_range(0..n) }
     }
 
     /// Returns a random number of `0..n`, but not `last` if there is another.
-    pub(crate) fn other_than(&mut self, n: usize, last: Option<usize>) -> usize {
+    pub fn other_than(&mut self, n: usize, last: Option<usize>) -> usize {
         match last {
             Some(last) if n > 1 && last < n => (last + 1 + self.below(n - 1)) % n,
             Some(_) | None => self.below(n),
@@ -35,22 +37,27 @@ impl SeededRng {
     }
 
     /// Returns a random number between two bounds, uniformly distributed.
-    pub(crate) fn between(&mut self, low: f64, high: f64) -> f64 {
+    pub fn between(&mut self, low: f64, high: f64) -> f64 {
         low + (high - low) * self.0.random::<f64>()
     }
 
     /// Returns true with probability `p`.
-    pub(crate) fn chance(&mut self, p: f64) -> bool {
+    pub fn chance(&mut self, p: f64) -> bool {
         self.0.random::<f64>() < p
     }
 
+    /// Returns a random duration of this range, in milliseconds.
+    pub fn ms(&mut self, range: Range<u64>) -> Duration {
+        Duration::from_millis(self.0.random_range(range))
+    }
+
     /// Returns a unique idempotency key.
-    pub(crate) fn key(&mut self) -> Key {
+    pub fn key(&mut self) -> Key {
         Key(self.0.random())
     }
 
     /// Returns `n` different numbers of `0..len` in ascending order, or all if there are fewer.
-    pub(crate) fn sample(&mut self, len: usize, n: usize) -> Vec<usize> {
+    pub fn sample(&mut self, len: usize, n: usize) -> Vec<usize> {
         let mut chosen = rand::seq::index::sample(&mut self.0, len, n.min(len)).into_vec();
         chosen.sort_unstable();
         chosen
@@ -63,19 +70,19 @@ mod tests {
 
     #[test]
     fn a_seed_and_a_name_mean_the_same_next_year() {
-        let mut dice = SeededRng::of(1, "driver 7");
-        assert_eq!((dice.below(1000), dice.below(1000)), (69, 619));
+        let mut rng = SeededRng::of(1, "driver 7");
+        assert_eq!((rng.below(1000), rng.below(1000)), (69, 619));
         assert_ne!(SeededRng::of(1, "driver 7").key(), SeededRng::of(1, "driver 8").key());
         assert_ne!(SeededRng::of(1, "driver 7").key(), SeededRng::of(2, "driver 7").key());
     }
 
     #[test]
     fn another_node_is_another_node_where_there_is_one() {
-        let mut dice = SeededRng::of(1, "x");
+        let mut rng = SeededRng::of(1, "x");
         for _ in 0..100 {
-            assert_ne!(dice.other_than(3, Some(1)), 1);
+            assert_ne!(rng.other_than(3, Some(1)), 1);
         }
-        assert_eq!(dice.other_than(1, Some(0)), 0);
+        assert_eq!(rng.other_than(1, Some(0)), 0);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Axes, labels and escaping for the plots of benchmarks and chaos runs. Their SVG is written by
-//! hand: lines and axes need little code, while a plotting crate would add fonts, colours and thirty
-//! crates. Positions are in pixels from the top left corner. Text has the colour of the page.
+//! hand: lines and axes need little code, while a plotting crate would add fonts, colours and
+//! thirty crates. Positions are in pixels from the top left corner. Text has the colour of the
+//! page.
 
 use std::fmt::Write as _;
 use std::ops::Range;

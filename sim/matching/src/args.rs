@@ -38,7 +38,7 @@ Examples:
       --try crowded_pct=10 --try \"crowded_pct=30 crowded_age_weight_pct=0\"
 
   The cities that judge a choice; look at them once per decision
-    hansom compare --cities judge --seeds 20 --traces ../shared/data/porto_taxi_15min
+    hansom compare --cities holdout --seeds 20 --traces ../shared/data/porto_taxi_15min
 
   Surge, with riders who react to it: of 100 riders, 18 leave at 1.5 times the price
     hansom compare ... --cars 2500,3000 --seeds 20 --elasticity 0.5 \\
@@ -102,7 +102,7 @@ pub enum Half {
     /// For choosing settings
     Tune,
     /// For judging a choice, once
-    Judge,
+    Holdout,
 }
 
 /// Compare dispatch policies on one city or a set of cities, under a virtual clock.
@@ -186,8 +186,8 @@ pub struct Args {
     /// Add so many riders who leave one place in the middle third of the time, as after a concert
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=100_000))]
     pub event_riders: u32,
-    /// Add disturbances: declines, slow answers, wrong estimates, delays, losses and killed nodes;
-    /// then repeat with each turned off in turn
+    /// Add disturbances: declines, slow responses, wrong estimates, delays, losses and killed
+    /// nodes; then repeat with each turned off in turn
     #[arg(long)]
     pub realism: bool,
     /// Write the report (report.md, report.svg, report.json) into this directory

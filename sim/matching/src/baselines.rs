@@ -33,8 +33,8 @@ pub struct Reference {
 
 /// An event of a run.
 enum Due {
-    Ask(usize),
-    Answer(usize, usize),
+    Rpc(usize),
+    Response(usize, usize),
     Arrive(usize, u32),
     RideOver(usize),
     Round,
@@ -51,7 +51,7 @@ struct Run<'s, 'a> {
     queue: Queue<Due>,
     waiting: BTreeSet<usize>,
     /// Cars with an open offer.
-    asked: BTreeSet<usize>,
+    requested: BTreeSet<usize>,
     declined: BTreeSet<(usize, usize)>,
 }
 
@@ -65,26 +65,26 @@ pub fn run(
 ) -> Vec<u64> {
     let mut queue = Queue::default();
     for (rider, request) in street.requests.iter().enumerate() {
-        queue.push(request.at_ms, Due::Ask(rider));
+        queue.push(request.at_ms, Due::Rpc(rider));
     }
     if let Rule::Batch(_) = policy.rule {
         queue.push(0, Due::Round);
     }
     let waiting = BTreeSet::new();
-    let asked = BTreeSet::new();
+    let requested = BTreeSet::new();
     let declined = BTreeSet::new();
-    let mut run = Run { street, policy, patience_ms, draws, queue, waiting, asked, declined };
+    let mut run = Run { street, policy, patience_ms, draws, queue, waiting, requested, declined };
     let mut took_us = Vec::new();
     let mut to_come = run.street.requests.len();
     while let Some((now_ms, due)) = run.queue.pop() {
         let begun_us = clock.precise_us();
         let decides = match due {
-            Due::Ask(rider) => {
+            Due::Rpc(rider) => {
                 to_come -= 1;
                 run.waiting.insert(rider);
                 run.look(now_ms, Some(rider), None)
             }
-            Due::Answer(rider, car) => run.answered(now_ms, rider, car),
+            Due::Response(rider, car) => run.responded(now_ms, rider, car),
             Due::Arrive(rider, leg) => {
                 if let Some((car, over_ms)) = run.street.pick_up(rider, leg) {
                     run.queue.push(over_ms, Due::RideOver(car));
@@ -97,7 +97,7 @@ pub fn run(
             }
             Due::Round => {
                 if let Rule::Batch(every_ms) = policy.rule
-                    && (to_come > 0 || !run.waiting.is_empty() || !run.asked.is_empty())
+                    && (to_come > 0 || !run.waiting.is_empty() || !run.requested.is_empty())
                 {
                     run.queue.push(now_ms + every_ms, Due::Round);
                 }
@@ -122,7 +122,7 @@ impl Run<'_, '_> {
     }
 
     fn is_free(&self, car: usize) -> bool {
-        self.street.is_free(car) && !self.asked.contains(&car)
+        self.street.is_free(car) && !self.requested.contains(&car)
     }
 
     /// Assigns greedily after a request, or after a car became free. Returns false if the policy is
@@ -136,7 +136,7 @@ impl Run<'_, '_> {
             let nearest =
                 cars.filter_map(|car| Some((self.estimate(now_ms, rider, car)?, car))).min();
             if let Some((_, car)) = nearest {
-                self.ask(now_ms, rider, car);
+                self.request(now_ms, rider, car);
             } else if self.policy.rule == Rule::AtOnce {
                 self.waiting.remove(&rider);
             }
@@ -148,7 +148,7 @@ impl Run<'_, '_> {
             let oldest = self.waiting.iter().copied();
             let oldest = { oldest }.find(|rider| self.estimate(now_ms, *rider, car).is_some());
             if let Some(rider) = oldest {
-                self.ask(now_ms, rider, car);
+                self.request(now_ms, rider, car);
             }
         }
         true
@@ -165,25 +165,25 @@ impl Run<'_, '_> {
         for (rider, car) in optimum(riders.len(), cars.len(), |rider, car| {
             self.estimate(now_ms, riders[rider], cars[car])
         }) {
-            self.ask(now_ms, riders[rider], cars[car]);
+            self.request(now_ms, riders[rider], cars[car]);
         }
         !riders.is_empty()
     }
 
-    fn ask(&mut self, now_ms: u64, rider: usize, car: usize) {
+    fn request(&mut self, now_ms: u64, rider: usize, car: usize) {
         self.waiting.remove(&rider);
-        self.asked.insert(car);
-        let (_, after_ms) = self.draws.answer(rider, car);
+        self.requested.insert(car);
+        let (_, after_ms) = self.draws.respond(rider, car);
         if after_ms == 0 {
-            self.answered(now_ms, rider, car);
+            self.responded(now_ms, rider, car);
         } else {
-            self.queue.push(now_ms + after_ms, Due::Answer(rider, car));
+            self.queue.push(now_ms + after_ms, Due::Response(rider, car));
         }
     }
 
-    fn answered(&mut self, now_ms: u64, rider: usize, car: usize) -> bool {
-        self.asked.remove(&car);
-        if self.draws.answer(rider, car).0 {
+    fn responded(&mut self, now_ms: u64, rider: usize, car: usize) -> bool {
+        self.requested.remove(&car);
+        if self.draws.respond(rider, car).0 {
             let (pickup_ms, leg) = self.street.send(car, rider, now_ms);
             self.queue.push(pickup_ms, Due::Arrive(rider, leg));
             return false;

@@ -141,8 +141,8 @@ pub fn table(
     let (roles, contenders): (Vec<Role>, Vec<Contender>) =
         contenders(args, ours, &swept).into_iter().unzip();
     bar.set_message(format!("{cars} cars, {world}"));
-    let judged: Vec<Draw> = (1..args.seeds + 1).map(draw).collect();
-    let results = runs(&city.network, &contenders, &judged, terms, clock, bar);
+    let checked: Vec<Draw> = (1..args.seeds + 1).map(draw).collect();
+    let results = runs(&city.network, &contenders, &checked, terms, clock, bar);
     let swept = swept.into_iter().map(|(it, score)| Swept {
         family: it.family,
         name: it.name,
@@ -154,7 +154,7 @@ pub fn table(
         let least = |it: &Draw| {
             lower_bound::least_min(&city.network, &it.requests, &it.stands, soft_s * 1_000)
         };
-        let each: Option<Vec<f64>> = judged.iter().map(least).collect();
+        let each: Option<Vec<f64>> = checked.iter().map(least).collect();
         each.map(|each| each.iter().sum::<f64>() / each.len().max(1) as f64)
     });
     let by_role: BTreeMap<Role, &[Score]> =
@@ -231,9 +231,9 @@ pub fn steps(args: &Args, ours: &Ours) -> u64 {
         true => Contender::ours(ours).ablations().len(),
         false => 0,
     };
-    let judged = Who::ALL.into_iter().filter(|who| args.runs(*who)).count();
-    let judged = judged + usize::from(tuned) + ablations + args.surge().count();
-    swept * args.tune_seeds + judged as u64 * args.seeds
+    let checked = Who::ALL.into_iter().filter(|who| args.runs(*who)).count();
+    let checked = checked + usize::from(tuned) + ablations + args.surge().count();
+    swept * args.tune_seeds + checked as u64 * args.seeds
 }
 
 /// Returns the index of the policy with the least penalised wait among those that serve at least

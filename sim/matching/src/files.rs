@@ -1,7 +1,7 @@
 //! Reads a city from files: junctions and roads (`roads::Map`), requests and stands
 //! (`roads::demand`). All places are moved to junctions.
 
-use crate::JudgeError;
+use crate::CompareError;
 use crate::city::{City, LeftOut, Request};
 use indicatif::ProgressBar;
 use roads::{Map, Matrix, demand};
@@ -21,7 +21,7 @@ pub struct Files {
 }
 
 /// Reads a city. Calls `step` once for each junction while the driving times are computed.
-pub fn city(files: &Files, step: &(dyn Fn() + Sync)) -> Result<City, JudgeError> {
+pub fn city(files: &Files, step: &(dyn Fn() + Sync)) -> Result<City, CompareError> {
     let map = Map::read(&files.nodes, &files.edges, &ProgressBar::hidden())?;
     let network = Matrix::new(&map, step)?;
     let stands = demand::stands(&files.fleet)?;
@@ -35,7 +35,7 @@ pub fn city(files: &Files, step: &(dyn Fn() + Sync)) -> Result<City, JudgeError>
     let requests: Vec<Request> = requests.collect();
     for (what, none) in [("ride", requests.is_empty()), ("stand", stands.is_empty())] {
         if none {
-            return Err(JudgeError::OffRoad(what));
+            return Err(CompareError::OffRoad(what));
         }
     }
     let left_out = LeftOut { rides: all_rides - requests.len(), stands: all_stands - stands.len() };
@@ -102,7 +102,7 @@ mod tests {
         assert_eq!(read.left_out, LeftOut { rides: 1, stands: 0 });
         assert_eq!((read.network.ms(0, 1), read.network.ms(1, 0)), (300_000, 250_000));
         files.fleet = file("sea.csv", "idx,node_lat,node_lon\n0,0,0\n");
-        assert!(matches!(city(&files, &|| {}), Err(JudgeError::OffRoad("stand"))));
+        assert!(matches!(city(&files, &|| {}), Err(CompareError::OffRoad("stand"))));
         files.demand = file("none.csv", "pickup_time\nnow\n");
         let error = city(&files, &|| {}).unwrap_err().to_string();
         assert!(error.contains("none.csv has no column pickup_lat"), "{error}");

@@ -1,6 +1,7 @@
 //! Compares dispatch policies on the same riders, cars and random draws. The shipped policy runs as
-//! its own cores (`actors` without shells) under a virtual clock. It is compared with greedy
-//! nearest, whose cap is tuned, and with the globally optimal assignment of a batch.
+//! its own cores (the pure logic of `actors`, without their tasks and I/O) under a virtual clock.
+//! It is compared with greedy nearest, whose cap is tuned, and with the globally optimal assignment
+//! of a batch.
 //!
 //! * [`city`], [`files`]: the city as values, with its driving times as a `roads::Matrix`.
 //!   [`random_draws`], [`extra_riders`]: randomness that no policy can change.
@@ -39,7 +40,7 @@ use serde::Serialize;
 
 /// Why the comparison failed.
 #[derive(Debug, thiserror::Error)]
-pub enum JudgeError {
+pub enum CompareError {
     /// The city cannot be read.
     #[error(transparent)]
     File(#[from] roads::SourceError),
@@ -96,16 +97,16 @@ fn print<T: Serialize>(
     report: &T,
     json: bool,
     markdown: impl FnOnce(&T) -> String,
-) -> Result<(), JudgeError> {
+) -> Result<(), CompareError> {
     let text = match json {
         true => serde_json::to_string_pretty(report).unwrap_or_default(),
         false => markdown(report),
     };
-    roads::print(&format!("{text}\n")).map_err(JudgeError::Output)
+    roads::print(&format!("{text}\n")).map_err(CompareError::Output)
 }
 
 /// Runs the command.
-pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), JudgeError> {
+pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), CompareError> {
     if let Some(half) = args.cities {
         return cities::run(args, half, clock);
     }
@@ -125,7 +126,7 @@ pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), JudgeError> {
         (cars, _) => cars.to_vec(),
     };
     if let Some(cars) = fleets.iter().copied().find(|cars| *cars > stands || *cars == 0) {
-        return Err(JudgeError::Cars { cars, stands });
+        return Err(CompareError::Cars { cars, stands });
     }
     let worlds =
         if args.realism { Realism::switches() } else { vec![("kind world", Realism::NONE)] };
@@ -151,7 +152,7 @@ pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), JudgeError> {
     print(&report, args.json, report::Report::markdown)?;
     match &args.report {
         Some(path) => {
-            report.write(path).map_err(|source| JudgeError::Report { path: path.clone(), source })
+            report.write(path).map_err(|source| CompareError::Report { path: path.clone(), source })
         }
         None => Ok(()),
     }

@@ -1,6 +1,6 @@
 //! Randomness that does not depend on the order of events. Each draw is the hash of the seed, of
 //! its purpose, and of the rider and the car. So two policies that offer the same rider to the same
-//! driver get the same answer.
+//! driver get the same response.
 
 use proto::slot::frozen_hash;
 
@@ -12,8 +12,8 @@ pub const ACCEPTED_MAX: f64 = 5.0;
 pub struct Realism {
     /// Share of offers that are accepted, in percent.
     pub acceptance_pct: u8,
-    /// Shortest and longest time that a driver takes to answer, in milliseconds.
-    pub answer_ms: (u64, u64),
+    /// Shortest and longest time that a driver takes to respond, in milliseconds.
+    pub response_ms: (u64, u64),
     /// Standard deviation of the error of an estimate, in percent of the estimate.
     pub noise_pct: u8,
     /// Shortest and longest time that a message takes one way, in milliseconds.
@@ -28,7 +28,7 @@ impl Realism {
     /// Drivers accept at once, estimates are exact, and messages take 2 ms.
     pub const NONE: Self = Self {
         acceptance_pct: 100,
-        answer_ms: (0, 0),
+        response_ms: (0, 0),
         noise_pct: 0,
         delay_ms: (2, 2),
         loss_pct: 0,
@@ -37,7 +37,7 @@ impl Realism {
     /// All disturbances are on.
     pub const ALL: Self = Self {
         acceptance_pct: 85,
-        answer_ms: (2_000, 8_000),
+        response_ms: (2_000, 8_000),
         noise_pct: 20,
         delay_ms: (1, 50),
         loss_pct: 1,
@@ -51,7 +51,7 @@ impl Realism {
         vec![
             ("all on", all),
             ("no declines", Self { acceptance_pct: none.acceptance_pct, ..all }),
-            ("answers at once", Self { answer_ms: none.answer_ms, ..all }),
+            ("answers at once", Self { response_ms: none.response_ms, ..all }),
             ("exact estimates", Self { noise_pct: none.noise_pct, ..all }),
             ("quick messages", Self { delay_ms: none.delay_ms, loss_pct: none.loss_pct, ..all }),
             ("nobody killed", Self { kill_every_ms: none.kill_every_ms, ..all }),
@@ -83,10 +83,10 @@ impl Draws {
         least + self.draw(what, a, b) % (most - least + 1)
     }
 
-    /// Returns whether a driver accepts a rider, and the time until the answer in milliseconds.
-    pub fn answer(&self, rider: usize, car: usize) -> (bool, u64) {
+    /// Returns whether a driver accepts a rider, and the time until the response in milliseconds.
+    pub fn respond(&self, rider: usize, car: usize) -> (bool, u64) {
         let yes = self.draw(1, rider, car as u64) % 100 < self.realism.acceptance_pct.into();
-        (yes, self.between(2, rider, car as u64, self.realism.answer_ms))
+        (yes, self.between(2, rider, car as u64, self.realism.response_ms))
     }
 
     /// Returns the estimate of a drive that takes `ms`, in milliseconds. The error is a sum of four
@@ -137,11 +137,11 @@ mod tests {
     #[test]
     fn draws_are_the_same_for_the_same_pair_and_spread_as_told() {
         let draws = Draws { seed: 1, realism: Realism::ALL };
-        assert_eq!(draws.answer(3, 4), draws.answer(3, 4));
+        assert_eq!(draws.respond(3, 4), draws.respond(3, 4));
         let n = 20_000;
-        let yes = (0..n).filter(|i| draws.answer(*i, 7).0).count();
+        let yes = (0..n).filter(|i| draws.respond(*i, 7).0).count();
         assert!((16_700..17_300).contains(&yes), "{yes} of 20,000 accepted");
-        assert!((0..n).all(|i| (2_000..=8_000).contains(&draws.answer(i, 1).1)));
+        assert!((0..n).all(|i| (2_000..=8_000).contains(&draws.respond(i, 1).1)));
         let off: Vec<f64> = (0..n).map(|i| draws.estimate(i, 9, 100_000) as f64 - 1e5).collect();
         let mean = off.iter().sum::<f64>() / n as f64;
         let sd = (off.iter().map(|off| off * off).sum::<f64>() / n as f64).sqrt();

@@ -17,7 +17,7 @@ use actors::pricing::surge::{Census, Limits, SURGE_MAX_BP, Smoothed};
 use h3o::{CellIndex, Resolution};
 use proto::Point;
 use proto::record::pricing::fare::ONE_BP;
-use proto::record::pricing::surge::Market;
+use proto::record::pricing::surge::SurgeTable;
 use proto::record::{CityId, VehicleType};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,7 +134,7 @@ pub struct Prices {
     /// The r7 cell of each junction.
     areas: Vec<u64>,
     /// All tables so far, in order of time.
-    tables: Vec<Market>,
+    tables: Vec<SurgeTable>,
     /// What each rider was shown, in basis points; 0 before that.
     shown_bp: Vec<u32>,
 }
@@ -197,7 +197,7 @@ impl Prices {
         for rider in (since..until).filter(|rider| self.books(*rider)) {
             let area = self.areas[requests[rider].from as usize];
             let count = census.counts.entry((KIND, area)).or_default();
-            count.asked += 1;
+            count.requested += 1;
             count.found += u32::from(found(rider));
         }
         for at in &cars.free {
@@ -241,7 +241,7 @@ impl Prices {
         let areas: BTreeSet<u64> =
             requests.iter().map(|request| self.areas[request.from as usize]).collect();
         let all = areas.iter().map(|area| {
-            let shown = |it: &Market| surge::surge_bp(Some(it), it.minute, KIND, *area, LIMITS);
+            let shown = |it: &SurgeTable| surge::surge_bp(Some(it), it.minute, KIND, *area, LIMITS);
             reversals(&self.tables.iter().map(shown).collect::<Vec<u32>>())
         });
         let hours = self.tables.len() as f64 / 60.0;
@@ -250,13 +250,13 @@ impl Prices {
 }
 
 /// Replaces the surge of a table by that of [`Rule::Ratio`].
-fn by_ratio(mut table: Market) -> Market {
+fn by_ratio(mut table: SurgeTable) -> SurgeTable {
     let surges: Vec<u32> = table
         .rows
         .iter()
         .map(|row| {
-            let Smoothed { asked, free, .. } = surge::smoothed(&table, KIND, row.area);
-            let riders_a_car = asked as f64 / free.max(1) as f64;
+            let Smoothed { requested, free, .. } = surge::smoothed(&table, KIND, row.area);
+            let riders_a_car = requested as f64 / free.max(1) as f64;
             let surge = (1.0 + 0.5 * (riders_a_car - 1.2)).clamp(1.0, times(SURGE_MAX_BP));
             bp((surge * 10.0).round() / 10.0)
         })

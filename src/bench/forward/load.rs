@@ -1,6 +1,6 @@
 //! A constant number of clients, each with one request in progress, for a fixed time.
 
-use super::Way;
+use super::Variant;
 use node::clock::SystemClock;
 use proto::units::Clock as _;
 use std::sync::Arc;
@@ -32,34 +32,34 @@ pub(super) struct Measured {
 }
 
 impl Load<'_> {
-    /// Sends requests in a loop. `ask` returns true if there was an answer.
-    pub(super) async fn run<F, A>(&self, ask: F) -> Measured
+    /// Sends requests in a loop. `request` returns true if there was a response.
+    pub(super) async fn run<F, A>(&self, request: F) -> Measured
     where
         F: Fn() -> A + Clone + Send + 'static,
         A: Future<Output = bool> + Send,
     {
         let stage = Arc::new(AtomicU8::new(WARMING));
         let began = self.clock.precise_us();
-        let mut askers = JoinSet::new();
+        let mut callers = JoinSet::new();
         for _ in 0..self.in_flight {
-            let ask = ask.clone();
+            let request = request.clone();
             let stage = Arc::clone(&stage);
             let clock = Arc::clone(self.clock);
-            askers.spawn(async move {
+            callers.spawn(async move {
                 let mut samples = Vec::new();
                 let mut failed = 0u64;
                 while stage.load(Ordering::Relaxed) != OVER {
                     let sent = clock.precise_us();
-                    let answered = ask().await;
+                    let responded = request().await;
                     let now = clock.precise_us();
                     if stage.load(Ordering::Relaxed) == COUNTING {
-                        if answered {
+                        if responded {
                             samples.push((small((now - began) / 1_000), small(now - sent)));
                         } else {
                             failed += 1;
                         }
                     }
-                    // An answer that is available at once must not prevent the other clients from
+                    // A response that is available at once must not prevent the other clients from
                     // running.
                     tokio::task::consume_budget().await;
                 }
@@ -76,7 +76,7 @@ impl Load<'_> {
         let cpu_us = (self.cpu_us)().saturating_sub(cpu_before);
         let mut samples = Vec::new();
         let mut failed = 0;
-        for (one, lost) in askers.join_all().await {
+        for (one, lost) in callers.join_all().await {
             samples.extend(one);
             failed += lost;
         }
@@ -89,7 +89,7 @@ impl Load<'_> {
 }
 
 impl Measured {
-    pub(super) fn figures(self) -> Way {
+    pub(super) fn figures(self) -> Variant {
         let Self { samples, failed, cpu_us, lasted_us } = self;
         let mut took: Vec<u32> = samples.iter().map(|(_, us)| *us).collect();
         took.sort_unstable();
@@ -97,12 +97,12 @@ impl Measured {
             let rank = (took.len() * percent).div_ceil(100).max(1) - 1;
             took.get(rank).copied().map_or(0.0, f64::from)
         };
-        let answers = samples.len().max(1) as f64;
-        Way {
+        let responses = samples.len().max(1) as f64;
+        Variant {
             per_s: samples.len() as f64 * 1e6 / lasted_us.max(1) as f64,
             p50_us: rank(50),
             p99_us: rank(99),
-            cpu_us: cpu_us as f64 / answers,
+            cpu_us: cpu_us as f64 / responses,
             failed,
             samples,
         }

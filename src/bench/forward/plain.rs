@@ -1,6 +1,6 @@
 //! Plain tarpc: one connection over loopback TCP, one task per request, and only our codec.
 
-use super::{ANSWER_BYTES, ForwardError, REQUEST_BYTES};
+use super::{ForwardError, REQUEST_BYTES, RESPONSE_BYTES};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
 use proto::codec::plain;
@@ -19,7 +19,7 @@ use tokio_util::codec::{Framed, LengthDelimitedCodec};
 /// A service with one method, from bytes to bytes.
 #[tarpc::service]
 pub(super) trait Plain {
-    /// Answers with a constant.
+    /// Responds with a constant.
     async fn call(payload: Bytes) -> Bytes;
 }
 
@@ -28,7 +28,7 @@ struct Constant;
 
 impl Plain for Constant {
     async fn call(self, _: Context, _: Bytes) -> Bytes {
-        Bytes::from(vec![7; ANSWER_BYTES])
+        Bytes::from(vec![7; RESPONSE_BYTES])
     }
 }
 
@@ -76,8 +76,8 @@ pub(super) async fn start() -> Result<Served, ForwardError> {
     let up = framed(dialled)?;
     let down = framed(accepted)?;
     let channel = BaseChannel::with_defaults(tarpc::serde_transport::new(down, Through));
-    let serving = channel.execute(Constant.serve()).for_each(|answering| async {
-        tokio::spawn(answering);
+    let serving = channel.execute(Constant.serve()).for_each(|responding| async {
+        tokio::spawn(responding);
     });
     let server = tokio::spawn(serving).abort_handle();
     let config = tarpc::client::Config::default();
@@ -85,9 +85,9 @@ pub(super) async fn start() -> Result<Served, ForwardError> {
     Ok(Served { client, server })
 }
 
-/// Sends one request. Returns true if there was an answer.
-pub(super) async fn ask(client: PlainClient) -> bool {
+/// Sends one request. Returns true if there was a response.
+pub(super) async fn request(client: PlainClient) -> bool {
     let payload = Bytes::from(vec![7; REQUEST_BYTES]);
-    let answer = client.call(context::current(), payload).await;
-    answer.is_ok_and(|answer| answer.len() == ANSWER_BYTES)
+    let response = client.call(context::current(), payload).await;
+    response.is_ok_and(|response| response.len() == RESPONSE_BYTES)
 }

@@ -1,6 +1,6 @@
 //! Two nodes in one process, with the parts that a request between them needs.
 
-use super::{ANSWER_BYTES, ForwardError, REQUEST_BYTES};
+use super::{ForwardError, REQUEST_BYTES, RESPONSE_BYTES};
 use actors::runtime::deps::{Context, Router as _};
 use actors::runtime::{NearbyQuery, NearbyResult};
 use futures_util::future::BoxFuture;
@@ -21,7 +21,7 @@ use proto::envelope::Subject;
 use proto::record::Ban;
 use proto::record::command::Command;
 use proto::record::positions::cell::Crowd;
-use proto::rpc::{ActorRequest, Ask as _, Submit};
+use proto::rpc::{ActorRequest, Rpc as _, Submit};
 use proto::slot::SlotMap;
 use proto::units::Clock;
 use proto::{GroupId, NodeId, RiderId, WallMs};
@@ -63,24 +63,24 @@ pub(super) async fn start(clock: Arc<SystemClock>) -> Result<Two, ForwardError> 
         let key = ClusterKey::derive("bench", "sixteen bytes or more", Purpose::Hello);
         let key = key.map_err(|error| ForwardError::Apart(error.to_string()))?;
         let identity = Arc::new(Identity { cluster: "bench".into(), node: me, key });
-        let mint = Arc::new(SeededRandom::from_seed(me.0));
+        let rng = Arc::new(SeededRandom::from_seed(me.0));
         let clock = Arc::clone(&clock) as Arc<dyn Clock>;
         let pool = Pool::new(
             Arc::clone(&net),
             Arc::clone(&identity),
-            Arc::clone(&mint),
+            Arc::clone(&rng),
             Arc::clone(&clock),
         );
         let membership = Membership::fixed(view(me, &members));
         let router = NodeRouter::new(membership, pool, clock, Arc::new(Metrics::default()));
         router.place(Partitions::new(SlotMap::even(2), Arc::new(Leaders)));
         router.services().actors.attach(Arc::new(Constant));
-        Ok((router, identity, mint))
+        Ok((router, identity, rng))
     };
-    let (second, identity, mint) = node(NodeId(2))?;
+    let (second, identity, rng) = node(NodeId(2))?;
     let (router, ..) = node(NodeId(1))?;
     let services = service::Services::of_calls(identity, second);
-    let second = tokio::spawn(service::listen(listener, services, mint)).abort_handle();
+    let second = tokio::spawn(service::listen(listener, services, rng)).abort_handle();
     let rider_of = |group| {
         let slots = SlotMap::even(2);
         (0..).map(RiderId::from_raw).find(|rider| slots.group(rider.slot()) == GroupId(group))
@@ -90,21 +90,21 @@ pub(super) async fn start(clock: Arc<SystemClock>) -> Result<Two, ForwardError> 
     let elsewhere = rider_of(2).ok_or_else(nobody)?;
     let two = Two { router, at_home, elsewhere, second };
     let together = async {
-        while !ask(Arc::clone(&two.router), elsewhere).await {
+        while !send(Arc::clone(&two.router), elsewhere).await {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     let waited = tokio::time::timeout(TOGETHER_WITHIN, together).await;
-    waited.map_err(|_| ForwardError::Apart("no answer".into()))?;
+    waited.map_err(|_| ForwardError::Apart("no response".into()))?;
     Ok(two)
 }
 
-/// Sends a request about a rider to the first node. Returns true if there was an answer.
-pub(super) async fn ask(router: Arc<NodeRouter>, rider: RiderId) -> bool {
+/// Sends a request about a rider to the first node. Returns true if there was a response.
+pub(super) async fn send(router: Arc<NodeRouter>, rider: RiderId) -> bool {
     router
         .send(request(rider).wrap(), context())
         .await
-        .is_ok_and(|answer| answer.len() == ANSWER_BYTES)
+        .is_ok_and(|response| response.len() == RESPONSE_BYTES)
 }
 
 /// Returns a request of the size of a booking.
@@ -122,12 +122,12 @@ fn view(me: NodeId, members: &[(NodeId, SocketAddr)]) -> View {
     View::of(me, members.iter().map(|&(id, peer)| Member::at(id, peer)).collect())
 }
 
-/// Answers every request with the same bytes.
+/// Responds to every request with the same bytes.
 struct Constant;
 
 impl Service<ActorRequest> for Constant {
     fn serve(&self, _: ActorRequest, _: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
-        Box::pin(async { Ok(vec![7; ANSWER_BYTES]) })
+        Box::pin(async { Ok(vec![7; RESPONSE_BYTES]) })
     }
 }
 
@@ -218,7 +218,7 @@ mod tests {
         let two = start(Arc::new(SystemClock::new())).await.unwrap();
         for (rider, hops) in [(two.at_home, 0), (two.elsewhere, 1)] {
             assert_eq!(two.router.served(request(rider), context()).await.hops, hops);
-            assert!(ask(Arc::clone(&two.router), rider).await);
+            assert!(send(Arc::clone(&two.router), rider).await);
         }
     }
 }

@@ -14,10 +14,10 @@ const TLS: &str = "https://";
 /// The default node, as it is after parsing.
 const DEFAULT_NODE: &str = "127.0.0.1:8001";
 
-/// The nodes and the token for requests, and the format of answers.
+/// The nodes and the token for requests, and the format of responses.
 #[derive(Debug, Clone, clap::Args)]
 pub(in crate::commands) struct Reaching {
-    /// Nodes of the cluster, separated by commas. The first one that answers lists the others,
+    /// Nodes of the cluster, separated by commas. The first one that responds lists the others,
     /// unless one is a proxy with TLS (`https://...`). Then only these are used.
     #[arg(
         long,
@@ -66,7 +66,7 @@ pub(super) struct Keyed {
 /// Whether a read may return outdated data.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(super) struct Freshness {
-    /// Read the copy of the node that answers, which may be outdated.
+    /// Read the copy of the node that responds, which may be outdated.
     #[arg(long)]
     pub(super) stale_ok: bool,
 }
@@ -91,9 +91,9 @@ pub(super) struct DriverArgs {
     pub(super) keyed: Keyed,
 }
 
-/// The options of commands that answer an offer.
+/// The options of commands that respond to an offer.
 #[derive(Debug, Clone, clap::Args)]
-pub(super) struct AnswerArgs {
+pub(super) struct ResponseArgs {
     /// Driver, by id or name.
     #[arg(value_parser = driver)]
     pub(super) driver: DriverId,
@@ -248,7 +248,7 @@ pub(super) fn vehicle_type() -> impl TypedValueParser<Value = VehicleType> {
 
 /// The options of a booking.
 #[derive(Debug, Clone, clap::Args)]
-pub(super) struct WishArgs {
+pub(super) struct BookingArgs {
     /// Pickup as lat,lng in degrees.
     #[arg(long, value_name = "LAT,LNG", value_parser = place, allow_hyphen_values = true)]
     from: Point,
@@ -279,8 +279,8 @@ pub(super) struct WishArgs {
     quote: Option<String>,
 }
 
-impl WishArgs {
-    pub(super) fn wish(&self) -> NewBooking {
+impl BookingArgs {
+    pub(super) fn new_booking(&self) -> NewBooking {
         NewBooking {
             vehicle_type: Some(self.vehicle),
             seats: self.seats,

@@ -1,4 +1,4 @@
-//! The client of the cluster that the commands share, and how its answers are printed.
+//! The client of the cluster that the commands share, and how its responses are printed.
 
 use super::args::{Keyed, Reaching};
 use super::error::CommandError;
@@ -13,10 +13,10 @@ use std::sync::Arc;
 
 /// Returns random bits.
 pub(in crate::commands) fn random() -> Result<u128, CommandError> {
-    let mint = SeededRandom::from_os().map_err(|error| {
+    let rng = SeededRandom::from_os().map_err(|error| {
         CommandError::Sentence(format!("the operating system gives no random bytes: {error}"))
     })?;
-    Ok(mint.random_u128())
+    Ok(rng.random_u128())
 }
 
 /// The client, its clock, and the output format.
@@ -38,26 +38,26 @@ impl CommandContext {
         Ok(Self { client, clock, json })
     }
 
-    /// Sends a request and returns the answer.
-    pub(super) async fn ask<T: DeserializeOwned + Send>(
+    /// Sends a request and returns the response.
+    pub(super) async fn request<T: DeserializeOwned + Send>(
         &self,
         call: Call<'_, T>,
     ) -> Result<T, CommandError> {
         let keyed = call.is_change();
-        call.ask().await.map_err(|failure| CommandError::Failed { failure, keyed, found: None })
+        call.send().await.map_err(|failure| CommandError::Failed { failure, keyed, found: None })
     }
 
-    /// Sends a request and returns the answer as JSON or as a table.
+    /// Sends a request and returns the response as JSON or as a table.
     pub(in crate::commands) async fn show<T: DeserializeOwned + Send>(
         &self,
         call: Call<'_, T>,
         table: impl FnOnce(&T, WallMs) -> String,
     ) -> Result<String, CommandError> {
-        let answer: Value = self.ask(call.read_as()).await?;
-        self.shown(answer, table)
+        let response: Value = self.request(call.read_as()).await?;
+        self.shown(response, table)
     }
 
-    /// Sends a change, under the given key if there is one. Returns the answer as JSON or as a
+    /// Sends a change, under the given key if there is one. Returns the response as JSON or as a
     /// table.
     pub(super) async fn change<T: DeserializeOwned + Send>(
         &self,
@@ -81,25 +81,25 @@ impl CommandContext {
         let mut all: Vec<Value> = Vec::new();
         let mut cursor: Option<String> = None;
         loop {
-            let mut answer = self.ask(page(cursor.as_deref())).await?;
-            if let Value::Array(some) = answer[name].take() {
+            let mut response = self.request(page(cursor.as_deref())).await?;
+            if let Value::Array(some) = response[name].take() {
                 all.extend(some);
             }
-            let Some(next) = answer["next_cursor"].as_str() else { return Ok(Value::Array(all)) };
+            let Some(next) = response["next_cursor"].as_str() else { return Ok(Value::Array(all)) };
             cursor = Some(next.to_owned());
         }
     }
 
-    /// Formats an answer as JSON or as a table.
+    /// Formats a response as JSON or as a table.
     pub(in crate::commands) fn shown<T: DeserializeOwned>(
         &self,
-        answer: Value,
+        response: Value,
         table: impl FnOnce(&T, WallMs) -> String,
     ) -> Result<String, CommandError> {
         if self.json {
-            return Ok(format!("{answer:#}"));
+            return Ok(format!("{response:#}"));
         }
-        let read = serde_json::from_value(answer).map_err(|error| {
+        let read = serde_json::from_value(response).map_err(|error| {
             let unreadable = Unreadable { status: 200, detail: error.to_string() };
             CommandError::Failed { failure: Failure::from(unreadable), keyed: false, found: None }
         })?;

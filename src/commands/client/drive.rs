@@ -33,7 +33,7 @@ Examples:
   Accept every offer and complete each trip
     hansom client drive --name dee --at 40.7580,-73.9855 --accept
 
-  Show the offers, and answer them from another terminal
+  Show the offers, and respond to them from another terminal
     hansom client drive --name dee --at 40.7580,-73.9855
     hansom client accept dee
     hansom client arrive --driver dee
@@ -178,31 +178,31 @@ async fn act(
 /// this waits for it. A driver with a trip under way stays on duty.
 async fn go_offline(context: &CommandContext, driver: DriverId) -> Result<Driver, CommandError> {
     for _ in 0..RELEASE_LOOKS_MAX {
-        let off = context.ask(context.client.go_offline(driver)).await;
+        let off = context.request(context.client.go_offline(driver)).await;
         if !off.as_ref().is_err_and(|busy| busy.is(Code::DriverBusy)) {
             return off;
         }
-        let trip = context.client.active_trip(Party::Driver(driver)).ask().await;
+        let trip = context.client.active_trip(Party::Driver(driver)).send().await;
         if trip.is_ok_and(|trip| !trip.status.is_over()) {
             return off;
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
-    context.ask(context.client.go_offline(driver)).await
+    context.request(context.client.go_offline(driver)).await
 }
 
 /// Returns the driver with this name, and registers them if the name is new. A gateway may have
 /// registered the driver before.
 async fn registered(context: &CommandContext, args: &DriveArgs) -> Result<DriverId, CommandError> {
     let driver = DriverId::of_name(&args.name);
-    match context.ask(context.client.driver(driver)).await {
+    match context.request(context.client.driver(driver)).await {
         Ok(driver) if driver.name == args.name => Ok(driver.driver_id),
         Err(trouble) if !trouble.is(Code::DriverNotFound) => Err(trouble),
         // There is no such driver, or the id belongs to another name. The cluster explains the
-        // latter in its answer.
+        // latter in its response.
         Ok(_) | Err(_) => {
             let details = args.details.named(&args.name);
-            Ok(context.ask(context.client.register_driver(&details)).await?.driver_id)
+            Ok(context.request(context.client.register_driver(&details)).await?.driver_id)
         }
     }
 }
@@ -211,7 +211,7 @@ impl Car<'_> {
     async fn drive(&mut self, args: &DriveArgs) -> Result<Infallible, CommandError> {
         let name = &args.name;
         let context = self.printer.context;
-        let online = context.ask(context.client.go_online(self.driver)).await;
+        let online = context.request(context.client.go_online(self.driver)).await;
         online.map_err(CommandError::repeatable)?;
         self.printer.say(ClientEvent {
             event: "online",
@@ -249,13 +249,14 @@ impl Car<'_> {
         }
     }
 
-    /// Sends the position, and does what is next: answers an offer, or takes a step of the trip.
+    /// Sends the position, and does what is next: responds to an offer, or takes a step of the
+    /// trip.
     async fn look(&mut self, args: &DriveArgs) -> Result<(), CommandError> {
         self.join_region(args).await?;
         self.ping().await?;
         let client = &self.printer.context.client;
-        if let Some(driver) = self.printer.heard(client.driver(self.driver).ask().await)? {
-            self.answer(&driver).await?;
+        if let Some(driver) = self.printer.heard(client.driver(self.driver).send().await)? {
+            self.respond(&driver).await?;
             self.follow(driver.current_trip_id).await?;
         }
         Ok(())
@@ -274,10 +275,13 @@ impl Car<'_> {
             }
             self.joined = Some(now);
             if let Err(error) = registered(context, args).await {
-                print::talk(format_args!("{:>7.1} s  {error}", self.printer.after().seconds()));
+                print::print_message(format_args!(
+                    "{:>7.1} s  {error}",
+                    self.printer.after().seconds()
+                ));
                 return Ok(());
             }
-            let online = context.client.go_online(self.driver).ask().await;
+            let online = context.client.go_online(self.driver).send().await;
             if self.printer.tried(online)?.is_none() {
                 return Ok(());
             }
@@ -297,17 +301,18 @@ impl Car<'_> {
         if let (Some(leg), Some(leg_ms)) = (&self.leg, self.leg_ms) {
             self.at = leg.at(now, leg_ms);
         }
-        self.printer.heard(client.ping(self.driver, Fix::at(self.at, clock.wall())).ask().await)?;
+        self.printer
+            .heard(client.ping(self.driver, Fix::at(self.at, clock.wall())).send().await)?;
         Ok(())
     }
 
     /// Prints a new offer once, and accepts it with `--accept`.
-    async fn answer(&mut self, driver: &Driver) -> Result<(), CommandError> {
+    async fn respond(&mut self, driver: &Driver) -> Result<(), CommandError> {
         if driver.current_offer_id.is_none() || driver.current_offer_id == self.offer {
             return Ok(());
         }
         let client = &self.printer.context.client;
-        let Some(pending) = self.printer.heard(client.offers(self.driver).ask().await)? else {
+        let Some(pending) = self.printer.heard(client.offers(self.driver).send().await)? else {
             return Ok(());
         };
         for offer in pending.offers {
@@ -317,7 +322,7 @@ impl Car<'_> {
                 continue;
             }
             let accept = client.accept(self.driver, offer.offer_id).within_ms(offer.expires_in_ms);
-            let accepted = accept.ask().await;
+            let accepted = accept.send().await;
             if matches!(accepted, Err(Failure::OutcomeUnknown(_))) {
                 self.offer = None; // the next poll accepts it again if it is still pending
             }
@@ -331,7 +336,7 @@ impl Car<'_> {
     fn news_of(&self, offer: &Offer) -> ClientEvent {
         let Offer { offer_id, booking_id, pickup, destination, distance_m, eta_sec, .. } = offer;
         let left_s = Milliseconds(offer.expires_in_ms).seconds();
-        let answer = match self.leg_ms {
+        let response = match self.leg_ms {
             Some(_) => String::new(),
             None => format!("; hansom client accept {}", self.driver),
         };
@@ -343,7 +348,7 @@ impl Car<'_> {
             }),
             text: format!(
                 "{offer_id} from {} ({distance_m} m and {eta_sec} s away) to {}, {left_s:.0} s to \
-                 answer{answer}",
+                 answer{response}",
                 degrees(*pickup),
                 degrees(*destination)
             ),
@@ -362,7 +367,7 @@ impl Car<'_> {
 
     async fn look_at(&mut self, trip: TripId) -> Result<(), CommandError> {
         let client = &self.printer.context.client;
-        let Some(trip) = self.printer.heard(client.trip(trip).ask().await)? else { return Ok(()) };
+        let Some(trip) = self.printer.heard(client.trip(trip).send().await)? else { return Ok(()) };
         let since = self.show(&trip)?;
         let now = self.printer.context.clock.mono();
         if self.leg_ms.is_some_and(|leg_ms| now.since(since) >= leg_ms) {
@@ -412,7 +417,7 @@ impl Car<'_> {
             // The terminal that paused the trip also resumes it.
             TripStatus::Paused | TripStatus::Completed | TripStatus::Cancelled => return Ok(()),
         };
-        if let Some(trip) = self.printer.tried(call.ask().await)? {
+        if let Some(trip) = self.printer.tried(call.send().await)? {
             self.show(&trip)?;
         }
         Ok(())

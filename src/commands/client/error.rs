@@ -1,7 +1,7 @@
 //! Why a command of `hansom client` failed, and what to do next.
 
 use crate::commands::hints::hint;
-use api::client::{Failure, NoAnswer, OutcomeUnknown};
+use api::client::{Failure, NoResponse, OutcomeUnknown};
 use node::print::Unwritten;
 use proto::Code;
 use std::fmt;
@@ -79,12 +79,12 @@ impl fmt::Display for CommandError {
             }
             Self::Failed { failure: Failure::Unreadable(unreadable), .. } => write!(
                 f,
-                "{unreadable}\n  does --node run this version of hansom? --json prints any answer"
+                "{unreadable}\n  does --node run this version of hansom? --json prints any response"
             ),
             Self::Failed { failure: Failure::OutcomeUnknown(unsettled), keyed, found } => {
                 let OutcomeUnknown { key, tries, last, refused, not_received, .. } = unsettled;
                 write!(f, "gave up after {tries} tries, the last: {last}")?;
-                if *last == NoAnswer::NoConnection.to_string() {
+                if *last == NoResponse::NoConnection.to_string() {
                     f.write_str("\n  is a node running, and is --node right?")?;
                 }
                 if refused.is_some() {

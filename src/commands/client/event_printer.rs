@@ -55,22 +55,25 @@ impl<'a> EventPrinter<'a> {
         Ok(())
     }
 
-    /// Returns the answer of a read. `None` if the cluster did not answer, which is printed and is
-    /// temporary.
-    pub(super) fn heard<T>(&self, answer: Result<T, Failure>) -> Result<Option<T>, CommandError> {
-        match answer {
+    /// Returns the response of a read. `None` if the cluster did not respond, which is printed and
+    /// is temporary.
+    pub(super) fn heard<T>(&self, response: Result<T, Failure>) -> Result<Option<T>, CommandError> {
+        match response {
             Ok(heard) => Ok(Some(heard)),
             Err(unsettled @ Failure::OutcomeUnknown(_)) => {
-                print::talk(format_args!("{:>7.1} s  {unsettled}", self.after().seconds()));
+                print::print_message(format_args!(
+                    "{:>7.1} s  {unsettled}",
+                    self.after().seconds()
+                ));
                 Ok(None)
             }
             Err(failure) => Err(CommandError::Failed { failure, keyed: false, found: None }),
         }
     }
 
-    /// Returns the answer of a change. `None` if it was refused, which is printed.
-    pub(super) fn tried<T>(&self, answer: Result<T, Failure>) -> Result<Option<T>, CommandError> {
-        let Err(Failure::Refused(refused)) = answer else { return self.heard(answer) };
+    /// Returns the response of a change. `None` if it was refused, which is printed.
+    pub(super) fn tried<T>(&self, response: Result<T, Failure>) -> Result<Option<T>, CommandError> {
+        let Err(Failure::Refused(refused)) = response else { return self.heard(response) };
         self.say(ClientEvent {
             event: "refused",
             about: json!({ "code": refused.code.as_str(), "detail": refused.detail }),

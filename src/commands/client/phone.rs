@@ -87,7 +87,7 @@ impl Phone {
     }
 
     /// Exchanges copies of trips with the region if that is due. Returns false while the region in
-    /// use may lack the driver's trip. Its other answers then mean nothing.
+    /// use may lack the driver's trip. Its other responses then mean nothing.
     pub(super) async fn back_up(
         &mut self,
         printer: &EventPrinter<'_>,
@@ -117,8 +117,8 @@ impl Phone {
                 tell(printer, &done)?;
             }
             Err(error) => {
-                let asked_ms = error.retry_after_ms().unwrap_or(0);
-                self.due = now.plus_ms(self.pause_ms(now).max(asked_ms));
+                let sent_ms = error.retry_after_ms().unwrap_or(0);
+                self.due = now.plus_ms(self.pause_ms(now).max(sent_ms));
                 // A new driver is registered after the first exchange.
                 let new = matches!(&error, BackupError::Call(it) if it.is(Code::DriverNotFound));
                 if !new {
@@ -161,7 +161,7 @@ fn tell(printer: &EventPrinter<'_>, done: &BackedUp) -> Result<(), CommandError>
 }
 
 fn say(printer: &EventPrinter<'_>, message: std::fmt::Arguments<'_>) {
-    print::talk(format_args!("{:>7.1} s  {message}", printer.after().seconds()));
+    print::print_message(format_args!("{:>7.1} s  {message}", printer.after().seconds()));
 }
 
 #[cfg(test)]
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_phone_keeps_the_list_of_regions_and_asks_less_often_after_a_minute() {
+    fn a_phone_keeps_the_list_of_regions_and_polls_less_often_after_a_minute() {
         let folder = tempfile::tempdir().unwrap();
         let open = || Phone::open(folder.path(), DriverId::of_name("dee")).unwrap();
         let mut phone = open();

@@ -1,7 +1,7 @@
 //! The commands that send one request. They look up a trip or an offer that is not named.
 
 use super::args::{
-    AnswerArgs, CancelArgs, Cancelled, CashArgs, DriverArgs, EndArgs, Freshness, Keyed, RateArgs,
+    CancelArgs, Cancelled, CashArgs, DriverArgs, EndArgs, Freshness, Keyed, RateArgs, ResponseArgs,
     RiddenArgs, RiderArgs, StartArgs, StepArgs,
 };
 use super::context::CommandContext;
@@ -69,16 +69,18 @@ pub(super) async fn run(
             let call = client.quote(args.rider, &args.ride());
             context.show(call, tables::quotes).await.map_err(CommandError::repeatable)
         }
-        Command::Book { rider, wish, keyed } => {
-            context.change(client.book(rider, &wish.wish()), keyed, tables::booking).await
+        Command::Book { rider, new_booking, keyed } => {
+            context
+                .change(client.book(rider, &new_booking.new_booking()), keyed, tables::booking)
+                .await
         }
         Command::Offers { driver, wait } => offers(context, driver, wait).await,
         Command::Accept(args) => {
-            let (call, keyed, found) = answer(context, args, Client::accept).await?;
+            let (call, keyed, found) = respond(context, args, Client::accept).await?;
             about(found, context.change(call, keyed, tables::trip).await)
         }
         Command::Decline(args) => {
-            let (call, keyed, found) = answer(context, args, Client::decline).await?;
+            let (call, keyed, found) = respond(context, args, Client::decline).await?;
             about(found, context.change(call, keyed, tables::driver).await)
         }
         Command::Arrive(args) => step(context, args, Client::arrive).await,
@@ -159,8 +161,8 @@ async fn offers(
     let mut polls: u32 = 0;
     let mut printed: Option<String> = None;
     loop {
-        let answer: Value = context.ask(context.client.offers(driver).read_as()).await?;
-        let none = answer["offers"].as_array().is_none_or(Vec::is_empty);
+        let response: Value = context.request(context.client.offers(driver).read_as()).await?;
+        let none = response["offers"].as_array().is_none_or(Vec::is_empty);
         if !(none && wait) {
             let why = if none && !context.json { unfound(context, driver).await } else { None };
             let why = why.map_or(String::new(), |why| format!("\n{why}"));
@@ -168,12 +170,12 @@ async fn offers(
                 true => format!("the driver has no open offer; --wait waits for one{why}"),
                 false => tables::offers(offers, now),
             };
-            return context.shown(answer, table);
+            return context.shown(response, table);
         }
         if polls.is_multiple_of(POLLS_PER_CHECK) {
             let why = unfound(context, driver).await;
             if let Some(why) = why.as_ref().filter(|why| printed.as_ref() != Some(*why)) {
-                print::talk(why);
+                print::print_message(why);
             }
             printed = why;
         }
@@ -184,12 +186,12 @@ async fn offers(
 
 /// Returns why searches do not find a driver, see [`why_unfound`].
 async fn unfound(context: &CommandContext, driver: DriverId) -> Option<String> {
-    let known = context.client.driver_meta(driver).within_ms(CHECK_WITHIN_MS).ask().await;
+    let known = context.client.driver_meta(driver).within_ms(CHECK_WITHIN_MS).send().await;
     why_unfound(driver, &known, context.clock.wall())
 }
 
 /// Returns why searches do not find a driver, and the command that changes it. `None` if they find
-/// the driver, if the driver is on a trip, or if the cluster did not answer.
+/// the driver, if the driver is on a trip, or if the cluster did not respond.
 fn why_unfound(
     driver: DriverId,
     known: &Result<DriverMeta, Failure>,
@@ -214,16 +216,16 @@ fn why_unfound(
     })
 }
 
-/// Returns the call that answers an offer, and the offer's id if it was looked up.
-async fn answer<'a, T>(
+/// Returns the call that responds to an offer, and the offer's id if it was looked up.
+async fn respond<'a, T>(
     context: &'a CommandContext,
-    AnswerArgs { driver, offer, keyed }: AnswerArgs,
+    ResponseArgs { driver, offer, keyed }: ResponseArgs,
     call: impl FnOnce(&'a Client, DriverId, OfferId) -> Call<'a, T>,
 ) -> Result<(Call<'a, T>, Keyed, Option<String>), CommandError> {
     if let Some(offer) = offer {
         return Ok((call(&context.client, driver, offer), keyed, None));
     }
-    let pending = context.ask(context.client.offers(driver)).await?.offers;
+    let pending = context.request(context.client.offers(driver)).await?.offers;
     let none = "the driver has no open offer\n  hansom client offers DRIVER --wait waits for one";
     let offer = pending.first().ok_or_else(|| CommandError::Sentence(none.to_owned()))?.offer_id;
     Ok((call(&context.client, driver, offer), keyed, Some(offer.to_string())))
@@ -238,7 +240,7 @@ async fn step<'a>(
     if let Some(trip) = trip {
         return context.change(call(&context.client, driver, trip), keyed, tables::trip).await;
     }
-    let trip = context.ask(context.client.active_trip(Party::Driver(driver))).await?.trip_id;
+    let trip = context.request(context.client.active_trip(Party::Driver(driver))).await?.trip_id;
     let done = context.change(call(&context.client, driver, trip), keyed, tables::trip).await;
     done.map_err(|trouble| trouble.about(&trip))
 }
@@ -266,17 +268,17 @@ async fn last_trip(context: &CommandContext, party: Party) -> Result<Option<Trip
     let driver = match party {
         Party::Driver(driver) => driver,
         Party::Rider(rider) => {
-            let page = context.ask(client.bookings(rider, None)).await?;
+            let page = context.request(client.bookings(rider, None)).await?;
             let mut kept = page.bookings.iter().filter(|it| it.status != BookingStatus::Cancelled);
             return Ok(kept.find_map(|kept| kept.trip_id));
         }
     };
     // A trip enters the driver's history when the driver is released, a moment after its end.
-    let current = context.ask(client.driver(driver)).await?.current_trip_id;
+    let current = context.request(client.driver(driver)).await?.current_trip_id;
     if current.is_some() {
         return Ok(current);
     }
-    let page = context.ask(client.driven(driver, None)).await?;
+    let page = context.request(client.driven(driver, None)).await?;
     let kept = page.bookings.iter().find(|it| it.status != TripStatus::Cancelled);
     Ok(kept.map(|kept| kept.trip_id))
 }

@@ -1,6 +1,6 @@
 //! `hansom client ride`: acts as a rider until the ride is over.
 
-use super::args::{Keyed, WishArgs};
+use super::args::{BookingArgs, Keyed};
 use super::context::CommandContext;
 use super::error::CommandError;
 use super::event_printer::{ClientEvent, EventPrinter, LOOK_EVERY, steps};
@@ -30,14 +30,14 @@ pub(super) struct RideArgs {
     #[arg(long)]
     name: String,
     #[command(flatten)]
-    wish: WishArgs,
+    new_booking: BookingArgs,
     #[command(flatten)]
     keyed: Keyed,
 }
 
 /// What was already printed about a ride.
 #[derive(Debug, Default)]
-struct Seen {
+struct Printed {
     attempt: u16,
     status: Option<BookingStatus>,
     offers: BTreeMap<OfferId, OfferStatus>,
@@ -46,7 +46,7 @@ struct Seen {
     code: bool,
 }
 
-impl Seen {
+impl Printed {
     /// Returns the changes of a booking since the last call.
     fn news(&mut self, booking: &Booking) -> Vec<ClientEvent> {
         let mut news = Vec::new();
@@ -89,7 +89,7 @@ impl Seen {
     }
 }
 
-impl Seen {
+impl Printed {
     /// Returns the start code of the trip, once.
     fn code(&mut self, trip: &Trip) -> Option<ClientEvent> {
         let code = trip.otp.as_ref().filter(|_| !self.code)?;
@@ -108,18 +108,18 @@ impl Seen {
 /// Acts as a rider. Returns the summary of the ride.
 pub(super) async fn run(context: &CommandContext, args: RideArgs) -> Result<String, CommandError> {
     let printer = EventPrinter::new(context);
-    let registered = context.ask(context.client.register_rider(&args.name)).await;
+    let registered = context.request(context.client.register_rider(&args.name)).await;
     let rider = registered.map_err(CommandError::repeatable)?.rider_id;
-    let call = context.client.book(rider, &args.wish.wish());
+    let call = context.client.book(rider, &args.new_booking.new_booking());
     let call = match args.keyed.key {
         Some(key) => call.keyed(key),
         None => call,
     };
     let mut stop = pin!(async {
         told_to_stop().await;
-        print::talk("cancelling the booking");
+        print::print_message("cancelling the booking");
     });
-    let (booking, is_stopped) = answered(pin!(context.ask(call)), stop.as_mut()).await;
+    let (booking, is_stopped) = responded(pin!(context.request(call)), stop.as_mut()).await;
     if is_stopped {
         return Err(called_off(context, rider).await);
     }
@@ -148,16 +148,16 @@ pub(super) async fn run(context: &CommandContext, args: RideArgs) -> Result<Stri
     Err(CommandError::Sentence(format!("no ride: {}{next}", word(&booking.status))))
 }
 
-/// Waits for the answer to a request, even if the command is stopped. Returns true if it was. A
+/// Waits for the response to a request, even if the command is stopped. Returns true if it was. A
 /// request that is dropped may still take effect, and then nobody would cancel the booking.
-async fn answered<T>(
+async fn responded<T>(
     mut request: impl Future<Output = T> + Unpin,
     stop: impl Future<Output = ()>,
 ) -> (T, bool) {
     tokio::select! {
         biased;
         () = stop => (request.await, true),
-        answer = &mut request => (answer, false),
+        response = &mut request => (response, false),
     }
 }
 
@@ -188,14 +188,14 @@ async fn ride(
             at(&booking.destination)
         ),
     })?;
-    let mut seen = Seen { status: Some(booking.status), ..Seen::default() };
+    let mut seen = Printed { status: Some(booking.status), ..Printed::default() };
     let mut trip: Option<Trip> = None;
     loop {
-        if let Some(booking) = printer.heard(client.booking(id).ask().await)? {
+        if let Some(booking) = printer.heard(client.booking(id).send().await)? {
             let mut news = seen.news(&booking);
             let mut over = true;
             if let Some(trip_id) = booking.trip_id {
-                if let Some(now) = printer.heard(client.trip_of(rider, trip_id).ask().await)? {
+                if let Some(now) = printer.heard(client.trip_of(rider, trip_id).send().await)? {
                     news.extend(seen.code(&now));
                     let steps = steps(&mut seen.steps, &now);
                     // A trip begins after its booking is assigned, and ends before the booking
@@ -211,7 +211,7 @@ async fn ride(
                 let Some(next) = booking.replaced_by else { return Ok((booking, trip)) };
                 // The driver cancelled. The ride continues as another booking.
                 (id, trip) = (next, None);
-                seen = Seen { status: Some(BookingStatus::Pending), ..Seen::default() };
+                seen = Printed { status: Some(BookingStatus::Pending), ..Printed::default() };
                 printer.say(ClientEvent {
                     event: "replaced",
                     about: json!({ "booking_id": id.to_string() }),
@@ -260,11 +260,11 @@ pub(in crate::commands::client) async fn call_off(
         let done = match what {
             Cancelled::Trip(trip) => {
                 let call = context.client.cancel_trip(party, trip, "");
-                context.ask(call).await.map(|trip| trip.trip_id.to_string())
+                context.request(call).await.map(|trip| trip.trip_id.to_string())
             }
             Cancelled::Booking(booking) => {
                 let call = context.client.cancel_booking(rider, booking, "");
-                context.ask(call).await.map(|booking| booking.booking_id.to_string())
+                context.request(call).await.map(|booking| booking.booking_id.to_string())
             }
         };
         match (done, what) {
@@ -289,13 +289,13 @@ pub(crate) async fn current(
     let client = &context.client;
     let rider = match party {
         Party::Driver(_) => {
-            return Ok(Cancelled::Trip(context.ask(client.active_trip(party)).await?.trip_id));
+            return Ok(Cancelled::Trip(context.request(client.active_trip(party)).await?.trip_id));
         }
         Party::Rider(rider) => rider,
     };
     let none = || CommandError::Sentence("the rider has no booking to cancel".to_owned());
-    let booking = context.ask(client.rider(rider)).await?.active_booking_id.ok_or_else(none)?;
-    let booking = context.ask(client.booking(booking)).await?;
+    let booking = context.request(client.rider(rider)).await?.active_booking_id.ok_or_else(none)?;
+    let booking = context.request(client.booking(booking)).await?;
     match (booking.status, booking.trip_id) {
         (BookingStatus::Assigned, Some(trip)) => Ok(Cancelled::Trip(trip)),
         _ => Ok(Cancelled::Booking(booking.booking_id)),
@@ -314,7 +314,7 @@ mod tests {
             .iter()
             .map(|(n, status)| {
                 json!({
-                    "offer_id": OfferId::mint(slot, at, *n).to_string(),
+                    "offer_id": OfferId::generate(slot, at, *n).to_string(),
                     "driver_id": DriverId::from_raw(*n).to_string(),
                     "attempt": 1, "rank": 1, "status": status, "distance_m": 30, "eta_sec": 7,
                     "score": 7_000, "created_at_ms": 1_000, "expires_at_ms": 16_000,
@@ -323,7 +323,7 @@ mod tests {
             .collect();
         let place = json!({ "lat": 1.0, "lng": 2.0, "address": "" });
         serde_json::from_value(json!({
-            "booking_id": BookingId::mint(slot, at, 1).to_string(),
+            "booking_id": BookingId::generate(slot, at, 1).to_string(),
             "rider_id": RiderId::from_raw(1).to_string(),
             "status": status, "attempt": attempt, "pickup": place, "destination": place,
             "vehicle_type": "SEDAN", "seats": 1, "capabilities": [], "offers": offers,
@@ -336,15 +336,18 @@ mod tests {
 
     #[test]
     fn each_change_is_said_once() {
-        let mut seen = Seen { status: Some(BookingStatus::Pending), ..Seen::default() };
+        let mut seen = Printed { status: Some(BookingStatus::Pending), ..Printed::default() };
         let texts = |news: Vec<ClientEvent>| -> Vec<String> {
             news.into_iter().map(|news| format!("{} {}", news.event, news.text)).collect()
         };
         let looks = seen.news(&booking("PENDING", 1, &[]));
         assert_eq!(texts(looks), ["attempt looks for a driver, attempt 1"]);
         assert_eq!(seen.news(&booking("PENDING", 1, &[])), []);
-        let asked = texts(seen.news(&booking("PENDING", 1, &[(1, "PENDING")])));
-        assert!(asked.len() == 1 && asked[0].ends_with("30 m and 7 s away: PENDING"), "{asked:?}");
+        let requested = texts(seen.news(&booking("PENDING", 1, &[(1, "PENDING")])));
+        assert!(
+            requested.len() == 1 && requested[0].ends_with("30 m and 7 s away: PENDING"),
+            "{requested:?}"
+        );
         // Between two polls, one driver declined and the next one accepted.
         let both = booking("ASSIGNED", 1, &[(1, "DECLINED"), (2, "ACCEPTED")]);
         let news = texts(seen.news(&both));
@@ -354,13 +357,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_under_way_is_answered_before_the_command_stops() {
+    async fn a_request_under_way_gets_its_response_before_the_command_stops() {
         let request = async || {
             tokio::task::yield_now().await;
             7
         };
-        assert_eq!(answered(pin!(request()), std::future::pending()).await, (7, false));
-        assert_eq!(answered(pin!(request()), std::future::ready(())).await, (7, true));
+        assert_eq!(responded(pin!(request()), std::future::pending()).await, (7, false));
+        assert_eq!(responded(pin!(request()), std::future::ready(())).await, (7, true));
     }
 
     #[test]

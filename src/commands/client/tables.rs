@@ -1,4 +1,4 @@
-//! Formats answers of the API as tables. Status names are the API's.
+//! Formats responses of the API as tables. Status names are the API's.
 
 use crate::commands::word;
 use api::{
@@ -98,7 +98,7 @@ pub(super) fn nearby(nearby: &Nearby, now: WallMs) -> String {
         true => "no driver found; each must be on duty and send positions".to_owned(),
         false => list(["driver", "status", "away", "at", "seen"], rows.chain(expected)),
     };
-    let partial = if nearby.partial { "\nincomplete: a node did not answer in time" } else { "" };
+    let partial = if nearby.partial { "\nincomplete: a node did not respond in time" } else { "" };
     format!("{table}{partial}")
 }
 
@@ -126,13 +126,13 @@ fn amount(minor: u64, currency: &str) -> Option<String> {
 }
 
 pub(super) fn booking(booking: &Booking, now: WallMs) -> String {
-    let asked = |made: &BookingOffer| {
+    let requested = |made: &BookingOffer| {
         let BookingOffer { offer_id, driver_id, attempt, distance_m, .. } = made;
         let status = word(&made.status);
         let driver = maybe(*driver_id).unwrap_or_else(|| "a driver".to_owned());
         format!("{status} {offer_id} to {driver}, {distance_m} m away, attempt {attempt}")
     };
-    let offers: Vec<String> = booking.offers.iter().map(asked).collect();
+    let offers: Vec<String> = booking.offers.iter().map(requested).collect();
     record([
         ("booking", Some(booking.booking_id.to_string())),
         ("rider", Some(booking.rider_id.to_string())),

@@ -85,8 +85,8 @@ fn corners(rings: &[LineString]) -> usize {
 }
 
 impl Border {
-    /// Joins all polygons of a geometry, feature or feature collection. Keeps the largest rings, and
-    /// simplifies them by the Ramer-Douglas-Peucker algorithm as little as the limits allow.
+    /// Joins all polygons of a geometry, feature or feature collection. Keeps the largest rings,
+    /// and simplifies them by the Ramer-Douglas-Peucker algorithm as little as the limits allow.
     pub(super) fn of_geojson(text: &str) -> Result<Self, BorderError> {
         let json: geojson::GeoJson =
             text.trim_start_matches('\u{feff}').parse().map_err(Box::new)?;

@@ -18,7 +18,7 @@ fn joined(lines: impl IntoIterator<Item = String>) -> String {
     lines.join("\n")
 }
 
-/// Formats an answer to the phone.
+/// Formats a response to the phone.
 pub(super) fn accepted(receipt: &SosReceipt) -> String {
     let SosReceipt { incident_id, state, copies, address, .. } = receipt;
     let place = address.as_ref().map(|address| format!(", at {}", in_words(address)));

@@ -1,7 +1,7 @@
 //! The errors of people's details, prices, cities and hotspots.
 
 use super::Contract;
-use crate::client::Ask;
+use crate::client::Request;
 use crate::nodes::eventually;
 use crate::people::{SQUARE, booking_body};
 use serde_json::json;
@@ -10,11 +10,12 @@ impl Contract {
     pub(super) async fn details(&mut self, nobody: &str, no_driver: &str) {
         let name = json!({ "name": "max" });
         let what = format!("PATCH /v1/riders/{nobody}");
-        self.refuses(&what, "RIDER_NOT_FOUND", |ask| ask.json(&name)).await;
+        self.refuses(&what, "RIDER_NOT_FOUND", |request| request.json(&name)).await;
         let what = format!("PATCH /v1/drivers/{no_driver}");
-        self.refuses(&what, "DRIVER_NOT_FOUND", |ask| ask.json(&name)).await;
+        self.refuses(&what, "DRIVER_NOT_FOUND", |request| request.json(&name)).await;
         for method in ["PUT", "DELETE"] {
-            let kyc = |ask: Ask| if method == "PUT" { ask.json(&json!({})) } else { ask };
+            let kyc =
+                |request: Request| if method == "PUT" { request.json(&json!({})) } else { request };
             let what = format!("{method} /v1/drivers/{no_driver}/kyc");
             self.refuses(&what, "DRIVER_NOT_FOUND", kyc).await;
         }
@@ -22,11 +23,12 @@ impl Contract {
         let driver = self.cluster.driver_at(2, "pat").await;
         for who in [format!("riders/{rider}"), format!("drivers/{driver}")] {
             let other = json!({ "locale": "pt-BR" });
-            self.refuses_reuse(&format!("PATCH /v1/{who}"), name.clone(), other, |ask| ask).await;
+            self.refuses_reuse(&format!("PATCH /v1/{who}"), name.clone(), other, |request| request)
+                .await;
         }
         let verify = format!("PUT /v1/drivers/{driver}/kyc");
-        self.refuses_reuse(&verify, json!({}), json!({ "for_s": 90 }), |ask| ask).await;
-        let key = |ask: Ask| ask.key(&format!("key of {verify}"));
+        self.refuses_reuse(&verify, json!({}), json!({ "for_s": 90 }), |request| request).await;
+        let key = |request: Request| request.key(&format!("key of {verify}"));
         self.refuses(&format!("DELETE /v1/drivers/{driver}/kyc"), "IDEMPOTENCY_KEY_REUSED", key)
             .await;
     }
@@ -37,16 +39,16 @@ impl Contract {
         let here = booking_body(SQUARE);
         let mut far = here.clone();
         far["pickup"]["lat"] = json!(-91);
-        self.refuses("POST /v1/quotes", "BAD_COORDINATE", |ask| ask.json(&far)).await;
-        self.refuses("GET /v1/cars?lat=91&lng=0", "BAD_COORDINATE", |ask| ask).await;
+        self.refuses("POST /v1/quotes", "BAD_COORDINATE", |request| request.json(&far)).await;
+        self.refuses("GET /v1/cars?lat=91&lng=0", "BAD_COORDINATE", |request| request).await;
         let mut long = here.clone();
         long["destination"] = json!({ "lat": -33.9, "lng": 151.2 });
         for what in ["POST /v1/quotes", "POST /v1/bookings"] {
-            self.refuses(what, "RIDE_TOO_LONG", |ask| ask.rider(&rider).json(&long)).await;
+            self.refuses(what, "RIDE_TOO_LONG", |request| request.rider(&rider).json(&long)).await;
         }
         let surge = json!({ "surge_min_bp": 12_000, "surge_max_bp": 12_000 });
         let set = json!({ "version": 0, "body": { "base": surge } });
-        self.cluster.ask(1, "PUT /v1/documents/policy").json(&set).send().await.expect(200);
+        self.cluster.request(1, "PUT /v1/documents/policy").json(&set).send().await.expect(200);
         let lat = SQUARE.0 + 5.0;
         let lng = SQUARE.1;
         let ring = json!([[lat, lng], [lat, lng + 1.0], [lat + 1.0, lng]]);
@@ -56,36 +58,42 @@ impl Contract {
         });
         eventually("all nodes have the price", async || {
             for node in 1..=3 {
-                let ask = self.cluster.ask(node, "POST /v1/quotes").rider(&rider).json(&here);
-                if ask.send().await.expect(200).json["rides"][0]["surge"] != 1.2 {
+                let request =
+                    self.cluster.request(node, "POST /v1/quotes").rider(&rider).json(&here);
+                if request.send().await.expect(200).json["rides"][0]["surge"] != 1.2 {
                     return None;
                 }
             }
             Some(())
         })
         .await;
-        self.refuses("POST /v1/bookings", "PRICE_CHANGED", |ask| ask.rider(&rider).json(&here))
-            .await;
+        self.refuses("POST /v1/bookings", "PRICE_CHANGED", |request| {
+            request.rider(&rider).json(&here)
+        })
+        .await;
         for is_off in [true, false] {
-            let switch = self.cluster.ask(1, "PUT /v1/documents/off.bookings.1");
+            let switch = self.cluster.request(1, "PUT /v1/documents/off.bookings.1");
             switch.json(&json!({ "body": is_off })).send().await.expect(200);
             for node in 1..=3 {
                 eventually("a node knows the switch", async || {
-                    let ask = self.cluster.ask(node, "POST /v1/quotes").rider(&rider).json(&here);
-                    ((ask.send().await.status == 422) == is_off).then_some(())
+                    let request =
+                        self.cluster.request(node, "POST /v1/quotes").rider(&rider).json(&here);
+                    ((request.send().await.status == 422) == is_off).then_some(())
                 })
                 .await;
             }
             for what in ["POST /v1/quotes", "POST /v1/bookings"].into_iter().filter(|_| is_off) {
-                self.refuses(what, "CITY_CLOSED", |ask| ask.rider(&rider).json(&here)).await;
+                self.refuses(what, "CITY_CLOSED", |request| request.rider(&rider).json(&here))
+                    .await;
             }
         }
         let set = json!({ "version": 0, "body": city });
-        self.cluster.ask(1, "PUT /v1/documents/city.1").json(&set).send().await.expect(200);
+        self.cluster.request(1, "PUT /v1/documents/city.1").json(&set).send().await.expect(200);
         eventually("all nodes have the city", async || {
             for node in 1..=3 {
-                let ask = self.cluster.ask(node, "POST /v1/quotes").rider(&rider).json(&here);
-                if ask.send().await.status != 422 {
+                let request =
+                    self.cluster.request(node, "POST /v1/quotes").rider(&rider).json(&here);
+                if request.send().await.status != 422 {
                     return None;
                 }
             }
@@ -93,33 +101,33 @@ impl Contract {
         })
         .await;
         for what in ["POST /v1/quotes", "POST /v1/bookings"] {
-            self.refuses(what, "NOT_SERVED", |ask| ask.rider(&rider).json(&here)).await;
+            self.refuses(what, "NOT_SERVED", |request| request.rider(&rider).json(&here)).await;
         }
         let cars = format!("GET /v1/cars?lat={}&lng={}", SQUARE.0, SQUARE.1);
-        self.refuses(&cars, "NOT_SERVED", |ask| ask).await;
+        self.refuses(&cars, "NOT_SERVED", |request| request).await;
         let policy = format!("GET /v1/policy/at?lat={}&lng={}", SQUARE.0, SQUARE.1);
-        self.refuses(&policy, "NOT_SERVED", |ask| ask).await;
-        self.refuses("GET /v1/policy/at?lat=91&lng=0", "BAD_COORDINATE", |ask| ask).await;
+        self.refuses(&policy, "NOT_SERVED", |request| request).await;
+        self.refuses("GET /v1/policy/at?lat=91&lng=0", "BAD_COORDINATE", |request| request).await;
     }
 
     /// Runs last, because it sets a city: other places are not served after that.
     pub(super) async fn hotspots(&mut self) {
         let hotspots = |lat: i32| format!("GET /v1/hotspots?lat={lat}&lng=1&vehicle_type=SEDAN");
-        self.refuses(&hotspots(91), "BAD_COORDINATE", |ask| ask).await;
-        self.refuses("GET /v1/cities/77/market", "DOCUMENT_NOT_FOUND", |ask| ask).await;
+        self.refuses(&hotspots(91), "BAD_COORDINATE", |request| request).await;
+        self.refuses("GET /v1/cities/77/market", "DOCUMENT_NOT_FOUND", |request| request).await;
         let city = json!({
             "name": "Sampletown", "rings": [[[10.0, 20.0], [10.0, 21.0], [11.0, 21.0]]],
             "currency": "USD", "languages": ["en"], "time_zone": "America/New_York",
         });
-        let set = self.cluster.ask(1, "PUT /v1/documents/city.78");
+        let set = self.cluster.request(1, "PUT /v1/documents/city.78");
         set.json(&json!({ "version": 0, "body": city })).send().await.expect(200);
         for node in self.cluster.running() {
             eventually("a node knows the city", async || {
-                let answer = self.cluster.get(node, "/v1/cities/78/market").await;
-                (answer.status == 200).then_some(())
+                let response = self.cluster.get(node, "/v1/cities/78/market").await;
+                (response.status == 200).then_some(())
             })
             .await;
         }
-        self.refuses(&hotspots(1), "NOT_SERVED", |ask| ask).await;
+        self.refuses(&hotspots(1), "NOT_SERVED", |request| request).await;
     }
 }

@@ -1,7 +1,7 @@
 //! The errors of the emergency service.
 
 use super::Contract;
-use crate::client::Ask;
+use crate::client::Request;
 use crate::nodes::eventually;
 use crate::people::unknown;
 use serde_json::{Value, json};
@@ -20,20 +20,21 @@ impl Contract {
         ] {
             let (method, step) = path.split_once(' ').unwrap();
             let what = format!("{method} /v1/sos/nobody{step}");
-            let with = |ask: Ask| if body.is_null() { ask } else { ask.json(&body) };
+            let with =
+                |request: Request| if body.is_null() { request } else { request.json(&body) };
             self.refuses(&what, "INCIDENT_NOT_FOUND", with).await;
         }
 
         let unknown = unknown(7);
         let safe = json!({ "safe": true });
-        let with = |ask: Ask| ask.rider(&unknown.rider).json(&safe);
+        let with = |request: Request| request.rider(&unknown.rider).json(&safe);
         let answer = |trip: &str| format!("POST /v1/trips/{trip}/safety-check");
         self.refuses(&answer(&unknown.trip), "TRIP_NOT_FOUND", with).await;
         let (_, _, _, trip) = self.trip(21, &[]).await;
         self.refuses(&answer(&trip), "UNAUTHORIZED", with).await;
 
         let taps = json!({ "entries": [{ "n": 0, "raised": {} }, { "n": 1, "raised": {} }] });
-        self.cluster.ask(1, "POST /v1/sos/ada-1").json(&taps).send().await.expect(201);
+        self.cluster.request(1, "POST /v1/sos/ada-1").json(&taps).send().await.expect(201);
         for node in self.cluster.running() {
             eventually(&format!("node {node} knows both taps"), async || {
                 let known = self.cluster.get(node, "/v1/sos/ada-1").await;
@@ -42,6 +43,6 @@ impl Contract {
             .await;
         }
         let close = "POST /v1/sos/ada-1/close";
-        self.refuses(close, "INCIDENT_RAISED_AGAIN", |ask| ask.json(&closing)).await;
+        self.refuses(close, "INCIDENT_RAISED_AGAIN", |request| request.json(&closing)).await;
     }
 }

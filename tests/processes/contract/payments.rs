@@ -1,7 +1,7 @@
 //! The errors of cards, payments, refunds and accounts.
 
 use super::Contract;
-use crate::client::Ask;
+use crate::client::Request;
 use crate::emulator::Emulator;
 use crate::nodes::eventually;
 use crate::people::{By, booking_body, unknown};
@@ -22,39 +22,40 @@ impl Contract {
         let body = |method: &str| if method == "PUT" { setup.clone() } else { json!({}) };
         for method in ["POST", "PUT", "DELETE"] {
             let what = format!("{method} {}", card(nobody));
-            self.refuses(&what, "RIDER_NOT_FOUND", |ask| ask.json(&body(method))).await;
+            self.refuses(&what, "RIDER_NOT_FOUND", |request| request.json(&body(method))).await;
         }
         for method in ["POST", "PUT"] {
             let what = format!("{method} {}", card(&rider));
-            self.refuses(&what, "PROVIDER_NOT_FOUND", |ask| ask.json(&body(method))).await;
+            self.refuses(&what, "PROVIDER_NOT_FOUND", |request| request.json(&body(method))).await;
         }
         let unban = format!("DELETE /v1/riders/{rider}/ban");
-        self.refuses_key_of(&unban, &format!("DELETE {}", card(&rider)), |ask| ask).await;
+        self.refuses_key_of(&unban, &format!("DELETE {}", card(&rider)), |request| request).await;
         let event = "POST /v1/providers/nobody/events";
-        self.refuses(event, "PROVIDER_NOT_FOUND", |ask| ask.json(&json!({}))).await;
+        self.refuses(event, "PROVIDER_NOT_FOUND", |request| request.json(&json!({}))).await;
         self.refuses(&format!("GET /v1/riders/{nobody}/totals"), "RIDER_NOT_FOUND", |a| a).await;
         let totals = format!("GET /v1/drivers/{no_driver}/totals");
-        self.refuses(&totals, "DRIVER_NOT_FOUND", |ask| ask).await;
+        self.refuses(&totals, "DRIVER_NOT_FOUND", |request| request).await;
         let credit = json!({ "kind": "CREDIT", "amount_minor": 5, "currency": "EUR" });
         let adjust = format!("POST /v1/drivers/{no_driver}/adjustments");
-        self.refuses(&adjust, "DRIVER_NOT_FOUND", |ask| ask.key("gift").json(&credit)).await;
-        self.refuses(&adjust.replace("POST", "GET"), "DRIVER_NOT_FOUND", |ask| ask).await;
+        self.refuses(&adjust, "DRIVER_NOT_FOUND", |request| request.key("gift").json(&credit))
+            .await;
+        self.refuses(&adjust.replace("POST", "GET"), "DRIVER_NOT_FOUND", |request| request).await;
         let driver = self.cluster.driver_at(2, "cole").await;
         let adjust = format!("POST /v1/drivers/{driver}/adjustments");
         for (code, body) in [
             ("PAYOUT_TOO_LARGE", json!({ "kind": "PAYOUT", "amount_minor": 5, "currency": "EUR" })),
             ("HOLD_NOT_FOUND", json!({ "kind": "RELEASE", "trip_id": unknown(7).trip })),
         ] {
-            self.refuses(&adjust, code, |ask| ask.key(code).json(&body)).await;
+            self.refuses(&adjust, code, |request| request.key(code).json(&body)).await;
         }
-        self.refuses_reuse(&adjust, credit, json!({ "amount_minor": 6 }), |ask| ask).await;
+        self.refuses_reuse(&adjust, credit, json!({ "amount_minor": 6 }), |request| request).await;
 
         let payment = unknown(7).trip.replace("trp_", "pay_");
         let empty = json!({});
         self.refuses(&format!("GET /v1/payments/{payment}"), "PAYMENT_NOT_FOUND", |a| a).await;
         for step in ["look-up", "pay", "refunds", "write-off"] {
             let what = format!("POST /v1/payments/{payment}/{step}");
-            let by = |ask: Ask| if step == "pay" { ask.rider(&rider) } else { ask };
+            let by = |request: Request| if step == "pay" { request.rider(&rider) } else { request };
             self.refuses(&what, "PAYMENT_NOT_FOUND", |a| by(a).key(&what).json(&empty)).await;
         }
     }
@@ -64,13 +65,13 @@ impl Contract {
         self.cluster.charges_cards().await;
         let (driver, rider, at) = self.pair(20).await;
         let book = booking_body(at);
-        let quotes = self.cluster.ask(1, "POST /v1/quotes").rider(&rider).json(&book);
+        let quotes = self.cluster.request(1, "POST /v1/quotes").rider(&rider).json(&book);
         let quotes = quotes.send().await.expect(200).json;
         assert_eq!(quotes["rides"][0]["payment_methods"], json!(["CARD", "CASH"]));
         self.refuses("POST /v1/bookings", "CARD_MISSING", |a| a.rider(&rider).json(&book)).await;
         let card = format!("PUT /v1/riders/{rider}/card");
         let early = json!({ "setup": "seti_unknown" });
-        self.refuses(&card, "CARD_NOT_READY", |ask| ask.json(&early)).await;
+        self.refuses(&card, "CARD_NOT_READY", |request| request.json(&early)).await;
 
         emulator.save_card(&self.cluster, &rider, "pm_card_chargeDeclined").await;
         self.cluster.book(&rider, at).await;
@@ -81,31 +82,32 @@ impl Contract {
         self.refuses("POST /v1/bookings", "PAYMENT_DUE", |a| a.rider(&rider).json(&book)).await;
         let pay = format!("POST /v1/payments/{payment}/pay");
         let other = unknown(7).rider;
-        self.refuses(&pay, "UNAUTHORIZED", |ask| ask.rider(&other)).await;
-        let by_rider = |ask: Ask| ask.rider(&rider);
+        self.refuses(&pay, "UNAUTHORIZED", |request| request.rider(&other)).await;
+        let by_rider = |request: Request| request.rider(&rider);
         let remove = format!("DELETE /v1/riders/{rider}/card");
         self.refuses_key_of(&remove, &pay, by_rider).await;
         self.refuses(&pay, "CARD_MISSING", by_rider).await;
 
         let write_off = format!("POST /v1/payments/{payment}/write-off");
         let unban = format!("DELETE /v1/riders/{rider}/ban");
-        self.refuses_key_of(&unban, &write_off, |ask| ask).await;
+        self.refuses_key_of(&unban, &write_off, |request| request).await;
         let setup = emulator.save_card(&self.cluster, &rider, "pm_card_visa").await;
         let saved = json!({ "setup": setup });
-        let key = |ask: Ask| ask.key(&format!("key of {unban} and {write_off}")).json(&saved);
+        let key =
+            |request: Request| request.key(&format!("key of {unban} and {write_off}")).json(&saved);
         self.refuses(&card, "IDEMPOTENCY_KEY_REUSED", key).await;
-        let paid = by_rider(self.cluster.ask(1, &pay)).send().await.expect(200);
+        let paid = by_rider(self.cluster.request(1, &pay)).send().await.expect(200);
         assert_eq!(paid.json["status"], "PAID", "{}", paid.text);
         for what in [&pay, &write_off] {
             self.refuses(what, "PAYMENT_SETTLED", by_rider).await;
         }
         let refund = format!("POST /v1/payments/{payment}/refunds");
         let much = json!({ "amount_minor": 1_000_000 });
-        self.refuses(&refund, "REFUND_TOO_LARGE", |ask| ask.key("much").json(&much)).await;
+        self.refuses(&refund, "REFUND_TOO_LARGE", |request| request.key("much").json(&much)).await;
         let one = json!({ "amount_minor": 1 });
-        self.refuses_reuse(&refund, one, json!({ "amount_minor": 2 }), |ask| ask).await;
+        self.refuses_reuse(&refund, one, json!({ "amount_minor": 2 }), |request| request).await;
         let event = "POST /v1/providers/stripe/events";
-        self.refuses(event, "BAD_SIGNATURE", |ask| ask.json(&json!({}))).await;
+        self.refuses(event, "BAD_SIGNATURE", |request| request.json(&json!({}))).await;
         self.cash().await;
         self.refused_card(emulator, &rider).await;
     }
@@ -118,12 +120,12 @@ impl Contract {
         for node in self.cluster.running() {
             self.cluster.hang_up(node);
             eventually("a node uses the other service", async || {
-                let answer = self.cluster.ask(node, &card).rider(rider).send().await;
-                (answer.json["code"] == "CARD_NOT_READY").then_some(())
+                let response = self.cluster.request(node, &card).rider(rider).send().await;
+                (response.json["code"] == "CARD_NOT_READY").then_some(())
             })
             .await;
         }
-        self.refuses(&card, "CARD_NOT_READY", |ask| ask.rider(rider)).await;
+        self.refuses(&card, "CARD_NOT_READY", |request| request.rider(rider)).await;
     }
 
     /// The errors of a ride that is paid in cash.
@@ -131,7 +133,7 @@ impl Contract {
         let paid = json!({ "paid": true });
         let nobody = unknown(7);
         let lost = format!("POST /v1/trips/{}/cash", nobody.trip);
-        let by_nobody = |ask: Ask| ask.driver(&nobody.driver).json(&paid);
+        let by_nobody = |request: Request| request.driver(&nobody.driver).json(&paid);
         self.refuses(&lost, "TRIP_NOT_FOUND", by_nobody).await;
         let (driver, rider, at) = self.pair(21).await;
         let mut book = booking_body(at);
@@ -142,10 +144,10 @@ impl Contract {
         let cash = format!("POST /v1/trips/{trip}/cash");
         self.refuses(&cash, "UNAUTHORIZED_DRIVER", by_nobody).await;
         let unpaid = json!({ "paid": false });
-        self.refuses_reuse(&cash, paid.clone(), unpaid, |ask| ask.driver(&driver)).await;
-        self.refuses(&cash, "CASH_NOT_DUE", |ask| ask.driver(&driver).json(&paid)).await;
+        self.refuses_reuse(&cash, paid.clone(), unpaid, |request| request.driver(&driver)).await;
+        self.refuses(&cash, "CASH_NOT_DUE", |request| request.driver(&driver).json(&paid)).await;
         let refund = format!("POST /v1/payments/{}/refunds", trip.replace("trp_", "pay_"));
-        let all = |ask: Ask| ask.key("cash").json(&json!({}));
+        let all = |request: Request| request.key("cash").json(&json!({}));
         self.refuses(&refund, "PAID_IN_CASH", all).await;
     }
 }

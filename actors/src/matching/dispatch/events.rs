@@ -2,9 +2,9 @@
 
 use proto::record::Offer;
 use proto::record::command::OfferFate;
-use proto::record::matching::explain::{Asked, Dropped};
+use proto::record::matching::explain::{Dropped, SearchedNode};
 use proto::record::positions::cell::{Candidate, Crowd};
-use proto::rpc::{ClaimAnswer, HoldAnswer, OfferNews};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{BookingId, DriverId, MonoMs, OfferId, WallMs};
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub struct Ranked {
     pub version: u64,
 }
 
-/// A driver that a search or a board returned, with estimates that the shell adds.
+/// A driver that a search or a board returned, with estimates that the actor adds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Prospect {
     /// The driver and their position. If their trip ends soon, it is the position where it ends.
@@ -50,7 +50,7 @@ impl Prospect {
     }
 }
 
-/// The result of a search. It is empty if no cell answered.
+/// The result of a search. It is empty if no cell responded.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Findings {
     /// The drivers found.
@@ -59,10 +59,10 @@ pub struct Findings {
     pub waiting: u32,
     /// The other bookings that were made nearby lately.
     pub crowd: Crowd,
-    /// True if an owner did not answer in time.
+    /// True if an owner did not respond in time.
     pub partial: bool,
-    /// The owners that were asked.
-    pub asked: Vec<Asked>,
+    /// The owners that were queried.
+    pub requested: Vec<SearchedNode>,
     /// Drivers that the owners checked and left out.
     pub dropped: Vec<Dropped>,
     /// True if the candidates come from the queue of the pickup's zone. They are offered the
@@ -83,7 +83,7 @@ pub struct Start {
     pub offers_made: usize,
     /// Drivers that get no further offer: they had one, or cancelled the trip.
     pub passed_over: BTreeSet<DriverId>,
-    /// Offers that were pending when the last shell stopped.
+    /// Offers that were pending when the last actor stopped.
     pub pending: Vec<Offer>,
     /// Time that lapsed promises took, in milliseconds. `None` if there was none.
     pub waited_ms: Option<u64>,
@@ -96,22 +96,22 @@ pub enum Event {
     Found(Findings),
     /// The node is overloaded. Search again a little later.
     Deferred,
-    /// The answer to a claim on a driver. `None` after a timeout.
-    Claimed(DriverId, Option<ClaimAnswer>),
+    /// The response to a claim on a driver. `None` after a timeout.
+    Claimed(DriverId, Option<ClaimResponse>),
     /// The driver is no longer free, as their record shows. No claim was sent. Contains the booking
     /// that they are busy with, if any.
     Taken(DriverId, Option<BookingId>),
     /// The offer to a driver was recorded. `None` if it was refused.
     Started(DriverId, Option<Offer>),
-    /// The driver's answer to a hold. `None` after a timeout.
-    Held(OfferId, Option<HoldAnswer>),
+    /// The driver's response to a hold. `None` after a timeout.
+    Held(OfferId, Option<HoldResponse>),
     /// The driver's actor reports the end of an offer.
     News(OfferId, OfferNews),
     /// An operator offers the booking to a driver of their choice. The offer is recorded.
     Chosen(Offer),
     /// A car became free nearby.
     Woken(Prospect),
-    /// A booking was asked to yield this driver. `None` if there was no booking to ask.
+    /// A booking got a request to yield this driver. `None` if there was no such booking.
     YieldRequested(Option<DriverId>),
     /// The booking needs no driver any more. An offer won, or `None` if it was cancelled or has
     /// expired.
@@ -120,16 +120,16 @@ pub enum Event {
     Tick,
 }
 
-/// An action for the shell.
+/// An action for the actor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Search the cells within a radius, and post on their boards. Answered by `Found` or
+    /// Search the cells within a radius, and post on their boards. Response: `Found` or
     /// `Deferred`.
     Search {
         /// In metres.
         radius_m: u32,
     },
-    /// Claim a driver. Answered by `Claimed` or `Taken`.
+    /// Claim a driver. Response: `Claimed` or `Taken`.
     Claim {
         /// The driver and their cost.
         candidate: Ranked,
@@ -138,22 +138,22 @@ pub enum Effect {
         /// True if other bookings wait nearby.
         contended: bool,
     },
-    /// Create and record an offer. Answered by `Started`.
+    /// Create and record an offer. Response: `Started`.
     Start {
         /// The driver.
         candidate: Ranked,
         attempt: u16,
     },
-    /// Hold the driver of a recorded offer. Answered by `Held`.
+    /// Hold the driver of a recorded offer. Response: `Held`.
     Hold(Box<Offer>),
-    /// Hold a driver with a rider aboard for their next ride. Answered by `Held`.
+    /// Hold a driver with a rider aboard for their next ride. Response: `Held`.
     HoldNext(Box<Offer>),
     /// Record that an offer ended.
     EndOffer(OfferId, OfferFate),
     /// Free the driver of an offer that can no longer become a trip.
     Release(DriverId, OfferId),
-    /// Ask another booking to yield a driver that is on the way to its rider, because no free
-    /// driver can come. Answered by `YieldRequested`. If the driver becomes free, the boards wake
+    /// Request that another booking yield a driver that is on the way to its rider, because no free
+    /// driver can come. Response: `YieldRequested`. If the driver becomes free, the boards wake
     /// this booking.
     RequestYield {
         /// Maximum driving time to the pickup, in milliseconds.
@@ -161,7 +161,7 @@ pub enum Effect {
         /// Drivers that were requested before, without success.
         but_not: BTreeSet<DriverId>,
     },
-    /// Record that the search ended without a driver. Answered by `Settled`.
+    /// Record that the search ended without a driver. Response: `Settled`.
     Expire,
     /// Remove the posts from the boards, and stop.
     Finish,

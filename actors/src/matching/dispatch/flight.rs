@@ -1,5 +1,5 @@
 //! The drivers that a booking has asked. They are being claimed, or their offer is being recorded,
-//! held or answered. Each of them takes one of the places that the fan-out allows, except for
+//! held or responded to. Each of them takes one of the places that the fan-out allows, except for
 //! drivers whom an operator has chosen.
 
 use super::Ranked;
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Out {
     pub(super) driver: DriverId,
-    /// When the booking stops waiting for the driver's answer.
+    /// When the booking stops waiting for the driver's response.
     pub(super) until: MonoMs,
     /// True if an operator has chosen the driver.
     chosen: bool,
@@ -28,7 +28,7 @@ pub(super) struct Flight {
 }
 
 impl Flight {
-    /// Returns the number of unanswered requests. Each gets an answer.
+    /// Returns the number of pending requests. Each gets a response.
     pub(super) fn under_way(&self) -> usize {
         self.claiming.len() + self.starting.len() + self.holding.len()
     }
@@ -46,7 +46,7 @@ impl Flight {
     }
 
     /// Returns true if the driver is being claimed, or their offer is being recorded.
-    pub(super) fn asks(&self, driver: DriverId) -> bool {
+    pub(super) fn requests(&self, driver: DriverId) -> bool {
         self.claiming.contains_key(&driver) || self.starting.contains_key(&driver)
     }
 
@@ -54,7 +54,7 @@ impl Flight {
         self.claiming.insert(candidate.driver, candidate);
     }
 
-    /// Removes an answered claim and returns its candidate.
+    /// Removes a claim that has its response, and returns its candidate.
     pub(super) fn claimed(&mut self, driver: DriverId) -> Option<Ranked> {
         self.claiming.remove(&driver)
     }
@@ -63,28 +63,29 @@ impl Flight {
         self.starting.insert(candidate.driver, candidate.binds);
     }
 
-    /// Removes an answered record of an offer. Returns true if the offer is for a next ride.
+    /// Removes the record of an offer after its response. Returns true if the offer is for a next
+    /// ride.
     pub(super) fn started(&mut self, driver: DriverId) -> Option<bool> {
         self.starting.remove(&driver)
     }
 
-    /// Adds a pending offer, whose answer is awaited until `until`.
+    /// Adds a pending offer, whose response is awaited until `until`.
     pub(super) fn out(&mut self, offer: &Offer, until: MonoMs) {
         let chosen = offer.rank == 0;
         self.out.insert(offer.id, Out { driver: offer.driver, until, chosen });
     }
 
-    /// Adds a hold that the driver has not answered.
+    /// Adds a hold that the driver has not responded to.
     pub(super) fn hold(&mut self, offer: OfferId) {
         self.holding.insert(offer);
     }
 
-    /// Removes an answered hold.
+    /// Removes a hold that has its response.
     pub(super) fn held(&mut self, offer: OfferId) {
         self.holding.remove(&offer);
     }
 
-    /// Changes how long an offer's answer is awaited.
+    /// Changes how long an offer's response is awaited.
     pub(super) fn wait_until(&mut self, offer: OfferId, until: MonoMs) {
         if let Some(out) = self.out.get_mut(&offer) {
             out.until = until;

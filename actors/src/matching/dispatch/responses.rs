@@ -1,4 +1,4 @@
-//! Handlers for the answers that a dispatch receives: of a search, a claim, a record, a hold or a
+//! Handlers for the responses that a dispatch receives: of a search, a claim, a record, a hold or a
 //! board.
 
 use super::{
@@ -10,7 +10,7 @@ use proto::record::Offer;
 use proto::record::command::OfferFate;
 use proto::record::matching::explain::{Dropped, Fate, Filter};
 use proto::record::positions::cell::Candidate;
-use proto::rpc::{ClaimAnswer, HoldAnswer};
+use proto::rpc::{ClaimResponse, HoldResponse};
 use proto::{BookingId, DriverId, MonoMs, OfferId};
 use std::cmp::Reverse;
 
@@ -89,9 +89,9 @@ impl Dispatch {
         }
     }
 
-    /// Asks another booking to yield its driver, if no free driver can come.
+    /// Requests that another booking yield its driver, if no free driver can come.
     fn appeal(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
-        let within_ms = cost::appeal_ms(&self.policy, self.asks(now));
+        let within_ms = cost::appeal_ms(&self.policy, self.requests(now));
         if let Some(within_ms) = within_ms.filter(|_| !self.appeals && self.flight.nothing_out()) {
             self.appeals = true;
             out.push(Effect::RequestYield { within_ms, but_not: self.appealed.clone() });
@@ -100,9 +100,9 @@ impl Dispatch {
 
     /// Handles the end of a request to yield. If the driver does not become free, the next request
     /// is for another one.
-    pub(super) fn was_appealed(&mut self, asked: Option<DriverId>) {
+    pub(super) fn was_appealed(&mut self, requested: Option<DriverId>) {
         self.appeals = false;
-        match asked {
+        match requested {
             Some(driver) => {
                 self.appealed.insert(driver);
             }
@@ -120,10 +120,10 @@ impl Dispatch {
             return Err(Filter::Silent);
         }
         if !self.queued {
-            cost::fits(&self.policy, prospect, self.asks(now))?;
+            cost::fits(&self.policy, prospect, self.requests(now))?;
         }
         let awaited = self.awaited.get(&driver);
-        let binds = cost::binds(&self.policy, prospect, self.asks(now));
+        let binds = cost::binds(&self.policy, prospect, self.requests(now));
         let awaited = awaited.filter(|_| !binds);
         if prospect.free_in_ms > 0 && awaited.is_some_and(|since| self.was_due(now, *since)) {
             return Err(Filter::Busy);
@@ -145,14 +145,14 @@ impl Dispatch {
         &mut self,
         now: MonoMs,
         driver: DriverId,
-        answer: Option<ClaimAnswer>,
+        response: Option<ClaimResponse>,
         out: &mut Vec<Effect>,
     ) {
         let Some(candidate) = self.flight.claimed(driver) else { return };
-        let fate = match answer {
-            Some(ClaimAnswer::Granted) => Fate::Granted,
-            Some(ClaimAnswer::Lost(to)) => Fate::Lost(to),
-            Some(ClaimAnswer::Busy(with)) => Fate::Busy(with),
+        let fate = match response {
+            Some(ClaimResponse::Granted) => Fate::Granted,
+            Some(ClaimResponse::Lost(to)) => Fate::Lost(to),
+            Some(ClaimResponse::Busy(with)) => Fate::Busy(with),
             None => Fate::Silent,
         };
         self.trace.fate(driver, fate);
@@ -216,7 +216,7 @@ impl Dispatch {
         out.push(Effect::Hold(Box::new(offer)));
     }
 
-    /// Counts a new offer, and waits for its driver's answer. An offer that is sent again counts
+    /// Counts a new offer, and waits for its driver's response. An offer that is sent again counts
     /// once.
     fn recorded(&mut self, now: MonoMs, offer: &Offer) {
         if self.flight.is_out(offer.id) {
@@ -226,23 +226,23 @@ impl Dispatch {
         self.passed_over.insert(offer.driver);
         self.candidates.retain(|candidate| candidate.driver != offer.driver);
         self.trace.offered(offer.driver, offer.id);
-        self.await_answer(now, offer);
+        self.await_response(now, offer);
     }
 
     pub(super) fn held(
         &mut self,
         now: MonoMs,
         offer: OfferId,
-        answer: Option<HoldAnswer>,
+        response: Option<HoldResponse>,
         out: &mut Vec<Effect>,
     ) {
         self.flight.held(offer);
-        match answer {
-            Some(HoldAnswer::Held) => {
+        match response {
+            Some(HoldResponse::Held) => {
                 let wait_ms = u64::from(self.policy.offer_ttl_ms) + OFFER_GRACE_MS;
                 self.flight.wait_until(offer, now.plus_ms(wait_ms));
             }
-            Some(HoldAnswer::Busy | HoldAnswer::Gone) => {
+            Some(HoldResponse::Busy | HoldResponse::Gone) => {
                 self.end_offer(offer, OfferFate::NotHeld, out);
             }
             // The hold timed out. If the driver has the offer all the same, their own timer frees

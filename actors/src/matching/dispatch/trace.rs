@@ -45,7 +45,7 @@ impl Trace {
             age_ms,
             waiting: findings.waiting,
             partial: findings.partial,
-            asked: std::mem::take(&mut findings.asked),
+            requested: std::mem::take(&mut findings.requested),
             considered: ranked.iter().take(CONSIDERED_MAX).map(|one| told(one, false)).collect(),
             dropped,
             more_dropped,

@@ -1,10 +1,10 @@
-//! Compares the register and [`watch`] with a plain list that sees all events. Single cases test
+//! Compares the register and [`tracker`] with a plain list that sees all events. Single cases test
 //! the selection of the next driver.
 
 use super::*;
 use crate::machine::{Machine, system};
 use crate::matching::queue::tracker::{
-    DriverRecord, NAMED_MS, PATIENCE_MS, Pick, PickRequest, QueueTracker, Rules, SeenDriver,
+    DriverRecord, NAMED_MS, Pick, PickRequest, QueueTracker, Rules, SeenDriver, TIMEOUT_MS,
 };
 use proptest::prelude::*;
 use proto::machine::{Level, StateMachine};
@@ -31,7 +31,7 @@ fn anywhere() -> Point {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Whereabouts {
+enum Location {
     Inside,
     Outside,
     Unseen,
@@ -40,7 +40,7 @@ enum Whereabouts {
 /// The true state of a driver.
 #[derive(Debug, Clone, Copy)]
 struct Car {
-    place: Whereabouts,
+    place: Location,
     at: WallMs,
     status: DriverStatus,
     refused: u32,
@@ -53,14 +53,14 @@ impl Car {
     fn record(self, n: usize) -> DriverRecord {
         let rides = self.status == DriverStatus::Accepted;
         DriverRecord {
-            standing: standing(n, self.status, self.version),
+            availability: availability(n, self.status, self.version),
             refused: self.refused,
             rides,
         }
     }
 }
 
-fn standing(n: usize, status: DriverStatus, version: u64) -> DriverAvailability {
+fn availability(n: usize, status: DriverStatus, version: u64) -> DriverAvailability {
     let kind = if n.is_multiple_of(2) { VehicleType::Sedan } else { VehicleType::Suv };
     let seats_free = if status == DriverStatus::Accepted { 0 } else { 4 };
     let driver = driver(n);
@@ -85,7 +85,7 @@ fn standing(n: usize, status: DriverStatus, version: u64) -> DriverAvailability 
 /// Events between two polls.
 #[derive(Debug, Clone, Copy)]
 enum Event {
-    Moves(usize, Whereabouts),
+    Moves(usize, Location),
     Stands(usize, DriverStatus),
     Refuses(usize),
     Waits(u64),
@@ -94,7 +94,7 @@ enum Event {
 }
 
 fn event() -> impl Strategy<Value = Event> {
-    use Whereabouts::{Inside, Outside, Unseen};
+    use Location::{Inside, Outside, Unseen};
     let places = prop::sample::select(vec![Inside, Inside, Inside, Outside, Unseen]);
     let stands = prop::sample::select(vec![
         DriverStatus::Free,
@@ -120,7 +120,7 @@ struct Plain {
     refused: u32,
 }
 
-struct World {
+struct Model {
     cars: [Car; FLEET],
     now: u64,
     queue: Queue,
@@ -128,10 +128,10 @@ struct World {
     plain: Vec<Plain>,
 }
 
-impl World {
+impl Model {
     fn new() -> Self {
         let car = Car {
-            place: Whereabouts::Unseen,
+            place: Location::Unseen,
             at: WallMs(0),
             status: DriverStatus::Free,
             refused: 5,
@@ -147,7 +147,7 @@ impl World {
         match event {
             // The record of a driver without a position is read only now and then. So a changed
             // record is seen before the driver disappears.
-            Event::Moves(n, Whereabouts::Unseen) if self.cars[n].changed => {}
+            Event::Moves(n, Location::Unseen) if self.cars[n].changed => {}
             Event::Moves(n, place) => {
                 (self.cars[n].place, self.cars[n].at) = (place, WallMs(number));
             }
@@ -155,7 +155,7 @@ impl World {
             Event::Refuses(n) => {
                 let works =
                     matches!(self.cars[n].status, DriverStatus::Free | DriverStatus::Offered);
-                if works && self.cars[n].place != Whereabouts::Unseen {
+                if works && self.cars[n].place != Location::Unseen {
                     self.cars[n].refused += 1;
                     self.stands(n, DriverStatus::Free);
                 }
@@ -171,7 +171,7 @@ impl World {
 
     fn stands(&mut self, n: usize, status: DriverStatus) {
         let car = &mut self.cars[n];
-        if car.place != Whereabouts::Unseen {
+        if car.place != Location::Unseen {
             (car.status, car.version, car.changed) = (status, car.version + 1, true);
         }
     }
@@ -181,17 +181,17 @@ impl World {
         let now = MonoMs(self.now);
         let seen = |(n, car): (usize, &Car)| {
             let Car { place, at, status, version, .. } = *car;
-            let inside = place == Whereabouts::Inside;
+            let inside = place == Location::Inside;
             let sight =
                 SeenDriver { driver: driver(n), point: anywhere(), at, inside, status, version };
-            (place != Whereabouts::Unseen).then_some(sight)
+            (place != Location::Unseen).then_some(sight)
         };
         let sights: Vec<SeenDriver> = self.cars.iter().enumerate().filter_map(seen).collect();
         self.watch.looked(now, &sights, true);
         self.move_on();
-        for asked in self.watch.to_read(now) {
-            let n = (0..FLEET).find(|n| driver(*n) == asked).unwrap();
-            self.watch.read(now, asked, Some(self.cars[n].record(n)));
+        for requested in self.watch.to_read(now) {
+            let n = (0..FLEET).find(|n| driver(*n) == requested).unwrap();
+            self.watch.read(now, requested, Some(self.cars[n].record(n)));
         }
         self.move_on();
         self.look_plainly();
@@ -215,14 +215,14 @@ impl World {
     fn look_plainly(&mut self) {
         let Self { cars, now, plain, .. } = self;
         for place in plain.iter_mut() {
-            if cars[place.n].place == Whereabouts::Inside {
+            if cars[place.n].place == Location::Inside {
                 place.inside_at = *now;
             }
         }
         let works = |n: usize| matches!(cars[n].status, DriverStatus::Free | DriverStatus::Offered);
         plain.retain(|place| works(place.n) && *now - place.inside_at <= RULES.grace_ms);
         let mut coming: Vec<usize> = (0..FLEET)
-            .filter(|n| cars[*n].place == Whereabouts::Inside)
+            .filter(|n| cars[*n].place == Location::Inside)
             .filter(|n| cars[*n].status == DriverStatus::Free)
             .filter(|n| plain.iter().all(|place| place.n != *n))
             .collect();
@@ -244,23 +244,23 @@ impl World {
 
 proptest! {
     #[test]
-    fn the_order_is_that_of_arrival_whoever_leaves_refuses_or_dies(
+    fn the_order_is_that_of_arrival_when_drivers_leave_refuse_or_die(
         rounds in prop::collection::vec(prop::collection::vec(event(), 1..4), 1..60),
     ) {
-        let mut world = World::new();
+        let mut model = Model::new();
         let mut number = 0;
         for round in rounds {
             for event in round {
                 number += 1;
-                world.happens(number, event);
+                model.happens(number, event);
             }
-            world.look();
-            let order: Vec<DriverId> = world.queue.places.iter().map(|it| it.driver).collect();
-            let plain: Vec<DriverId> = world.plain.iter().map(|it| driver(it.n)).collect();
+            model.look();
+            let order: Vec<DriverId> = model.queue.places.iter().map(|it| it.driver).collect();
+            let plain: Vec<DriverId> = model.plain.iter().map(|it| driver(it.n)).collect();
             prop_assert_eq!(order, plain);
-            if !world.queue.places.is_empty() {
-                let sorted = world.queue.places.is_sorted_by_key(|place| place.since);
-                prop_assert!(sorted, "{:?}", world.queue);
+            if !model.queue.places.is_empty() {
+                let sorted = model.queue.places.is_sorted_by_key(|place| place.since);
+                prop_assert!(sorted, "{:?}", model.queue);
             }
         }
     }
@@ -337,7 +337,7 @@ impl Three {
         let kind = VehicleType::Sedan;
         let need = Need::seat(kind);
         let not = not.iter().map(|n| driver(*n)).collect();
-        let booking = BookingId::mint(Slot(1), WallMs(booking), booking);
+        let booking = BookingId::generate(Slot(1), WallMs(booking), booking);
         let wanted = PickRequest { booking, need: &need, not: &not, read: &self.read };
         self.watch.pick(MonoMs(now), &self.queue, &RULES, wanted)
     }
@@ -371,11 +371,11 @@ impl Three {
 }
 
 fn record(n: usize, status: DriverStatus, version: u64) -> DriverRecord {
-    DriverRecord { standing: standing(n, status, version), refused: 0, rides: false }
+    DriverRecord { availability: availability(n, status, version), refused: 0, rides: false }
 }
 
 #[test]
-fn it_is_the_turn_of_the_first_who_can_serve_the_booking_once_his_record_says_so() {
+fn it_is_the_turn_of_the_first_who_can_serve_the_booking_once_the_record_says_so() {
     let mut three = Three::new();
     assert_eq!(three.pick(0, 1, &[]), Pick::Read(driver(0)));
     three.reads(0, 0, Some(DriverStatus::Free));
@@ -391,7 +391,7 @@ fn it_is_the_turn_of_the_first_who_can_serve_the_booking_once_his_record_says_so
 fn who_was_named_to_a_booking_is_named_to_no_other_for_a_moment() {
     let mut three = Three::new();
     three.reads(0, 0, Some(DriverStatus::Free));
-    let first = BookingId::mint(Slot(1), WallMs(1), 1);
+    let first = BookingId::generate(Slot(1), WallMs(1), 1);
     three.watch.name(MonoMs(0), driver(0), first);
     assert_eq!(three.pick(1, 1, &[]), Pick::Take(driver(0)), "the same booking again");
     assert_eq!(three.pick(1, 2, &[]), Pick::Read(driver(1)));
@@ -420,10 +420,10 @@ fn a_record_that_does_not_come_is_waited_for_and_not_for_ever() {
     assert_eq!(three.pick(0, 1, &[]), Pick::Wait);
     three.read.clear();
     assert_eq!(three.pick(1, 1, &[]), Pick::Read(driver(0)));
-    (0..3).for_each(|n| three.sees(PATIENCE_MS, n, true));
-    assert_eq!(three.pick(PATIENCE_MS, 1, &[]), Pick::Read(driver(1)), "the next one's turn");
-    three.reads(PATIENCE_MS, 0, Some(DriverStatus::Free));
-    assert_eq!(three.pick(PATIENCE_MS, 1, &[]), Pick::Take(driver(0)));
+    (0..3).for_each(|n| three.sees(TIMEOUT_MS, n, true));
+    assert_eq!(three.pick(TIMEOUT_MS, 1, &[]), Pick::Read(driver(1)), "the next one's turn");
+    three.reads(TIMEOUT_MS, 0, Some(DriverStatus::Free));
+    assert_eq!(three.pick(TIMEOUT_MS, 1, &[]), Pick::Take(driver(0)));
 }
 
 #[test]
@@ -440,7 +440,7 @@ fn nobody_is_absent_because_the_keeper_or_a_cell_is_late() {
 }
 
 #[test]
-fn who_said_yes_keeps_his_place_until_he_has_the_trip() {
+fn who_said_yes_keeps_the_place_until_the_trip_is_assigned() {
     let mut three = Three::new();
     three.reads(0, 0, Some(DriverStatus::Accepted));
     assert_eq!(three.steps(), [], "the booking may still refuse");
@@ -450,7 +450,7 @@ fn who_said_yes_keeps_his_place_until_he_has_the_trip() {
     assert_eq!(three.steps(), [QueueStep::Leave(driver(0))]);
     // A cell with the old record does not bring the driver back, but one with the new record does.
     three.leaves(0, 0);
-    three.watch.looked(MonoMs(250), &[], false); // the driver's cell did not answer
+    three.watch.looked(MonoMs(250), &[], false); // the driver's cell did not respond
     three.sees(500, 0, true);
     assert_eq!(three.steps(), []);
     let point = anywhere();
@@ -478,7 +478,7 @@ fn a_record_that_lacks_the_trip_is_read_again_though_its_version_stays() {
 }
 
 #[test]
-fn a_record_that_did_not_come_is_asked_for_again() {
+fn a_record_that_did_not_come_is_requested_again() {
     let mut three = Three::new();
     assert_eq!(three.watch.to_read(MonoMs(0)).len(), 3);
     (0..3).for_each(|n| three.reads(0, n, Some(DriverStatus::Free)));

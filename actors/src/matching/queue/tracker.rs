@@ -31,10 +31,10 @@ pub const READS_MAX: usize = 128;
 const READ_AGAIN_MS: u64 = 5_000;
 /// Time until a record is requested again that did not arrive, or that will change soon, in
 /// milliseconds.
-const ASK_AGAIN_MS: u64 = 1_000;
+const RETRY_AFTER_MS: u64 = 1_000;
 /// How long a queue waits for the record of its next driver, in milliseconds. It is enough for a
 /// takeover of the driver's partition, with a margin. Then the turn goes to the next driver.
-pub const PATIENCE_MS: u64 = 6_000;
+pub const TIMEOUT_MS: u64 = 6_000;
 /// How long a driver that was selected for one booking is not selected for another, in
 /// milliseconds. By then their record shows the offer.
 pub const NAMED_MS: u64 = 1_500;
@@ -69,7 +69,7 @@ pub struct SeenDriver {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DriverRecord {
     /// The driver's status and capabilities.
-    pub standing: DriverAvailability,
+    pub availability: DriverAvailability,
     /// Number of offers that the driver has ever refused.
     pub refused: u32,
     /// True if the driver has a trip. An accepted offer alone is not enough, because the booking
@@ -78,22 +78,22 @@ pub struct DriverRecord {
 }
 
 impl DriverRecord {
-    /// Returns true if the driver has accepted an offer, and the booking has not answered yet.
+    /// Returns true if the driver has accepted an offer, and the booking has not responded yet.
     fn expects_trip(&self) -> bool {
-        self.standing.status == DriverStatus::Accepted && !self.rides
+        self.availability.status == DriverStatus::Accepted && !self.rides
     }
 }
 
 impl From<&Driver> for DriverRecord {
     fn from(driver: &Driver) -> Self {
         let rides = matches!(driver.current, Some(Commitment::Accepted { trip: Some(_), .. }));
-        Self { standing: driver.standing(), refused: driver.refused, rides }
+        Self { availability: driver.availability(), refused: driver.refused, rides }
     }
 }
 
 /// The known facts about a waiting driver.
 #[derive(Debug, Clone, Copy)]
-struct Known {
+struct WaitingDriver {
     /// When the driver was last seen in the zone. At first, when this leader began.
     inside_at: MonoMs,
     /// True if the driver was seen outside since then.
@@ -108,14 +108,14 @@ struct Known {
     /// When the record last arrived.
     read_at: Option<MonoMs>,
     /// When the record was requested, if it has not arrived since.
-    asked_at: Option<MonoMs>,
+    sent_at: Option<MonoMs>,
     /// Since when requests for the record fail.
     silent_since: Option<MonoMs>,
     /// The booking that the driver was selected for, and until when that counts.
     named: Option<(BookingId, MonoMs)>,
 }
 
-impl Known {
+impl WaitingDriver {
     const fn since(now: MonoMs) -> Self {
         Self {
             inside_at: now,
@@ -125,7 +125,7 @@ impl Known {
             status: None,
             record: None,
             read_at: None,
-            asked_at: None,
+            sent_at: None,
             silent_since: None,
             named: None,
         }
@@ -138,8 +138,9 @@ impl Known {
     }
 
     fn has_left(&self, looked_at: Option<MonoMs>, rules: &Rules) -> bool {
-        let ended =
-            |record: DriverRecord| record.rides || record.standing.status == DriverStatus::Offline;
+        let ended = |record: DriverRecord| {
+            record.rides || record.availability.status == DriverStatus::Offline
+        };
         self.record.is_some_and(ended) || self.unseen_ms(looked_at) > rules.grace_ms
     }
 
@@ -151,17 +152,17 @@ impl Known {
 
     /// Returns true if the driver's record should be read: it is missing, outdated or due.
     fn is_unread(&self, now: MonoMs) -> bool {
-        if let Some(asked_at) = self.asked_at {
-            return now.since(asked_at) >= ASK_AGAIN_MS;
+        if let Some(sent_at) = self.sent_at {
+            return now.since(sent_at) >= RETRY_AFTER_MS;
         }
         let Some(read_at) = self.read_at else { return true };
-        let read = self.record.map(|record| record.standing.version);
+        let read = self.record.map(|record| record.availability.version);
         let unseen = self.seen_at.is_none_or(|seen_at| seen_at < now);
         // The version of the record stays the same when the driver gets the trip.
         let undecided = self.record.is_some_and(|record| record.expects_trip());
         read < self.status.map(|(version, _)| version)
             || unseen && now.since(read_at) >= READ_AGAIN_MS
-            || undecided && now.since(read_at) >= ASK_AGAIN_MS
+            || undecided && now.since(read_at) >= RETRY_AFTER_MS
     }
 }
 
@@ -193,7 +194,7 @@ pub enum Pick {
 /// The leader's view of one queue. See the module's text.
 #[derive(Debug, Default)]
 pub struct QueueTracker {
-    known: BTreeMap<DriverId, Known>,
+    known: BTreeMap<DriverId, WaitingDriver>,
     /// Drivers that were seen in the zone and have no place yet. The value is when that began, by
     /// this leader's clock and then by the phone's.
     coming: BTreeMap<DriverId, (MonoMs, WallMs)>,
@@ -201,7 +202,7 @@ pub struct QueueTracker {
     /// record. A cell with an older version would bring them back.
     left: BTreeMap<DriverId, u64>,
     has_looked: bool,
-    /// When all cells of the zone last answered the same poll.
+    /// When all cells of the zone last responded to the same poll.
     looked_at: Option<MonoMs>,
 }
 
@@ -213,7 +214,7 @@ impl QueueTracker {
         self.left.extend(gone.filter_map(|(driver, known)| Some((*driver, known.status?.0))));
         self.known.retain(|driver, _| here.contains(driver));
         for driver in here {
-            self.known.entry(driver).or_insert(Known::since(now));
+            self.known.entry(driver).or_insert(WaitingDriver::since(now));
             self.coming.remove(&driver);
         }
     }
@@ -223,8 +224,8 @@ impl QueueTracker {
         self.has_looked
     }
 
-    /// Applies the result of a poll. `whole` is true if all cells have answered. Then a driver that
-    /// no cell reports is absent.
+    /// Applies the result of a poll. `whole` is true if all cells have responded. Then a driver
+    /// that no cell reports is absent.
     pub fn looked(&mut self, now: MonoMs, sights: &[SeenDriver], whole: bool) {
         self.has_looked = true;
         if whole {
@@ -259,11 +260,11 @@ impl QueueTracker {
     /// record arrives.
     pub fn to_read(&mut self, now: MonoMs) -> Vec<DriverId> {
         let unread = self.known.iter_mut().filter(|(_, known)| known.is_unread(now));
-        let asked = unread.take(READS_MAX).map(|(driver, known)| {
-            known.asked_at = Some(now);
+        let requested = unread.take(READS_MAX).map(|(driver, known)| {
+            known.sent_at = Some(now);
             *driver
         });
-        asked.collect()
+        requested.collect()
     }
 
     /// Applies a driver's record. `None` if it did not arrive.
@@ -271,12 +272,12 @@ impl QueueTracker {
         let Some(known) = self.known.get_mut(&driver) else { return };
         let Some(record) = record else {
             known.silent_since.get_or_insert(now);
-            known.asked_at = Some(now);
+            known.sent_at = Some(now);
             return;
         };
-        (known.silent_since, known.asked_at, known.read_at) = (None, None, Some(now));
-        known.stands(record.standing.version, record.standing.status);
-        if known.record.is_none_or(|old| old.standing.version <= record.standing.version) {
+        (known.silent_since, known.sent_at, known.read_at) = (None, None, Some(now));
+        known.stands(record.availability.version, record.availability.status);
+        if known.record.is_none_or(|old| old.availability.version <= record.availability.version) {
             known.record = Some(record);
         }
     }
@@ -311,14 +312,14 @@ impl QueueTracker {
             let for_another =
                 known.named.is_some_and(|(other, until)| other != booking && now < until);
             // A vehicle does not change, so a record that has been read can rule the driver out.
-            let unfit = known.record.is_some_and(|DriverRecord { standing, .. }| {
-                standing.seats_free > 0 && !meets(&standing, need)
+            let unfit = known.record.is_some_and(|DriverRecord { availability, .. }| {
+                availability.seats_free > 0 && !meets(&availability, need)
             });
             if not.contains(&driver) || elsewhere || for_another || unfit {
                 continue;
             }
             if let Some(since) = known.silent_since {
-                match now.since(since) < PATIENCE_MS {
+                match now.since(since) < TIMEOUT_MS {
                     true if read.contains(&driver) => return Pick::Wait,
                     true => return Pick::Read(driver),
                     false => continue,

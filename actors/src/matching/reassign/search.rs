@@ -2,8 +2,8 @@
 //! takes events and returns effects.
 //!
 //! Every few seconds it checks for a better driver, claims them, offers them the ride and waits for
-//! the answer. It does the same once when it is asked to yield its current driver. At most one
-//! request is under way at a time, and at most one offer is pending.
+//! the response. It does the same once when it gets a request to yield its current driver. At most
+//! one request is under way at a time, and at most one offer is pending.
 //!
 //! It releases the new driver only after the booking has decided to keep the old one. Until then,
 //! an accept that is under way may still succeed.
@@ -13,7 +13,7 @@ use crate::matching::dispatch::{OFFER_GRACE_MS, Prospect, Ranked, cost};
 use crate::policy::Policy;
 use proto::record::Offer;
 use proto::record::command::OfferFate;
-use proto::rpc::{ClaimAnswer, HoldAnswer, OfferNews};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{DriverId, MonoMs, OfferId};
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ pub struct Start {
     pub attempt: u16,
     /// Drivers that get no further offer: they had one, or cancelled the trip.
     pub passed_over: BTreeSet<DriverId>,
-    /// The offer that was pending when the last shell stopped.
+    /// The offer that was pending when the last actor stopped.
     pub pending: Option<Offer>,
     /// True if the search begins with a request to yield the driver.
     pub yields: bool,
@@ -34,7 +34,7 @@ pub struct Start {
 
 /// The result of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
+pub struct CheckResult {
     /// Time until the assigned driver arrives, in milliseconds.
     pub left_ms: u64,
     /// Maximum time until another driver arrives, in milliseconds.
@@ -47,15 +47,15 @@ pub struct Seen {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The result of a check. `None` if it failed.
-    Looked(Option<Seen>),
+    Looked(Option<CheckResult>),
     /// The assigned driver could reach a stranded booking in time, and should be yielded.
     Yield,
-    /// The answer to a claim on a driver. `None` after a timeout.
-    Claimed(DriverId, Option<ClaimAnswer>),
+    /// The response to a claim on a driver. `None` after a timeout.
+    Claimed(DriverId, Option<ClaimResponse>),
     /// The offer to a driver was recorded. `None` if it was refused.
     Started(DriverId, Option<Offer>),
-    /// The driver's answer to a hold. `None` after a timeout.
-    Held(OfferId, Option<HoldAnswer>),
+    /// The driver's response to a hold. `None` after a timeout.
+    Held(OfferId, Option<HoldResponse>),
     /// The driver's actor reports the end of an offer.
     News(OfferId, OfferNews),
     /// The booking keeps its driver, because they have arrived or the trip is over.
@@ -64,20 +64,20 @@ pub enum Event {
     Tick,
 }
 
-/// An action for the shell.
+/// An action for the actor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Get the assigned driver's remaining time, and the free drivers that are nearer. If `yields`
-    /// is true, get the free drivers in the widest search radius. Answered by `Looked`.
+    /// is true, get the free drivers in the widest search radius. Response: `Looked`.
     Look {
-        /// True if the booking was asked to yield its driver.
+        /// True if the booking got a request to yield its driver.
         yields: bool,
     },
-    /// Claim a driver. Answered by `Claimed`.
+    /// Claim a driver. Response: `Claimed`.
     Claim(Ranked),
-    /// Create and record an offer of this attempt. Answered by `Started`.
+    /// Create and record an offer of this attempt. Response: `Started`.
     Start(Ranked, u16),
-    /// Hold the driver of a recorded offer. Answered by `Held`.
+    /// Hold the driver of a recorded offer. Response: `Held`.
     Hold(Box<Offer>),
     /// Record that an offer ended.
     EndOffer(OfferId, OfferFate),
@@ -120,7 +120,7 @@ impl ReassignSearch {
         let rest_ms = policy.reassign_rest_ms.max(policy.reassign_every_ms);
         let mut watch = Self { policy, changes, attempt, passed_over, doing: Doing::Done };
         match pending {
-            Some(offer) => watch.ask(now, offer, out),
+            Some(offer) => watch.request(now, offer, out),
             None if yields => watch.look(yields, out),
             None if changes < watch.policy.reassign_max => {
                 watch.rest_until(now.plus_ms(rest_ms.into()), out);
@@ -143,29 +143,30 @@ impl ReassignSearch {
             (Doing::Rests(until), Event::Tick) if now >= until => self.look(false, out),
             (Doing::Rests(_), Event::Yield) => self.look(true, out),
             (Doing::Looks { yields }, Event::Looked(seen)) => self.looked(now, yields, seen, out),
-            (Doing::Claims(candidate), Event::Claimed(driver, answer))
+            (Doing::Claims(candidate), Event::Claimed(driver, response))
                 if candidate.driver == driver =>
             {
-                if answer == Some(ClaimAnswer::Granted) {
+                if response == Some(ClaimResponse::Granted) {
                     self.doing = Doing::Starts(driver);
                     out.push(Effect::Start(candidate, self.attempt.saturating_add(1)));
                 } else {
                     self.rest(now, out);
                 }
             }
-            (Doing::Starts(asked), Event::Started(driver, offer)) if asked == driver => match offer
-            {
-                Some(offer) => self.ask(now, offer, out),
-                None => self.rest(now, out),
-            },
-            (Doing::Asks(driver, out_now, _), Event::Held(offer, answer)) if out_now == offer => {
-                match answer {
-                    Some(HoldAnswer::Held) => {
-                        let until = self.patience(now);
+            (Doing::Starts(requested), Event::Started(driver, offer)) if requested == driver => {
+                match offer {
+                    Some(offer) => self.request(now, offer, out),
+                    None => self.rest(now, out),
+                }
+            }
+            (Doing::Asks(driver, out_now, _), Event::Held(offer, response)) if out_now == offer => {
+                match response {
+                    Some(HoldResponse::Held) => {
+                        let until = self.timeout(now);
                         self.doing = Doing::Asks(driver, offer, until);
                         out.push(Effect::WakeAt(until));
                     }
-                    Some(HoldAnswer::Busy | HoldAnswer::Gone) => {
+                    Some(HoldResponse::Busy | HoldResponse::Gone) => {
                         self.end(now, offer, OfferFate::NotHeld, out);
                     }
                     None => self.end(now, offer, OfferFate::Expired, out),
@@ -190,8 +191,16 @@ impl ReassignSearch {
         out.push(Effect::Look { yields });
     }
 
-    fn looked(&mut self, now: MonoMs, yields: bool, seen: Option<Seen>, out: &mut Vec<Effect>) {
-        let Some(Seen { left_ms, within_ms, mut near }) = seen else { return self.rest(now, out) };
+    fn looked(
+        &mut self,
+        now: MonoMs,
+        yields: bool,
+        seen: Option<CheckResult>,
+        out: &mut Vec<Effect>,
+    ) {
+        let Some(CheckResult { left_ms, within_ms, mut near }) = seen else {
+            return self.rest(now, out);
+        };
         if !yields && look_in_ms(&self.policy, left_ms, self.changes).is_none() {
             return self.finish(out);
         }
@@ -219,17 +228,17 @@ impl ReassignSearch {
         }
     }
 
-    fn ask(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
-        let until = self.patience(now);
+    fn request(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
+        let until = self.timeout(now);
         self.passed_over.insert(offer.driver);
         self.attempt = self.attempt.max(offer.attempt);
         self.doing = Doing::Asks(offer.driver, offer.id, until);
         out.extend([Effect::Hold(Box::new(offer)), Effect::WakeAt(until)]);
     }
 
-    /// Returns when to stop waiting for an offer's answer. The driver's own timer ends earlier, so
-    /// that their answer normally arrives first, even a late one.
-    fn patience(&self, now: MonoMs) -> MonoMs {
+    /// Returns when to stop waiting for an offer's response. The driver's own timer ends earlier,
+    /// so that their response normally arrives first, even a late one.
+    fn timeout(&self, now: MonoMs) -> MonoMs {
         now.plus_ms(u64::from(self.policy.offer_ttl_ms) + OFFER_GRACE_MS)
     }
 

@@ -4,7 +4,7 @@ use proto::record::Offer;
 use proto::record::command::OfferFate;
 use proto::record::positions::cell::Candidate;
 use proto::record::rides::driver::DriverStatus;
-use proto::rpc::{ClaimAnswer, HoldAnswer, OfferNews};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{DriverId, MonoMs, OfferId, Point, WallMs};
 use samples::{SLOT, booking_id};
 
@@ -38,7 +38,7 @@ fn a_change_must_gain_enough_and_only_the_free_count() {
 }
 
 #[test]
-fn a_driver_who_is_nearly_there_keeps_his_rider() {
+fn a_driver_who_is_nearly_there_keeps_the_rider() {
     let policy = Policy { reassign_gain_ms: 1, ..twice() };
     let next_door = [prospect(1, 0, 0)];
     assert_eq!(better(&policy, (20_000, 0), &next_door), None);
@@ -47,12 +47,12 @@ fn a_driver_who_is_nearly_there_keeps_his_rider() {
 }
 
 fn offer(driver: u64) -> Offer {
-    let id = OfferId::mint(SLOT, WallMs(1), driver);
+    let id = OfferId::generate(SLOT, WallMs(1), driver);
     Offer { attempt: 2, ..samples::offer(id, booking_id(1), DriverId::from_raw(driver)) }
 }
 
 fn seen(left_ms: u64, near: Vec<Prospect>) -> Event {
-    Event::Looked(Some(Seen { left_ms, within_ms: u64::MAX, near }))
+    Event::Looked(Some(CheckResult { left_ms, within_ms: u64::MAX, near }))
 }
 
 /// A search and its clock.
@@ -76,26 +76,26 @@ impl Run {
     }
 
     /// Runs a search up to the offer to this driver.
-    fn asks(&mut self, driver: u64) -> Vec<Effect> {
+    fn requests(&mut self, driver: u64) -> Vec<Effect> {
         let id = DriverId::from_raw(driver);
         assert_eq!(self.after(30_000, Event::Tick), [Effect::Look { yields: false }]);
         let seen = seen(200_000, vec![prospect(driver, 10_000, 0)]);
         let claim = self.after(10, seen);
         assert!(matches!(claim[..], [Effect::Claim(Ranked { driver, .. })] if driver == id));
-        let start = self.after(10, Event::Claimed(id, Some(ClaimAnswer::Granted)));
+        let start = self.after(10, Event::Claimed(id, Some(ClaimResponse::Granted)));
         assert!(matches!(start[..], [Effect::Start(_, 1)]), "{start:?}");
         self.after(10, Event::Started(id, Some(offer(driver))))
     }
 }
 
 #[test]
-fn it_looks_claims_offers_and_waits_for_one_answer_at_a_time() {
+fn it_looks_claims_offers_and_waits_for_one_response_at_a_time() {
     let (mut run, out) = Run::begin(Start::default());
     assert_eq!(out, [Effect::WakeAt(MonoMs(30_000))], "the first driver stays for a while");
     assert_eq!(run.after(29_999, Event::Tick), []);
     run.now = MonoMs(0);
-    let asked = run.asks(3);
-    assert!(matches!(asked[..], [Effect::Hold(_), Effect::WakeAt(_)]), "{asked:?}");
+    let requested = run.requests(3);
+    assert!(matches!(requested[..], [Effect::Hold(_), Effect::WakeAt(_)]), "{requested:?}");
     assert_eq!(run.after(5_000, Event::Tick), [], "only one offer at a time");
     let id = offer(3).id;
     let ended = run.after(1, Event::News(id, OfferNews::Declined));
@@ -108,12 +108,12 @@ fn it_looks_claims_offers_and_waits_for_one_answer_at_a_time() {
 }
 
 #[test]
-fn an_offer_that_nobody_answers_ends_and_frees_nobody() {
-    for answer in [None, Some(HoldAnswer::Busy), Some(HoldAnswer::Held)] {
+fn an_offer_without_a_response_ends_and_frees_nobody() {
+    for response in [None, Some(HoldResponse::Busy), Some(HoldResponse::Held)] {
         let (mut run, _) = Run::begin(Start::default());
-        run.asks(3);
-        let mut out = run.after(5, Event::Held(offer(3).id, answer));
-        if answer == Some(HoldAnswer::Held) {
+        run.requests(3);
+        let mut out = run.after(5, Event::Held(offer(3).id, response));
+        if response == Some(HoldResponse::Held) {
             out = run.after(17_000, Event::Tick);
         }
         assert!(matches!(out[..], [Effect::EndOffer(..), Effect::WakeAt(_)]), "{out:?}");
@@ -123,14 +123,14 @@ fn an_offer_that_nobody_answers_ends_and_frees_nobody() {
 #[test]
 fn only_a_booking_that_keeps_its_driver_frees_who_was_asked() {
     let (mut run, _) = Run::begin(Start::default());
-    run.asks(3);
+    run.requests(3);
     let Offer { id, driver, .. } = offer(3);
     assert_eq!(run.after(1, Event::Kept), [Effect::Release(driver, id), Effect::Finish]);
     assert_eq!(run.after(1, Event::Tick), []);
 }
 
 #[test]
-fn what_was_out_when_the_last_shell_died_is_put_before_its_driver_again() {
+fn what_was_out_when_the_last_actor_died_is_put_before_its_driver_again() {
     let start = Start { changes: 2, pending: Some(offer(3)), ..Start::default() };
     let (_, out) = Run::begin(start);
     assert!(matches!(out[..], [Effect::Hold(_), Effect::WakeAt(_)]), "{out:?}");
@@ -179,7 +179,7 @@ fn what_a_yield_costs_is_how_much_later_and_a_part_of_the_way() {
 }
 
 #[test]
-fn a_booking_that_is_asked_to_yield_looks_once() {
+fn a_booking_with_a_yield_request_looks_once() {
     let now = MonoMs(0);
     let mut out = Vec::new();
     let start = Start { yields: true, ..Start::default() };
@@ -189,8 +189,12 @@ fn a_booking_that_is_asked_to_yield_looks_once() {
     watch.step(now, seen(200_000, vec![prospect(7, 250_000, 0)]), &mut out);
     assert!(matches!(out[..], [Effect::Claim(Ranked { eta_s: 250, .. })]), "{out:?}");
     out.clear();
-    watch.step(now, Event::Claimed(DriverId::from_raw(7), Some(ClaimAnswer::Lost(None))), &mut out);
-    assert_eq!(out, [Effect::Finish], "the stranded booking asks again");
+    watch.step(
+        now,
+        Event::Claimed(DriverId::from_raw(7), Some(ClaimResponse::Lost(None))),
+        &mut out,
+    );
+    assert_eq!(out, [Effect::Finish], "the stranded booking retries");
 
     // A booking that may change to a better driver anyway checks at once. It continues if no driver
     // could arrive in time.

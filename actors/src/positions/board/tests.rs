@@ -25,7 +25,7 @@ fn demand(id: u128, metres_east: u32, age_ms: u32) -> Demand {
     Demand { booking: booking(id), pickup, need, age_ms, radius_m: 1_000, priority_ms }
 }
 
-fn standing() -> DriverAvailability {
+fn availability() -> DriverAvailability {
     DriverAvailability {
         driver: DriverId::from_raw(7),
         status: DriverStatus::Free,
@@ -54,9 +54,9 @@ fn car() -> Candidate {
 }
 
 /// Returns the ids of the bookings that the car wakes. The car drives 10 m in a second.
-fn woken(board: &Board, standing: &DriverAvailability, max: usize, now_ms: u64) -> Vec<u128> {
+fn woken(board: &Board, availability: &DriverAvailability, max: usize, now_ms: u64) -> Vec<u128> {
     let woken =
-        board.wake(&car(), standing, |metres| eta_ms(metres, 1_000, 100), max, MonoMs(now_ms));
+        board.wake(&car(), availability, |metres| eta_ms(metres, 1_000, 100), max, MonoMs(now_ms));
     woken.into_iter().map(|(booking, _)| booking.to_raw()).collect()
 }
 
@@ -67,8 +67,8 @@ fn the_nearest_and_the_longest_waiting_are_woken_first() {
     board.post(demand(2, 900, 60_000), MonoMs(0)); // 90 s away, waited 60 s: 30 s
     board.post(demand(3, 100, 0), MonoMs(0)); // 10 s away
     board.post(demand(4, 500, 0), MonoMs(0)); // like 1, with a higher id
-    assert_eq!(woken(&board, &standing(), WAKE_MAX, 0), [3, 2, 1, 4]);
-    assert_eq!(woken(&board, &standing(), 2, 0), [3, 2]);
+    assert_eq!(woken(&board, &availability(), WAKE_MAX, 0), [3, 2, 1, 4]);
+    assert_eq!(woken(&board, &availability(), 2, 0), [3, 2]);
     board.check_invariants();
 }
 
@@ -77,16 +77,16 @@ fn what_speaks_for_a_booking_is_what_its_last_post_says() {
     let mut board = Board::new();
     board.post(demand(1, 510, 0), MonoMs(0)); // 51 s
     board.post(demand(2, 500, 0), MonoMs(0)); // 50 s
-    assert_eq!(woken(&board, &standing(), WAKE_MAX, 0), [2, 1]);
+    assert_eq!(woken(&board, &availability(), WAKE_MAX, 0), [2, 1]);
     board.post(demand(1, 510, 2_000), MonoMs(2_000));
-    assert_eq!(woken(&board, &standing(), WAKE_MAX, 2_000), [1, 2]);
+    assert_eq!(woken(&board, &availability(), WAKE_MAX, 2_000), [1, 2]);
 }
 
 #[test]
 fn the_car_is_told_as_it_looks_from_each_pickup() {
     let mut board = Board::new();
     board.post(demand(1, 500, 0), MonoMs(0));
-    let woken = board.wake(&car(), &standing(), u64::from, WAKE_MAX, MonoMs(0));
+    let woken = board.wake(&car(), &availability(), u64::from, WAKE_MAX, MonoMs(0));
     let distance_m = distance_m(east_m(500), east_m(0));
     assert_eq!(woken, [(booking(1), Candidate { distance_m, ..car() })]);
 }
@@ -96,7 +96,7 @@ fn only_a_circle_that_covers_the_car_is_woken() {
     let mut board = Board::new();
     board.post(demand(1, 998, 0), MonoMs(0));
     board.post(demand(2, 1_003, 0), MonoMs(0));
-    assert_eq!(woken(&board, &standing(), WAKE_MAX, 0), [1]);
+    assert_eq!(woken(&board, &availability(), WAKE_MAX, 0), [1]);
 }
 
 #[test]
@@ -111,10 +111,10 @@ fn only_a_car_that_can_serve_the_need_wakes_it() {
     board.post(Demand { need: child, ..demand(3, 100, 0) }, MonoMs(0));
     let many = need(VehicleType::Sedan, Capabilities(0), 5);
     board.post(Demand { need: many, ..demand(4, 100, 0) }, MonoMs(0));
-    assert_eq!(woken(&board, &standing(), WAKE_MAX, 0), [1]);
-    let seated = DriverAvailability { capabilities: CHILD_SEAT, ..standing() };
+    assert_eq!(woken(&board, &availability(), WAKE_MAX, 0), [1]);
+    let seated = DriverAvailability { capabilities: CHILD_SEAT, ..availability() };
     assert_eq!(woken(&board, &seated, WAKE_MAX, 0), [1, 3]);
-    let wide = DriverAvailability { seats_free: 5, ..standing() };
+    let wide = DriverAvailability { seats_free: 5, ..availability() };
     assert_eq!(woken(&board, &wide, WAKE_MAX, 0), [1, 4]);
 }
 
@@ -123,7 +123,7 @@ fn a_driver_who_cannot_be_matched_wakes_nobody() {
     let mut board = Board::new();
     board.post(demand(1, 100, 0), MonoMs(0));
     for status in [DriverStatus::Offline, DriverStatus::Offered, DriverStatus::Accepted] {
-        let busy = DriverAvailability { status, ..standing() };
+        let busy = DriverAvailability { status, ..availability() };
         assert!(woken(&board, &busy, WAKE_MAX, 0).is_empty(), "{status:?}");
     }
 }
@@ -134,8 +134,8 @@ fn a_post_dies_unless_it_is_renewed() {
     board.post(demand(1, 100, 0), MonoMs(0));
     board.post(demand(2, 100, 0), MonoMs(0));
     board.post(demand(1, 100, 1_000), MonoMs(1_000));
-    assert_eq!(woken(&board, &standing(), WAKE_MAX, POST_TTL_MS - 1), [1, 2]);
-    assert_eq!(woken(&board, &standing(), WAKE_MAX, POST_TTL_MS), [1]);
+    assert_eq!(woken(&board, &availability(), WAKE_MAX, POST_TTL_MS - 1), [1, 2]);
+    assert_eq!(woken(&board, &availability(), WAKE_MAX, POST_TTL_MS), [1]);
     board.expire(MonoMs(POST_TTL_MS));
     assert_eq!(board.len(), 1);
     board.expire(MonoMs(POST_TTL_MS + 1_000));
@@ -149,7 +149,7 @@ fn a_withdrawn_booking_is_gone_at_once() {
     board.post(demand(1, 100, 0), MonoMs(0));
     assert!(board.withdraw(booking(1)));
     assert!(!board.withdraw(booking(1)));
-    assert!(woken(&board, &standing(), WAKE_MAX, 0).is_empty());
+    assert!(woken(&board, &availability(), WAKE_MAX, 0).is_empty());
     board.check_invariants();
 }
 
@@ -208,7 +208,7 @@ fn op() -> impl Strategy<Value = Op> {
 
 proptest! {
     #[test]
-    fn the_board_answers_as_a_list_does(
+    fn the_board_returns_what_a_list_does(
         script in prop::collection::vec((0..800_u64, op()), 1..120)
     ) {
         let mut board = Board::new();
@@ -236,7 +236,7 @@ proptest! {
                     prop_assert_eq!(board.len(), list.len());
                 }
                 Op::Wake { seats, max } => {
-                    let standing = DriverAvailability { seats_free: seats, ..standing() };
+                    let availability = DriverAvailability { seats_free: seats, ..availability() };
                     let mut expected = Vec::new();
                     for (demand, _) in &list {
                         let metres = distance_m(demand.pickup, car().point);
@@ -248,7 +248,7 @@ proptest! {
                     expected.sort_unstable();
                     expected.truncate(max);
                     let expected: Vec<u128> = expected.into_iter().map(|(_, id)| id).collect();
-                    prop_assert_eq!(woken(&board, &standing, max, now), expected);
+                    prop_assert_eq!(woken(&board, &availability, max, now), expected);
                 }
                 Op::Count { id, east, radius_m } => {
                     let centre = east_m(east);

@@ -1,7 +1,7 @@
 //! Counts of drivers by r7 cell and vehicle type, and the load of each r8 cell. Every change
 //! updates the counts, so that reading them needs no scan of the drivers.
 
-use super::{Known, Supply, index};
+use super::{IndexedAvailability, Supply, index};
 use h3o::{CellIndex, Resolution};
 use proto::MonoMs;
 use proto::record::VehicleType;
@@ -10,10 +10,10 @@ use proto::record::rides::driver::DriverStatus;
 /// The cost of a search that checks a cell's drivers, in pings.
 pub const SEARCH_LOAD: u64 = 16;
 
-/// Counts of the drivers of one vehicle type on duty in an area. Drivers with an unknown standing
+/// Counts of the drivers of one vehicle type on duty in an area. Drivers of unknown availability
 /// are not counted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct AreaCounts {
     /// Number of drivers.
     pub drivers: u32,
     /// Number of drivers with a pending offer or a booking.
@@ -30,10 +30,10 @@ pub struct Area {
     /// The r7 cell.
     pub cell: CellIndex,
     /// Counts by vehicle type, in the order of [`VehicleType`].
-    pub by_kind: [Tally; VehicleType::ALL.len()],
+    pub by_kind: [AreaCounts; VehicleType::ALL.len()],
 }
 
-impl Tally {
+impl AreaCounts {
     /// Returns the average time since the last ping, in milliseconds. 0 if there is no driver.
     pub fn silent_ms(&self, now: MonoMs) -> u64 {
         let heard = self.seen_ms.checked_div(self.drivers.into());
@@ -42,34 +42,34 @@ impl Tally {
 }
 
 impl Area {
-    /// Counts a driver that was added, or whose standing became known.
-    pub(super) fn came(&mut self, known: Known, seen: MonoMs) {
-        let Some(tally) = self.tally(known) else { return };
-        tally.drivers += 1;
-        tally.busy += u32::from(known.status != DriverStatus::Free);
-        tally.accepts_pct += u64::from(known.accepts_pct);
-        tally.seen_ms += seen.0;
+    /// Counts a driver that was added, or whose availability became known.
+    pub(super) fn came(&mut self, known: IndexedAvailability, seen: MonoMs) {
+        let Some(counts) = self.counts(known) else { return };
+        counts.drivers += 1;
+        counts.busy += u32::from(known.status != DriverStatus::Free);
+        counts.accepts_pct += u64::from(known.accepts_pct);
+        counts.seen_ms += seen.0;
     }
 
     /// Removes a driver from the counts. The values must equal those of [`Self::came`], except for
     /// `seen`.
-    pub(super) fn went(&mut self, known: Known, seen: MonoMs) {
-        let Some(tally) = self.tally(known) else { return };
-        tally.drivers -= 1;
-        tally.busy -= u32::from(known.status != DriverStatus::Free);
-        tally.accepts_pct -= u64::from(known.accepts_pct);
-        tally.seen_ms -= seen.0;
+    pub(super) fn went(&mut self, known: IndexedAvailability, seen: MonoMs) {
+        let Some(counts) = self.counts(known) else { return };
+        counts.drivers -= 1;
+        counts.busy -= u32::from(known.status != DriverStatus::Free);
+        counts.accepts_pct -= u64::from(known.accepts_pct);
+        counts.seen_ms -= seen.0;
     }
 
     /// Updates the counts after a ping.
-    pub(super) fn heard(&mut self, known: Known, before: MonoMs, now: MonoMs) {
-        if let Some(tally) = self.tally(known) {
-            tally.seen_ms = tally.seen_ms + now.0 - before.0;
+    pub(super) fn heard(&mut self, known: IndexedAvailability, before: MonoMs, now: MonoMs) {
+        if let Some(counts) = self.counts(known) {
+            counts.seen_ms = counts.seen_ms + now.0 - before.0;
         }
     }
 
     /// Returns the counts that include this driver. `None` if the driver is off duty.
-    fn tally(&mut self, known: Known) -> Option<&mut Tally> {
+    fn counts(&mut self, known: IndexedAvailability) -> Option<&mut AreaCounts> {
         let on_duty = known.status != DriverStatus::Offline;
         on_duty.then(|| &mut self.by_kind[known.kind as usize])
     }

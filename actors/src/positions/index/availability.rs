@@ -1,5 +1,5 @@
-//! The standings of drivers: status, vehicle and free seats, with the version of the record that
-//! they come from. The driver's partition sends each change. Missing and outdated standings are
+//! The availability of drivers: status, vehicle and free seats, with the version of the record that
+//! they come from. The driver's partition sends each change. Missing and outdated entries are
 //! requested from it.
 
 use super::{Bucket, Entry, NOWHERE, Supply};
@@ -9,29 +9,29 @@ use proto::record::rides::driver::{DriverAvailability, DriverStatus};
 use proto::record::{CityId, VehicleType};
 use proto::{DriverId, MonoMs, WallMs};
 
-/// Time until a missing standing is requested again, in milliseconds. It is longer than a request
-/// may take, and short compared with the time that a rider waits.
-pub const ASK_AGAIN_MS: u64 = 1_000;
+/// Time until a missing availability is requested again, in milliseconds. It is longer than a
+/// request may take, and short compared with the time that a rider waits.
+pub const RETRY_AFTER_MS: u64 = 1_000;
 
 /// Maximum number of entries that one call of [`Supply::unverified`] checks: 256 KB of memory, a
 /// few microseconds.
 pub const LOOKS_MAX: usize = 4_096;
 
-/// The result of storing a standing.
+/// The result of storing an availability.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Restood {
+pub enum AvailabilityChange {
     /// The driver is not here, or a newer version is known.
     Ignored,
-    /// The standing was stored or confirmed.
+    /// The availability was stored or confirmed.
     Noted,
-    /// The standing was stored, and the driver has become free. The caller should wake the board.
-    /// The distance is 0.
+    /// The availability was stored, and the driver has become free. The caller should wake the
+    /// board. The distance is 0.
     Freed(Candidate),
 }
 
 /// A [`DriverAvailability`] without the id, which the entry has.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Known {
+pub(super) struct IndexedAvailability {
     pub(super) version: u64,
     /// [`Capabilities`] in 16 bits, so that a driver fits into one cache line.
     pub(super) capabilities: u16,
@@ -50,45 +50,70 @@ pub(super) fn at_second(seconds: u32) -> WallMs {
 }
 
 impl Supply {
-    /// Stores a standing. The highest version wins, and the same version again confirms it.
-    pub fn restand(&mut self, standing: &DriverAvailability, now: MonoMs) -> Restood {
-        self.note(standing, now, now.plus_ms(self.believed_ms(standing.driver)))
+    /// Stores an availability. The highest version wins, and the same version again confirms it.
+    pub fn update_availability(
+        &mut self,
+        availability: &DriverAvailability,
+        now: MonoMs,
+    ) -> AvailabilityChange {
+        self.note(availability, now, now.plus_ms(self.believed_ms(availability.driver)))
     }
 
-    /// Returns how long a confirmed standing is valid: half of `verify_ms` to all of it, different
-    /// for each driver. With equal times, drivers that arrived together would be requested together
-    /// for ever.
+    /// Returns how long a confirmed availability is valid: half of `verify_ms` to all of it,
+    /// different for each driver. With equal times, drivers that arrived together would be
+    /// requested together for ever.
     fn believed_ms(&self, driver: DriverId) -> u64 {
         self.verify_ms - ((self.verify_ms / 2 * u64::from(driver.slot().0)) >> u16::BITS)
     }
 
-    /// Stores a standing from a replica that does not lead, so that a search finds the driver while
-    /// their partition has no leader. It may be outdated. So a known version is ignored, and the
-    /// standing is requested again soon.
-    pub fn hearsay(&mut self, standing: &DriverAvailability, now: MonoMs) -> Restood {
-        let known =
-            self.slot_of.get(&standing.driver).and_then(|slot| self.entries[*slot as usize].known);
-        if known.is_some_and(|known| known.version >= standing.version) {
-            return Restood::Ignored;
+    /// Stores an availability from a replica that does not lead, so that a search finds the driver
+    /// while their partition has no leader. It may be outdated. So a known version is ignored, and
+    /// the availability is requested again soon.
+    pub fn hearsay(
+        &mut self,
+        availability: &DriverAvailability,
+        now: MonoMs,
+    ) -> AvailabilityChange {
+        let known = self
+            .slot_of
+            .get(&availability.driver)
+            .and_then(|slot| self.entries[*slot as usize].known);
+        if known.is_some_and(|known| known.version >= availability.version) {
+            return AvailabilityChange::Ignored;
         }
-        self.note(standing, now, now.plus_ms(ASK_AGAIN_MS))
+        self.note(availability, now, now.plus_ms(RETRY_AFTER_MS))
     }
 
-    fn note(&mut self, standing: &DriverAvailability, now: MonoMs, ask_at: MonoMs) -> Restood {
+    fn note(
+        &mut self,
+        availability: &DriverAvailability,
+        now: MonoMs,
+        request_at: MonoMs,
+    ) -> AvailabilityChange {
         let DriverAvailability { driver, status, kind, capabilities, seats_free, version, .. } =
-            *standing;
-        let DriverAvailability { city, accepts_pct, idle_since, next_stop, .. } = *standing;
-        let Some(slot) = self.slot_of.get(&driver).copied() else { return Restood::Ignored };
+            *availability;
+        let DriverAvailability { city, accepts_pct, idle_since, next_stop, .. } = *availability;
+        let Some(slot) = self.slot_of.get(&driver).copied() else {
+            return AvailabilityChange::Ignored;
+        };
         let entry = &mut self.entries[slot as usize];
         let newer = entry.known.is_none_or(|known| version >= known.version);
         let Some(Bucket { area, .. }) = self.buckets.get(entry.bucket as usize) else {
-            return Restood::Ignored; // a ghost
+            return AvailabilityChange::Ignored; // a ghost
         };
         if !newer {
-            return Restood::Ignored;
+            return AvailabilityChange::Ignored;
         }
         let capabilities = u16::try_from(capabilities.0).unwrap_or(u16::MAX);
-        let known = Known { version, capabilities, city, kind, status, seats_free, accepts_pct };
+        let known = IndexedAvailability {
+            version,
+            capabilities,
+            city,
+            kind,
+            status,
+            seats_free,
+            accepts_pct,
+        };
         let area = &mut self.areas[*area as usize];
         let before = entry.known.replace(known);
         if let Some(before) = before {
@@ -100,7 +125,7 @@ impl Supply {
         } else if before.is_some_and(|before| before.status != DriverStatus::Offline) {
             self.left.put(driver, (area.cell, kind), now);
         }
-        entry.ask_at = ask_at;
+        entry.request_at = request_at;
         let idle_since_s = &mut self.idle_since_s[slot as usize];
         *idle_since_s = u32::try_from(idle_since.0 / 1_000).unwrap_or(u32::MAX);
         match next_stop.filter(|_| status == DriverStatus::Accepted) {
@@ -109,30 +134,30 @@ impl Supply {
         };
         let was_free = before.is_some_and(|known| known.status == DriverStatus::Free);
         if was_free || status != DriverStatus::Free {
-            return Restood::Noted;
+            return AvailabilityChange::Noted;
         }
         let Entry { point, at, .. } = *entry;
         let distance_m = 0;
         let spare = 0;
         let idle_since = at_second(*idle_since_s);
         let freed = Candidate { driver, point, at, distance_m, status, version, spare, idle_since };
-        Restood::Freed(freed)
+        AvailabilityChange::Freed(freed)
     }
 
     /// Makes the requests for some drivers due at once. Their partitions have a new leader, which
     /// does not know the drivers' cells.
-    pub fn ask_about(&mut self, now: MonoMs, which: impl Fn(DriverId) -> bool) {
+    pub fn query_about(&mut self, now: MonoMs, which: impl Fn(DriverId) -> bool) {
         let here = self.entries.iter_mut().filter(|entry| entry.bucket != NOWHERE);
         for entry in here.filter(|entry| which(entry.driver)) {
-            entry.ask_at = entry.ask_at.min(now);
+            entry.request_at = entry.request_at.min(now);
         }
     }
 
-    /// Returns at most `max` drivers whose standing to request: it is missing, or was confirmed too
-    /// long ago.
+    /// Returns at most `max` drivers whose availability to request: it is missing, or was confirmed
+    /// too long ago.
     ///
     /// The calls go round all drivers, so that each gets a turn. A returned driver is not returned
-    /// again for [`ASK_AGAIN_MS`]. Each comes with the phone time of their last ping.
+    /// again for [`RETRY_AFTER_MS`]. Each comes with the phone time of their last ping.
     pub fn unverified(&mut self, now: MonoMs, max: usize) -> Vec<(DriverId, WallMs)> {
         let mut drivers = Vec::new();
         for _ in 0..self.entries.len().min(LOOKS_MAX) {
@@ -141,8 +166,8 @@ impl Supply {
             }
             self.hand = if self.hand + 1 < self.entries.len() { self.hand + 1 } else { 0 };
             let entry = &mut self.entries[self.hand];
-            if entry.bucket != NOWHERE && entry.ask_at <= now {
-                entry.ask_at = now.plus_ms(ASK_AGAIN_MS);
+            if entry.bucket != NOWHERE && entry.request_at <= now {
+                entry.request_at = now.plus_ms(RETRY_AFTER_MS);
                 drivers.push((entry.driver, entry.at));
             }
         }

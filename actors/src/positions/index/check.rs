@@ -45,7 +45,7 @@ impl Supply {
         assert_eq!(&recount, areas, "the counts equal a recount");
         for entry in slot_of.values().map(|slot| &entries[*slot as usize]) {
             let ghost = entry.bucket == NOWHERE;
-            assert!(!ghost || entry.known.is_none(), "{entry:?} is a ghost with a standing");
+            assert!(!ghost || entry.known.is_none(), "{entry:?} is a ghost with an availability");
         }
         for slot in stops.keys() {
             let entry = &entries[*slot as usize];

@@ -45,7 +45,7 @@ mod tests {
     use proto::{DriverId, Point, WallMs};
 
     #[test]
-    fn both_numbers_keep_what_is_asked_of_them() {
+    fn both_numbers_keep_what_is_required_of_them() {
         assert!(ORDERED_MS <= HELD_MAX_MS.into());
         let point = Point::from_degrees(40.75, -73.98).unwrap();
         for (accuracy_m, kept_m) in [(0, 0), (1, 8), (8, 8), (25, 32), (120, 120), (u16::MAX, 120)]

@@ -1,10 +1,10 @@
 //! The search for drivers near a point. It visits the buckets by their smallest possible distance,
-//! and stops when no remaining bucket can improve the answer. So it works "ring by ring", without
+//! and stops when no remaining bucket can improve the result. So it works "ring by ring", without
 //! visiting cells that are empty or belong to another ring key. Within a bucket, a driver costs a
 //! few multiplications and no trigonometry ([`Flat`]).
 
 use super::availability::at_second;
-use super::{Entry, Known, SEARCH_LOAD, Supply};
+use super::{Entry, IndexedAvailability, SEARCH_LOAD, Supply};
 use crate::geo::{Flat, SEARCH_RADIUS_MAX_M, distance_within};
 use crate::positions::{spare_of, unmet};
 use h3o::CellIndex;
@@ -35,8 +35,8 @@ pub struct Query {
     pub ending_m: u32,
 }
 
-/// Maximum number of drivers with a ride that ends soon in one answer. More are not worth comparing
-/// with the free drivers.
+/// Maximum number of drivers with a ride that ends soon in one response. More are not worth
+/// comparing with the free drivers.
 pub const ENDING_MAX: usize = 8;
 
 /// The result of a search.
@@ -52,8 +52,8 @@ pub struct Hits {
 }
 
 impl Supply {
-    /// Returns the drivers in a circle, nearest first, then by id. Drivers without a standing are
-    /// left out.
+    /// Returns the drivers in a circle, nearest first, then by id. Drivers of unknown availability
+    /// are left out.
     pub fn search(&mut self, query: &Query, now: MonoMs) -> Vec<Candidate> {
         self.find(query, now, false).candidates
     }
@@ -89,7 +89,7 @@ impl Supply {
         let mut ending: Vec<Ending> = Vec::new();
         let mut ending_within_m = radius_m;
         // Drivers farther than this are skipped. It is the radius, or the distance of the worst
-        // driver of a full answer.
+        // driver of a full result.
         let mut within_m = radius_m;
         for (nearest_m, _, at) in order {
             let full = found.len() >= max;
@@ -146,7 +146,7 @@ impl Supply {
     }
 }
 
-/// Returns the key by which the drivers of an answer are sorted.
+/// Returns the key by which the drivers of a response are sorted.
 const fn nearest_first(candidate: &Candidate) -> (u32, DriverId) {
     (candidate.distance_m, candidate.driver)
 }
@@ -172,7 +172,15 @@ impl Entry {
     /// Returns the driver as a result of the search, or the reason why they are left out.
     fn candidate(&self, query: &Query, flat: &Flat, now: MonoMs) -> Result<Candidate, Filter> {
         let known = self.known.ok_or(Filter::Unknown)?;
-        let Known { version, capabilities, city, kind, status, seats_free, accepts_pct } = known;
+        let IndexedAvailability {
+            version,
+            capabilities,
+            city,
+            kind,
+            status,
+            seats_free,
+            accepts_pct,
+        } = known;
         let Self { driver, point, at, seen, .. } = *self;
         let sought = match query.seek {
             Seek::Free => status == DriverStatus::Free,
@@ -193,7 +201,7 @@ impl Entry {
         let next_stop = None;
         let mut spare = 0;
         if let Some(need) = query.need {
-            let standing = DriverAvailability {
+            let availability = DriverAvailability {
                 driver,
                 status,
                 city,
@@ -205,8 +213,8 @@ impl Entry {
                 idle_since,
                 next_stop,
             };
-            unmet(&standing, &need).map_or(Ok(()), Err)?;
-            spare = spare_of(&standing, &need);
+            unmet(&availability, &need).map_or(Ok(()), Err)?;
+            spare = spare_of(&availability, &need);
         }
         let distance_m = flat.distance_within(point, query.radius_m).ok_or(Filter::TooFar)?;
         Ok(Candidate { driver, point, at, distance_m, status, version, spare, idle_since })

@@ -38,7 +38,7 @@ fn ping(id: u64, point: Point, at_ms: u64) -> Ping {
 
 const IDLE_SINCE: WallMs = WallMs(7_000);
 
-fn standing(id: u64, status: DriverStatus, version: u64) -> DriverAvailability {
+fn availability(id: u64, status: DriverStatus, version: u64) -> DriverAvailability {
     DriverAvailability {
         driver: driver(id),
         status,
@@ -59,7 +59,7 @@ fn free_at(points: &[Point]) -> Supply {
     let mut supply = Supply::new(VERIFY_MS);
     for (id, point) in (1..).zip(points) {
         supply.ping(&ping(id, *point, 1), MonoMs(0));
-        supply.restand(&standing(id, DriverStatus::Free, 1), MonoMs(0));
+        supply.update_availability(&availability(id, DriverStatus::Free, 1), MonoMs(0));
     }
     supply
 }
@@ -78,7 +78,7 @@ fn ids(found: &[Candidate]) -> Vec<u64> {
     found.iter().map(|candidate| candidate.driver.to_raw()).collect()
 }
 
-const STAYED: PingOutcome = PingOutcome::Applied { moved: false, ask: false };
+const STAYED: PingOutcome = PingOutcome::Applied { moved: false, request: false };
 
 #[test]
 fn a_ping_from_the_same_cell_moves_nothing_but_is_fresh() {
@@ -103,19 +103,19 @@ fn a_ping_from_the_same_cell_moves_nothing_but_is_fresh() {
 #[test]
 fn a_search_tells_whom_it_left_out_and_why() {
     let mut supply = free_at(&[around(10, 0); 8]);
-    let mut restand = |id, change: fn(&mut DriverAvailability)| {
-        let mut standing = standing(id, DriverStatus::Free, 2);
-        standing.capabilities = CHILD_SEAT;
-        change(&mut standing);
-        supply.restand(&standing, MonoMs(0));
+    let mut update_availability = |id, change: fn(&mut DriverAvailability)| {
+        let mut availability = availability(id, DriverStatus::Free, 2);
+        availability.capabilities = CHILD_SEAT;
+        change(&mut availability);
+        supply.update_availability(&availability, MonoMs(0));
     };
-    restand(1, |it| it.status = DriverStatus::Offline);
-    restand(2, |it| it.status = DriverStatus::Offered);
-    restand(3, |it| it.kind = VehicleType::Bike);
-    restand(4, |it| it.seats_free = 1);
-    restand(5, |it| it.capabilities = Capabilities(2));
+    update_availability(1, |it| it.status = DriverStatus::Offline);
+    update_availability(2, |it| it.status = DriverStatus::Offered);
+    update_availability(3, |it| it.kind = VehicleType::Bike);
+    update_availability(4, |it| it.seats_free = 1);
+    update_availability(5, |it| it.capabilities = Capabilities(2));
     for id in [6, 7, 8] {
-        restand(id, |_| {});
+        update_availability(id, |_| {});
     }
     let heard = |id, point| ping(id, point, 9);
     for id in [1, 2, 3, 4, 5, 8] {
@@ -149,7 +149,7 @@ fn a_ping_across_the_border_of_a_cell_moves_the_driver_once() {
     let mut supply = free_at(&[around(0, 0)]);
     let before = supply.counts().bucket_writes;
     let outcome = supply.ping(&ping(1, around(3_000, 0), 2), MonoMs(1));
-    assert_eq!(outcome, PingOutcome::Applied { moved: true, ask: false });
+    assert_eq!(outcome, PingOutcome::Applied { moved: true, request: false });
     assert_eq!(supply.counts().bucket_writes, before + 2, "out of one bucket, into another");
     assert_eq!(supply.len(), 1);
     supply.check_invariants();
@@ -199,22 +199,23 @@ fn a_phone_whose_clock_is_put_back_moves_its_car_again_after_a_moment() {
 }
 
 #[test]
-fn drivers_of_a_new_leader_are_asked_about_at_once() {
+fn drivers_of_a_new_leader_are_queried_at_once() {
     let mut supply = free_at(&[around(0, 0), around(10, 0)]);
     assert!(supply.unverified(MonoMs(1), 9).is_empty());
-    supply.ask_about(MonoMs(1), |it| it == driver(2));
-    let asked: Vec<DriverId> = supply.unverified(MonoMs(1), 9).into_iter().map(|it| it.0).collect();
-    assert_eq!(asked, [driver(2)]);
+    supply.query_about(MonoMs(1), |it| it == driver(2));
+    let requested: Vec<DriverId> =
+        supply.unverified(MonoMs(1), 9).into_iter().map(|it| it.0).collect();
+    assert_eq!(requested, [driver(2)]);
 }
 
 #[test]
-fn a_driver_without_standing_is_never_nominated() {
+fn a_driver_without_availability_is_never_nominated() {
     let mut supply = Supply::new(VERIFY_MS);
     let outcome = supply.ping(&ping(1, around(0, 0), 1), MonoMs(0));
-    assert_eq!(outcome, PingOutcome::Applied { moved: true, ask: true });
+    assert_eq!(outcome, PingOutcome::Applied { moved: true, request: true });
     let all = Query { seek: Seek::All, ..query() };
     assert!(supply.search(&all, MonoMs(0)).is_empty());
-    supply.restand(&standing(1, DriverStatus::Offline, 1), MonoMs(0));
+    supply.update_availability(&availability(1, DriverStatus::Offline, 1), MonoMs(0));
     assert_eq!(ids(&supply.search(&all, MonoMs(0))), [1]);
     assert!(supply.search(&query(), MonoMs(0)).is_empty());
 }
@@ -224,31 +225,38 @@ fn what_a_replica_says_counts_until_the_leader_speaks() {
     use DriverStatus::{Accepted, Free, Offered};
     let mut supply = Supply::new(VERIFY_MS);
     supply.ping(&ping(1, around(0, 0), 1), MonoMs(0));
-    let heard = supply.hearsay(&standing(1, Offered, 3), MonoMs(0));
-    assert_eq!(heard, Restood::Noted);
+    let heard = supply.hearsay(&availability(1, Offered, 3), MonoMs(0));
+    assert_eq!(heard, AvailabilityChange::Noted);
     let all = Query { seek: Seek::All, ..query() };
-    assert_eq!(ids(&supply.search(&all, MonoMs(0))), [1], "a replica's standing is enough");
-    let soon = MonoMs(ASK_AGAIN_MS);
-    assert_eq!(supply.unverified(soon, 9).len(), 1, "the standing is requested soon");
-    assert_eq!(supply.restand(&standing(1, Accepted, 4), soon), Restood::Noted);
+    assert_eq!(ids(&supply.search(&all, MonoMs(0))), [1], "a replica's availability is enough");
+    let soon = MonoMs(RETRY_AFTER_MS);
+    assert_eq!(supply.unverified(soon, 9).len(), 1, "the availability is requested soon");
+    assert_eq!(
+        supply.update_availability(&availability(1, Accepted, 4), soon),
+        AvailabilityChange::Noted
+    );
     for version in [3, 4] {
-        let late = supply.hearsay(&standing(1, Free, version), soon);
-        assert_eq!(late, Restood::Ignored, "an old version changes nothing");
+        let late = supply.hearsay(&availability(1, Free, version), soon);
+        assert_eq!(late, AvailabilityChange::Ignored, "an old version changes nothing");
     }
-    let later = MonoMs(ASK_AGAIN_MS + VERIFY_MS / 2 - 1);
-    assert_eq!(supply.unverified(later, 9), [], "a leader's standing is valid longer");
-    supply.hearsay(&standing(1, Free, 5), later);
+    let later = MonoMs(RETRY_AFTER_MS + VERIFY_MS / 2 - 1);
+    assert_eq!(supply.unverified(later, 9), [], "a leader's availability is valid longer");
+    supply.hearsay(&availability(1, Free, 5), later);
     assert_eq!(ids(&supply.search(&Query { fresh_ms: u32::MAX, ..query() }, later)), [1]);
 }
 
 #[test]
-fn only_the_newest_standing_counts_and_coming_free_is_told_once() {
+fn only_the_newest_availability_counts_and_coming_free_is_told_once() {
     use DriverStatus::{Accepted, Free, Offered, Offline};
     let mut supply = Supply::new(VERIFY_MS);
     let told = |supply: &mut Supply, status, version| {
-        supply.restand(&standing(1, status, version), MonoMs(0))
+        supply.update_availability(&availability(1, status, version), MonoMs(0))
     };
-    assert_eq!(told(&mut supply, Free, 1), Restood::Ignored, "the driver is not here yet");
+    assert_eq!(
+        told(&mut supply, Free, 1),
+        AvailabilityChange::Ignored,
+        "the driver is not here yet"
+    );
     supply.ping(&ping(1, around(0, 0), 1), MonoMs(0));
     let freed = |version| {
         let driver = driver(1);
@@ -257,7 +265,7 @@ fn only_the_newest_standing_counts_and_coming_free_is_told_once() {
         let distance_m = 0;
         let status = Free;
         let spare = 0;
-        Restood::Freed(Candidate {
+        AvailabilityChange::Freed(Candidate {
             driver,
             point,
             at,
@@ -269,23 +277,27 @@ fn only_the_newest_standing_counts_and_coming_free_is_told_once() {
         })
     };
     assert_eq!(told(&mut supply, Free, 1), freed(1));
-    assert_eq!(told(&mut supply, Free, 1), Restood::Noted, "confirmed");
-    assert_eq!(told(&mut supply, Free, 2), Restood::Noted, "the driver was free before");
-    assert_eq!(told(&mut supply, Offered, 3), Restood::Noted);
-    assert_eq!(told(&mut supply, Free, 2), Restood::Ignored, "late");
+    assert_eq!(told(&mut supply, Free, 1), AvailabilityChange::Noted, "confirmed");
+    assert_eq!(told(&mut supply, Free, 2), AvailabilityChange::Noted, "the driver was free before");
+    assert_eq!(told(&mut supply, Offered, 3), AvailabilityChange::Noted);
+    assert_eq!(told(&mut supply, Free, 2), AvailabilityChange::Ignored, "late");
     assert!(supply.search(&query(), MonoMs(0)).is_empty());
-    assert_eq!(told(&mut supply, Accepted, 4), Restood::Noted);
-    assert_eq!(told(&mut supply, Offline, 5), Restood::Noted);
+    assert_eq!(told(&mut supply, Accepted, 4), AvailabilityChange::Noted);
+    assert_eq!(told(&mut supply, Offline, 5), AvailabilityChange::Noted);
     assert_eq!(told(&mut supply, Free, 6), freed(6));
 }
 
 #[test]
 fn only_the_right_vehicle_with_all_it_needs_is_found() {
     let mut supply = free_at(&[around(0, 0), around(10, 0), around(20, 0), around(30, 0)]);
-    let base = |id| standing(id, DriverStatus::Free, 2);
-    supply.restand(&DriverAvailability { kind: VehicleType::Suv, ..base(2) }, MonoMs(0));
-    supply.restand(&DriverAvailability { capabilities: Capabilities(3), ..base(3) }, MonoMs(0));
-    supply.restand(&DriverAvailability { seats_free: 2, ..base(4) }, MonoMs(0));
+    let base = |id| availability(id, DriverStatus::Free, 2);
+    supply
+        .update_availability(&DriverAvailability { kind: VehicleType::Suv, ..base(2) }, MonoMs(0));
+    supply.update_availability(
+        &DriverAvailability { capabilities: Capabilities(3), ..base(3) },
+        MonoMs(0),
+    );
+    supply.update_availability(&DriverAvailability { seats_free: 2, ..base(4) }, MonoMs(0));
     let mut found = |kind, capabilities, seats| {
         let need = Some(Need { capabilities, seats, ..Need::seat(kind) });
         ids(&supply.search(&Query { need, ..query() }, MonoMs(0)))
@@ -327,21 +339,21 @@ fn a_sweep_is_bounded_and_starts_with_the_longest_silent() {
 }
 
 #[test]
-fn a_driver_seen_elsewhere_is_forgotten_and_a_late_ping_does_not_bring_him_back() {
+fn a_driver_seen_elsewhere_is_forgotten_and_a_late_ping_does_not_bring_them_back() {
     let mut old = Supply::new(VERIFY_MS);
     old.ping(&ping(1, around(0, 0), 1), MonoMs(0));
-    old.restand(&standing(1, DriverStatus::Free, 1), MonoMs(0));
+    old.update_availability(&availability(1, DriverStatus::Free, 1), MonoMs(0));
     // Another ring key saw the driver at 3, while a ping of 2 is still under way.
     assert!(old.forget(driver(1), Some(WallMs(3))));
     assert_eq!(old.ping(&ping(1, around(0, 0), 2), MonoMs(2)), PingOutcome::Stale { heard: false });
     assert_eq!((old.len(), old.fix(driver(1))), (0, None));
     assert!(!old.forget(driver(1), Some(WallMs(3))));
     old.check_invariants();
-    // The driver returns. The old standing is dropped, and the new one is requested at once.
+    // The driver returns. The old availability is dropped, and the new one is requested at once.
     let back = old.ping(&ping(1, around(0, 0), 4), MonoMs(3));
-    assert_eq!(back, PingOutcome::Applied { moved: true, ask: true });
+    assert_eq!(back, PingOutcome::Applied { moved: true, request: true });
     let again = old.ping(&ping(1, around(0, 0), 5), MonoMs(4));
-    assert_eq!(again, PingOutcome::Applied { moved: false, ask: false }, "not again so soon");
+    assert_eq!(again, PingOutcome::Applied { moved: false, request: false }, "not again so soon");
     // A late message about that old move changes nothing.
     assert!(!old.forget(driver(1), Some(WallMs(3))));
     assert_eq!(old.len(), 1);
@@ -361,14 +373,17 @@ fn the_forgotten_come_back_only_with_a_ping_that_is_not_older() {
     assert!(!supply.forget(driver(1), None));
     assert!(!supply.forget(driver(2), None));
     assert!(supply.search(&query(), MonoMs(0)).is_empty());
-    assert_eq!(supply.restand(&standing(1, DriverStatus::Free, 9), MonoMs(0)), Restood::Ignored);
+    assert_eq!(
+        supply.update_availability(&availability(1, DriverStatus::Free, 9), MonoMs(0)),
+        AvailabilityChange::Ignored
+    );
     assert_eq!(
         supply.ping(&ping(1, around(0, 0), 1), MonoMs(1)),
         PingOutcome::Stale { heard: false }
     );
     // The last ping, which made the ghost. The cell that it was in is merged into this ring key.
     let back = supply.ping(&ping(1, around(0, 0), 2), MonoMs(1));
-    assert_eq!(back, PingOutcome::Applied { moved: true, ask: true });
+    assert_eq!(back, PingOutcome::Applied { moved: true, request: true });
     assert_eq!(supply.len(), 1);
     supply.check_invariants();
 }
@@ -377,68 +392,73 @@ fn the_forgotten_come_back_only_with_a_ping_that_is_not_older() {
 fn a_driver_who_goes_off_duty_counts_for_a_while_unless_they_come_back() {
     let mut supply = free_at(&[around(0, 0), around(0, 50), around(0, 100), around(0, 150)]);
     let left = |supply: &Supply, now| supply.left(MonoMs(now)).count();
-    supply.restand(&standing(1, DriverStatus::Offline, 2), MonoMs(1_000));
-    supply.restand(&standing(1, DriverStatus::Offline, 3), MonoMs(2_000));
-    supply.restand(&standing(2, DriverStatus::Offline, 2), MonoMs(2_000));
+    supply.update_availability(&availability(1, DriverStatus::Offline, 2), MonoMs(1_000));
+    supply.update_availability(&availability(1, DriverStatus::Offline, 3), MonoMs(2_000));
+    supply.update_availability(&availability(2, DriverStatus::Offline, 2), MonoMs(2_000));
     assert_eq!(left(&supply, 2_000), 2);
     let area = |east_m| cell_of(around(0, east_m)).parent(h3o::Resolution::Seven).unwrap();
     let sedans = [0, 50].map(|east_m| (area(east_m), VehicleType::Sedan));
     assert_eq!(supply.left(MonoMs(2_000)).collect::<Vec<_>>(), sedans);
-    supply.restand(&standing(2, DriverStatus::Free, 3), MonoMs(3_000));
+    supply.update_availability(&availability(2, DriverStatus::Free, 3), MonoMs(3_000));
     assert_eq!(left(&supply, 3_000), 1);
     assert_eq!((left(&supply, 300_999), left(&supply, 301_000)), (1, 0));
     // Driver 3 moves to another ring key, and 4 has a rider. Only 2 was free when the app ended.
     supply.forget(driver(3), None);
-    supply.restand(&standing(4, DriverStatus::Accepted, 2), MonoMs(3_000));
+    supply.update_availability(&availability(4, DriverStatus::Accepted, 2), MonoMs(3_000));
     assert_eq!(supply.expire(MonoMs(301_000), 60_000, 9).len(), 3);
     assert_eq!(left(&supply, 301_000), 1);
 }
 
 #[test]
-fn everybodys_turn_to_be_asked_about_comes() {
+fn every_driver_is_queried_in_turn() {
     let mut supply = Supply::new(VERIFY_MS);
     for id in 1..=10 {
         supply.ping(&ping(id, around(0, 0), 1), MonoMs(0));
     }
-    let named = |asked: Vec<(DriverId, WallMs)>| asked.into_iter().map(|(driver, _)| driver);
-    let mut asked: Vec<DriverId> = Vec::new();
+    let named =
+        |requested: Vec<(DriverId, WallMs)>| requested.into_iter().map(|(driver, _)| driver);
+    let mut requested: Vec<DriverId> = Vec::new();
     for _ in 0..4 {
-        asked.extend(named(supply.unverified(MonoMs(ASK_AGAIN_MS), 3)));
+        requested.extend(named(supply.unverified(MonoMs(RETRY_AFTER_MS), 3)));
     }
-    asked.sort_unstable();
-    assert_eq!(asked, (1..=10).map(driver).collect::<Vec<_>>(), "each driver once");
-    assert!(supply.unverified(MonoMs(2 * ASK_AGAIN_MS - 1), 99).is_empty());
-    supply.restand(&standing(4, DriverStatus::Free, 1), MonoMs(2 * ASK_AGAIN_MS));
-    assert_eq!(supply.unverified(MonoMs(2 * ASK_AGAIN_MS), 99).len(), 9, "driver 4 is confirmed");
+    requested.sort_unstable();
+    assert_eq!(requested, (1..=10).map(driver).collect::<Vec<_>>(), "each driver once");
+    assert!(supply.unverified(MonoMs(2 * RETRY_AFTER_MS - 1), 99).is_empty());
+    supply.update_availability(&availability(4, DriverStatus::Free, 1), MonoMs(2 * RETRY_AFTER_MS));
+    assert_eq!(supply.unverified(MonoMs(2 * RETRY_AFTER_MS), 99).len(), 9, "driver 4 is confirmed");
     supply.forget(driver(5), None);
-    let later = supply.unverified(MonoMs(2 * ASK_AGAIN_MS + VERIFY_MS), 99);
+    let later = supply.unverified(MonoMs(2 * RETRY_AFTER_MS + VERIFY_MS), 99);
     let later: Vec<DriverId> = named(later).collect();
     assert!(later.contains(&driver(4)) && !later.contains(&driver(5)), "{later:?}");
 }
 
 #[test]
-fn those_who_came_at_once_are_not_asked_about_at_once() {
+fn those_who_came_at_once_are_not_queried_at_once() {
     const DRIVERS: u64 = 1_000;
     let mut supply = Supply::new(VERIFY_MS);
     for id in 1..=DRIVERS {
         supply.ping(&ping(id, around(0, 0), 1), MonoMs(0));
-        supply.restand(&standing(id, DriverStatus::Free, 1), MonoMs(0));
+        supply.update_availability(&availability(id, DriverStatus::Free, 1), MonoMs(0));
     }
-    let mut asked_in = |now: MonoMs| {
-        let asked = supply.unverified(now, usize::MAX);
-        for (driver, _) in &asked {
-            supply.restand(&standing(driver.to_raw(), DriverStatus::Free, 1), now);
+    let mut requested_in = |now: MonoMs| {
+        let requested = supply.unverified(now, usize::MAX);
+        for (driver, _) in &requested {
+            supply.update_availability(&availability(driver.to_raw(), DriverStatus::Free, 1), now);
         }
-        asked.len()
+        requested.len()
     };
-    let asked: Vec<usize> = (1..=20).map(|n| asked_in(MonoMs(n * VERIFY_MS / 20))).collect();
-    assert_eq!(asked[..9], [0; 9], "all standings are valid for a while");
+    let requested: Vec<usize> =
+        (1..=20).map(|n| requested_in(MonoMs(n * VERIFY_MS / 20))).collect();
+    assert_eq!(requested[..9], [0; 9], "all availabilities are valid for a while");
     let fair = usize::try_from(DRIVERS / 10).unwrap();
-    assert!(asked[10..].iter().all(|asked| (fair / 2..2 * fair).contains(asked)), "{asked:?}");
+    assert!(
+        requested[10..].iter().all(|requested| (fair / 2..2 * fair).contains(requested)),
+        "{requested:?}"
+    );
 }
 
 #[test]
-fn a_search_touches_no_cell_that_cannot_better_its_answer() {
+fn a_search_touches_no_cell_that_cannot_better_its_result() {
     let mut rng = ChaCha8Rng::seed_from_u64(3);
     let points: Vec<Point> = (0..4_000)
         .map(|_| around(rng.random_range(-4_000..4_000), rng.random_range(-4_000..4_000)))
@@ -470,7 +490,7 @@ fn a_full_supply_takes_no_new_driver_and_serves_the_old() {
     let old = supply.ping(&ping(0, point, 2), MonoMs(DRIVERS_MAX as u64));
     assert!(matches!(old, PingOutcome::Applied { moved: false, .. }), "{old:?}");
     assert_eq!(supply.expire(MonoMs(10_002), 10_000, 2), [driver(1)]);
-    assert_eq!(supply.ping(&new, MonoMs(0)), PingOutcome::Applied { moved: true, ask: true });
+    assert_eq!(supply.ping(&new, MonoMs(0)), PingOutcome::Applied { moved: true, request: true });
     assert_eq!((supply.len(), supply.counts().full), (DRIVERS_MAX, 1));
 }
 

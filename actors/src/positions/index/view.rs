@@ -13,7 +13,7 @@ impl Supply {
     }
 
     /// Returns the drivers on duty in these slots that have sent a ping within `fresh_ms` and are
-    /// in the box, if there is one. Drivers with an unknown standing are left out.
+    /// in the box, if there is one. Drivers of unknown availability are left out.
     pub fn on_duty<'a>(
         &'a self,
         slots: std::ops::Range<usize>,

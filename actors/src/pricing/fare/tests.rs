@@ -138,7 +138,7 @@ fn a_trail_is_billed_unless_it_is_contradicted_or_impossible() {
         };
         assert_eq!(
             way(evidence),
-            Way { distance_mm: billed * KM_MM, measure, doubt },
+            BilledDistance { distance_mm: billed * KM_MM, measure, doubt },
             "{evidence:?}"
         );
     }

@@ -9,7 +9,7 @@ use proto::record::{Booking, Offer, OfferState};
 
 /// Merges the rows that dispatch reports. A row that has ended keeps its end. Beyond
 /// [`ATTEMPTS_MAX`] no row is added. The row of a wider search is an event.
-pub(super) fn note(booking: &mut Booking, noted: &[Attempt], what: &mut Vec<EventKind>) {
+pub(super) fn note(booking: &mut Booking, noted: &[Attempt], events: &mut Vec<EventKind>) {
     let rows = &mut booking.attempts;
     for said in noted.iter().take(ATTEMPTS_MAX) {
         if !rows.iter().any(|row| row.is(said)) {
@@ -24,7 +24,7 @@ pub(super) fn note(booking: &mut Booking, noted: &[Attempt], what: &mut Vec<Even
             if let Some(before) = widest.filter(|row| row.number < said.number) {
                 let Attempt { number: attempt, radius_m, .. } = *said;
                 let why = before.error.unwrap_or(unserved(before));
-                what.push(EventKind::SearchWidened { attempt, radius_m, why });
+                events.push(EventKind::SearchWidened { attempt, radius_m, why });
             }
             let status = AttemptStatus::Searching;
             let ended_at = None;

@@ -24,7 +24,7 @@ pub fn promise(
     offer: OfferId,
     driver: DriverId,
     at: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let known = |(known, _): &&(Offer, OfferState)| known.id == offer && known.driver == driver;
     let attempt = match booking.offers.iter().find(known) {
@@ -49,13 +49,13 @@ pub fn promise(
                 *state = OfferState::Promised;
             } else {
                 *state = OfferState::Cancelled;
-                what.push(closed(known, OfferClose::Assigned));
+                events.push(closed(known, OfferClose::Assigned));
             }
         }
     }
     attempts::won(booking, attempt);
     booking.state = BookingState::Promised { offer, driver, since: at };
-    what.push(EventKind::BookingPromised { driver, offer });
+    events.push(EventKind::BookingPromised { driver, offer });
     Ok(())
 }
 
@@ -65,7 +65,7 @@ pub fn end_promise(
     booking: &mut Booking,
     offer: OfferId,
     at: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let entry = booking.offers.iter_mut().find(|(known, _)| known.id == offer);
     let (made, state) = entry.ok_or(Code::OfferNotFound)?;
@@ -81,13 +81,13 @@ pub fn end_promise(
         | OfferState::Lapsed { .. } => return Ok(()),
         OfferState::Pending => {
             *state = OfferState::Declined;
-            what.push(closed(made, OfferClose::Declined));
+            events.push(closed(made, OfferClose::Declined));
         }
         OfferState::Promised => {
-            lapse(booking, at, OfferClose::Lapsed, what);
+            lapse(booking, at, OfferClose::Lapsed, events);
             booking.state = BookingState::Open;
             attempts::go_on(booking, attempt);
-            what.push(EventKind::PromiseEnded { driver, offer });
+            events.push(EventKind::PromiseEnded { driver, offer });
         }
     }
     if booking.state == BookingState::Offering && pending(booking).next().is_none() {
@@ -97,13 +97,18 @@ pub fn end_promise(
 }
 
 /// Marks the promised offer as lapsed, if the booking is promised.
-pub(super) fn lapse(booking: &mut Booking, at: WallMs, why: OfferClose, what: &mut Vec<EventKind>) {
+pub(super) fn lapse(
+    booking: &mut Booking,
+    at: WallMs,
+    why: OfferClose,
+    events: &mut Vec<EventKind>,
+) {
     let BookingState::Promised { since, .. } = booking.state else { return };
     let waited_ms = u32::try_from(at.since(since)).unwrap_or(u32::MAX);
     for (offer, state) in &mut booking.offers {
         if *state == OfferState::Promised {
             *state = OfferState::Lapsed { waited_ms };
-            what.push(closed(offer, why));
+            events.push(closed(offer, why));
         }
     }
 }

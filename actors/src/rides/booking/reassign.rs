@@ -31,7 +31,7 @@ pub fn reassign(
     offer: &Offer,
     limits: Limits,
     at: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let BookingState::Assigned { trip: has, .. } = booking.state else {
         return Err(Code::BookingEnded);
@@ -39,20 +39,20 @@ pub fn reassign(
     if booking.offers.iter().any(|(known, state)| known.id == offer.id && is_pending(*state)) {
         return Ok(());
     }
-    let on_his_way = trip.filter(|trip| trip.id == has && trip.state == TripState::Assigned);
-    let since = on_his_way.and_then(|trip| trip.transitions.first()).map(|birth| birth.at);
+    let on_the_way = trip.filter(|trip| trip.id == has && trip.state == TripState::Assigned);
+    let since = on_the_way.and_then(|trip| trip.transitions.first()).map(|birth| birth.at);
     let rested = since.is_some_and(|since| at.since(since) >= limits.rest_ms.into());
-    let asks = booking.offers.iter().any(|(_, state)| is_pending(*state));
-    let asked = booking.offers.iter().any(|(known, _)| known.driver == offer.driver)
+    let requests = booking.offers.iter().any(|(_, state)| is_pending(*state));
+    let requested = booking.offers.iter().any(|(known, _)| known.driver == offer.driver)
         || booking.passed_over.contains(&offer.driver);
     let full = changes(booking) >= limits.max.into() || booking.offers.len() >= OFFERS_MAX;
-    if !rested || asks || asked || full || offer.attempt <= booking.attempt {
+    if !rested || requests || requested || full || offer.attempt <= booking.attempt {
         return Err(Code::OfferExpired);
     }
     booking.attempt = offer.attempt;
     booking.offers.push((offer.clone(), OfferState::Pending));
     let Offer { id, driver, attempt, .. } = *offer;
-    what.push(EventKind::OfferMade { offer: id, driver, attempt, radius_m: 0, candidates: 0 });
+    events.push(EventKind::OfferMade { offer: id, driver, attempt, radius_m: 0, candidates: 0 });
     Ok(())
 }
 

@@ -17,12 +17,12 @@ pub fn take_over(
     copy: &Booking,
     trip: &Trip,
     at: WallMs,
-    what: &mut Vec<EventKind>,
+    events: &mut Vec<EventKind>,
 ) -> Result<Option<TripId>, Code> {
-    promise::lapse(booking, at, OfferClose::Assigned, what);
+    promise::lapse(booking, at, OfferClose::Assigned, events);
     add_offers(booking, copy, OfferState::Pending);
-    match assign(booking, trip.offer, trip.driver, trip.id, what)? {
-        Decision::Born(_, former) => Ok(former),
+    match assign(booking, trip.offer, trip.driver, trip.id, events)? {
+        Decision::Created(_, former) => Ok(former),
         Decision::Again(_) => Ok(None),
     }
 }

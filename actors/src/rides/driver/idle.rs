@@ -31,28 +31,29 @@ pub(super) fn waits(driver: &Driver) -> bool {
 mod tests {
     use super::*;
     use crate::rides::driver;
-    use crate::seeded_bugs::Faults;
+    use crate::seeded_bugs::SeededBugs;
     use proto::record::TripState;
     use proto::record::events::event::EventKind;
     use samples::nth_offer;
 
     #[test]
-    fn he_waits_from_when_he_was_last_free_by_his_own_doing() {
+    fn a_driver_waits_from_when_they_were_last_free_by_their_own_doing() {
         let mut dee = samples::driver(samples::dee(), "dee");
         type Change = dyn Fn(&mut Driver, &mut Vec<EventKind>) -> Result<(), Code>;
         let since = |dee: &mut Driver, now, change: &Change| {
             noting_idle(dee, WallMs(now), |dee| change(dee, &mut Vec::new())).unwrap();
             dee.idle_since.0
         };
-        let hold = |n| move |dee: &mut Driver, what: &mut _| driver::hold(dee, &nth_offer(n), what);
+        let hold =
+            |n| move |dee: &mut Driver, events: &mut _| driver::hold(dee, &nth_offer(n), events);
         let accept = |n: u64| {
-            move |dee: &mut Driver, what: &mut Vec<EventKind>| {
-                driver::accept(dee, nth_offer(n).id, None, what)
+            move |dee: &mut Driver, events: &mut Vec<EventKind>| {
+                driver::accept(dee, nth_offer(n).id, None, events)
             }
         };
         let duty = |online: bool| {
-            move |dee: &mut Driver, what: &mut Vec<EventKind>| {
-                driver::set_duty(dee, online, WallMs(0), what)
+            move |dee: &mut Driver, events: &mut Vec<EventKind>| {
+                driver::set_duty(dee, online, WallMs(0), events)
             }
         };
         let release = |dee: &mut Driver, now, n: u64, ended: Option<TripState>| {
@@ -64,14 +65,14 @@ mod tests {
         assert_eq!(since(&mut dee, 20, &hold(1)), 10);
         assert_eq!(release(&mut dee, 30, 1, None), 10, "another driver took the booking");
         since(&mut dee, 40, &hold(2));
-        let let_pass = |dee: &mut Driver, what: &mut Vec<EventKind>| {
-            driver::expire_hold(dee, nth_offer(2).id, Faults::default(), what);
+        let let_pass = |dee: &mut Driver, events: &mut Vec<EventKind>| {
+            driver::expire_hold(dee, nth_offer(2).id, SeededBugs::default(), events);
             Ok(())
         };
         assert_eq!(since(&mut dee, 50, &let_pass), 50);
         since(&mut dee, 60, &hold(3));
-        let decline = |dee: &mut Driver, what: &mut Vec<EventKind>| {
-            driver::decline(dee, nth_offer(3).id, what)
+        let decline = |dee: &mut Driver, events: &mut Vec<EventKind>| {
+            driver::decline(dee, nth_offer(3).id, events)
         };
         assert_eq!(since(&mut dee, 70, &decline), 70);
         since(&mut dee, 80, &hold(4));

@@ -1,12 +1,12 @@
 //! One exchange with a driver's phone. It does what the core decides for each trip, and collects
 //! the orders for the phone.
 
-use crate::backup::{Known, OnPhone, Step, decide, driver_copy};
+use crate::backup::{OnPhone, RegionTrip, Step, decide, driver_copy};
 use crate::runtime::Runtime;
 use crate::runtime::deps::{Checked, Restoration};
 use crate::runtime::rides::driver::Message;
 use crate::runtime::rides::trip::release_request;
-use crate::seeded_bugs::Fault;
+use crate::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, RideCopy, VALUE_LEN_MAX, Version};
 use proto::record::rides::trip::Ended;
@@ -16,15 +16,15 @@ use proto::{DriverId, OfferId, TripId};
 use tracing::warn;
 
 /// What a phone has of one trip.
-pub(super) struct Held {
+pub(super) struct PhoneCopy {
     /// The keys of its versions under way.
     pub(super) keys: Vec<BackupKey>,
-    /// All its sealed values. `None` if the phone was not asked for them.
+    /// All its sealed values. `None` if the region did not request them from the phone.
     pub(super) values: Option<Vec<(BackupKey, Vec<u8>)>>,
 }
 
-impl Held {
-    /// Returns the keys of the values. `None` if the phone was not asked for them.
+impl PhoneCopy {
+    /// Returns the keys of the values. `None` if the region did not request them from the phone.
     fn sent(&self) -> Option<Vec<BackupKey>> {
         let keys = self.values.as_ref()?.iter().map(|(key, _)| key.clone());
         Some(keys.collect())
@@ -74,17 +74,17 @@ impl<'a> Exchange<'a> {
     }
 
     /// Compares one trip on the phone with the same trip in this region.
-    pub(super) async fn compare(&mut self, trip: TripId, held: Held) -> Result<(), Refusal> {
+    pub(super) async fn compare(&mut self, trip: TripId, held: PhoneCopy) -> Result<(), Refusal> {
         let copy = self.copy(trip).await?;
         let mut known = known(copy.as_ref());
-        let revives = self.runtime.world().faults.make(Fault::RestoreRevives);
-        if revives && matches!(known, Known::Over(_)) {
+        let revives = self.runtime.deps().seeded_bugs.has(SeededBug::RestoreRevives);
+        if revives && matches!(known, RegionTrip::Over(_)) {
             // Every copy on the phone has steps that this version lacks.
-            known = Known::UnderWay(Version::default());
+            known = RegionTrip::UnderWay(Version::default());
         }
         let sent = held.sent();
         let phone = OnPhone { keys: &held.keys, values: sent.as_deref() };
-        let now = self.runtime.world().clock.wall();
+        let now = self.runtime.deps().clock.wall();
         match decide(trip, phone, &known, now) {
             Step::Nothing => return Ok(()),
             Step::Get => {
@@ -124,8 +124,8 @@ impl<'a> Exchange<'a> {
 
     /// Returns the region's records of a trip. `None` if it does not know the trip.
     async fn copy(&self, trip: TripId) -> Result<Option<RideCopy>, Refusal> {
-        let router = &self.runtime.world().router;
-        match router.ask(GetRideCopy { trip }, self.runtime.background()).await {
+        let router = &self.runtime.deps().router;
+        match router.request(GetRideCopy { trip }, self.runtime.background()).await {
             Ok(copy) if copy.trip.driver == self.driver => Ok(Some(copy)),
             Ok(_) => Err(Code::UnauthorizedDriver.into()),
             Err(refusal) if refusal.code == Code::TripNotFound => Ok(None),
@@ -153,13 +153,13 @@ impl<'a> Exchange<'a> {
             let driver = Box::new(driver_copy(self.record.clone()?));
             Backup::UnderWay { driver, ride: Box::new(copy) }
         };
-        let sealed = self.runtime.world().vault.seal(self.driver, &key, &value)?;
+        let sealed = self.runtime.deps().vault.seal(self.driver, &key, &value)?;
         (sealed.len() <= VALUE_LEN_MAX).then_some((key, sealed))
     }
 
     /// Opens a value of the phone.
-    fn open(&self, key: &BackupKey, held: &Held) -> Result<Backup, Refusal> {
-        let vault = &self.runtime.world().vault;
+    fn open(&self, key: &BackupKey, held: &PhoneCopy) -> Result<Backup, Refusal> {
+        let vault = &self.runtime.deps().vault;
         let mut values = held.values.iter().flatten();
         let value = values.find(|(sent, _)| sent == key);
         let opened = value.and_then(|(_, sealed)| vault.open(self.driver, key, sealed));
@@ -173,24 +173,25 @@ impl<'a> Exchange<'a> {
     /// Takes back a trip, or joins both versions.
     async fn restore(
         &mut self,
-        known: &Known,
+        known: &RegionTrip,
         from: &BackupKey,
-        held: &Held,
+        held: &PhoneCopy,
     ) -> Result<(), Refusal> {
         let Backup::UnderWay { driver, ride } = self.open(from, held)? else {
             return Err(unreadable(from));
         };
         self.report_conflict(known, from);
-        let is_new = *known == Known::Unknown;
+        let is_new = *known == RegionTrip::Unknown;
         if is_new {
             let mut offers = ride.booking.offers.iter().map(|(offer, _)| offer);
             let offer = offers.find(|offer| offer.id == ride.trip.offer);
             let offer = offer.cloned().ok_or_else(|| unreadable(from))?;
             self.readmit(driver, offer, from.trip).await?;
         }
-        let router = &self.runtime.world().router;
-        let restored = router.ask(RestoreTrip { copy: ride }, self.runtime.background()).await?;
-        let vault = &self.runtime.world().vault;
+        let router = &self.runtime.deps().router;
+        let restored =
+            router.request(RestoreTrip { copy: ride }, self.runtime.background()).await?;
+        let vault = &self.runtime.deps().vault;
         if restored.state.is_over() {
             vault.count_restoration(Restoration::Refused);
             if is_new && !restored.release_due {
@@ -214,14 +215,14 @@ impl<'a> Exchange<'a> {
     ) -> Result<(), Refusal> {
         let offer = Box::new(offer);
         let message = |reply| Message::Readmit { copy, offer, trip, reply };
-        match self.runtime.ask_driver(self.driver, message).await {
+        match self.runtime.call_driver(self.driver, message).await {
             Ok(driver) => {
                 self.record = Some(driver);
                 Ok(())
             }
             Err(refusal) => {
                 if !refusal.code.retryable() {
-                    self.runtime.world().vault.count_restoration(Restoration::Refused);
+                    self.runtime.deps().vault.count_restoration(Restoration::Refused);
                 }
                 Err(refusal)
             }
@@ -231,27 +232,27 @@ impl<'a> Exchange<'a> {
     /// Ends a trip that another region has ended, and frees the driver.
     async fn settle(
         &mut self,
-        known: &Known,
+        known: &RegionTrip,
         from: &BackupKey,
-        held: &Held,
+        held: &PhoneCopy,
     ) -> Result<(), Refusal> {
         let Backup::Over(ended) = self.open(from, held)? else { return Err(unreadable(from)) };
         self.report_conflict(known, from);
         let (_, region) = from.version.last().ok_or_else(|| unreadable(from))?;
-        let router = &self.runtime.world().router;
-        let trip = router.ask(SettleTrip { ended, region }, self.runtime.background()).await?;
-        // The trip's shell frees the driver too, but may do it later. The phone can bring back the
+        let router = &self.runtime.deps().router;
+        let trip = router.request(SettleTrip { ended, region }, self.runtime.background()).await?;
+        // The trip's actor frees the driver too, but may do it later. The phone can bring back the
         // next trip in the same exchange.
         if let Some(release) = release_request(&trip) {
-            let _shell_repeats = router.send(release, self.runtime.background()).await;
+            let _actor_repeats = router.send(release, self.runtime.background()).await;
         }
         Ok(())
     }
 
     /// Reports a trip if this region and another one have moved it on in different ways. One of
     /// them may have charged a wrong fare, which only an operator can adjust.
-    fn report_conflict(&self, known: &Known, phone: &BackupKey) {
-        let (Known::UnderWay(ours) | Known::Over(ours)) = known else { return };
+    fn report_conflict(&self, known: &RegionTrip, phone: &BackupKey) {
+        let (RegionTrip::UnderWay(ours) | RegionTrip::Over(ours)) = known else { return };
         let theirs = &phone.version;
         if !ours.has(theirs) && !theirs.has(ours) {
             self.runtime.0.counters.backup_conflicts.add(1);
@@ -266,7 +267,7 @@ impl<'a> Exchange<'a> {
     async fn free(&self) -> Result<(), Refusal> {
         let Some((offer, _)) = self.bound() else { return Ok(()) };
         let message = |reply| Message::Release { offer, ended: None, with_strike: false, reply };
-        self.runtime.ask_driver(self.driver, message).await
+        self.runtime.call_driver(self.driver, message).await
     }
 }
 
@@ -279,10 +280,10 @@ fn unreadable(key: &BackupKey) -> Refusal {
 }
 
 /// Returns what the region knows of a trip.
-fn known(copy: Option<&RideCopy>) -> Known {
+fn known(copy: Option<&RideCopy>) -> RegionTrip {
     match copy {
-        None => Known::Unknown,
-        Some(RideCopy { trip, .. }) if trip.state.is_over() => Known::Over(Version::of(trip)),
-        Some(RideCopy { trip, .. }) => Known::UnderWay(Version::of(trip)),
+        None => RegionTrip::Unknown,
+        Some(RideCopy { trip, .. }) if trip.state.is_over() => RegionTrip::Over(Version::of(trip)),
+        Some(RideCopy { trip, .. }) => RegionTrip::UnderWay(Version::of(trip)),
     }
 }

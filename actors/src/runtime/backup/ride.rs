@@ -4,7 +4,7 @@
 use crate::backup;
 use crate::runtime::rides::trip;
 use crate::runtime::{Runtime, store};
-use crate::seeded_bugs::Fault;
+use crate::seeded_bugs::SeededBug;
 use ledger::LiveRecords;
 use proto::code::{Code, Refusal};
 use proto::record::backup::RideCopy;
@@ -27,7 +27,7 @@ fn find<T: DeserializeOwned>(live: &LiveRecords, key: Key) -> Option<T> {
 impl Runtime {
     /// Returns the records of a trip that its driver's phone stores.
     pub(crate) async fn ride_copy(&self, id: TripId) -> Result<RideCopy, Refusal> {
-        let partitions = &self.world().partitions;
+        let partitions = &self.deps().partitions;
         let live = partitions.ledger().live(partitions.group(id.slot())).await;
         // All three records must be of the same moment.
         let live = live.map_err(store::refusal)?;
@@ -45,10 +45,10 @@ impl Runtime {
         Ok(for_phone(rider, booking, trip))
     }
 
-    /// Takes back a trip, or joins both versions. From then on, it has its shells as any trip.
+    /// Takes back a trip, or joins both versions. From then on, it has its actors as any trip.
     pub(crate) async fn restore_trip(&self, copy: Box<RideCopy>) -> Result<Trip, Refusal> {
         let id = copy.trip.id;
-        let revives = self.world().faults.make(Fault::RestoreRevives);
+        let revives = self.deps().seeded_bugs.has(SeededBug::RestoreRevives);
         match self.trip(id).await {
             // The state machine does not know archived trips, and would take them up again.
             Ok(trip) if trip.state.is_over() && !revives => return Ok(trip),
@@ -57,7 +57,7 @@ impl Runtime {
         }
         let rider: Option<Rider> = self.applied(Key::Rider(copy.rider.id));
         let before = rider.and_then(|rider| rider.active);
-        let region = self.world().region;
+        let region = self.deps().region;
         let trip = self.propose::<Trip>(None, Command::Restore { copy, region }).await?;
         if let Some(before) = before.filter(|before| *before != trip.booking) {
             let runtime = self.clone();
@@ -69,8 +69,8 @@ impl Runtime {
     }
 
     /// Ends a trip that another region has ended, and releases its driver.
-    pub(crate) async fn settle_trip(&self, ask: SettleTrip) -> Result<Trip, Refusal> {
-        let SettleTrip { ended, region } = ask;
+    pub(crate) async fn settle_trip(&self, request: SettleTrip) -> Result<Trip, Refusal> {
+        let SettleTrip { ended, region } = request;
         let id = ended.trip;
         let trip = self.propose::<Trip>(None, Command::Settle { ended, region }).await?;
         self.tell_trip(id, trip::Message::Recover);

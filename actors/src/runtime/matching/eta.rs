@@ -1,4 +1,4 @@
-//! Driving times for the shells. The cores receive them as values. What is stored (a quote) is
+//! Driving times for the actors. The cores receive them as values. What is stored (a quote) is
 //! computed before the command.
 
 use crate::geo::{self, Drive};

@@ -1,5 +1,5 @@
-//! The shell of a queue zone. Twice a second it checks who is in the zone and updates the recorded
-//! queue. It also answers whose turn it is. It runs on the node that leads the partition of the
+//! The actor of a queue zone. Twice a second it checks who is in the zone and updates the recorded
+//! queue. It also returns whose turn it is. It runs on the node that leads the partition of the
 //! zone's id. The next leader begins with the recorded order.
 
 mod scan;
@@ -39,15 +39,15 @@ const GONE_MS: u64 = 10_000;
 pub(crate) enum Message {
     /// Check the zone.
     Look,
-    /// The drivers that the cells returned, and whether all cells answered.
+    /// The drivers that the cells returned, and whether all cells responded.
     Seen(Vec<SeenDriver>, bool),
     /// What the drivers' records contain. `None` for a record that was not received.
     Read(Vec<(DriverId, Option<DriverRecord>)>),
-    /// Return whose turn it is. After `until`, the caller no longer waits for the answer.
-    Next { ask: Box<NextInQueue>, until: MonoMs, reply: Reply<Turn> },
+    /// Return whose turn it is. After `until`, the caller no longer waits for the response.
+    Next { request: Box<NextInQueue>, until: MonoMs, reply: Reply<Turn> },
 }
 
-struct Shell {
+struct QueueActor {
     runtime: Runtime,
     zone: ZoneId,
 }
@@ -65,7 +65,7 @@ struct State {
 /// The queues that this node manages.
 #[derive(Default)]
 pub(crate) struct Queues {
-    shells: Registry<ZoneId, Message>,
+    actors: Registry<ZoneId, Message>,
     /// Number of drivers in each queue.
     lengths: Mutex<BTreeMap<ZoneId, usize>>,
 }
@@ -76,21 +76,21 @@ impl Queues {
         self.lengths.lock().values().map(|length| *length as u64).sum()
     }
 
-    /// Returns true if the queue's shell runs on this node.
+    /// Returns true if the queue's actor runs on this node.
     pub(crate) fn has(&self, zone: ZoneId) -> bool {
-        self.shells.has(zone)
+        self.actors.has(zone)
     }
 
     pub(crate) fn stop_those(&self, which: impl Fn(&ZoneId) -> bool) {
-        self.shells.stop_those(which);
+        self.actors.stop_those(which);
     }
 
     pub(crate) fn stop(&self) {
-        self.shells.stop();
+        self.actors.stop();
     }
 }
 
-impl Actor for Shell {
+impl Actor for QueueActor {
     type Msg = Message;
     type State = State;
     type Arguments = ();
@@ -120,8 +120,8 @@ impl Actor for Shell {
                 }
                 self.move_on(state).await;
             }
-            Message::Next { ask, until, reply } => {
-                let turn = self.next(state, &ask, until).await;
+            Message::Next { request, until, reply } => {
+                let turn = self.next(state, &request, until).await;
                 let _caller_gone = reply.send(Ok(turn));
             }
         }
@@ -138,9 +138,9 @@ impl Actor for Shell {
     }
 }
 
-impl Shell {
+impl QueueActor {
     fn now(&self) -> MonoMs {
-        self.runtime.world().clock.mono()
+        self.runtime.deps().clock.mono()
     }
 
     /// Returns the zone in the policy, and the rules for its queue.
@@ -151,7 +151,7 @@ impl Shell {
         Some((zone.clone(), Rules { grace_ms, refusals: zone.refusals, fresh_ms }))
     }
 
-    /// Reads the queue if the shell does not have it. Returns false if that fails.
+    /// Reads the queue if the actor does not have it. Returns false if that fails.
     async fn load(&self, myself: Option<&ActorRef<Message>>, state: &mut State) -> bool {
         if let Some(queue) = &state.queue {
             self.runtime.0.queues.lengths.lock().insert(self.zone, queue.places.len());
@@ -166,7 +166,7 @@ impl Shell {
                 debug!(zone = %self.zone, %refusal, "failed to read a queue");
                 if let Some(myself) = myself.filter(|_| refusal.code == Code::NotOwner) {
                     // The current leader of the partition manages the queue.
-                    self.runtime.0.queues.shells.retire(self.zone, myself);
+                    self.runtime.0.queues.actors.retire(self.zone, myself);
                 }
                 false
             }
@@ -186,7 +186,7 @@ impl Shell {
         if state.looking_since.is_some_and(under_way) || !self.load(Some(myself), state).await {
             return;
         }
-        let policy = self.runtime.world().policy.load_full();
+        let policy = self.runtime.deps().policy.load_full();
         if self.zone(&policy).is_none() {
             let gone = policy.queue_zones.is_none(self.zone);
             state.gone_since = gone.then(|| state.gone_since.unwrap_or(now));
@@ -202,25 +202,25 @@ impl Shell {
         let zone = self.zone;
         tokio::spawn(async move {
             let (seen, whole) = runtime.seen_drivers(&policy, zone).await;
-            let _shell_gone = myself.cast(Message::Seen(seen, whole));
+            let _actor_gone = myself.cast(Message::Seen(seen, whole));
         });
     }
 
-    /// Empties the queue of a removed zone, some places at a time, and then stops the shell.
+    /// Empties the queue of a removed zone, some places at a time, and then stops the actor.
     async fn close(&self, myself: &ActorRef<Message>, state: &mut State) {
         let places = state.queue.as_ref().map_or(&[][..], |queue| &queue.places);
         let steps: Vec<QueueStep> =
             places.iter().take(STEPS_MAX).map(|place| QueueStep::Leave(place.driver)).collect();
         if steps.is_empty() {
-            self.runtime.0.queues.shells.retire(self.zone, myself);
+            self.runtime.0.queues.actors.retire(self.zone, myself);
         } else {
             self.propose(state, steps).await;
         }
     }
 
-    /// Updates the recorded queue to what this shell has received.
+    /// Updates the recorded queue to what this actor has received.
     async fn move_on(&self, state: &mut State) {
-        let policy = self.runtime.world().policy.load_full();
+        let policy = self.runtime.deps().policy.load_full();
         let Some((_, rules)) = self.zone(&policy) else { return };
         let Some(queue) = &state.queue else { return };
         let steps = state.watch.steps(queue, &rules);
@@ -243,7 +243,7 @@ impl Shell {
 
     /// Counts the drivers who leave with a trip, and how long they waited.
     fn count_trips(&self, state: &State, steps: &[QueueStep]) {
-        let now = self.runtime.world().clock.wall();
+        let now = self.runtime.deps().clock.wall();
         let counters = &self.runtime.0.counters;
         for step in steps {
             let QueueStep::Leave(driver) = step else { continue };
@@ -269,20 +269,20 @@ impl Shell {
         let myself = myself.clone();
         tokio::spawn(async move {
             let records = runtime.driver_records(drivers).await;
-            let _shell_gone = myself.cast(Message::Read(records));
+            let _actor_gone = myself.cast(Message::Read(records));
         });
     }
 }
 
 impl Runtime {
-    /// Sends a check to the shells of all queues whose partitions this node leads, at regular
+    /// Sends a check to the actors of all queues whose partitions this node leads, at regular
     /// intervals.
-    pub(crate) async fn tend_queues(self) {
+    pub(crate) async fn run_queues(self) {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
-            let world = self.world();
-            let policy = world.policy.load_full();
-            let led = |zone: &ZoneId| world.partitions.leader(zone.slot()) == Some(world.node);
+            let deps = self.deps();
+            let policy = deps.policy.load_full();
+            let led = |zone: &ZoneId| deps.partitions.leader(zone.slot()) == Some(deps.node);
             let mut zones: BTreeSet<ZoneId> =
                 policy.queue_zones.iter().map(QueueZone::id).filter(led).collect();
             // The queue of a removed zone must still be emptied.
@@ -291,18 +291,18 @@ impl Runtime {
         }
     }
 
-    /// Sends a message to a queue's shell, and spawns the shell if needed.
+    /// Sends a message to a queue's actor, and spawns the actor if needed.
     pub(crate) fn tell_queue(&self, zone: ZoneId, message: Message) {
-        let shell = || (Shell { runtime: self.clone(), zone }, ());
-        self.0.queues.shells.tell(zone, message, shell);
+        let actor = || (QueueActor { runtime: self.clone(), zone }, ());
+        self.0.queues.actors.tell(zone, message, actor);
     }
 
-    /// Asks the queue's shell whose turn it is.
-    pub(crate) async fn next_in_queue(&self, ask: NextInQueue) -> Result<Turn, Refusal> {
-        let (reply, answer) = oneshot::channel();
-        let until = self.world().clock.mono().plus_ms(TURN_MS.into());
-        self.tell_queue(ask.zone, Message::Next { ask: Box::new(ask), until, reply });
-        let detail = "the queue's shell stopped without an answer";
-        answer.await.unwrap_or_else(|_| Err(Refusal::new(Code::Retry, detail)))
+    /// Queries the queue's actor for whose turn it is.
+    pub(crate) async fn next_in_queue(&self, request: NextInQueue) -> Result<Turn, Refusal> {
+        let (reply, response) = oneshot::channel();
+        let until = self.deps().clock.mono().plus_ms(TURN_MS.into());
+        self.tell_queue(request.zone, Message::Next { request: Box::new(request), until, reply });
+        let detail = "the queue's actor stopped without a response";
+        response.await.unwrap_or_else(|_| Err(Refusal::new(Code::Retry, detail)))
     }
 }

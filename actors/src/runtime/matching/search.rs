@@ -1,5 +1,5 @@
-//! Searches over several owners: one message to each, in parallel. Only answers within the deadline
-//! count.
+//! Searches over several owners: one message to each, in parallel. Only responses within the
+//! deadline count.
 
 pub(crate) mod ending_rides;
 
@@ -22,8 +22,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Timeout for the answer of an owner, in milliseconds. A healthy one answers in under one. An
-/// overloaded one may wait a tenth of a second for a core, and a lost answer means a worse match
+/// Timeout for the response of an owner, in milliseconds. A healthy one responds in under one. An
+/// overloaded one may wait a tenth of a second for a core, and a lost response means a worse match
 /// and wasted work. Only an owner that has failed and is still in the ring takes all of it.
 const SEARCH_MS: u32 = 200;
 
@@ -66,7 +66,7 @@ pub struct NearbyResult {
     pub expected: Vec<Prospect>,
     /// Number of other bookings that wait there, from the owner that counted the most.
     pub waiting: u32,
-    /// True if an owner did not answer in time, so there may be more drivers.
+    /// True if an owner did not respond in time, so there may be more drivers.
     pub partial: bool,
     /// Drivers whom the owners checked and left out. Only for a booking's search.
     pub dropped: Vec<Dropped>,
@@ -74,22 +74,22 @@ pub struct NearbyResult {
     pub crowd: Crowd,
 }
 
-/// An owner, the ring keys that it was asked about, and its answer if it came in time.
-pub(crate) type Answered = (NodeId, Vec<u64>, Option<Result<Found, Refusal>>);
+/// An owner, the ring keys that it was queried for, and its response if it came in time.
+pub(crate) type OwnerResponse = (NodeId, Vec<u64>, Option<Result<Found, Refusal>>);
 
 impl Runtime {
     /// Returns the nearest drivers, over all owners of the cells within the circle. This node's own
-    /// cells come first, nearest first, and only as many as can improve the answer. Then the other
-    /// owners that still can are asked, all in parallel.
+    /// cells come first, nearest first, and only as many as can improve the result. Then the other
+    /// owners that still can are queried, all in parallel.
     pub async fn nearby(&self, wanted: NearbyQuery) -> NearbyResult {
-        let world = self.world();
+        let deps = self.deps();
         let NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms } = wanted;
-        let fresh_ms = fresh_ms.unwrap_or(world.policy.load().fresh_ms);
+        let fresh_ms = fresh_ms.unwrap_or(deps.policy.load().fresh_ms);
         let mut query = Query { center, radius_m, need, seek, fresh_ms, max, ending_m: 0 };
-        let near = world.membership.view().keys_within(center, radius_m);
+        let near = deps.membership.view().keys_within(center, radius_m);
         let (mine, others): (Vec<KeyNear>, _) =
-            near.into_iter().partition(|key| key.owner == world.node);
-        let now = world.clock.mono();
+            near.into_iter().partition(|key| key.owner == deps.node);
+        let now = deps.clock.mono();
         let mut found: Vec<Candidate> = Vec::new();
         for KeyNear { ring_key, nearest_m, .. } in mine {
             if nearest_m > query.radius_m {
@@ -104,8 +104,8 @@ impl Runtime {
             owners.entry(key.owner).or_default().push(key.ring_key);
         }
         let mut partial = false;
-        let ask = Search {
-            node: world.node,
+        let request = Search {
+            node: deps.node,
             center,
             radius_m: query.radius_m,
             need,
@@ -117,9 +117,9 @@ impl Runtime {
             ring_keys: Vec::new(),
             copies: false,
         };
-        for (.., answer) in self.ask_owners(ask, owners).await {
-            match answer {
-                Some(Ok(answer)) => join(&mut found, answer.candidates, &mut query),
+        for (.., response) in self.query_owners(request, owners).await {
+            match response {
+                Some(Ok(response)) => join(&mut found, response.candidates, &mut query),
                 Some(Err(_)) | None => partial = true,
             }
         }
@@ -144,7 +144,7 @@ impl Runtime {
         ending: Vec<Ending>,
         pickup: Point,
     ) -> Vec<Prospect> {
-        let RuntimeDeps { eta, clock, .. } = self.world();
+        let RuntimeDeps { eta, clock, .. } = self.deps();
         let now = clock.wall();
         let ends: Vec<Point> = ending.iter().map(|it| it.ends).collect();
         let prospect = |(it, eta_ms): (Ending, u64)| {
@@ -156,54 +156,54 @@ impl Runtime {
         ending.into_iter().zip(eta.to_one(policy, &ends, pickup)).map(prospect).collect()
     }
 
-    /// Asks each owner about its ring keys, all in parallel.
-    pub(crate) async fn ask_owners(
+    /// Queries each owner for its ring keys, all in parallel.
+    pub(crate) async fn query_owners(
         &self,
-        ask: Search,
+        request: Search,
         owners: BTreeMap<NodeId, Vec<u64>>,
-    ) -> Vec<Answered> {
-        let asks = owners.into_iter().map(|(node, ring_keys)| {
-            let ask = Search { node, ring_keys: ring_keys.clone(), ..ask.clone() };
+    ) -> Vec<OwnerResponse> {
+        let requests = owners.into_iter().map(|(node, ring_keys)| {
+            let request = Search { node, ring_keys: ring_keys.clone(), ..request.clone() };
             async move {
                 let began_us = self.stage_begins();
-                let post = ask.post;
-                let answer = self.ask_owner(ask).await;
+                let post = request.post;
+                let response = self.query_owner(request).await;
                 if let Some(Demand { booking, age_ms, .. }) = post {
-                    let outcome = answer.as_ref().map_or("NO_ANSWER", outcome);
+                    let outcome = response.as_ref().map_or("NO_ANSWER", outcome);
                     self.stage_ended(booking, Part::Owner { age_ms, node }, began_us, outcome);
                 }
-                (node, ring_keys, answer)
+                (node, ring_keys, response)
             }
         });
-        join_all(asks).await
+        join_all(requests).await
     }
 
-    /// Returns one owner's answer, if it comes in time. If the cells have copies and the owner is
-    /// slower than nearly all are, the nodes with copies are asked too. The first answer counts,
-    /// and the other request is cancelled.
-    async fn ask_owner(&self, ask: Search) -> Option<Result<Found, Refusal>> {
-        let world = self.world();
-        if world.cell_replicas <= 1 || ask.node == world.node {
-            return self.ask_one(ask).await;
+    /// Returns one owner's response, if it comes in time. If the cells have copies and the owner is
+    /// slower than nearly all are, the nodes with copies are queried too. The first response
+    /// counts, and the other request is cancelled.
+    async fn query_owner(&self, request: Search) -> Option<Result<Found, Refusal>> {
+        let deps = self.deps();
+        if deps.cell_replicas <= 1 || request.node == deps.node {
+            return self.query_one(request).await;
         }
-        let begun_us = world.clock.precise_us();
-        let wait_us = self.0.searches.hedge.lock().asked();
-        let owner = self.ask_one(ask.clone());
+        let begun_us = deps.clock.precise_us();
+        let wait_us = self.0.searches.hedge.lock().requested();
+        let owner = self.query_one(request.clone());
         tokio::pin!(owner);
         let first = tokio::time::timeout(Duration::from_micros(wait_us), &mut owner).await;
         let alone = match first {
-            Ok(answer) => Some(answer),
+            Ok(response) => Some(response),
             Err(_) if self.0.searches.hedge.lock().spend() => None,
             Err(_) => Some(owner.as_mut().await),
         };
-        let answer = match alone {
+        let response = match alone {
             Some(Some(Ok(found))) => Some(Ok(found)),
-            // The nodes with copies replace an owner that failed, as long as most of them answer.
+            // The nodes with copies replace an owner that failed, as long as most of them respond.
             // If they fail too, the cluster is overloaded, and the budget for slow owners applies.
             Some(refused) if !self.0.searches.hedge.lock().replace_owner() => refused,
-            Some(refused) => self.ask_copies(&ask).await.map(Ok).or(refused),
+            Some(refused) => self.query_copies(&request).await.map(Ok).or(refused),
             None => {
-                let copies = self.ask_copies(&ask);
+                let copies = self.query_copies(&request);
                 tokio::pin!(copies);
                 tokio::select! {
                     Some(Ok(found)) = &mut owner => Some(Ok(found)),
@@ -212,49 +212,49 @@ impl Runtime {
                 }
             }
         };
-        self.0.searches.hedge.lock().answered(world.clock.precise_us().saturating_sub(begun_us));
-        answer
+        self.0.searches.hedge.lock().responded(deps.clock.precise_us().saturating_sub(begun_us));
+        response
     }
 
     /// Returns what the nodes with copies of an owner's cells find, or `None` if one of them does
-    /// not answer.
-    async fn ask_copies(&self, ask: &Search) -> Option<Found> {
+    /// not respond.
+    async fn query_copies(&self, request: &Search) -> Option<Found> {
         self.0.counters.searches_hedged.add(1);
-        let world = self.world();
-        let view = world.membership.view();
+        let deps = self.deps();
+        let view = deps.membership.view();
         let mut by_node: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
-        for ring_key in &ask.ring_keys {
-            let keepers = view.cell_owners(*ring_key, world.cell_replicas);
+        for ring_key in &request.ring_keys {
+            let keepers = view.cell_owners(*ring_key, deps.cell_replicas);
             by_node
-                .entry(keepers.into_iter().find(|node| *node != ask.node)?)
+                .entry(keepers.into_iter().find(|node| *node != request.node)?)
                 .or_default()
                 .push(*ring_key);
         }
         // The demand is not posted, because the board of a copy wakes no booking.
-        let asks = by_node.into_iter().map(|(node, ring_keys)| {
-            self.ask_one(Search { node, post: None, ring_keys, copies: true, ..ask.clone() })
+        let requests = by_node.into_iter().map(|(node, ring_keys)| {
+            self.query_one(Search { node, post: None, ring_keys, copies: true, ..request.clone() })
         });
-        let answers = join_all(asks).await;
+        let responses = join_all(requests).await;
         let NearbyResult { candidates, ending, waiting, partial, dropped, crowd, .. } =
-            merge(answers, ask.max);
-        self.0.searches.hedge.lock().replicas_answered(!partial);
+            merge(responses, request.max);
+        self.0.searches.hedge.lock().replicas_responded(!partial);
         (!partial).then(|| {
             self.0.counters.hedges_won.add(1);
             Found { candidates, ending, waiting, dropped, crowd }
         })
     }
 
-    async fn ask_one(&self, ask: Search) -> Option<Result<Found, Refusal>> {
-        let answer = self.world().router.ask(ask, self.background().within_ms(SEARCH_MS));
-        timeout(Duration::from_millis(SEARCH_MS.into()), answer).await.ok()
+    async fn query_one(&self, request: Search) -> Option<Result<Found, Refusal>> {
+        let response = self.deps().router.request(request, self.background().within_ms(SEARCH_MS));
+        timeout(Duration::from_millis(SEARCH_MS.into()), response).await.ok()
     }
 
     pub(crate) fn merged(
         &self,
-        answers: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
+        responses: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
         max: u16,
     ) -> NearbyResult {
-        let nearby = merge(answers, max);
+        let nearby = merge(responses, max);
         if nearby.partial {
             self.0.counters.searches_partial.add(1);
         }
@@ -262,7 +262,7 @@ impl Runtime {
     }
 }
 
-/// Adds an answer to the drivers found. Once there are enough, the search ends at the farthest of
+/// Adds a response to the drivers found. Once there are enough, the search ends at the farthest of
 /// them.
 fn join(found: &mut Vec<Candidate>, more: Vec<Candidate>, query: &mut Query) {
     if !found.is_empty() {
@@ -289,9 +289,9 @@ fn supersedes(newer: &Candidate, older: &Candidate) -> bool {
     newer.driver == older.driver && (newer.at, newer.version) > (older.at, older.version)
 }
 
-/// Merges the owners' answers. If two owners return the same driver, the newest ping counts.
+/// Merges the owners' responses. If two owners return the same driver, the newest ping counts.
 pub(crate) fn merge(
-    answers: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
+    responses: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
     max: u16,
 ) -> NearbyResult {
     let mut newest: BTreeMap<proto::DriverId, Candidate> = BTreeMap::new();
@@ -300,8 +300,8 @@ pub(crate) fn merge(
     let mut partial = false;
     let mut dropped = Vec::new();
     let mut crowd = Crowd::default();
-    for answer in answers {
-        let Some(Ok(found)) = answer else {
+    for response in responses {
+        let Some(Ok(found)) = response else {
             partial = true;
             continue;
         };

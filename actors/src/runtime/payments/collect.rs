@@ -1,12 +1,12 @@
 //! The steps of a charge.
 
-use super::{Pause, Shell, State};
+use super::{Pause, PaymentActor, State};
 use crate::payments::payment::share_intents;
 use crate::payments::provider::{
     Intent, IntentRef, IntentState, NewIntent, Payer, Provider, ProviderError,
 };
 use crate::runtime::RuntimeDeps;
-use crate::seeded_bugs::Fault;
+use crate::seeded_bugs::SeededBug;
 use ledger::BoxFuture;
 use proto::RiderId;
 use proto::code::{Code, Refusal};
@@ -29,7 +29,7 @@ const AUTHENTICATING_PAUSE_MS: u64 = 5 * 60 * 1_000;
 /// After this time, an attempt without the payer's authentication has failed.
 const AUTHENTICATE_WITHIN_MS: u64 = 15 * 60 * 1_000;
 
-/// A payment after the shell has done what is possible now.
+/// A payment after the actor has done what is possible now.
 #[derive(Debug)]
 pub(super) struct Progress {
     pub(super) payment: Payment,
@@ -44,12 +44,12 @@ impl Progress {
     }
 }
 
-/// Why the shell cannot continue now.
+/// Why the actor cannot continue now.
 #[derive(Debug)]
 pub(super) enum Stop {
     /// The ledger did not store or read a record.
     Ledger(Refusal),
-    /// The provider did not do what it was asked.
+    /// The provider did not do what was requested.
     Provider(ProviderError),
 }
 
@@ -92,9 +92,10 @@ impl State {
         pause.copied().unwrap_or(later)
     }
 
-    /// Returns the idempotency key of a request. A provider may repeat a stored 5xx answer for the
-    /// same key, so the next try has another one. After a lost answer, it has the same one. So two
-    /// shells of one payment use the same keys in the same order, and get the same answers.
+    /// Returns the idempotency key of a request. A provider may repeat a stored 5xx response for
+    /// the same key, so the next try has another one. After a lost response, it has the same one.
+    /// So two actors of one payment use the same keys in the same order, and get the same
+    /// responses.
     pub(super) fn key(&mut self, request: &str) -> String {
         if self.request != request {
             request.clone_into(&mut self.request);
@@ -139,7 +140,7 @@ impl State {
     }
 }
 
-impl Shell {
+impl PaymentActor {
     /// Charges the card of a payment under way, as far as that is possible now.
     pub(super) async fn collect(
         &self,
@@ -189,7 +190,7 @@ impl Shell {
             IntentState::Succeeded => Charge::Paid,
             IntentState::Declined(why) => Charge::Failed { attempt, why },
             IntentState::Authenticating { client_secret } => {
-                let now = self.runtime.world().clock.wall();
+                let now = self.runtime.deps().clock.wall();
                 if now.since(payment.tried_at) <= AUTHENTICATE_WITHIN_MS {
                     let client_secret = Some(client_secret);
                     let pause = Some(AUTHENTICATING_PAUSE_MS);
@@ -225,10 +226,10 @@ impl Shell {
         // With the same key, the provider would return the cancelled one again.
         let after = replaces.iter().map(|old| format!("-after-{old}")).collect::<String>();
         let mut key = state.key(&format!("{}-{attempt}{after}", self.id));
-        let world = self.runtime.world();
-        let confirms_early = world.faults.make(Fault::ConfirmBeforeCommit);
+        let deps = self.runtime.deps();
+        let confirms_early = deps.seeded_bugs.has(SeededBug::ConfirmBeforeCommit);
         if confirms_early {
-            key = format!("{key}-{}", world.mint.random());
+            key = format!("{key}-{}", deps.rng.random());
         }
         let new = NewIntent { payment: self.id, key, minor, currency, card: card.clone() };
         let created = state.keyed(self.call(|provider| provider.create(new)).await)?;
@@ -264,11 +265,11 @@ impl Shell {
         &'a self,
         call: impl FnOnce(&'a dyn Provider) -> BoxFuture<'a, Result<T, ProviderError>>,
     ) -> Result<T, ProviderError> {
-        let RuntimeDeps { provider, .. } = self.runtime.world();
+        let RuntimeDeps { provider, .. } = self.runtime.deps();
         self.runtime.0.payments.call(call(&**provider)).await
     }
 
-    /// Asks the provider for the state of the payment or its refund, and stores it.
+    /// Queries the provider for the state of the payment or its refund, and stores it.
     pub(super) async fn look_up(&self, state: &mut State) -> Result<Progress, Refusal> {
         let payment = self.runtime.payment(self.id).await?;
         match payment.state {
@@ -310,9 +311,9 @@ impl Shell {
         if payment.payer != rider {
             return Err(Code::Unauthorized.into());
         }
-        if let Some(asked) = idempotency {
-            let now = self.runtime.world().clock.wall();
-            if let Some(first) = self.runtime.answered_before(rider, asked, now).await? {
+        if let Some(requested) = idempotency {
+            let now = self.runtime.deps().clock.wall();
+            if let Some(first) = self.runtime.responded_before(rider, requested, now).await? {
                 // The request has begun its attempt before, so it begins no other.
                 first?;
                 return self.look_up(state).await;

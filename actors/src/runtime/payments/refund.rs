@@ -2,11 +2,11 @@
 //! one before it repeats the request.
 
 use super::collect::{Stop, intent_of};
-use super::{ANSWER_WITHIN, Pause, Shell, State};
+use super::{Pause, PaymentActor, RESPONSE_WITHIN, State};
 use crate::payments::payment::{corrected, no_refunds, settle_refund};
 use crate::payments::provider::{NewRefund, ProviderError};
 use crate::runtime::registry::Reply;
-use crate::seeded_bugs::Fault;
+use crate::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
 use proto::record::payments::{PaymentState, RefundState};
@@ -15,10 +15,10 @@ use std::pin::pin;
 use tokio::time::timeout;
 use tracing::{error, warn};
 
-impl Shell {
+impl PaymentActor {
     /// Refunds an amount, and sends the result to the caller. If the provider takes long, the
     /// caller gets the refund under way.
-    pub(super) async fn answer_refund(
+    pub(super) async fn respond_to_refund(
         &self,
         state: &mut State,
         minor: Option<u64>,
@@ -33,15 +33,15 @@ impl Shell {
             }
         };
         let mut work = pin!(self.continue_refund(state, &payment, started));
-        let Ok(done) = timeout(ANSWER_WITHIN, &mut work).await else {
+        let Ok(done) = timeout(RESPONSE_WITHIN, &mut work).await else {
             let _caller_gone = reply.send(Ok(started));
             return work.await.ok()?.1;
         };
-        let (answer, pause) = match done {
+        let (response, pause) = match done {
             Ok((refunds, pause)) => (Ok(refunds), pause),
             Err(refusal) => (Err(refusal), None),
         };
-        let _caller_gone = reply.send(answer);
+        let _caller_gone = reply.send(response);
         pause
     }
 
@@ -64,7 +64,7 @@ impl Shell {
     }
 
     /// Returns the result of a refund that a later one has followed. The record has only the last
-    /// one, so the provider is asked. Nothing is refunded here.
+    /// one, so the provider is queried. Nothing is refunded here.
     async fn earlier_refund(
         &self,
         payment: &Payment,
@@ -142,9 +142,9 @@ impl Shell {
         let intent = intent_of(payment).ok_or(Refusal::from(Code::PaymentNotFound))?;
         let Refunds { number, minor, currency, .. } = *refunds;
         let mut key = state.key(&format!("{}-refund-{number}", self.id));
-        let world = self.runtime.world();
-        if world.faults.make(Fault::RefundWithoutLookUp) {
-            key = format!("{key}-{}", world.mint.random());
+        let deps = self.runtime.deps();
+        if deps.seeded_bugs.has(SeededBug::RefundWithoutLookUp) {
+            key = format!("{key}-{}", deps.rng.random());
         } else {
             let of = intent.clone();
             let known = self.call(|provider| provider.look_up_refund(of, self.id, number)).await?;

@@ -9,7 +9,7 @@ use proto::record::people::party::Party;
 use proto::rpc::{DriverTrips, GetTotals, RiderBookings};
 use proto::{DriverId, RiderId, TripId, WallMs};
 
-/// Maximum number of pages in one answer: 2,000 rides. A driver has some 20 on a day.
+/// Maximum number of pages in one response: 2,000 rides. A driver has some 20 on a day.
 const PAGES_MAX: usize = 40;
 /// Entries in a page.
 const PAGE: u16 = 50;
@@ -18,8 +18,8 @@ const RIDE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
 
 impl Runtime {
     /// Returns the totals of a rider or driver.
-    pub(crate) async fn totals(&self, ask: GetTotals) -> Result<Vec<DayTotal>, Refusal> {
-        let GetTotals { party, days } = ask;
+    pub(crate) async fn totals(&self, request: GetTotals) -> Result<Vec<DayTotal>, Refusal> {
+        let GetTotals { party, days } = request;
         let Some((first, end)) = days.first().copied().zip(days.last().copied()) else {
             return Ok(Vec::new());
         };
@@ -98,5 +98,5 @@ impl Runtime {
 }
 
 fn too_many() -> Refusal {
-    Refusal::new(Code::TooLarge, "these days have more than 2,000 rides; ask for fewer days")
+    Refusal::new(Code::TooLarge, "these days have more than 2,000 rides; request fewer days")
 }

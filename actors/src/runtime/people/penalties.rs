@@ -1,4 +1,4 @@
-//! Automatic bans. The shell that has recorded a strike proposes the ban, with the limits of the
+//! Automatic bans. The actor that has recorded a strike proposes the ban, with the limits of the
 //! party's city. If the proposal is lost, the next strike proposes it again.
 
 use crate::people::strikes;
@@ -14,10 +14,10 @@ const SWITCH: &str = "penalties";
 impl Runtime {
     /// Returns the command that bans a party for their strikes. `None` if there are too few.
     pub(crate) fn penalty(&self, party: Party, city: CityId, strikes: u8) -> Option<Command> {
-        let policy = self.world().policy.load().of_city(city);
+        let policy = self.deps().policy.load().of_city(city);
         let strikes_max = policy.strikes_max;
         let ban_s = strikes::ban_s(strikes, strikes_max, policy.strikes_ban_s)?;
-        let is_off = self.world().off.load().contains(SWITCH);
+        let is_off = self.deps().off.load().contains(SWITCH);
         (!is_off).then_some(Command::Penalise { party, strikes_max, ban_s })
     }
 

@@ -9,8 +9,8 @@ use proto::rpc::RateTrip;
 
 impl Runtime {
     /// Stores the rating of a trip by one of its parties.
-    pub(crate) async fn rate(&self, ask: RateTrip) -> Result<(), Refusal> {
-        let RateTrip { trip: id, by, stars, idempotency } = ask;
+    pub(crate) async fn rate(&self, request: RateTrip) -> Result<(), Refusal> {
+        let RateTrip { trip: id, by, stars, idempotency } = request;
         let trip = self.trip(id).await?;
         // A trip never changes its parties, so they can be checked before the command.
         let by_driver = match by {

@@ -50,10 +50,10 @@ impl Runtime {
     /// Returns the riders and drivers who match a text.
     pub(crate) async fn find_people(&self, text: &SearchText) -> Result<FoundPeople, Refusal> {
         let permit = self.0.scans.begin()?;
-        let world = self.world();
-        let ledger = world.partitions.ledger();
+        let deps = self.deps();
+        let ledger = deps.partitions.ledger();
         let led = ledger.leadership().borrow().clone();
-        let copies = world.partitions.groups().filter(|group| led.contains_key(group));
+        let copies = deps.partitions.groups().filter(|group| led.contains_key(group));
         let copies = copies.map(|group| async move {
             let copy = timeout(COPY_WITHIN, ledger.live(group)).await;
             Some((group, copy.ok()?.ok()?))
@@ -61,7 +61,7 @@ impl Runtime {
         let copies: Vec<(GroupId, LiveRecords)> =
             join_all(copies).await.into_iter().flatten().collect();
         let matcher = PersonMatcher::new(text);
-        let clock = Arc::clone(&world.clock);
+        let clock = Arc::clone(&deps.clock);
         let scan = spawn_blocking(move || {
             let _permit = permit;
             scan(&matcher, &copies, &*clock)

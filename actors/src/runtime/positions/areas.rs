@@ -16,10 +16,10 @@ impl Runtime {
     /// Returns what this node's cells count in some areas. Several ring keys, and so several nodes,
     /// may share an area. Their counts add up.
     pub(crate) fn areas(&self, of: AreaSet) -> Result<Vec<AreaCount>, Refusal> {
-        let view = self.world().membership.view();
-        let now = self.world().clock.mono();
+        let view = self.deps().membership.view();
+        let now = self.deps().clock.mono();
         // The owner of a cell counts it, not the nodes with copies.
-        let owned = |key: u64| view.cell_owner(key) == Some(self.world().node);
+        let owned = |key: u64| view.cell_owner(key) == Some(self.deps().node);
         match of {
             AreaSet::Cells(areas) if areas.len() > BATCH_MAX => Err(Code::TooLarge.into()),
             AreaSet::Cells(areas) => {
@@ -32,12 +32,12 @@ impl Runtime {
                 Ok(sums(cells, now, |area| areas.contains(&area)))
             }
             AreaSet::City(city) => {
-                let policy = self.world().policy.load_full();
+                let policy = self.deps().policy.load_full();
                 let cells = self.0.cells.registry.those(owned);
                 let mut counts = sums(cells, now, |area| policy.cities().has_area(city, area));
-                counts.retain(|it| it.is_new || it.drivers > 0 || it.asked > 0 || it.left > 0);
+                counts.retain(|it| it.is_new || it.drivers > 0 || it.requested > 0 || it.left > 0);
                 if counts.len() > ROWS_MAX {
-                    counts.sort_by_key(|it| Reverse(it.asked));
+                    counts.sort_by_key(|it| Reverse(it.requested));
                     counts.truncate(ROWS_MAX);
                 }
                 Ok(counts)

@@ -36,29 +36,29 @@ impl AvailabilityLookup {
 
     /// Requests the availability of a driver who was seen in a ring key. The request is dropped if
     /// too many wait, because cells repeat it.
-    pub(super) fn ask(&self, driver: DriverId, ring_key: u64, at: WallMs) {
+    pub(super) fn request(&self, driver: DriverId, ring_key: u64, at: WallMs) {
         let _full = self.0.try_send((driver, ring_key, at));
     }
 }
 
 /// By driver: the ring key in which they were seen, and when by their phone.
-type Seen = BTreeMap<DriverId, (u64, WallMs)>;
+type Sightings = BTreeMap<DriverId, (u64, WallMs)>;
 
 impl Runtime {
     /// Collects requests and sends them, until the runtime stops.
     pub(crate) async fn verify(self, mut questions: mpsc::Receiver<Question>) {
         let mut gathered = Vec::new();
         while questions.recv_many(&mut gathered, QUEUE_MAX).await > 0 {
-            let mut by_node: BTreeMap<NodeId, Seen> = BTreeMap::new();
+            let mut by_node: BTreeMap<NodeId, Sightings> = BTreeMap::new();
             for (driver, ring_key, at) in gathered.drain(..) {
-                // If there is no node to ask, the availability stays unknown, and the cell requests
-                // it again.
+                // If there is no node to query, the availability stays unknown, and the cell
+                // requests it again.
                 let Some(node) = self.who_knows(driver, None) else { continue };
-                let asked = by_node.entry(node).or_default().entry(driver);
-                let asked = asked.or_insert((ring_key, at));
+                let requested = by_node.entry(node).or_default().entry(driver);
+                let requested = requested.or_insert((ring_key, at));
                 // If two cells request it, the one that saw the driver last counts.
-                if asked.1 < at {
-                    *asked = (ring_key, at);
+                if requested.1 < at {
+                    *requested = (ring_key, at);
                 }
             }
             for (node, seen) in by_node {
@@ -74,10 +74,10 @@ impl Runtime {
         }
     }
 
-    /// Returns the node to ask about a driver: the leader of their partition. If there is none, or
-    /// if it is `silent`, returns a live node with a replica, this node before others.
+    /// Returns the node to query about a driver: the leader of their partition. If there is none,
+    /// or if it is `silent`, returns a live node with a replica, this node before others.
     fn who_knows(&self, driver: DriverId, silent: Option<NodeId>) -> Option<NodeId> {
-        let RuntimeDeps { node: me, partitions, membership, .. } = self.world();
+        let RuntimeDeps { node: me, partitions, membership, .. } = self.deps();
         let view = membership.view();
         let may = |node: &NodeId| Some(*node) != silent && view.member(*node).is_some();
         let replica = || {
@@ -88,44 +88,44 @@ impl Runtime {
         partitions.leader(driver.slot()).filter(may).or_else(replica)
     }
 
-    /// Asks a node about drivers. If it does not answer, asks other nodes with replicas.
+    /// Queries a node about drivers. If it does not respond, queries other nodes with replicas.
     async fn stand(self, node: NodeId, seen: Vec<Question>) {
-        let Some(unanswered) = self.stand_by(node, seen).await else { return };
+        let Some(pending) = self.stand_by(node, seen).await else { return };
         let mut by_node: BTreeMap<NodeId, Vec<Question>> = BTreeMap::new();
-        for question in unanswered {
+        for question in pending {
             if let Some(other) = self.who_knows(question.0, Some(node)) {
                 by_node.entry(other).or_default().push(question);
             }
         }
-        // Without an answer, searches do not find these drivers, and the cells request them again.
+        // Without a response, searches do not find these drivers, and the cells request them again.
         let _unknown =
             join_all(by_node.into_iter().map(|(node, seen)| self.stand_by(node, seen))).await;
     }
 
-    /// Asks one node, and sends the answers to the cells. Returns the drivers if there is no
-    /// answer.
+    /// Queries one node, and sends the responses to the cells. Returns the drivers if there is no
+    /// response.
     async fn stand_by(&self, node: NodeId, seen: Vec<Question>) -> Option<Vec<Question>> {
-        let ask = GetAvailability { node, seen: seen.clone() };
-        let answered = self.world().router.ask(ask, self.background()).await;
-        let Ok(AvailabilityReply { standings, unregistered, heard }) = answered else {
+        let request = GetAvailability { node, seen: seen.clone() };
+        let responded = self.deps().router.request(request, self.background()).await;
+        let Ok(AvailabilityReply { availabilities, unregistered, heard }) = responded else {
             return Some(seen);
         };
         let ring_keys: BTreeMap<DriverId, u64> =
             seen.into_iter().map(|(driver, ring_key, _)| (driver, ring_key)).collect();
         let registry = &self.0.cells.registry;
-        let tell = |standings: Vec<DriverAvailability>,
+        let tell = |availabilities: Vec<DriverAvailability>,
                     message: fn(Vec<DriverAvailability>) -> positions::Message| {
             let mut by_key: BTreeMap<u64, Vec<_>> = BTreeMap::new();
-            for standing in standings {
-                if let Some(ring_key) = ring_keys.get(&standing.driver) {
-                    by_key.entry(*ring_key).or_default().push(standing);
+            for availability in availabilities {
+                if let Some(ring_key) = ring_keys.get(&availability.driver) {
+                    by_key.entry(*ring_key).or_default().push(availability);
                 }
             }
-            for (ring_key, standings) in by_key {
-                registry.send_if_running(ring_key, message(standings));
+            for (ring_key, availabilities) in by_key {
+                registry.send_if_running(ring_key, message(availabilities));
             }
         };
-        tell(standings, positions::Message::Restand);
+        tell(availabilities, positions::Message::Restand);
         tell(heard, positions::Message::StaleAvailability);
         for driver in unregistered {
             if let Some(ring_key) = ring_keys.get(&driver) {

@@ -1,7 +1,7 @@
 //! Hands a cell over when the ring or the split table assigns its key to another node. The drivers'
 //! last positions go to the new owners as pings, so that searches find them before their next ping.
 
-use super::{Cell, Message, Shell};
+use super::{Cell, CellActor, Message};
 use crate::pricing::surge::COUNTED_MS;
 use crate::runtime::Runtime;
 use h3o::{CellIndex, Resolution};
@@ -32,9 +32,9 @@ pub(super) struct Whose {
     foreign_since: Option<MonoMs>,
 }
 
-/// What the shell does after a check.
+/// What the actor does after a check.
 #[derive(Debug, PartialEq, Eq)]
-struct Look {
+struct AfterCheck {
     hands_on: bool,
     leaves: bool,
 }
@@ -61,29 +61,29 @@ impl Whose {
     }
 
     /// Stores whether this node now owns the cell, and whether it keeps the cell or a copy. Returns
-    /// what the shell must do.
-    fn look(&mut self, owns: bool, keeps: bool, now: MonoMs) -> Look {
+    /// what the actor must do.
+    fn look(&mut self, owns: bool, keeps: bool, now: MonoMs) -> AfterCheck {
         let ceased = std::mem::replace(&mut self.owned, owns) && !owns;
         let owner_since = self.owner_since.unwrap_or(now);
         self.owner_since = owns.then_some(owner_since);
         self.foreign_since = (!keeps).then(|| self.foreign_since.unwrap_or(now));
         let leaves = self.foreign_since.is_some_and(|since| now.since(since) >= KEPT_MS);
-        Look { hands_on: ceased || leaves, leaves }
+        AfterCheck { hands_on: ceased || leaves, leaves }
     }
 }
 
-impl Shell {
+impl CellActor {
     /// Hands the positions over if this node no longer owns the cell, or if a sender with an older
     /// ring treated it as the owner. Removes the cell some time after this node stopped keeping it.
     pub(super) fn look_at_ring(&self, myself: &ActorRef<Message>) {
-        let world = self.runtime.world();
-        let view = world.membership.view();
-        let now = world.clock.mono();
-        let keepers = view.cell_owners(self.cell.ring_key, world.cell_replicas);
+        let deps = self.runtime.deps();
+        let view = deps.membership.view();
+        let now = deps.clock.mono();
+        let keepers = view.cell_owners(self.cell.ring_key, deps.cell_replicas);
         let valid = is_key(&view, self.cell.ring_key);
-        let owns = valid && keepers.first() == Some(&world.node);
-        let keeps = valid && keepers.contains(&world.node);
-        let Look { hands_on, leaves } = self.cell.state.lock().whose.look(owns, keeps, now);
+        let owns = valid && keepers.first() == Some(&deps.node);
+        let keeps = valid && keepers.contains(&deps.node);
+        let AfterCheck { hands_on, leaves } = self.cell.state.lock().whose.look(owns, keeps, now);
         if hands_on {
             let runtime = self.runtime.clone();
             let cell = Arc::clone(&self.cell);
@@ -106,11 +106,11 @@ fn is_key(view: &View, ring_key: u64) -> bool {
 /// Sends the fresh positions of a cell to their current owners. The drivers' next pings replace
 /// what is lost.
 async fn hand_on(runtime: &Runtime, cell: &Cell) {
-    let world = runtime.world();
+    let deps = runtime.deps();
     let fresh =
-        cell.state.lock().supply.positions(world.clock.mono(), world.policy.load().fresh_ms.into());
+        cell.state.lock().supply.positions(deps.clock.mono(), deps.policy.load().fresh_ms.into());
     let mut by_owner: BTreeMap<NodeId, Vec<Ping>> = BTreeMap::new();
-    let view = world.membership.view();
+    let view = deps.membership.view();
     for ping in fresh {
         if let Some(owner) = view.cell_owner(runtime.ring_key(&view, ping.point)) {
             by_owner.entry(owner).or_default().push(ping);
@@ -118,8 +118,8 @@ async fn hand_on(runtime: &Runtime, cell: &Cell) {
     }
     for (node, pings) in by_owner {
         for batch in pings.chunks(BATCH_MAX) {
-            let ask = Pings { node, pings: PingBatch::from_pings(batch) };
-            let _lost = world.router.ask(ask, runtime.background()).await;
+            let request = Pings { node, pings: PingBatch::from_pings(batch) };
+            let _lost = deps.router.request(request, runtime.background()).await;
         }
     }
 }
@@ -128,8 +128,8 @@ async fn hand_on(runtime: &Runtime, cell: &Cell) {
 mod tests {
     use super::*;
 
-    const STAYS: Look = Look { hands_on: false, leaves: false };
-    const HANDS_ON: Look = Look { hands_on: true, leaves: false };
+    const STAYS: AfterCheck = AfterCheck { hands_on: false, leaves: false };
+    const HANDS_ON: AfterCheck = AfterCheck { hands_on: true, leaves: false };
 
     #[test]
     fn a_cell_that_is_anothers_now_is_handed_on_at_once_and_again_when_it_is_left() {
@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(whose.look(true, true, MonoMs(0)), STAYS);
         assert_eq!(whose.look(false, false, MonoMs(1_000)), HANDS_ON);
         assert_eq!(whose.look(false, false, MonoMs(2_000)), STAYS);
-        let left = Look { hands_on: true, leaves: true };
+        let left = AfterCheck { hands_on: true, leaves: true };
         assert_eq!(whose.look(false, false, MonoMs(1_000 + KEPT_MS)), left);
     }
 

@@ -11,12 +11,12 @@ use std::time::Duration;
 const EVERY: Duration = Duration::from_millis(100);
 
 impl Runtime {
-    /// Makes the cells ask new leaders about their drivers, until the runtime stops.
+    /// Makes the cells query new leaders about their drivers, until the runtime stops.
     pub(crate) async fn follow_leaders(self) {
         let mut known: BTreeMap<GroupId, NodeId> = BTreeMap::new();
         loop {
             tokio::time::sleep(EVERY).await;
-            let partitions = &self.world().partitions;
+            let partitions = &self.deps().partitions;
             let leader = |group| Some((group, partitions.ledger().leader(group)?));
             let changed: BTreeSet<GroupId> = partitions
                 .groups()
@@ -26,7 +26,7 @@ impl Runtime {
                 .collect();
             if !changed.is_empty() {
                 let of_changed = |slot| changed.contains(&partitions.group(slot));
-                self.0.cells.registry.ask_about(&self, of_changed);
+                self.0.cells.registry.query_about(&self, of_changed);
             }
         }
     }

@@ -3,7 +3,7 @@
 use crate::runtime::Runtime;
 use std::cmp::Reverse;
 
-/// Maximum number of cells in one answer: some 80 KiB, 6,000 km2.
+/// Maximum number of cells in one response: some 80 KiB, 6,000 km2.
 const CELLS_MAX: usize = 8_192;
 
 impl Runtime {

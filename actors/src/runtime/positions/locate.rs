@@ -6,7 +6,7 @@ use crate::runtime::deps::{Context, Router};
 use futures_util::future::join_all;
 use ledger::Partitions;
 use membership::Membership;
-use proto::rpc::{Ask, GetDriverCells, GetPositions, LastPosition};
+use proto::rpc::{GetDriverCells, GetPositions, LastPosition, Rpc};
 use proto::{DriverId, NodeId};
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ pub struct Directory<'a> {
 impl Directory<'_> {
     /// Returns the last known positions of drivers. For both steps, each node gets one message for
     /// up to 8,192 drivers. The result omits drivers without a ping in the last minute, and drivers
-    /// whose nodes do not answer.
+    /// whose nodes do not respond.
     pub async fn locate(
         &self,
         drivers: impl IntoIterator<Item = DriverId>,
@@ -36,12 +36,12 @@ impl Directory<'_> {
                 by_leader.entry(leader).or_default().push(driver);
             }
         }
-        let asks = batches(by_leader).map(|(node, drivers)| async move {
-            let keys = self.ask(GetDriverCells { node, drivers: drivers.clone() }).await;
+        let requests = batches(by_leader).map(|(node, drivers)| async move {
+            let keys = self.request(GetDriverCells { node, drivers: drivers.clone() }).await;
             let keys = keys.into_iter().flatten();
             drivers.into_iter().zip(keys).filter_map(|(driver, key)| Some((driver, key?))).collect()
         });
-        let seen: Vec<Vec<(DriverId, u64)>> = join_all(asks).await;
+        let seen: Vec<Vec<(DriverId, u64)>> = join_all(requests).await;
 
         let view = self.membership.view();
         let mut by_owner: BTreeMap<NodeId, Vec<(DriverId, u64)>> = BTreeMap::new();
@@ -50,14 +50,15 @@ impl Directory<'_> {
                 by_owner.entry(owner).or_default().push((driver, ring_key));
             }
         }
-        let asks = batches(by_owner).map(|(node, sought)| self.ask(GetPositions { node, sought }));
-        let fixes = join_all(asks).await.into_iter().flatten().flatten();
-        fixes.map(|fix| (fix.driver, fix)).collect()
+        let requests =
+            batches(by_owner).map(|(node, sought)| self.request(GetPositions { node, sought }));
+        let positions = join_all(requests).await.into_iter().flatten().flatten();
+        positions.map(|fix| (fix.driver, fix)).collect()
     }
 
-    async fn ask<A: Ask>(&self, ask: A) -> Option<A::Answer> {
-        // The caller asks again soon, and then perhaps another node.
-        self.router.ask(ask, self.context).await.ok()
+    async fn request<A: Rpc>(&self, request: A) -> Option<A::Response> {
+        // The caller retries soon, and then perhaps another node.
+        self.router.request(request, self.context).await.ok()
     }
 }
 

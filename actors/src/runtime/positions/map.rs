@@ -22,17 +22,17 @@ const SLOTS_AT_ONCE: usize = 4_096;
 const SLOTS_PER_TURN: usize = 4 * SLOTS_AT_ONCE;
 /// What a look at a cell costs besides its cars, in slots.
 const LOOK_SLOTS: usize = 64;
-/// Maximum number of H3 cells and of places in an answer.
+/// Maximum number of H3 cells and of places in a response.
 const PARTS_MAX: usize = 1_024;
 
 impl Runtime {
     /// Returns what this node shows of the cells that it owns. The nodes with copies show nothing.
     pub(crate) async fn map_view(&self, query: MapQuery) -> MapView {
-        let view = self.world().membership.view();
-        let me = self.world().node;
+        let view = self.deps().membership.view();
+        let me = self.deps().node;
         let cells = self.0.cells.registry.those(|key| view.cell_owner(key) == Some(me));
-        let now = self.world().clock.mono();
-        let fresh_ms = self.world().policy.load().fresh_ms.into();
+        let now = self.deps().clock.mono();
+        let fresh_ms = self.deps().policy.load().fresh_ms.into();
         let mut reader = Reader { runtime: self, view, now, fresh_ms, read: 0 };
         let mut shown = MapView::default();
         if let Some(area) = query.area {
@@ -57,7 +57,7 @@ impl Runtime {
         NodeFigures {
             cars: u32::try_from(cars).unwrap_or(u32::MAX),
             lag_ms: u32::try_from(lag_ms).unwrap_or(u32::MAX),
-            ..(self.world().figures)()
+            ..(self.deps().figures)()
         }
     }
 }
@@ -161,8 +161,10 @@ impl Reader<'_> {
             }
             let state = cell.state.lock();
             for area in state.supply.areas() {
-                for tally in &area.by_kind {
-                    sums.add(area.cell, |sum| sum.free += tally.drivers.saturating_sub(tally.busy));
+                for counts in &area.by_kind {
+                    sums.add(area.cell, |sum| {
+                        sum.free += counts.drivers.saturating_sub(counts.busy)
+                    });
                 }
             }
             for ((area, _), recent) in state.pressure.counts(self.now) {
@@ -229,7 +231,7 @@ fn near<'a>(cells: &'a [Arc<Cell>], within: &MapBox, reach_e7: i64) -> Vec<&'a C
 
 /// Sorts bookings by age and keeps the first [`BOOKINGS_MAX`]. Returns true if there were more.
 fn keep_oldest(bookings: &mut Vec<MapBooking>) -> bool {
-    bookings.sort_unstable_by_key(|it| (it.booking.minted_at(), it.booking));
+    bookings.sort_unstable_by_key(|it| (it.booking.created_at(), it.booking));
     let more = bookings.len() > BOOKINGS_MAX;
     bookings.truncate(BOOKINGS_MAX);
     more

@@ -39,7 +39,7 @@ pub struct CellPings {
 impl PingsByCell {
     /// Groups a batch, and removes the pings of the batch before.
     pub fn sort(&mut self, runtime: &Runtime, pings: &[Ping]) {
-        let view = runtime.world().membership.view();
+        let view = runtime.deps().membership.view();
         let versions = (view.ring_version(), view.split_version());
         if self.versions != versions || self.groups.len() > KEYS_MAX {
             *self = Self { versions, ..Self::default() };
@@ -48,7 +48,7 @@ impl PingsByCell {
             self.groups[at as usize].items.clear();
         }
         for (item, ping) in (0..).zip(pings) {
-            // Prefetching lets the waits for memory overlap, as in `cell::index::batch`.
+            // Prefetching lets the waits for memory overlap, as in `positions::index::batch`.
             if item % TOGETHER == 0 {
                 let some = pings.iter().skip(item).take(TOGETHER);
                 some.for_each(|ping| runtime.prefetch(&view, ping.point));

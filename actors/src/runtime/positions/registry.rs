@@ -1,7 +1,7 @@
 //! The cells of this node. The first ping or search of a ring key creates its cell, and later ones
 //! find it.
 
-use super::{Cell, Message, Shell, State};
+use super::{Cell, CellActor, Message, State};
 use crate::runtime::Runtime;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use proto::{MonoMs, Slot};
@@ -13,7 +13,7 @@ use tracing::error;
 /// Maximum number of cells on one node, enough for a country. Invented places can't create more.
 const CELLS_MAX: usize = 8_192;
 
-/// The cells by ring key, each with its shell.
+/// The cells by ring key, each with its actor.
 #[derive(Default)]
 pub(super) struct CellRegistry {
     living: RwLock<BTreeMap<u64, Living>>,
@@ -23,7 +23,7 @@ pub(super) struct CellRegistry {
 
 struct Living {
     cell: Arc<Cell>,
-    shell: ActorRef<Message>,
+    actor: ActorRef<Message>,
 }
 
 impl CellRegistry {
@@ -47,19 +47,19 @@ impl CellRegistry {
         those.map(|(_, living)| Arc::clone(&living.cell)).collect()
     }
 
-    /// Sends a message to the shell of a ring key. Returns false if none is running.
+    /// Sends a message to the actor of a ring key. Returns false if none is running.
     pub(super) fn send_if_running(&self, ring_key: u64, message: Message) -> bool {
-        let told = self.read().get(&ring_key).map(|living| living.shell.cast(message).is_ok());
+        let told = self.read().get(&ring_key).map(|living| living.actor.cast(message).is_ok());
         if told == Some(false) {
             self.bury();
         }
         told == Some(true)
     }
 
-    /// Sends to all shells that the ring or the split table has changed.
+    /// Sends to all actors that the ring or the split table has changed.
     pub(super) fn reowned(&self) {
         let all_live =
-            self.read().values().all(|living| living.shell.cast(Message::Reowned).is_ok());
+            self.read().values().all(|living| living.actor.cast(Message::Reowned).is_ok());
         if !all_live {
             self.bury();
         }
@@ -67,31 +67,31 @@ impl CellRegistry {
 
     /// Requests at once the availability of the drivers in this node's cells whose slots match
     /// `which`.
-    pub(super) fn ask_about(&self, runtime: &Runtime, which: impl Fn(Slot) -> bool) {
-        let now = runtime.world().clock.mono();
+    pub(super) fn query_about(&self, runtime: &Runtime, which: impl Fn(Slot) -> bool) {
+        let now = runtime.deps().clock.mono();
         for cell in self.those(|_| true) {
             let mut state = cell.state.lock();
-            state.supply.ask_about(now, |driver| which(driver.slot()));
+            state.supply.query_about(now, |driver| which(driver.slot()));
             cell.verify(runtime, &mut state, now);
         }
     }
 
-    /// Removes cells whose shell has stopped, because no shell maintains them. The next ping
+    /// Removes cells whose actor has stopped, because no actor maintains them. The next ping
     /// creates a new cell.
     fn bury(&self) {
-        self.write().retain(|_, Living { cell, shell }| {
-            let lives = shell.get_status() <= ActorStatus::Running;
+        self.write().retain(|_, Living { cell, actor }| {
+            let lives = actor.get_status() <= ActorStatus::Running;
             cell.state.lock().left |= !lives;
             lives
         });
     }
 
-    /// Removes a cell if `really` still returns true for it. The shell still handles the messages
+    /// Removes a cell if `really` still returns true for it. The actor still handles the messages
     /// in its mailbox.
     pub(super) fn retire_if(
         &self,
         cell: &Arc<Cell>,
-        shell: &ActorRef<Message>,
+        actor: &ActorRef<Message>,
         really: impl FnOnce(&State) -> bool,
     ) {
         let mut living = self.write();
@@ -104,19 +104,19 @@ impl CellRegistry {
             living.remove(&cell.ring_key);
         }
         drop((living, state));
-        // An error means that the shell has already stopped.
-        let _stopped = shell.drain();
+        // An error means that the actor has already stopped.
+        let _stopped = actor.drain();
     }
 
     pub(super) fn len(&self) -> u64 {
         self.read().len() as u64
     }
 
-    /// Stops all shells.
+    /// Stops all actors.
     pub(super) fn stop(&self) {
-        for (_, Living { cell, shell }) in std::mem::take(&mut *self.write()) {
+        for (_, Living { cell, actor }) in std::mem::take(&mut *self.write()) {
             cell.state.lock().left = true;
-            shell.stop(None);
+            actor.stop(None);
         }
     }
 }
@@ -135,16 +135,16 @@ impl Runtime {
         if living.len() >= CELLS_MAX {
             return None;
         }
-        let now = self.world().clock.mono();
-        let owner_since = self.0.cells.ring_since(&self.world().membership.view(), now);
+        let now = self.deps().clock.mono();
+        let owner_since = self.0.cells.ring_since(&self.deps().membership.view(), now);
         let cell = Cell::new(ring_key, now, owner_since);
-        let shell = Shell { runtime: self.clone(), cell: Arc::clone(&cell) };
-        match ActorRuntime::spawn_instant(None, shell, ()) {
-            Ok((shell, _join)) => {
-                living.insert(ring_key, Living { cell: Arc::clone(&cell), shell });
+        let actor = CellActor { runtime: self.clone(), cell: Arc::clone(&cell) };
+        match ActorRuntime::spawn_instant(None, actor, ()) {
+            Ok((actor, _join)) => {
+                living.insert(ring_key, Living { cell: Arc::clone(&cell), actor });
             }
             // This happens only while the runtime shuts down, and then no caller needs the cell.
-            Err(error) => error!(%error, "failed to spawn a shell"),
+            Err(error) => error!(%error, "failed to spawn an actor"),
         }
         Some(cell)
     }
@@ -153,14 +153,14 @@ impl Runtime {
     /// counts one, and a search that covered the cell counts
     /// [`SEARCH_LOAD`](crate::positions::index::SEARCH_LOAD). The first call returns nothing.
     pub fn loads(&self) -> Vec<(u64, u64)> {
-        let now = self.world().clock.mono();
+        let now = self.deps().clock.mono();
         let last = {
             let taken = &self.0.cells.registry.load_taken;
             taken.lock().replace(now)
         };
         let passed_ms = last.map_or(0, |last| now.since(last));
-        let view = self.world().membership.view();
-        let owned = |key| view.cell_owner(key) == Some(self.world().node);
+        let view = self.deps().membership.view();
+        let owned = |key| view.cell_owner(key) == Some(self.deps().node);
         let cells = self.0.cells.registry.those(owned);
         let loads = cells.iter().flat_map(|cell| cell.state.lock().supply.take_load());
         let rate = |load: u64| load.saturating_mul(1_000).checked_div(passed_ms);

@@ -1,5 +1,5 @@
 //! Copies of cells. A cell's owner sends what it applies to the next members of the ring, so that
-//! `--cell-replicas` nodes have the cell. If the owner is slow, another node can answer a search. A
+//! `--cell-replicas` nodes have the cell. If the owner is slow, another node can serve a search. A
 //! copy is as current as the last flush, and the next ping replaces what was lost.
 
 use super::Message;
@@ -32,7 +32,7 @@ pub(super) struct ReplicaQueue(Mutex<BTreeMap<NodeId, Waiting>>);
 struct Waiting {
     pings: Vec<Ping>,
     /// Availabilities with the ring keys that they are for.
-    standings: Vec<(u64, DriverAvailability)>,
+    availabilities: Vec<(u64, DriverAvailability)>,
 }
 
 impl ReplicaQueue {
@@ -53,28 +53,34 @@ impl Runtime {
     /// Returns the nodes with copies of a ring key. The list is empty if this node is not the
     /// owner.
     pub(super) fn mirrors_of(&self, ring_key: u64) -> Vec<NodeId> {
-        let world = self.world();
-        if world.cell_replicas <= 1 {
+        let deps = self.deps();
+        if deps.cell_replicas <= 1 {
             return Vec::new();
         }
-        let owners = world.membership.view().cell_owners(ring_key, world.cell_replicas);
+        let owners = deps.membership.view().cell_owners(ring_key, deps.cell_replicas);
         match owners.split_first() {
-            Some((owner, others)) if *owner == world.node => others.to_vec(),
+            Some((owner, others)) if *owner == deps.node => others.to_vec(),
             Some(_) | None => Vec::new(),
         }
     }
 
     /// Queues availabilities for the nodes with copies of a ring key.
-    pub(super) fn mirror_standings(&self, ring_key: u64, standings: &[DriverAvailability]) {
+    pub(super) fn mirror_availabilities(
+        &self,
+        ring_key: u64,
+        availabilities: &[DriverAvailability],
+    ) {
         let nodes = self.mirrors_of(ring_key);
         if nodes.is_empty() {
             return;
         }
         let mut waiting = self.0.cells.replicas.0.lock();
         for node in nodes {
-            let queue = &mut waiting.entry(node).or_default().standings;
+            let queue = &mut waiting.entry(node).or_default().availabilities;
             let room = WAITING_MAX.saturating_sub(queue.len());
-            queue.extend(standings.iter().take(room).map(|standing| (ring_key, *standing)));
+            queue.extend(
+                availabilities.iter().take(room).map(|availability| (ring_key, *availability)),
+            );
         }
     }
 
@@ -89,32 +95,41 @@ impl Runtime {
     }
 
     async fn send_copies(&self, node: NodeId, waiting: Waiting) {
-        let Waiting { pings, mut standings } = waiting;
+        let Waiting { pings, mut availabilities } = waiting;
         let mut batches = pings.chunks(BATCH_MAX);
         loop {
             let batch = batches.next();
-            let more = standings.len().saturating_sub(BATCH_MAX);
-            let standings = standings.split_off(more);
-            if batch.is_none() && standings.is_empty() {
+            let more = availabilities.len().saturating_sub(BATCH_MAX);
+            let availabilities = availabilities.split_off(more);
+            if batch.is_none() && availabilities.is_empty() {
                 return;
             }
             let pings = PingBatch::from_pings(batch.unwrap_or_default());
-            let ask = ReplicateCells { node, pings, standings };
-            if self.world().router.ask(ask, self.background().within_ms(WITHIN_MS)).await.is_err() {
+            let request = ReplicateCells { node, pings, availabilities };
+            if self
+                .deps()
+                .router
+                .request(request, self.background().within_ms(WITHIN_MS))
+                .await
+                .is_err()
+            {
                 return; // an unreachable node must not delay the others
             }
         }
     }
 
     /// Applies what another node has sent as the owner of the cells.
-    pub(crate) fn take_copies(&self, ask: ReplicateCells) {
-        let pings: Vec<Ping> = ask.pings.iter().filter_map(Result::ok).collect();
+    pub(crate) fn take_copies(&self, request: ReplicateCells) {
+        let pings: Vec<Ping> = request.pings.iter().filter_map(Result::ok).collect();
         let mut fates = vec![PingFate::Refused; pings.len()];
         let mut groups = PingsByCell::default();
         groups.sort(self, &pings);
         groups.touched().for_each(|group| group.apply_copies(self, &pings, &mut fates));
-        for (ring_key, standing) in ask.standings {
-            self.0.cells.registry.send_if_running(ring_key, Message::CopyStanding(standing));
+        for (ring_key, availability) in request.availabilities {
+            self.0
+                .cells
+                .registry
+                .send_if_running(ring_key, Message::CopyAvailability(availability));
         }
     }
 }

@@ -212,7 +212,7 @@ mod tests {
             for splits in [SplitTable::default(), SplitTable::new([r6]).unwrap()] {
                 let atlas = RingKeyCache::new();
                 let view = view(splits);
-                let mut asked = 0;
+                let mut requested = 0;
                 let mut several = 0;
                 for _ in 0..60_000 {
                     let lat = lat + rng.random_range(-0.1..0.1);
@@ -225,15 +225,18 @@ mod tests {
                         "{point:?}"
                     );
                     let (south, west) = point.to_e7();
-                    if asked < 2_000 && lat.abs() < 70.0 {
-                        asked += 1;
+                    if requested < 2_000 && lat.abs() < 70.0 {
+                        requested += 1;
                         let bits = TILE_BITS[1];
                         let corner = |e7: i32| e7 >> bits << bits;
                         several +=
                             i32::from(survey(&view, bits, corner(south), corner(west)) == SEVERAL);
                     }
                 }
-                assert!(several <= asked / 5, "{several} of {asked} tiles lie in several keys");
+                assert!(
+                    several <= requested / 5,
+                    "{several} of {requested} tiles lie in several keys"
+                );
             }
         }
     }

@@ -1,5 +1,5 @@
-//! The booking shell: carries out what the dispatch core decides for one booking that searches for
-//! a driver. Changes of the booking itself (assign, cancel) go directly to the ledger. The shell
+//! The booking actor: carries out what the dispatch core decides for one booking that searches for
+//! a driver. Changes of the booking itself (assign, cancel) go directly to the ledger. The actor
 //! only receives that the booking is settled, and then stops.
 
 mod cancel;
@@ -23,7 +23,7 @@ use proto::record::command::Command;
 use proto::record::matching::explain::Explanation;
 use proto::record::positions::cell::{Candidate, Demand};
 use proto::record::{Attempt, Booking, BookingState, Offer};
-use proto::rpc::{HoldAnswer, OfferNews, Withdraw};
+use proto::rpc::{HoldResponse, OfferNews, Withdraw};
 use proto::{BookingId, Code, DriverId, MonoMs, OfferId};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeSet;
@@ -36,61 +36,61 @@ use tracing::{debug, warn};
 /// and a part of another. A cancel that takes longer returns `RETRY`.
 const SETTLE_WITHIN: Duration = Duration::from_millis(1_500);
 
-/// The shells of the bookings on this node.
+/// The actors of the bookings on this node.
 #[derive(Default)]
 pub(crate) struct Bookings {
-    /// Shells that search for a driver.
-    shells: Registry<BookingId, Message>,
-    /// Shells that search for a better driver.
+    /// Actors that search for a driver.
+    actors: Registry<BookingId, Message>,
+    /// Actors that search for a better driver.
     watches: Registry<BookingId, reassign::Message>,
-    /// Shells that wait for a driver on another ride.
+    /// Actors that wait for a driver on another ride.
     promises: Registry<BookingId, promise::Message>,
 }
 
 impl Bookings {
     /// Returns the number of dispatches in progress.
     pub(crate) fn len(&self) -> u64 {
-        self.shells.len()
+        self.actors.len()
     }
 
-    /// Returns true if a booking has a shell of any kind.
+    /// Returns true if a booking has an actor of any kind.
     pub(crate) fn has(&self, id: BookingId) -> bool {
-        self.shells.has(id) || self.watches.has(id) || self.promises.has(id)
+        self.actors.has(id) || self.watches.has(id) || self.promises.has(id)
     }
 
     /// Reports that a booking has the driver of this offer. Its search and its promise end.
     pub(crate) fn assigned(&self, id: BookingId, offer: OfferId) {
-        self.shells.send_if_running(id, Message::Settled(Some(offer)));
+        self.actors.send_if_running(id, Message::Settled(Some(offer)));
         self.promises.send_if_running(id, promise::Message::Look);
     }
 
-    /// Reports that an offer ended, to the shell that made it.
+    /// Reports that an offer ended, to the actor that made it.
     pub(crate) fn offer_ended(&self, id: BookingId, offer: OfferId, news: OfferNews) {
-        if !self.shells.send_if_running(id, Message::News(offer, news)) {
+        if !self.actors.send_if_running(id, Message::News(offer, news)) {
             self.watches.send_if_running(id, reassign::Message::News(offer, news));
         }
     }
 
     /// Reports to a waiting booking that a driver has become free.
     pub(crate) fn wake(&self, id: BookingId, car: Candidate) {
-        self.shells.send_if_running(id, Message::Wake(car));
+        self.actors.send_if_running(id, Message::Wake(car));
     }
 
-    /// Stops all shells of some bookings.
+    /// Stops all actors of some bookings.
     pub(crate) fn stop_those(&self, which: impl Fn(&BookingId) -> bool) {
-        self.shells.stop_those(&which);
+        self.actors.stop_those(&which);
         self.watches.stop_those(&which);
         self.promises.stop_those(&which);
     }
 
-    /// Stops all shells.
+    /// Stops all actors.
     pub(crate) fn stop(&self) {
         self.stop_those(|_| true);
     }
 }
 
-/// Receives the answer of a driver's shell to an offer. `None` after a timeout.
-type HoldReply = oneshot::Sender<Option<HoldAnswer>>;
+/// Receives the response of a driver's actor to an offer. `None` after a timeout.
+type HoldReply = oneshot::Sender<Option<HoldResponse>>;
 
 enum Message {
     /// The booking has just been created.
@@ -100,7 +100,7 @@ enum Message {
     Recover,
     /// An event for the dispatch core.
     Happened(Event),
-    /// The driver's shell reports that an offer ended.
+    /// The driver's actor reports that an offer ended.
     News(OfferId, OfferNews),
     /// An operator has offered the booking to a driver of their choice. The offer is recorded.
     Chosen(Box<Offer>, HoldReply),
@@ -119,7 +119,7 @@ enum Message {
     Explain(oneshot::Sender<Explanation>),
 }
 
-struct Shell {
+struct BookingActor {
     runtime: Runtime,
     id: BookingId,
 }
@@ -136,7 +136,7 @@ struct Running {
     /// The earliest timer that is set, so that each deadline sets only one.
     due_at: Option<MonoMs>,
     expire_pause_ms: u64,
-    /// The operator's offer that is being sent, and who waits for the answer to it.
+    /// The operator's offer that is being sent, and who waits for the response to it.
     chosen: Option<(OfferId, HoldReply)>,
     /// The end is recorded, and the message about it is in the mailbox.
     settled: bool,
@@ -144,7 +144,7 @@ struct Running {
     found: bool,
 }
 
-impl Actor for Shell {
+impl Actor for BookingActor {
     type Msg = Message;
     type State = State;
     type Arguments = ();
@@ -170,12 +170,12 @@ impl Actor for Shell {
                 Ok(booking) => {
                     // A booking with a driver may have an offer to a better one in progress.
                     self.runtime.watch_booking(&booking);
-                    self.runtime.tend_promise(&booking);
-                    self.runtime.0.bookings.shells.retire(self.id, &myself);
+                    self.runtime.run_promise(&booking);
+                    self.runtime.0.bookings.actors.retire(self.id, &myself);
                 }
                 Err(refusal) if refusal.code == Code::NotOwner => {
                     // The current leader of the partition recovers the booking.
-                    self.runtime.0.bookings.shells.retire(self.id, &myself);
+                    self.runtime.0.bookings.actors.retire(self.id, &myself);
                 }
                 Err(refusal) if refusal.code.retryable() => {
                     let pause = Duration::from_millis(REDRIVE_MAX_MS);
@@ -183,7 +183,7 @@ impl Actor for Shell {
                 }
                 Err(refusal) => {
                     warn!(booking = %self.id, %refusal, "failed to take_up a booking");
-                    self.runtime.0.bookings.shells.retire(self.id, &myself);
+                    self.runtime.0.bookings.actors.retire(self.id, &myself);
                 }
             },
             Message::Begin(_) | Message::Recover => {}
@@ -203,7 +203,7 @@ impl Actor for Shell {
                     running.found = true;
                     self.runtime.0.counters.assignments.add(1);
                     self.runtime.overload().assigned();
-                    let RuntimeDeps { stages, clock, .. } = self.runtime.world();
+                    let RuntimeDeps { stages, clock, .. } = self.runtime.deps();
                     stages.assigned(clock.wall().since(running.booking.created_at));
                 }
                 self.step(&myself, state, Event::Settled(won)).await;
@@ -224,14 +224,14 @@ impl Actor for Shell {
             }
             Message::Explain(reply) => {
                 if let Some(running) = state {
-                    let _caller_gone = reply.send(self.story(running, true));
+                    let _caller_gone = reply.send(self.explanation(running, true));
                 }
             }
         }
         Ok(())
     }
 
-    /// Saves the explanation, because a shell may be stopped when another node becomes leader.
+    /// Saves the explanation, because an actor may be stopped when another node becomes leader.
     async fn post_stop(
         &self,
         _: ActorRef<Message>,
@@ -244,11 +244,11 @@ impl Actor for Shell {
     }
 }
 
-impl Shell {
+impl BookingActor {
     async fn begin(&self, myself: &ActorRef<Message>, state: &mut State, booking: Booking) {
-        let world = self.runtime.world();
-        let now = world.clock.mono();
-        let age_ms = attempts::age_ms(&booking, world.clock.wall());
+        let deps = self.runtime.deps();
+        let now = deps.clock.mono();
+        let age_ms = attempts::age_ms(&booking, deps.clock.wall());
         let offered = booking.offers.iter().map(|(offer, _)| offer.driver);
         let start = Start {
             age_ms,
@@ -260,9 +260,9 @@ impl Shell {
             waited_ms: booking::promise::waited_ms(&booking),
         };
         let mut effects = Vec::new();
-        let policy = Policy::clone(&world.policy.load().of(&booking));
+        let policy = Policy::clone(&deps.policy.load().of(&booking));
         let dispatch = Dispatch::begin(now, policy, start, &mut effects);
-        let partitions = &world.partitions;
+        let partitions = &deps.partitions;
         let led = partitions.ledger().leadership();
         let term = led.borrow().get(&partitions.group(self.id.slot())).map_or(0, |term| term.0);
         *state = Some(Running {
@@ -280,7 +280,7 @@ impl Shell {
 
     async fn woken(&self, myself: &ActorRef<Message>, state: &mut State, car: Candidate) {
         let Some(Running { booking, .. }) = state else { return };
-        let RuntimeDeps { eta, policy, clock, .. } = self.runtime.world();
+        let RuntimeDeps { eta, policy, clock, .. } = self.runtime.deps();
         if policy.load().queue_zones.at(car.point).is_some() {
             return; // Drivers in a queue zone are offered in queue order.
         }
@@ -292,11 +292,11 @@ impl Shell {
     async fn step(&self, myself: &ActorRef<Message>, state: &mut State, event: Event) {
         let Some(running) = state else { return };
         let mut effects = Vec::new();
-        running.dispatch.step(self.runtime.world().clock.mono(), event, &mut effects);
+        running.dispatch.step(self.runtime.deps().clock.mono(), event, &mut effects);
         self.act(myself, state, effects).await;
     }
 
-    /// Performs effects in order. Requests to other shells run in tasks.
+    /// Performs effects in order. Requests to other actors run in tasks.
     async fn act(&self, myself: &ActorRef<Message>, state: &mut State, effects: Vec<Effect>) {
         for effect in effects {
             let Some(running) = state else { return };
@@ -320,7 +320,7 @@ impl Shell {
                         debug!(booking = %self.id, %offer, %refusal, "failed to end an offer");
                     }
                 }
-                // If the release is lost, the offer timer of the driver's shell frees the driver.
+                // If the release is lost, the offer timer of the driver's actor frees the driver.
                 Effect::Release(driver, offer) => self.runtime.release_in_task(driver, offer),
                 Effect::RequestYield { within_ms, but_not } => {
                     self.request_yield(myself, running, within_ms, but_not);
@@ -329,12 +329,12 @@ impl Shell {
                 Effect::WakeAt(at) => self.wake_at(myself, running, at),
                 Effect::Finish => {
                     let outcome = if running.found { "ASSIGNED" } else { "ENDED" };
-                    let began_us = self.id.minted_at().0.saturating_mul(1_000);
+                    let began_us = self.id.created_at().0.saturating_mul(1_000);
                     self.runtime.stage_ended(self.id, Part::Dispatch, began_us, outcome);
                     self.withdraw(running);
                     self.save_explanation(running);
                     *state = None;
-                    self.runtime.0.bookings.shells.retire(self.id, myself);
+                    self.runtime.0.bookings.actors.retire(self.id, myself);
                 }
             }
         }
@@ -343,7 +343,7 @@ impl Shell {
     fn wake_at(&self, myself: &ActorRef<Message>, running: &mut Running, at: MonoMs) {
         if running.due_at.is_none_or(|due_at| at < due_at) {
             running.due_at = Some(at);
-            let wait_ms = at.since(self.runtime.world().clock.mono());
+            let wait_ms = at.since(self.runtime.deps().clock.mono());
             myself.send_after(Duration::from_millis(wait_ms), move || Message::Due(at));
         }
     }
@@ -353,7 +353,7 @@ impl Shell {
         let myself = myself.clone();
         let pickup = running.booking.pickup.point;
         let need = running.booking.need;
-        let now = runtime.world().clock.mono();
+        let now = runtime.deps().clock.mono();
         let age_ms = running.dispatch.age_ms(now);
         let priority_ms = running.dispatch.priority_ms(now, 0);
         if !runtime.may_search(age_ms) {
@@ -362,10 +362,10 @@ impl Shell {
         }
         let passed_over = running.dispatch.passed_over().iter().copied().collect();
         let demand = Demand { booking: self.id, pickup, need, age_ms, radius_m, priority_ms };
-        let policy = runtime.world().policy.load().of(&running.booking);
+        let policy = runtime.deps().policy.load().of(&running.booking);
         tokio::spawn(async move {
             let found = runtime.candidates(&policy, demand, passed_over).await;
-            let _shell_gone = myself.cast(Message::Happened(Event::Found(found)));
+            let _actor_gone = myself.cast(Message::Happened(Event::Found(found)));
         });
     }
 
@@ -380,8 +380,8 @@ impl Shell {
         let myself = myself.clone();
         let booking = running.booking.clone();
         tokio::spawn(async move {
-            let asked = runtime.request_yield(&booking, within_ms, &but_not).await;
-            let _shell_gone = myself.cast(Message::Happened(Event::YieldRequested(asked)));
+            let requested = runtime.request_yield(&booking, within_ms, &but_not).await;
+            let _actor_gone = myself.cast(Message::Happened(Event::YieldRequested(requested)));
         });
     }
 
@@ -400,9 +400,9 @@ impl Shell {
         let myself = myself.clone();
         let booking = self.id;
         tokio::spawn(async move {
-            let answer = runtime.claim(booking, candidate, priority_ms, contended).await;
-            let _shell_gone =
-                myself.cast(Message::Happened(Event::Claimed(candidate.driver, answer)));
+            let response = runtime.claim(booking, candidate, priority_ms, contended).await;
+            let _actor_gone =
+                myself.cast(Message::Happened(Event::Claimed(candidate.driver, response)));
         });
     }
 
@@ -432,9 +432,9 @@ impl Shell {
                 matches!(refusal.code, Code::BookingEnded | Code::BookingAssigned)
             };
             if started.as_ref().is_err_and(ended) {
-                // The shell normally receives a message when its booking is settled. This covers a
+                // The actor normally receives a message when its booking is settled. This covers a
                 // lost message: for a settled booking, `Expire` only reads how it was settled.
-                let _shell_gone = myself.cast(Message::Expire);
+                let _actor_gone = myself.cast(Message::Expire);
             }
             let offer = match started {
                 Ok(_) => Some(offer),
@@ -445,7 +445,7 @@ impl Shell {
                 }
                 Err(_) => None,
             };
-            let _shell_gone = myself.cast(Message::Happened(Event::Started(driver, offer)));
+            let _actor_gone = myself.cast(Message::Happened(Event::Started(driver, offer)));
         });
     }
 
@@ -455,11 +455,11 @@ impl Shell {
         let myself = myself.clone();
         tokio::spawn(async move {
             let here = || myself.get_status() <= ractor::ActorStatus::Running;
-            let answer = runtime.put(&offer, next, here).await;
+            let response = runtime.put(&offer, next, here).await;
             if let Some(reply) = reply {
-                let _caller_gone = reply.send(answer);
+                let _caller_gone = reply.send(response);
             }
-            let _shell_gone = myself.cast(Message::Happened(Event::Held(offer.id, answer)));
+            let _actor_gone = myself.cast(Message::Happened(Event::Held(offer.id, response)));
         });
     }
 
@@ -486,7 +486,7 @@ impl Shell {
                 let _own_mailbox = myself.cast(Message::Settled(won));
                 if won.is_none() {
                     // An offer may be in progress whose recording was never confirmed to this
-                    // shell.
+                    // actor.
                     let runtime = self.runtime.clone();
                     tokio::spawn(async move {
                         let _late = timeout(SETTLE_WITHIN, runtime.release_offers(&booking)).await;
@@ -508,7 +508,7 @@ impl Shell {
         let pickup = running.booking.pickup.point;
         let radius_m = running.dispatch.radius_m();
         let found = running.found;
-        let view = self.runtime.world().membership.view();
+        let view = self.runtime.deps().membership.view();
         for node in view.owners_within(pickup, radius_m).into_keys() {
             self.runtime.send_once(Withdraw { node, booking, pickup, radius_m, found });
         }
@@ -527,6 +527,9 @@ impl Runtime {
     }
 
     fn tell_booking(&self, id: BookingId, message: Message) {
-        self.0.bookings.shells.tell(id, message, || (Shell { runtime: self.clone(), id }, ()));
+        self.0
+            .bookings
+            .actors
+            .tell(id, message, || (BookingActor { runtime: self.clone(), id }, ()));
     }
 }

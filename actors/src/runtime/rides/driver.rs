@@ -1,6 +1,6 @@
-//! The driver shell: the only writer of a registered driver's record. It collects claims, runs the
-//! offer timer, and completes accepts. Once the record says *taken*, it asks the booking until the
-//! booking gives a definite answer, however long that takes.
+//! The driver actor: the only writer of a registered driver's record. It collects claims, runs the
+//! offer timer, and completes accepts. Once the record says *taken*, it calls the booking until the
+//! booking gives a definite response, however long that takes.
 
 mod accepts;
 mod availability;
@@ -14,9 +14,9 @@ mod readmit;
 mod silence;
 
 use crate::matching::claim::Claims;
-use crate::runtime::registry::{Registry, Reply, answer_of};
+use crate::runtime::registry::{Registry, Reply, response_of};
 use crate::runtime::{REDRIVE_MAX_MS, Runtime};
-use accepts::{Asks, Decision};
+use accepts::{BookingRequest, Decision};
 use next::has_next;
 use penalty::strikes;
 use presence::DriverPresence;
@@ -26,7 +26,8 @@ use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::trip::Ended;
 use proto::record::{Commitment, Driver, Duty, Offer, Trip};
 use proto::rpc::{
-    AcceptReply, ClaimAnswer, HoldAnswer, OfferNews, Push, Session, TellBooking, UpdateAvailability,
+    AcceptReply, ClaimResponse, HoldResponse, OfferNews, Push, Session, TellBooking,
+    UpdateAvailability,
 };
 use proto::{BookingId, DriverId, MonoMs, OfferId, TripId, WallMs};
 use push_queue::PushQueue;
@@ -37,12 +38,12 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 use tracing::debug;
 
-/// A shell without work stops after this many milliseconds.
+/// An actor without work stops after this many milliseconds.
 const IDLE_MS: u64 = 30_000;
 
-/// The shells of the drivers whose partitions this node leads, and soft state about these drivers.
+/// The actors of the drivers whose partitions this node leads, and soft state about these drivers.
 pub(crate) struct Drivers {
-    shells: Registry<DriverId, Message>,
+    actors: Registry<DriverId, Message>,
     presence: DriverPresence,
     /// Limits the queries to trips whether their riders are on board.
     aboard_places: Arc<Semaphore>,
@@ -50,13 +51,13 @@ pub(crate) struct Drivers {
 
 impl Drivers {
     pub(crate) fn new() -> Self {
-        let aboard_places = Arc::new(Semaphore::new(availability::ASKED_MAX));
-        Self { shells: Registry::default(), presence: DriverPresence::default(), aboard_places }
+        let aboard_places = Arc::new(Semaphore::new(availability::REQUESTED_MAX));
+        Self { actors: Registry::default(), presence: DriverPresence::default(), aboard_places }
     }
 
-    /// Returns the number of shells.
+    /// Returns the number of actors.
     pub(crate) fn len(&self) -> u64 {
-        self.shells.len()
+        self.actors.len()
     }
 
     /// Stores the socket of a driver, as its node reports it. The newest one counts.
@@ -86,15 +87,15 @@ impl Drivers {
         self.presence.seen(driver, ring_key, at, now)
     }
 
-    /// Stops the shells of some drivers, and removes the soft state about them.
+    /// Stops the actors of some drivers, and removes the soft state about them.
     pub(crate) fn stop_those(&self, which: impl Fn(&DriverId) -> bool) {
-        self.shells.stop_those(&which);
+        self.actors.stop_those(&which);
         self.presence.forget_those(&which);
     }
 
-    /// Stops all shells.
+    /// Stops all actors.
     pub(crate) fn stop(&self) {
-        self.shells.stop();
+        self.actors.stop();
     }
 }
 
@@ -105,16 +106,16 @@ pub(crate) enum Message {
         contended: bool,
         /// The booking only counts on the driver, and makes no offer.
         soon: bool,
-        reply: Reply<ClaimAnswer>,
+        reply: Reply<ClaimResponse>,
     },
     Hold {
         offer: Box<Offer>,
-        reply: Reply<HoldAnswer>,
+        reply: Reply<HoldResponse>,
     },
     /// The same, for a ride after the driver's current trip.
     HoldNext {
         offer: Box<Offer>,
-        reply: Reply<HoldAnswer>,
+        reply: Reply<HoldResponse>,
     },
     Accept {
         offer: OfferId,
@@ -152,16 +153,16 @@ pub(crate) enum Message {
     /// Do the pending work in the driver's record. This node has just become the leader of the
     /// partition, or the outcome of a command is unknown.
     Recover,
-    /// The booking gave its definite answer to an accepted offer.
+    /// The booking gave its definite response to an accepted offer.
     Decided {
         offer: OfferId,
         decision: Box<Result<Decision, Refusal>>,
     },
-    /// The booking answered the request to release the driver from an accepted next ride.
+    /// The booking responded to the request to release the driver from an accepted next ride.
     LetGo {
         offer: OfferId,
         idempotency: Option<Idempotency>,
-        answer: Result<(), Refusal>,
+        response: Result<(), Refusal>,
         /// `None` if the request did not come from the driver.
         reply: Option<Reply<Driver>>,
     },
@@ -173,7 +174,7 @@ pub(crate) enum Message {
     Idle,
 }
 
-struct Shell {
+struct DriverActor {
     runtime: Runtime,
     id: DriverId,
 }
@@ -182,25 +183,25 @@ struct State {
     /// The record as last committed. `None` until it was read, or if there is no record.
     driver: Option<Driver>,
     claims: Claims,
-    claimants: BTreeMap<u64, Reply<ClaimAnswer>>,
+    claimants: BTreeMap<u64, Reply<ClaimResponse>>,
     next_ticket: u64,
-    /// The accept that the booking is being asked about, and the callers that wait for it.
+    /// The accept that the booking is being called about, and the callers that wait for it.
     deciding: Option<(OfferId, Vec<Reply<AcceptReply>>)>,
     /// The accepted next ride, and when its booking last confirmed that it waits for the driver.
     promised: Option<(OfferId, MonoMs)>,
     phone: PushQueue,
-    /// When an offer or a ride ended last, as far as this shell has seen it.
+    /// When an offer or a ride ended last, as far as this actor has seen it.
     freed_at: WallMs,
     /// The offer whose timer is running.
     timed: Option<OfferId>,
     busy_since_idle: bool,
 }
 
-fn reply<T>(to: Reply<T>, answer: Result<T, Refusal>) {
-    let _caller_gone = to.send(answer);
+fn reply<T>(to: Reply<T>, response: Result<T, Refusal>) {
+    let _caller_gone = to.send(response);
 }
 
-impl Actor for Shell {
+impl Actor for DriverActor {
     type Msg = Message;
     type State = State;
     type Arguments = ();
@@ -253,8 +254,8 @@ impl Actor for Shell {
         }
         if let Message::Readmit { copy, offer, trip, reply: to } = message {
             // The strikes of a driver who comes back are old.
-            let answer = self.readmit(state, copy, offer, trip).await;
-            reply(to, answer);
+            let response = self.readmit(state, copy, offer, trip).await;
+            reply(to, response);
             return Ok(());
         }
         let strikes_before = strikes(state);
@@ -268,14 +269,14 @@ impl Actor for Shell {
             Message::ClaimsDue => self.close_claims(&myself, state),
             Message::Hold { offer, reply: to } => {
                 let command = Command::Hold { offer: Offer::clone(&offer) };
-                let answer = self.hold(&myself, state, *offer, command).await;
-                reply(to, answer);
+                let response = self.hold(&myself, state, *offer, command).await;
+                reply(to, response);
             }
             Message::HoldNext { offer, reply: to } => {
                 state.claims.count_on_no_more(offer.booking);
                 let command = Command::HoldNext { offer: Offer::clone(&offer) };
-                let answer = self.hold(&myself, state, *offer, command).await;
-                reply(to, answer);
+                let response = self.hold(&myself, state, *offer, command).await;
+                reply(to, response);
             }
             Message::OfferDue(offer) => self.offer_due(&myself, state, offer).await,
             Message::Accept { offer, idempotency, reply } => {
@@ -287,30 +288,30 @@ impl Actor for Shell {
             Message::Decline { offer, idempotency, reply } if has_next(state, offer) => {
                 self.call_off(&myself, state, offer, idempotency, Some(reply));
             }
-            Message::LetGo { offer, idempotency, answer, reply } => {
-                self.let_go(state, offer, idempotency, answer, reply).await;
+            Message::LetGo { offer, idempotency, response, reply } => {
+                self.let_go(state, offer, idempotency, response, reply).await;
             }
             Message::Decline { offer, idempotency, reply: to } => {
-                let answer = self.decline(state, offer, idempotency).await;
-                reply(to, answer);
+                let response = self.decline(state, offer, idempotency).await;
+                reply(to, response);
             }
             Message::Release { offer, ended, with_strike, reply: to } => {
                 let nothing_came = ended.is_none();
-                let answer = self.release(&myself, state, offer, ended, with_strike).await;
+                let response = self.release(&myself, state, offer, ended, with_strike).await;
                 if nothing_came {
                     // The caller needs to know that the phone gets no more pushes about this offer.
                     let flushed = state.phone.flushed();
                     tokio::spawn(async move {
                         flushed.await;
-                        reply(to, answer);
+                        reply(to, response);
                     });
                 } else {
-                    reply(to, answer);
+                    reply(to, response);
                 }
             }
             Message::Change { command, idempotency, reply: to } => {
-                let answer = self.change(state, *command, idempotency).await;
-                reply(to, answer);
+                let response = self.change(state, *command, idempotency).await;
+                reply(to, response);
                 self.leave_next_if_unfit(&myself, state);
             }
             Message::Resumed(trip) => self.resumed(state, &trip),
@@ -350,10 +351,10 @@ fn refuse(message: Message, refusal: Refusal) {
     }
 }
 
-impl Shell {
+impl DriverActor {
     fn leave_if_idle(&self, myself: &ActorRef<Message>, state: &mut State) {
         let committed = state.driver.as_ref().is_some_and(|driver| driver.current.is_some());
-        let now = self.runtime.world().clock.mono();
+        let now = self.runtime.deps().clock.mono();
         if state.busy_since_idle
             || committed
             || !state.claims.is_idle(now)
@@ -362,7 +363,7 @@ impl Shell {
             state.busy_since_idle = false;
             myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
         } else {
-            self.runtime.0.drivers.shells.retire(self.id, myself);
+            self.runtime.0.drivers.actors.retire(self.id, myself);
         }
     }
 
@@ -415,13 +416,14 @@ impl Shell {
         let ttl_ms = u64::from(offer.ttl_ms);
         // If the booking has sent the offer again, the first timer still ends it.
         if state.timed.replace(id) != Some(id) {
-            let ends_at = self.runtime.world().clock.mono().plus_ms(ttl_ms);
+            let ends_at = self.runtime.deps().clock.mono().plus_ms(ttl_ms);
             self.runtime.0.drivers.presence.set_timer(self.id, id, ends_at);
         }
         myself.send_after(Duration::from_millis(ttl_ms), move || Message::OfferDue(id));
     }
 
-    /// Asks the booking of an accepted offer, unless that is in progress or was answered recently.
+    /// Calls the booking of an accepted offer, unless that is in progress or got a response
+    /// recently.
     fn have_decided(
         &self,
         myself: &ActorRef<Message>,
@@ -433,14 +435,14 @@ impl Shell {
         if deciding == Some(offer.id) {
             return;
         }
-        let asks = if driver.is_next(offer.id) {
-            Asks::about_next(offer.id, state.promised, self.runtime.world().clock.mono())
+        let requests = if driver.is_next(offer.id) {
+            BookingRequest::about_next(offer.id, state.promised, self.runtime.deps().clock.mono())
         } else {
-            Some(Asks::Trip(driver.card()))
+            Some(BookingRequest::Trip(driver.card()))
         };
-        let Some(asks) = asks else { return };
-        self.decide(myself, offer.booking, offer.id, asks);
-        // Callers that wait for the outcome of another offer must ask again.
+        let Some(requests) = requests else { return };
+        self.decide(myself, offer.booking, offer.id, requests);
+        // Callers that wait for the outcome of another offer must retry.
         let waiters = state.deciding.replace((offer.id, Vec::new()));
         for to in waiters.into_iter().flat_map(|(_, waiters)| waiters) {
             reply(to, Err(Code::Retry.into()));
@@ -481,20 +483,20 @@ impl Shell {
     fn note(&self, state: &mut State, driver: Driver) {
         let newer = state.driver.as_ref().is_none_or(|known| known.version < driver.version);
         if newer && let Some(ring_key) = self.runtime.0.drivers.presence.ring_key(self.id) {
-            let standing = self.runtime.stands(&driver);
+            let availability = self.runtime.stands(&driver);
             // If the update is lost, the cell requests the availability again.
-            self.runtime.send_once(UpdateAvailability { ring_key, standing });
+            self.runtime.send_once(UpdateAvailability { ring_key, availability });
         }
         if driver.duty == Duty::Online {
-            let now = self.runtime.world().clock.mono();
-            let before = state.driver.as_ref().map(|known| known.standing().status);
+            let now = self.runtime.deps().clock.mono();
+            let before = state.driver.as_ref().map(|known| known.availability().status);
             self.runtime.0.drivers.presence.expect_position_after(before, self.id, now);
         }
         let not_older = state.driver.as_ref().is_none_or(|known| known.version <= driver.version);
         if not_older {
             let was_busy = state.driver.as_ref().is_some_and(|known| known.current.is_some());
             if was_busy && driver.current.is_none() {
-                state.freed_at = self.runtime.world().clock.wall();
+                state.freed_at = self.runtime.deps().clock.wall();
             }
             state.driver = Some(driver);
         }
@@ -523,24 +525,24 @@ fn committed_to(state: &State) -> Option<BookingId> {
 }
 
 fn is_free(state: &State) -> bool {
-    state.driver.as_ref().is_some_and(|driver| driver.standing().status == DriverStatus::Free)
+    state.driver.as_ref().is_some_and(|driver| driver.availability().status == DriverStatus::Free)
 }
 
 impl Runtime {
-    /// Sends a message to a driver's shell, and spawns the shell if needed.
+    /// Sends a message to a driver's actor, and spawns the actor if needed.
     pub(crate) fn tell_driver(&self, id: DriverId, message: Message) {
-        self.0.drivers.shells.tell(id, message, || (Shell { runtime: self.clone(), id }, ()));
+        self.0.drivers.actors.tell(id, message, || (DriverActor { runtime: self.clone(), id }, ()));
     }
 
     /// Sends a message with a reply channel, and waits for the reply.
-    pub(crate) async fn ask_driver<T>(
+    pub(crate) async fn call_driver<T>(
         &self,
         id: DriverId,
         message: impl FnOnce(Reply<T>) -> Message,
     ) -> Result<T, Refusal> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.tell_driver(id, message(reply));
-        answer_of("the driver's shell", answer).await
+        response_of("the driver's actor", response).await
     }
 
     /// Changes a driver's record, for example whether they are on duty, or banned.
@@ -551,6 +553,6 @@ impl Runtime {
         command: Command,
     ) -> Result<Driver, Refusal> {
         let command = Box::new(command);
-        self.ask_driver(id, |reply| Message::Change { command, idempotency, reply }).await
+        self.call_driver(id, |reply| Message::Change { command, idempotency, reply }).await
     }
 }

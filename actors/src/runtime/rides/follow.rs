@@ -1,5 +1,5 @@
-//! Answers the followers of bookings and drivers: events of a partition's log after a log position,
-//! and where drivers are.
+//! Responds to the followers of bookings and drivers: events of a partition's log after a log
+//! position, and where drivers are.
 //!
 //! A log position is the same on every replica. So a follower can continue with the next leader, on
 //! another node. No follower is registered here, because each question contains its log position. A
@@ -22,12 +22,12 @@ use tokio::time::timeout;
 
 /// Maximum number of questions in one request.
 const FOLLOWS_MAX: usize = 256;
-/// Timeout for reading records. One reply contains the answers to all questions, and the caller
-/// waits half a second for it. A question whose records are late is answered the next time, and
+/// Timeout for reading records. One reply contains the responses to all queries, and the caller
+/// waits half a second for it. A query whose records are late gets its response the next time, and
 /// does not delay the others.
 const RECORDS_WITHIN: Duration = Duration::from_millis(100);
-/// Maximum size of the answers in one reply, in bytes, by the estimates below. A frame takes 1 MiB.
-/// A question whose answer does not fit is answered the next time.
+/// Maximum size of the responses in one reply, in bytes, by the estimates below. A frame takes 1
+/// MiB. A query whose response does not fit gets it the next time.
 const REPLY_MAX: usize = 700_000;
 /// Size of an event. The largest is an offer to a driver.
 const EVENT_SIZE: usize = 256;
@@ -36,28 +36,30 @@ const BOOKING_SIZE: usize = 24_000;
 /// Size of a driver with the current offer and the last ones.
 const DRIVER_SIZE: usize = 4_000;
 
-/// Returns true if an answer contains the records. For a driver, the events are enough after the
-/// first answer.
-const fn wants_records(question: &Following, answer: &Followed) -> bool {
+/// Returns true if a response contains the records. For a driver, the events are enough after the
+/// first response.
+const fn wants_records(question: &Following, response: &Followed) -> bool {
     match question.of {
-        Followee::Booking { .. } => question.confirm || answer.afresh || !answer.events.is_empty(),
+        Followee::Booking { .. } => {
+            question.confirm || response.afresh || !response.events.is_empty()
+        }
         Followee::Former { .. } => true,
-        Followee::Driver(_) => answer.afresh,
+        Followee::Driver(_) => response.afresh,
     }
 }
 
-/// Returns the maximum size of an answer in a reply, in bytes.
-const fn size(question: &Following, answer: &Followed) -> usize {
+/// Returns the maximum size of a response in a reply, in bytes.
+const fn size(question: &Following, response: &Followed) -> usize {
     let records = match question.of {
         Followee::Booking { .. } | Followee::Former { .. } => BOOKING_SIZE,
         Followee::Driver(_) => DRIVER_SIZE,
     };
-    let records = if wants_records(question, answer) { records } else { 0 };
-    records + EVENT_SIZE * answer.events.len()
+    let records = if wants_records(question, response) { records } else { 0 };
+    records + EVENT_SIZE * response.events.len()
 }
 
 impl Runtime {
-    /// Answers each question from its log position on.
+    /// Responds to each query from its log position on.
     pub(crate) async fn follow(
         &self,
         follows: Vec<Following>,
@@ -65,13 +67,13 @@ impl Runtime {
         if follows.len() > FOLLOWS_MAX {
             return Err(Code::TooLarge.into());
         }
-        // If the answer must cover everything acknowledged, a record is read before the log. After
-        // that read, this replica has applied all of it.
+        // If the response must cover everything acknowledged, a record is read before the log.
+        // After that read, this replica has applied all of it.
         let confirmed = join_all(follows.iter().map(|question| self.is_confirmed(question))).await;
         let mut reading = Reading::default();
         let mut room = REPLY_MAX;
-        let mut answers: Vec<Option<Followed>> = vec![None; follows.len()];
-        let partitions = &self.world().partitions;
+        let mut responses: Vec<Option<Followed>> = vec![None; follows.len()];
+        let partitions = &self.deps().partitions;
         let mut order: Vec<usize> = (0..follows.len()).filter(|place| confirmed[*place]).collect();
         order.sort_by_key(|place| {
             let Following { of, after, .. } = follows[*place];
@@ -79,31 +81,31 @@ impl Runtime {
         });
         for place in order {
             let question = &follows[place];
-            let answer = self.news(question, &mut reading).await;
-            let left = answer.as_ref().and_then(|it| room.checked_sub(size(question, it)));
+            let response = self.news(question, &mut reading).await;
+            let left = response.as_ref().and_then(|it| room.checked_sub(size(question, it)));
             room = left.unwrap_or(room);
-            answers[place] = answer.filter(|_| left.is_some());
+            responses[place] = response.filter(|_| left.is_some());
         }
-        let answers = follows.iter().zip(answers).map(|(question, answer)| async move {
-            let mut answer = answer?;
-            if wants_records(question, &answer) {
+        let responses = follows.iter().zip(responses).map(|(question, response)| async move {
+            let mut response = response?;
+            if wants_records(question, &response) {
                 // The events were read here, so the records are at least as new.
                 let now = self.applied_records(question.of)?;
-                // The records must match the answer's log position. Otherwise the next answer would
-                // repeat events that they already contain.
-                if answer.afresh && self.goes_on(&now, answer.upto).await? {
+                // The records must match the response's log position. Otherwise the next response
+                // would repeat events that they already contain.
+                if response.afresh && self.goes_on(&now, response.upto).await? {
                     return None;
                 }
-                answer.now = Some(now);
+                response.now = Some(now);
             }
-            for Happened { what, .. } in &mut answer.events {
+            for Happened { what, .. } in &mut response.events {
                 if let EventKind::OfferPut { offer } | EventKind::NextPut { offer } = what {
                     self.set_time_left(offer);
                 }
             }
-            Some(answer)
+            Some(response)
         });
-        Ok(join_all(answers).await)
+        Ok(join_all(responses).await)
     }
 
     /// Returns true if the log has events of these records after a log position.
@@ -124,7 +126,7 @@ impl Runtime {
         after: Cursor,
         reading: &mut Reading,
     ) -> Option<(Vec<Happened>, Mark, bool)> {
-        let partitions = &self.world().partitions;
+        let partitions = &self.deps().partitions;
         let group = partitions.group(of.slot());
         if let Some(page) = reading.at(group, after) {
             return Some(page.told(of, after));
@@ -136,16 +138,16 @@ impl Runtime {
         Some(reading.turn(group, page).told(of, after))
     }
 
-    /// Returns the answer to a question, without records. Returns `None` if this replica can't
-    /// answer.
+    /// Returns the response to a query, without records. Returns `None` if this replica can't
+    /// respond.
     async fn news(&self, question: &Following, reading: &mut Reading) -> Option<Followed> {
-        let partitions = &self.world().partitions;
+        let partitions = &self.deps().partitions;
         let group = partitions.group(question.of.slot());
         let newest = partitions.ledger().newest(group).ok()?;
         let after = match question.after.map(cursor) {
             Some(after) if after <= newest => after,
             // The position is beyond this log. Without a confirmed read, this replica may only lag.
-            // With one, the position belongs to another log, and the answer starts afresh.
+            // With one, the position belongs to another log, and the response starts afresh.
             Some(_) if !question.confirm => return None,
             Some(_) | None => {
                 let upto = mark(newest);
@@ -208,7 +210,7 @@ impl Runtime {
     }
 
     /// Returns the ring key of the cell that last saw each driver.
-    pub(crate) fn whereabouts(&self, drivers: &[DriverId]) -> Result<Vec<Option<u64>>, Refusal> {
+    pub(crate) fn driver_cells(&self, drivers: &[DriverId]) -> Result<Vec<Option<u64>>, Refusal> {
         if drivers.len() > BATCH_MAX {
             return Err(Code::TooLarge.into());
         }
@@ -216,7 +218,10 @@ impl Runtime {
     }
 
     /// Returns the positions of those drivers who are in this node's cells.
-    pub(crate) fn fixes(&self, sought: Vec<(DriverId, u64)>) -> Result<Vec<LastPosition>, Refusal> {
+    pub(crate) fn positions(
+        &self,
+        sought: Vec<(DriverId, u64)>,
+    ) -> Result<Vec<LastPosition>, Refusal> {
         if sought.len() > BATCH_MAX {
             return Err(Code::TooLarge.into());
         }
@@ -226,7 +231,7 @@ impl Runtime {
         }
         let cells = by_key.into_iter().filter_map(|(ring_key, drivers)| {
             let cell = self.0.cells.find(ring_key)?;
-            Some(cell.fixes(&drivers))
+            Some(cell.positions(&drivers))
         });
         Ok(cells.flatten().collect())
     }

@@ -7,7 +7,7 @@ use proto::RiderId;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::{Key, Rider, Trip};
-use proto::rpc::{Ask, Submit};
+use proto::rpc::{Rpc, Submit};
 use tracing::debug;
 
 impl Runtime {
@@ -20,7 +20,7 @@ impl Runtime {
         }
         for (trip, driver) in rider.collected {
             // The release creates the hold that this message ends, so it must be first. The trip's
-            // shell calls this function again after it.
+            // actor calls this function again after it.
             if self.applied(Key::Trip(trip)).is_none_or(|trip: Trip| !trip.release_due) {
                 let sent = Command::CollectedSent { rider: id, trip };
                 self.send_to_driver(id, Command::Collected { driver, trip }, sent);
@@ -34,7 +34,7 @@ impl Runtime {
         let runtime = self.clone();
         tokio::spawn(async move {
             let delivered: Result<_, Refusal> = async {
-                match runtime.world().router.send(request, runtime.background()).await {
+                match runtime.deps().router.send(request, runtime.background()).await {
                     Err(refusal) if refusal.code != Code::DriverNotFound => return Err(refusal),
                     // A driver who does not exist needs no message.
                     Ok(_) | Err(_) => {}

@@ -1,4 +1,4 @@
-//! The trip shell: applies a trip's steps in order, and releases the driver once the trip is over,
+//! The trip actor: applies a trip's steps in order, and releases the driver once the trip is over,
 //! with retries until that succeeds.
 
 mod live_positions;
@@ -8,7 +8,7 @@ use crate::payments::payment;
 use crate::people::strikes;
 use crate::policy::StartRule;
 use crate::rides::trip::{Mover, Stamp};
-use crate::runtime::registry::{Registry, Reply, answer_of};
+use crate::runtime::registry::{Registry, Reply, response_of};
 use crate::runtime::sos::Checks;
 use crate::runtime::{IN_FLIGHT_MAX, REDRIVE_FIRST_MS, REDRIVE_MAX_MS, Runtime, RuntimeDeps};
 use live_positions::Live;
@@ -17,19 +17,19 @@ use proto::record::command::{CodeRule, Command, Idempotency, TripStep};
 use proto::record::people::party::{PINS, Pin};
 use proto::record::rides::trip::Ended;
 use proto::record::{Booking, Key, Trip, TripState};
-use proto::rpc::{Ask, ReleaseDriver, Request};
+use proto::rpc::{ReleaseDriver, Request, Rpc};
 use proto::{BookingId, GroupId, PaymentId, Point, TripId};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 use tracing::warn;
 
-/// A shell without steps stops after this many milliseconds.
+/// An actor without steps stops after this many milliseconds.
 const IDLE_MS: u64 = 10_000;
 
-/// The shells of the trips whose partitions this node leads, and the trips under way.
+/// The actors of the trips whose partitions this node leads, and the trips under way.
 pub(crate) struct Trips {
-    shells: Registry<TripId, Message>,
+    actors: Registry<TripId, Message>,
     trails: Registry<GroupId, trail::Message>,
     pub(crate) live: Live,
     pub(crate) checks: Checks,
@@ -41,7 +41,7 @@ pub(crate) struct Trips {
 impl Trips {
     pub(crate) fn new() -> Self {
         Self {
-            shells: Registry::default(),
+            actors: Registry::default(),
             trails: Registry::default(),
             live: Live::default(),
             checks: Checks::default(),
@@ -49,14 +49,14 @@ impl Trips {
         }
     }
 
-    /// Returns the number of trip shells.
+    /// Returns the number of trip actors.
     pub(crate) fn len(&self) -> u64 {
-        self.shells.len()
+        self.actors.len()
     }
 
-    /// Returns true if the trip's shell is running.
+    /// Returns true if the trip's actor is running.
     pub(crate) fn has(&self, trip: TripId) -> bool {
-        self.shells.has(trip)
+        self.actors.has(trip)
     }
 
     /// Returns true if this node records the way of a trip.
@@ -64,21 +64,21 @@ impl Trips {
         self.live.has(trip)
     }
 
-    /// Stops the shells of some trips, and no longer records the ways of these trips.
+    /// Stops the actors of some trips, and no longer records the ways of these trips.
     pub(crate) fn stop_those(&self, which: impl Fn(&TripId) -> bool) {
-        self.shells.stop_those(&which);
+        self.actors.stop_those(&which);
         self.live.forget_those(|trip| which(&trip));
         self.checks.forget_those(which);
     }
 
-    /// Stops the trail shells of some partitions.
+    /// Stops the trail actors of some partitions.
     pub(crate) fn stop_trails(&self, which: impl Fn(&GroupId) -> bool) {
         self.trails.stop_those(which);
     }
 
-    /// Stops all shells.
+    /// Stops all actors.
     pub(crate) fn stop(&self) {
-        self.shells.stop();
+        self.actors.stop();
         self.trails.stop();
     }
 }
@@ -97,7 +97,7 @@ pub(crate) enum Message {
     Idle,
 }
 
-struct Shell {
+struct TripActor {
     runtime: Runtime,
     id: TripId,
 }
@@ -108,7 +108,7 @@ struct State {
     stepped_since_idle: bool,
 }
 
-impl Actor for Shell {
+impl Actor for TripActor {
     type Msg = Message;
     type State = State;
     type Arguments = ();
@@ -146,7 +146,7 @@ impl Actor for Shell {
             Message::Recover => match self.runtime.trip(self.id).await {
                 Ok(trip) => self.follow_up(&myself, state, &trip),
                 Err(refusal) if refusal.code == Code::NotOwner => {
-                    self.runtime.0.trips.shells.retire(self.id, &myself);
+                    self.runtime.0.trips.actors.retire(self.id, &myself);
                 }
                 Err(refusal) => {
                     warn!(trip = %self.id, %refusal, "failed to take_up a trip, retrying");
@@ -161,7 +161,7 @@ impl Actor for Shell {
                         if payment::is_charged(&trip) {
                             self.runtime.send_outbox(trip.rider);
                         }
-                        self.runtime.0.trips.shells.retire(self.id, &myself);
+                        self.runtime.0.trips.actors.retire(self.id, &myself);
                     }
                     Err(_) => {
                         let pause = Duration::from_millis(REDRIVE_MAX_MS);
@@ -174,7 +174,7 @@ impl Actor for Shell {
                     state.stepped_since_idle = false;
                     myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
                 } else {
-                    self.runtime.0.trips.shells.retire(self.id, &myself);
+                    self.runtime.0.trips.actors.retire(self.id, &myself);
                 }
             }
         }
@@ -182,10 +182,10 @@ impl Actor for Shell {
     }
 }
 
-impl Shell {
+impl TripActor {
     /// Starts what follows from the new state of a trip.
     fn follow_up(&self, myself: &ActorRef<Message>, state: &mut State, trip: &Trip) {
-        // A repeated step gets its first answer, and the trip may have ended since.
+        // A repeated step gets its first response, and the trip may have ended since.
         let live = &self.runtime.0.trips.live;
         match self.runtime.applied::<Trip>(Key::Trip(self.id)) {
             Some(newest) => live.note(&newest),
@@ -203,7 +203,7 @@ impl Shell {
         }
     }
 
-    /// Sends the release to the driver's shell until the shell has stored that the driver is free.
+    /// Sends the release to the driver's actor until the actor has stored that the driver is free.
     fn release_if_due(&self, myself: &ActorRef<Message>, state: &mut State, trip: &Trip) {
         let Some(request) = release_request(trip).filter(|_| !state.releasing) else { return };
         state.releasing = true;
@@ -212,7 +212,7 @@ impl Shell {
         tokio::spawn(async move {
             let mut pause_ms = REDRIVE_FIRST_MS;
             while let Err(refusal) =
-                runtime.world().router.send(request.clone(), runtime.background()).await
+                runtime.deps().router.send(request.clone(), runtime.background()).await
             {
                 if refusal.code == Code::DriverNotFound {
                     break; // There is no driver to release.
@@ -223,7 +223,7 @@ impl Shell {
                 tokio::time::sleep(Duration::from_millis(pause_ms)).await;
                 pause_ms = (pause_ms * 2).min(REDRIVE_MAX_MS);
             }
-            let _shell_gone = myself.cast(Message::Released);
+            let _actor_gone = myself.cast(Message::Released);
         });
     }
 }
@@ -244,14 +244,14 @@ pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
 
 impl Runtime {
     pub(crate) fn tell_trip(&self, id: TripId, message: Message) {
-        self.0.trips.shells.tell(id, message, || (Shell { runtime: self.clone(), id }, ()));
+        self.0.trips.actors.tell(id, message, || (TripActor { runtime: self.clone(), id }, ()));
     }
 
     /// Returns the rule for the code that starts the trip of a booking, and its top speed in km/h.
     /// This node leads the partition of the booking, so its replica has the record.
     pub(crate) fn trip_rules(&self, booking: BookingId) -> (CodeRule, u32) {
-        let RuntimeDeps { policy, mint, .. } = self.world();
-        let digits = || Pin(u16::try_from(mint.random() % u64::from(PINS)).unwrap_or_default());
+        let RuntimeDeps { policy, rng, .. } = self.deps();
+        let digits = || Pin(u16::try_from(rng.random() % u64::from(PINS)).unwrap_or_default());
         let book = policy.load();
         let booking: Option<Booking> = self.applied(Key::Booking(booking));
         let (rule, top_speed_kmh) =
@@ -282,7 +282,7 @@ impl Runtime {
         let trip = self.trip(id).await?;
         let booking = self.booking(trip.booking).await?;
         let car = self.waiting_car(id).await;
-        let stamp = Stamp { at: self.world().clock.wall(), region: self.world().region };
+        let stamp = Stamp { at: self.deps().clock.wall(), region: self.deps().region };
         Ok(crate::rides::trip::cancellation_fee(trip, &booking, car, stamp)?)
     }
 
@@ -294,17 +294,17 @@ impl Runtime {
         mover: Mover,
         idempotency: Option<Idempotency>,
     ) -> Result<Trip, Refusal> {
-        let world = self.world();
-        let region = world.region;
+        let deps = self.deps();
+        let region = deps.region;
         let Mover { by, driver, rider, .. } = mover;
         let cancels = matches!(step, TripStep::Cancel { .. });
         let car = if cancels { Box::pin(self.waiting_car(trip)).await } else { None };
-        let calls_off = cancels && by == proto::record::Actor::Driver;
-        let rebook = calls_off.then(|| world.booking_id(trip.slot()));
+        let calls_off = cancels && by == proto::record::Initiator::Driver;
+        let rebook = calls_off.then(|| deps.booking_id(trip.slot()));
         let command =
             Box::new(Command::StepTrip { trip, step, by, driver, rider, rebook, car, region });
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.tell_trip(trip, Message::Step { command, idempotency, reply });
-        answer_of("the trip's shell", answer).await
+        response_of("the trip's actor", response).await
     }
 }

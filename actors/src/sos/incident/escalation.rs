@@ -90,9 +90,9 @@ pub fn due(incident: &Incident, recipients: &Recipients, ages: Ages) -> Vec<Due>
         for centre in &recipients.centres {
             add(Action::InformCentre, centre, 0, verified_ms);
         }
-        let patience_ms = if recipients.centres.is_empty() { 0 } else { CONFIRM_WITHIN_MS };
-        if verified_ms >= patience_ms && !is_centre_informed(incident) {
-            add(Action::CallCentre, "", 0, verified_ms - patience_ms);
+        let timeout_ms = if recipients.centres.is_empty() { 0 } else { CONFIRM_WITHIN_MS };
+        if verified_ms >= timeout_ms && !is_centre_informed(incident) {
+            add(Action::CallCentre, "", 0, verified_ms - timeout_ms);
         }
         let contacts = caller(incident).into_iter().flat_map(|caller| caller.contacts);
         for contact in contacts.filter(|contact| !contact.phone.0.is_empty()) {

@@ -32,8 +32,8 @@ struct Case {
 #[derive(Debug, Deserialize)]
 struct Step {
     request: NewBackup,
-    /// `None` if the request was refused or got no answer.
-    answer: Option<BackupOrders>,
+    /// `None` if the request was refused or got no response.
+    response: Option<BackupOrders>,
     /// The kind of call that fails, `set` or `delete`.
     store_fails: Option<String>,
     stored: Copies,
@@ -109,7 +109,7 @@ fn play(case: &Case, store: &dyn Store, copies: impl Fn() -> Copies) {
         let mut request = exchange.request(APP, &store).unwrap();
         request.keys.sort_unstable();
         assert_eq!(request, step.request, "{place}");
-        let obeyed = step.answer.clone().map(|orders| exchange.obey(orders, &store));
+        let obeyed = step.response.clone().map(|orders| exchange.obey(orders, &store));
         let failed = matches!(obeyed, Some(Err(_)));
         assert_eq!(failed, step.store_fails.is_some(), "{place}: {obeyed:?}");
         assert_eq!(copies(), step.stored, "{place}");
@@ -159,7 +159,7 @@ fn the_examples_of_the_guide_are_from_the_script() {
     let script: Value = serde_json::from_str(SCRIPT).unwrap();
     let cases = script["cases"].as_array().unwrap().iter();
     let steps = cases.flat_map(|case| case["exchanges"].as_array().unwrap());
-    let known: Vec<&Value> = steps.flat_map(|step| [&step["request"], &step["answer"]]).collect();
+    let known: Vec<&Value> = steps.flat_map(|step| [&step["request"], &step["response"]]).collect();
     let examples = GUIDE.split("```json\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     let mut count = 0;
     for example in examples {
@@ -171,9 +171,9 @@ fn the_examples_of_the_guide_are_from_the_script() {
 }
 
 #[test]
-fn an_answer_with_an_unknown_key_changes_nothing() {
+fn a_response_with_an_unknown_key_changes_nothing() {
     let store = InMemory::default();
-    let key = |version: &str| format!("{}@{version}", TripId::mint(Slot(1), WallMs(1), 1));
+    let key = |version: &str| format!("{}@{version}", TripId::generate(Slot(1), WallMs(1), 1));
     let old = parsed(&key("1.1")).unwrap();
     store.set(&old, b"old").unwrap();
     let set = [(key("1.2"), "new".to_owned()), (key("1.3;x"), "newer".to_owned())].into();
@@ -186,7 +186,7 @@ fn an_answer_with_an_unknown_key_changes_nothing() {
 #[test]
 fn a_phone_sends_the_keys_of_its_newest_trips_if_it_has_too_many() {
     let store = InMemory::default();
-    let key = |at| parsed(&format!("{}@1.1", TripId::mint(Slot(1), WallMs(at), 1))).unwrap();
+    let key = |at| parsed(&format!("{}@1.1", TripId::generate(Slot(1), WallMs(at), 1))).unwrap();
     for at in 1..=20 {
         store.set(&key(at), b"value").unwrap();
     }
@@ -200,7 +200,7 @@ fn finished_trips_are_kept_for_fourteen_days_and_512_of_them() {
     const DAY_MS: u64 = 24 * 3_600_000;
     let now = WallMs(100 * DAY_MS);
     let key = |at: u64, end: &str| {
-        parsed(&format!("{}@1.4{end}", TripId::mint(Slot(1), WallMs(at), 1))).unwrap()
+        parsed(&format!("{}@1.4{end}", TripId::generate(Slot(1), WallMs(at), 1))).unwrap()
     };
     let store = InMemory::default();
     let put = |key: &BackupKey| store.set(key, b"value").unwrap();
@@ -223,7 +223,7 @@ fn finished_trips_are_kept_for_fourteen_days_and_512_of_them() {
 #[test]
 fn a_crash_while_a_file_is_written_leaves_no_copy() {
     let folder = Folder::new("crash");
-    let key = parsed(&format!("{}@1.1", TripId::mint(Slot(1), WallMs(1), 1))).unwrap();
+    let key = parsed(&format!("{}@1.1", TripId::generate(Slot(1), WallMs(1), 1))).unwrap();
     let draft = folder.0.join(format!("{key}.new"));
     fs::write(&draft, "ha").unwrap();
     fs::write(folder.0.join("notes.new"), "not ours").unwrap();

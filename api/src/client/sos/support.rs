@@ -14,7 +14,7 @@ use std::time::Duration;
 /// The pause before the next stream, so that a node that ends them at once is not flooded.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Requests about emergencies. Every node answers them from its own disk.
+/// Requests about emergencies. Every node serves them from its own disk.
 impl Client {
     /// Returns what apps need before an emergency.
     pub fn sos_settings(&self) -> Call<'_, SosSettings> {
@@ -53,7 +53,7 @@ impl Client {
     pub fn acknowledge(&self, incident: IncidentId) -> Call<'_, Incident> {
         self.call(Request::change(format!("/v1/sos/{incident}/acknowledge"), &Empty {}))
     }
-    /// Adds a text to an incident. After a lost answer, it may be there twice.
+    /// Adds a text to an incident. After a lost response, it may be there twice.
     pub fn note_incident(&self, incident: IncidentId, text: &str) -> Call<'_, IncidentNote> {
         let note = NewIncidentNote { text: text.to_owned() };
         self.call(Request::change(format!("/v1/sos/{incident}/notes"), &note))
@@ -88,7 +88,7 @@ pub struct IncidentWatch {
 impl IncidentWatch {
     /// Returns the next incident that has changed. Each stream begins with all incidents that are
     /// not closed, and those that were closed in the last five minutes. So some come again, at
-    /// least once a minute. If no node answers within the client's timeout, this returns an error,
+    /// least once a minute. If no node responds within the client's timeout, this returns an error,
     /// and the next call continues.
     pub async fn next(&mut self) -> Result<Incident, Failure> {
         loop {

@@ -14,7 +14,7 @@ async fn a_gateway_reads_and_follows_a_booking_for_its_rider() {
     .await;
     let client = client_of(nodes.addresses.clone(), &Arc::default());
     let ada = RiderId::of_name("ada");
-    let booking = BookingId::mint(ada.slot(), WallMs(1), 1);
+    let booking = BookingId::generate(ada.slot(), WallMs(1), 1);
     client.booking(booking).by(Party::Rider(ada)).read_as::<Value>().await.unwrap();
     let refused = client.follow(booking, None).by(ada).next().await.unwrap_err();
     assert!(refused.is(Code::Forbidden), "{refused}");

@@ -16,9 +16,9 @@ fn list(this: u16, first: &[String], second: &[String]) -> Regions {
 fn phone(list: Regions, clock: &Arc<Stopped>) -> Client {
     let seeds = list.regions[&1].nodes.clone();
     let policy = RegionPolicy { known: Some(list), ..RegionPolicy::default() };
-    let patience = RetryPolicy { tries: 6, ..RetryPolicy::default() };
+    let retry_policy = RetryPolicy { tries: 6, ..RetryPolicy::default() };
     let clock: Arc<dyn Clock> = Arc::<Stopped>::clone(clock);
-    let config = Config { patience, ..Config::new(seeds, 7) };
+    let config = Config { retry_policy, ..Config::new(seeds, 7) };
     Client::new(config, clock).unwrap().with_regions(policy)
 }
 
@@ -27,34 +27,34 @@ fn wrong_region(region: u16) -> Response {
 }
 
 fn trip() -> TripId {
-    TripId::mint(Slot(1), WallMs(1), 1)
+    TripId::generate(Slot(1), WallMs(1), 1)
 }
 
 /// Sends a call. Returns the nodes that were tried, and whether there was a value.
 async fn tried(call: Call<'_, Value>) -> (Vec<String>, Result<Value, Failure>) {
     let mut tries = Tries::default();
-    let answer = call.watched(&mut tries).await;
-    (tries.0.into_iter().map(|(node, _)| node).collect(), answer)
+    let response = call.watched(&mut tries).await;
+    (tries.0.into_iter().map(|(node, _)| node).collect(), response)
 }
 
 #[tokio::test]
-async fn calls_leave_a_region_after_ten_seconds_without_an_answer() {
+async fn calls_leave_a_region_after_ten_seconds_without_a_response() {
     let clock = Arc::new(Stopped::default());
     let second = Nodes::start(1, |_, _| ok(rider("ada"))).await;
     let dead = nobody().await;
     let alive = second.addresses[0].clone();
     let client = phone(list(1, std::slice::from_ref(&dead), &second.addresses), &clock);
     let read = || client.rider(RiderId::of_name("ada")).read_as::<Value>();
-    let (nodes, answer) = tried(read()).await;
-    assert!(answer.is_err() && nodes.iter().all(|node| *node == dead), "{nodes:?}");
+    let (nodes, response) = tried(read()).await;
+    assert!(response.is_err() && nodes.iter().all(|node| *node == dead), "{nodes:?}");
     clock.move_ms(9_999);
     let (nodes, _) = tried(read()).await;
     assert!(nodes.iter().all(|node| *node == dead), "{nodes:?}");
     assert_eq!(client.region(), RegionId::new(1));
 
     clock.move_ms(1);
-    let (nodes, answer) = tried(read()).await;
-    assert_eq!((nodes, answer.is_ok()), (vec![dead, alive.clone()], true));
+    let (nodes, response) = tried(read()).await;
+    assert_eq!((nodes, response.is_ok()), (vec![dead, alive.clone()], true));
     assert_eq!(client.region(), RegionId::new(2));
     assert_eq!(client.regions().unwrap().this, 2);
     assert_eq!(tried(read()).await.0, [alive]);
@@ -67,10 +67,16 @@ async fn a_call_follows_the_named_region_and_the_phone_moves_if_it_is_about_the_
     let second = Nodes::start(1, |_, _| ok(json!({}))).await;
     let client = phone(list(1, &first.addresses, &second.addresses), &clock);
     let both = [first.addresses[0].clone(), second.addresses[0].clone()];
-    let (nodes, answer) = tried(client.trip(trip()).read_as()).await;
-    assert_eq!((&nodes[..], answer.is_ok(), client.region()), (&both[..], true, RegionId::new(1)));
-    let (nodes, answer) = tried(client.go_online(DriverId::from_raw(1)).read_as()).await;
-    assert_eq!((&nodes[..], answer.is_ok(), client.region()), (&both[..], true, RegionId::new(2)));
+    let (nodes, response) = tried(client.trip(trip()).read_as()).await;
+    assert_eq!(
+        (&nodes[..], response.is_ok(), client.region()),
+        (&both[..], true, RegionId::new(1))
+    );
+    let (nodes, response) = tried(client.go_online(DriverId::from_raw(1)).read_as()).await;
+    assert_eq!(
+        (&nodes[..], response.is_ok(), client.region()),
+        (&both[..], true, RegionId::new(2))
+    );
     // All tries have one key.
     let keys: Vec<String> = [&first, &second]
         .iter()
@@ -91,13 +97,13 @@ async fn the_list_of_regions_comes_from_the_seeds() {
     })
     .await;
     let client = client_of(first.addresses.clone(), &Arc::default());
-    let refused = client.go_online(DriverId::from_raw(1)).ask().await.unwrap_err();
+    let refused = client.go_online(DriverId::from_raw(1)).send().await.unwrap_err();
     assert!(refused.is(proto::Code::WrongRegion), "without regions, a refusal is final: {refused}");
     assert_eq!((first.heard().len(), client.region()), (1, None));
 
     let client = client.with_regions(RegionPolicy::default());
-    let (_, answer) = tried(client.go_online(DriverId::from_raw(1)).read_as()).await;
-    answer.unwrap();
+    let (_, response) = tried(client.go_online(DriverId::from_raw(1)).read_as()).await;
+    response.unwrap();
     assert_eq!(client.region(), RegionId::new(2));
 }
 
@@ -106,10 +112,10 @@ async fn a_call_that_no_region_accepts_ends_after_one_round() {
     let second = Nodes::start(1, |_, _| wrong_region(1)).await;
     let dead = nobody().await;
     let client = phone(list(2, &[dead], &second.addresses), &Arc::default());
-    let (nodes, answer) = tried(client.go_online(DriverId::from_raw(1)).read_as()).await;
-    assert!(matches!(answer, Err(Failure::OutcomeUnknown(_))), "{answer:?}");
-    let asked = nodes.iter().filter(|node| **node == second.addresses[0]).count();
-    assert_eq!((asked, client.region()), (1, RegionId::new(2)), "{nodes:?}");
+    let (nodes, response) = tried(client.go_online(DriverId::from_raw(1)).read_as()).await;
+    assert!(matches!(response, Err(Failure::OutcomeUnknown(_))), "{response:?}");
+    let requested = nodes.iter().filter(|node| **node == second.addresses[0]).count();
+    assert_eq!((requested, client.region()), (1, RegionId::new(2)), "{nodes:?}");
 }
 
 #[tokio::test]

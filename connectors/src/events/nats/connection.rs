@@ -13,9 +13,9 @@ use tokio_rustls::TlsConnector;
 
 /// The longest line of the server. INFO may list many servers.
 const LINE_MAX: u64 = 64 << 10;
-/// The longest answer to a publish.
-const ANSWER_MAX: usize = 64 << 10;
-/// The beginning of the subject of answers. The numbers of server and connection make it unique.
+/// The longest response to a publish.
+const RESPONSE_MAX: usize = 64 << 10;
+/// The beginning of the subject of responses. The numbers of server and connection make it unique.
 const INBOX: &str = "_INBOX.hansom";
 
 /// What a server says about itself.
@@ -30,9 +30,9 @@ struct Info {
     server_id: String,
 }
 
-/// The answer to a publish.
+/// The response to a publish.
 #[derive(Debug, Deserialize)]
-struct Answer {
+struct Response {
     #[serde(default)]
     error: Option<Value>,
 }
@@ -41,8 +41,8 @@ struct Answer {
 enum Line {
     Ping,
     Pong,
-    /// An answer, with the length of its headers.
-    Answer {
+    /// A response, with the length of its headers.
+    Response {
         headers: usize,
         bytes: Vec<u8>,
     },
@@ -92,7 +92,7 @@ impl Connection {
             match self.next().await? {
                 Line::Pong => return Ok(()),
                 Line::Ping => self.send(b"PONG\r\n").await?,
-                Line::Answer { .. } | Line::Other => {}
+                Line::Response { .. } | Line::Other => {}
             }
         }
     }
@@ -112,7 +112,7 @@ impl Connection {
         self.send(&frame).await?;
         loop {
             match self.next().await? {
-                Line::Answer { headers, bytes } => return judge(headers, &bytes),
+                Line::Response { headers, bytes } => return classify(headers, &bytes),
                 Line::Ping => self.send(b"PONG\r\n").await?,
                 Line::Pong | Line::Other => {}
             }
@@ -138,15 +138,15 @@ impl Connection {
                 let (headers, length) = match (kind, &numbers[..]) {
                     ("HMSG", [.., headers, length]) => (*headers, *length),
                     (_, [.., length]) => (0, *length),
-                    _ => return Err(failed("an answer without a length")),
+                    _ => return Err(failed("a response without a length")),
                 };
-                if length > ANSWER_MAX {
-                    return Err(failed("the answer is too long"));
+                if length > RESPONSE_MAX {
+                    return Err(failed("the response is too long"));
                 }
                 let mut bytes = vec![0; length + 2];
                 self.stream.read_exact(&mut bytes).await.map_err(failed)?;
                 bytes.truncate(length);
-                Line::Answer { headers, bytes }
+                Line::Response { headers, bytes }
             }
             Some(_) | None => Line::Other,
         })
@@ -163,13 +163,13 @@ async fn read_line(stream: &mut BufReader<BoxStream>) -> io::Result<String> {
 }
 
 /// Returns whether a stream has stored the message.
-fn judge(headers: usize, answer: &[u8]) -> Result<(), SinkError> {
-    // An answer with a status comes from the server, because no stream takes the subject.
+fn classify(headers: usize, response: &[u8]) -> Result<(), SinkError> {
+    // A response with a status comes from the server, because no stream takes the subject.
     if headers > 0 {
         return Err(failed("no stream takes the subject hansom.>"));
     }
-    let answer: Answer = serde_json::from_slice(answer).map_err(failed)?;
-    match answer.error {
+    let response: Response = serde_json::from_slice(response).map_err(failed)?;
+    match response.error {
         None => Ok(()),
         Some(error) => Err(failed(error)),
     }
@@ -181,11 +181,13 @@ mod tests {
 
     #[test]
     fn only_a_stream_acknowledges_a_message() {
-        assert_eq!(judge(0, br#"{"stream":"HANSOM","seq":1}"#), Ok(()));
-        assert_eq!(judge(0, br#"{"stream":"HANSOM","seq":1,"duplicate":true}"#), Ok(()));
+        assert_eq!(classify(0, br#"{"stream":"HANSOM","seq":1}"#), Ok(()));
+        assert_eq!(classify(0, br#"{"stream":"HANSOM","seq":1,"duplicate":true}"#), Ok(()));
         let full = br#"{"error":{"code":503,"description":"insufficient resources"},"seq":0}"#;
-        assert!(judge(0, full).unwrap_err().to_string().contains("insufficient"));
-        assert!(judge(16, b"NATS/1.0 503\r\n\r\n").unwrap_err().to_string().contains("no stream"));
-        assert!(judge(0, b"").is_err());
+        assert!(classify(0, full).unwrap_err().to_string().contains("insufficient"));
+        assert!(
+            classify(16, b"NATS/1.0 503\r\n\r\n").unwrap_err().to_string().contains("no stream")
+        );
+        assert!(classify(0, b"").is_err());
     }
 }

@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// A service that gives the answers of a test, and notes the requests.
+/// A service that gives the responses of a test, and notes the requests.
 struct Service {
     stripe: Stripe,
-    answers: Arc<Mutex<VecDeque<(u16, Value)>>>,
-    asked: Arc<Mutex<Vec<String>>>,
+    responses: Arc<Mutex<VecDeque<(u16, Value)>>>,
+    requested: Arc<Mutex<Vec<String>>>,
 }
 
 /// Returns the parameters of a form in readable letters.
@@ -35,10 +35,10 @@ impl Service {
             off_session: true,
             closed: false,
         };
-        let answers: Arc<Mutex<VecDeque<(u16, Value)>>> = Arc::default();
-        let asked: Arc<Mutex<Vec<String>>> = Arc::default();
-        let next = Arc::clone(&answers);
-        let noted = Arc::clone(&asked);
+        let responses: Arc<Mutex<VecDeque<(u16, Value)>>> = Arc::default();
+        let requested: Arc<Mutex<Vec<String>>> = Arc::default();
+        let next = Arc::clone(&responses);
+        let noted = Arc::clone(&requested);
         let respond = async move |request: Request| {
             let (parts, body) = request.into_parts();
             let body = axum::body::to_bytes(body, 1 << 16).await.unwrap();
@@ -52,23 +52,23 @@ impl Service {
             let form: String = form.map(readable).concat();
             let line = format!("{method} {path}{}{form}", key.unwrap_or_default());
             noted.lock().push(line);
-            let (status, answer) = next.lock().pop_front().unwrap();
-            (StatusCode::from_u16(status).unwrap(), answer.to_string())
+            let (status, response) = next.lock().pop_front().unwrap();
+            (StatusCode::from_u16(status).unwrap(), response.to_string())
         };
         let router = axum::Router::new().fallback(respond);
         tokio::spawn(async move { axum::serve(listener, router).await });
-        Self { stripe: Stripe::new(settings).unwrap(), answers, asked }
+        Self { stripe: Stripe::new(settings).unwrap(), responses, requested }
     }
 
-    /// Sets the next answers.
-    fn answers(&self, answers: impl IntoIterator<Item = (u16, Value)>) {
-        self.answers.lock().extend(answers);
+    /// Sets the next responses.
+    fn responses(&self, responses: impl IntoIterator<Item = (u16, Value)>) {
+        self.responses.lock().extend(responses);
     }
 
-    /// Returns the requests since the last call. All answers must have been used.
-    fn asked(&self) -> Vec<String> {
-        assert_eq!(self.answers.lock().len(), 0, "some answers were not requested");
-        std::mem::take(&mut *self.asked.lock())
+    /// Returns the requests since the last call. All responses must have been used.
+    fn requested(&self) -> Vec<String> {
+        assert_eq!(self.responses.lock().len(), 0, "some responses were not requested");
+        std::mem::take(&mut *self.requested.lock())
     }
 }
 
@@ -91,7 +91,7 @@ fn not_found() -> (u16, Value) {
 }
 
 fn payment() -> PaymentId {
-    PaymentId::of(TripId::mint(Slot(1), WallMs(1), 7))
+    PaymentId::of(TripId::generate(Slot(1), WallMs(1), 7))
 }
 
 fn new_intent(currency: &str) -> NewIntent {
@@ -107,7 +107,7 @@ fn new_intent(currency: &str) -> NewIntent {
 #[tokio::test]
 async fn an_intent_is_created_with_a_key_and_confirmed() {
     let service = Service::start().await;
-    service.answers([(200, intent_in("requires_confirmation")), (200, intent_in("succeeded"))]);
+    service.responses([(200, intent_in("requires_confirmation")), (200, intent_in("succeeded"))]);
     let created = service.stripe.create(&new_intent("EUR")).await.unwrap();
     assert_eq!((created.reference.as_str(), created.state), ("pi_1", IntentState::Ready));
     let charged = service.stripe.confirm("pi_1", Payer::Absent).await.unwrap();
@@ -118,7 +118,7 @@ async fn an_intent_is_created_with_a_key_and_confirmed() {
         payment()
     );
     assert_eq!(
-        service.asked(),
+        service.requested(),
         [create, "POST /v1/payment_intents/pi_1/confirm off_session=true".to_owned()]
     );
 }
@@ -131,12 +131,12 @@ async fn a_payment_that_another_region_has_charged_is_not_charged_again() {
     charged["metadata"]["payment"] = payment().to_string().into();
     let list = |data: Vec<Value>| (200, json!({ "has_more": false, "data": data }));
     let other = intent_in("requires_confirmation");
-    service.answers([reused(), list(vec![other, charged]), reused(), list(Vec::new())]);
+    service.responses([reused(), list(vec![other, charged]), reused(), list(Vec::new())]);
     let found = service.stripe.create(&new_intent("EUR")).await.unwrap();
     assert_eq!((found.reference.as_str(), found.state), ("pi_1", IntentState::Succeeded));
     let refused = ProviderError::Refused("status 400: no".to_owned());
     assert_eq!(service.stripe.create(&new_intent("EUR")).await, Err(refused));
-    assert_eq!(service.asked()[1], "GET /v1/payment_intents customer=cus_1 limit=100");
+    assert_eq!(service.requested()[1], "GET /v1/payment_intents customer=cus_1 limit=100");
 }
 
 #[tokio::test]
@@ -149,7 +149,7 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
         body["error"]["payment_intent"] = intent_in(status);
         (400, body)
     };
-    service.answers([
+    service.responses([
         (402, declined("card_declined")),
         (402, declined("authentication_required")),
         (402, json!({ "error": { "type": "card_error", "code": "card_declined" } })),
@@ -174,9 +174,9 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
             Ok(IntentState::Authenticating { client_secret }),
         ]
     );
-    assert_eq!(service.asked()[6], "POST /v1/payment_intents/pi_1/confirm");
+    assert_eq!(service.requested()[6], "POST /v1/payment_intents/pi_1/confirm");
 
-    service.answers([refused("succeeded"), not_found(), refused("requires_action")]);
+    service.responses([refused("succeeded"), not_found(), refused("requires_action")]);
     assert_eq!(stripe.cancel("pi_1").await.unwrap().state, IntentState::Succeeded);
     assert_eq!(stripe.cancel("pi_1").await.unwrap().state, IntentState::Cancelled);
     assert!(matches!(stripe.set_card("pi_1", &card()).await, Err(ProviderError::Refused(_))));
@@ -196,7 +196,7 @@ async fn an_error_says_whether_the_request_can_take_effect() {
         (500, ProviderError::Failed(why(500))),
         (200, unreadable()),
     ] {
-        service.answers([(status, error.clone())]);
+        service.responses([(status, error.clone())]);
         assert_eq!(service.stripe.look_up("pi_1").await, Err(expected));
     }
     // The port of a listener that is closed again.
@@ -211,10 +211,10 @@ async fn a_refusal_of_a_proxy_decides_nothing() {
     let service = Service::start().await;
     let stripe = &service.stripe;
     let pages = [json!("<html>"), json!({}), json!({ "error": { "message": "no route" } })];
-    for answer in
+    for response in
         [400, 402, 404, 408, 413].into_iter().flat_map(|it| pages.clone().map(|page| (it, page)))
     {
-        service.answers(std::iter::repeat_n(answer.clone(), 5));
+        service.responses(std::iter::repeat_n(response.clone(), 5));
         let intent = IntentRef { provider: "stripe".to_owned(), intent: "pi_1".to_owned() };
         let currency = "EUR".parse().unwrap();
         let key = "key".to_owned();
@@ -226,7 +226,7 @@ async fn a_refusal_of_a_proxy_decides_nothing() {
             stripe.cancel("pi_1").await.map(drop),
             stripe.finish_setup(RiderId::of_name("ada"), "seti_1").await.map(drop),
         ] {
-            assert!(matches!(outcome, Err(ProviderError::Lost(_))), "{answer:?}: {outcome:?}");
+            assert!(matches!(outcome, Err(ProviderError::Lost(_))), "{response:?}: {outcome:?}");
         }
     }
 }
@@ -246,7 +246,7 @@ async fn a_closed_account_ends_all_payments_and_refunds_without_a_request() {
     for result in refused {
         assert!(matches!(result, Err(ProviderError::Refused(_))), "{result:?}");
     }
-    assert_eq!(service.asked(), Vec::<String>::new());
+    assert_eq!(service.requested(), Vec::<String>::new());
 }
 
 #[tokio::test]
@@ -261,7 +261,7 @@ async fn a_refund_is_found_by_its_number() {
     };
     let list =
         json!({ "has_more": false, "data": [refund("2", "failed"), refund("1", "succeeded")] });
-    service.answers([(200, list.clone()), (200, list), (200, refund("3", "pending"))]);
+    service.responses([(200, list.clone()), (200, list), (200, refund("3", "pending"))]);
     let number = |number| service.stripe.look_up_refund("pi_1", payment(), number);
     assert_eq!(number(2).await, Ok(Some(RefundState::Refused)));
     assert_eq!(number(3).await, Ok(None));
@@ -279,7 +279,7 @@ async fn a_refund_is_found_by_its_number() {
         "POST /v1/refunds key=a-refund-3 payment_intent=pi_1 amount=500 \
          metadata[payment]={payment} metadata[refund]=3"
     );
-    assert_eq!(service.asked()[2], refunded, "five crowns are 500 at Stripe");
+    assert_eq!(service.requested()[2], refunded, "five crowns are 500 at Stripe");
 }
 
 #[tokio::test]
@@ -293,7 +293,7 @@ async fn a_rider_uses_only_a_card_that_they_have_saved() {
             "payment_method": { "id": "pm_1", "card": { "brand": "visa", "last4": "4242" } },
         })
     };
-    service.answers([(200, json!({ "id": "cus_1" })), (200, setup("requires_payment_method"))]);
+    service.responses([(200, json!({ "id": "cus_1" })), (200, setup("requires_payment_method"))]);
     let started = service.stripe.start_setup(ada, None).await.unwrap();
     assert_eq!(
         (started.reference.as_str(), started.publishable_key.as_str()),
@@ -304,9 +304,9 @@ async fn a_rider_uses_only_a_card_that_they_have_saved() {
         "POST /v1/setup_intents customer=cus_1 usage=off_session payment_method_types[]=card \
          metadata[rider]={ada}"
     );
-    assert_eq!(service.asked(), [customer, start]);
+    assert_eq!(service.requested(), [customer, start]);
 
-    service.answers([
+    service.responses([
         (200, setup("requires_payment_method")),
         (200, setup("succeeded")),
         (200, setup("succeeded")),
@@ -318,9 +318,9 @@ async fn a_rider_uses_only_a_card_that_they_have_saved() {
     assert_eq!(stripe.finish_setup(RiderId::of_name("bob"), "seti_1").await, Ok(None));
     assert_eq!(stripe.finish_setup(ada, "seti_2").await, Ok(None));
     assert_eq!(stripe.finish_setup(ada, "../refunds").await, Ok(None));
-    let asked = service.asked();
-    assert_eq!(asked.len(), 4, "no request for a text that is no reference");
-    assert_eq!(asked[0], "GET /v1/setup_intents/seti_1 expand[]=payment_method");
+    let requested = service.requested();
+    assert_eq!(requested.len(), 4, "no request for a text that is no reference");
+    assert_eq!(requested[0], "GET /v1/setup_intents/seti_1 expand[]=payment_method");
 }
 
 #[tokio::test]
@@ -334,7 +334,7 @@ async fn a_statement_has_only_what_succeeded() {
         })
     };
     let data = [charge("succeeded"), charge("failed")];
-    service.answers([(200, json!({ "has_more": true, "data": data }))]);
+    service.responses([(200, json!({ "has_more": true, "data": data }))]);
     let query = StatementQuery {
         provider: "stripe".to_owned(),
         of: StatementKind::Charges,
@@ -351,9 +351,9 @@ async fn a_statement_has_only_what_succeeded() {
     let page = StatementPage { lines: vec![line], next: Some("ch_failed".to_owned()) };
     assert_eq!(service.stripe.statement(&query).await, Ok(page));
     // The list of payment intents goes by their creation, which can be days before the charge.
-    let asked = "GET /v1/charges created[gte]=1 created[lt]=2 limit=100 starting_after=ch_9 \
+    let requested = "GET /v1/charges created[gte]=1 created[lt]=2 limit=100 starting_after=ch_9 \
                  expand[]=data.payment_intent";
-    assert_eq!(service.asked(), [asked]);
+    assert_eq!(service.requested(), [requested]);
 }
 
 #[tokio::test]
@@ -363,7 +363,7 @@ async fn a_refund_that_was_made_at_the_service_belongs_to_its_payment() {
         "id": "re_1", "status": "succeeded", "amount": 100, "currency": "eur", "metadata": {},
         "payment_intent": { "id": "pi_1", "metadata": { "payment": payment().to_string() } },
     });
-    service.answers([(200, json!({ "has_more": false, "data": [refund] }))]);
+    service.responses([(200, json!({ "has_more": false, "data": [refund] }))]);
     let query = StatementQuery {
         provider: "stripe".to_owned(),
         of: StatementKind::Refunds,
@@ -381,7 +381,7 @@ async fn a_refund_that_was_made_at_the_service_belongs_to_its_payment() {
         service.stripe.statement(&query).await,
         Ok(StatementPage { lines: vec![line], next: None })
     );
-    let asked =
+    let requested =
         "GET /v1/refunds created[gte]=1 created[lt]=2 limit=100 expand[]=data.payment_intent";
-    assert_eq!(service.asked(), [asked]);
+    assert_eq!(service.requested(), [requested]);
 }

@@ -27,7 +27,7 @@ fn member(record: &MemberRecord) -> SeedStatus {
 
 fn step_among(me: &EmptyNode, seeds: [Result<SeedStatus, String>; 3]) -> Step {
     let seeds: Vec<Response> = (0..).map(address).take(3).zip(seeds).collect();
-    next_step(me, &seeds, &[], Faults::default())
+    next_step(me, &seeds, &[], SeededBugs::default())
 }
 
 fn step(me: &EmptyNode, seeds: [&EmptyNode; 3]) -> Step {
@@ -56,7 +56,7 @@ fn lists_in_different_orders_give_one_set() {
     b.seeds.reverse();
     let backwards = [(2, &c), (1, &b), (0, &a)];
     let seeds = backwards.map(|(at, seed)| (address(at), Ok(SeedStatus::Empty(seed.clone()))));
-    assert_eq!(next_step(&b, &seeds, &[], Faults::default()), Step::Store(set([1, 2, 3])));
+    assert_eq!(next_step(&b, &seeds, &[], SeededBugs::default()), Step::Store(set([1, 2, 3])));
     assert_eq!(step(&a, [&a, &b, &c]), Step::Store(set([1, 2, 3])));
 }
 
@@ -113,10 +113,10 @@ fn a_bootstrap_ends_without_one_lost_disk_and_not_without_two() {
 /// What can happen to one of three seeds.
 #[derive(Debug, Clone, Copy)]
 enum Event {
-    /// It asks another seed, which responds or not. Responses grow old until it decides.
-    Ask(usize, bool),
-    /// It asks all seeds, and one of them may not respond.
-    AskAll(Option<usize>),
+    /// It queries another seed, which responds or not. Responses grow old until it decides.
+    Rpc(usize, bool),
+    /// It queries all seeds, and one of them may not respond.
+    ProbeAll(Option<usize>),
     Decide,
     Wipe,
 }
@@ -140,7 +140,7 @@ impl Seed {
 }
 
 /// Returns false if a second cluster arises while a disk of the first is on a seed.
-fn is_safe(events: &[(usize, Event)], faults: Faults) -> bool {
+fn is_safe(events: &[(usize, Event)], seeded_bugs: SeededBugs) -> bool {
     let mut seeds = [1, 2, 3].map(Seed::new);
     let mut started: Vec<InitialSet> = Vec::new();
     for (disk, &(me, event)) in (10..).zip(events) {
@@ -148,8 +148,8 @@ fn is_safe(events: &[(usize, Event)], faults: Faults) -> bool {
             (address(at), if responds { Ok(seeds[at].status()) } else { Err(String::new()) })
         };
         match event {
-            Event::Ask(at, responds) => seeds[me].round[at] = response(&seeds, at, responds),
-            Event::AskAll(silent) => {
+            Event::Rpc(at, responds) => seeds[me].round[at] = response(&seeds, at, responds),
+            Event::ProbeAll(silent) => {
                 seeds[me].round =
                     (0..3).map(|at| response(&seeds, at, silent != Some(at))).collect();
             }
@@ -157,7 +157,7 @@ fn is_safe(events: &[(usize, Event)], faults: Faults) -> bool {
             Event::Decide if seeds[me].member.is_some() => {}
             Event::Decide => {
                 let round = std::mem::replace(&mut seeds[me].round, Seed::new(0).round);
-                match next_step(&seeds[me].node, &round, &[], faults) {
+                match next_step(&seeds[me].node, &round, &[], seeded_bugs) {
                     Step::Store(set) => seeds[me].node.stored = Some(set),
                     Step::Start(record) => {
                         started.push(record.initial.clone());
@@ -179,21 +179,24 @@ fn is_safe(events: &[(usize, Event)], faults: Faults) -> bool {
 #[test]
 fn one_list_never_gives_two_clusters_but_a_majority_of_the_seeds_would() {
     let event = prop_oneof![
-        4 => (0..3usize, prop::bool::weighted(0.9)).prop_map(|(at, up)| Event::Ask(at, up)),
-        8 => prop::option::weighted(0.3, 0..3usize).prop_map(Event::AskAll),
+        4 => (0..3usize, prop::bool::weighted(0.9)).prop_map(|(at, up)| Event::Rpc(at, up)),
+        8 => prop::option::weighted(0.3, 0..3usize).prop_map(Event::ProbeAll),
         8 => Just(Event::Decide),
         1 => Just(Event::Wipe),
     ];
     let histories = prop::collection::vec((0..3usize, event), 150);
-    let holds = |faults| {
+    let holds = |seeded_bugs| {
         let config =
             ProptestConfig { cases: 2_000, failure_persistence: None, ..Default::default() };
         let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
         TestRunner::new_with_rng(config, rng).run(&histories, |events| {
-            prop_assert!(is_safe(&events, faults));
+            prop_assert!(is_safe(&events, seeded_bugs));
             Ok(())
         })
     };
-    holds(Faults::default()).unwrap();
-    assert!(holds(Faults(Some(Fault::BootstrapWithMajority))).is_err(), "the seeded bug is found");
+    holds(SeededBugs::default()).unwrap();
+    assert!(
+        holds(SeededBugs(Some(SeededBug::BootstrapWithMajority))).is_err(),
+        "the seeded bug is found"
+    );
 }

@@ -123,7 +123,7 @@ impl Documents {
 
     fn set(&mut self, at: WallMs, new: NewDocument) -> Result<StoredVersion, ChangeRejected> {
         let version = self.version(&new.name);
-        // A caller who got no answer repeats the request. It must not make a second version.
+        // A caller who got no response retries the request. It must not make a second version.
         if let Some(old) = self.0.get(&new.name)
             && (&old.by, &old.why, &old.body) == (&new.by, &new.why, &new.body)
             && new.expected.is_none_or(|expected| expected == version - 1)
@@ -215,7 +215,7 @@ mod tests {
         let document = &documents.0["policy"];
         assert_eq!((document.version, document.at, &*document.by), (1, WallMs(5), BY));
         assert_eq!(first.archived, [(past_version("policy", 1), codec::encode(document))]);
-        // The answer was lost, and the caller sends the request again.
+        // The response was lost, and the caller sends the request again.
         let again = documents.apply(WallMs(6), new("policy", Some(0), "near"));
         assert_eq!(again.outcome, first.outcome);
         assert!(again.changed.is_empty() && again.archived.is_empty());

@@ -9,9 +9,9 @@ pub const DOCUMENT_BYTES_MAX: usize = 64 << 10;
 /// Why group 0 refused a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ChangeRejected {
-    /// The cluster is not founded yet.
-    #[error("the cluster is not founded yet")]
-    NotFounded,
+    /// The cluster is not bootstrapped yet.
+    #[error("the cluster is not bootstrapped yet")]
+    NotBootstrapped,
     /// The cluster lists as many nodes as it may.
     #[error("the cluster lists too many nodes; delete dead ones with `hansom node remove`")]
     TooManyNodes,

@@ -5,9 +5,9 @@ fn cluster(nodes: u64) -> Cluster {
     let listed = |id: u64| {
         let zone = String::new();
         let disk = DiskId(id.into());
-        let standing = NodeStatus::Active;
+        let status = NodeStatus::Active;
         let level = Level::FIRST;
-        (NodeId(id), NodeEntry { disk, zone, standing, level })
+        (NodeId(id), NodeEntry { disk, zone, status, level })
     };
     Cluster {
         version: 1,
@@ -96,7 +96,7 @@ fn the_level_rises_once_everybody_who_is_not_dead_knows_it_and_nobody_older_come
     let mut machine = machine_of(4);
     let mut tell = |change| tell(&mut machine, change);
     let know = |node, level| Change::Know(NodeId(node), Level(level));
-    let stand = |node, standing| Change::Stand(NodeId(node), standing);
+    let stand = |node, status| Change::Stand(NodeId(node), status);
     for (node, level) in [(1, 3), (2, 2), (3, 2)] {
         let cluster = tell(know(node, level)).unwrap();
         assert_eq!((cluster.level, cluster.raisable()), (Level::FIRST, None));
@@ -124,10 +124,10 @@ fn the_level_rises_once_everybody_who_is_not_dead_knows_it_and_nobody_older_come
 #[test]
 fn a_node_that_reports_its_zone_keeps_its_status() {
     let mut machine = machine_of(5);
-    let mut tell = |change| tell(&mut machine, change).unwrap().nodes[&NodeId(4)].standing;
-    for standing in [NodeStatus::Draining, NodeStatus::Active, NodeStatus::Dead] {
-        tell(Change::Stand(NodeId(4), standing));
-        assert_eq!(tell(Change::SetZone(NodeId(4), "b".into())), standing);
+    let mut tell = |change| tell(&mut machine, change).unwrap().nodes[&NodeId(4)].status;
+    for status in [NodeStatus::Draining, NodeStatus::Active, NodeStatus::Dead] {
+        tell(Change::Stand(NodeId(4), status));
+        assert_eq!(tell(Change::SetZone(NodeId(4), "b".into())), status);
     }
 }
 
@@ -174,7 +174,11 @@ fn a_disk_is_who_a_node_is_and_nobody_leaves_who_is_needed() {
     let after = tell(Change::Stand(NodeId(2), NodeStatus::Dead)).unwrap();
     assert!(after.plan().values().all(|nodes| !nodes.contains(&NodeId(2))));
     assert_eq!(tell(Change::Stand(NodeId(9), NodeStatus::Dead)), Err(ChangeRejected::Unknown));
-    assert_eq!(tell(Change::Found(cluster(1))).unwrap().nodes.len(), 4, "founded only once");
+    assert_eq!(
+        tell(Change::Bootstrap(cluster(1))).unwrap().nodes.len(),
+        4,
+        "bootstrapped only once"
+    );
 }
 
 fn split(cell: u64) -> SplitCell {
@@ -202,8 +206,8 @@ fn of_two_who_set_the_split_cells_the_slower_changes_nothing() {
     assert_eq!(tell(&mut machine, set(1, &many)), Err(ChangeRejected::TooManySplits));
     assert_eq!(tell(&mut machine, set(1, &[])), Ok(before), "the nodes are unchanged");
     assert_eq!(machine.splits, Splits { version: 2, cells: Vec::new() });
-    let unfounded = tell(&mut ClusterMachine::default(), set(0, &[7]));
-    assert_eq!(unfounded, Err(ChangeRejected::NotFounded));
+    let before_bootstrap = tell(&mut ClusterMachine::default(), set(0, &[7]));
+    assert_eq!(before_bootstrap, Err(ChangeRejected::NotBootstrapped));
 }
 
 #[test]

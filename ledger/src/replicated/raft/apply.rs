@@ -4,7 +4,7 @@
 use crate::replicated::raft::log::failed;
 use crate::replicated::raft::state_machine_store::StateMachineStore;
 use crate::replicated::raft::types::{
-    Answer, Entry, LogId, Members, Snapshot, SnapshotMeta, Types,
+    Entry, EntryResult, LogId, Members, Snapshot, SnapshotMeta, Types,
 };
 use crate::replicated::settings::TooOld;
 use crate::replicated::state::snapshot::StateSnapshot;
@@ -16,7 +16,7 @@ use std::io;
 
 impl StateMachineStore {
     /// Applies an entry. Refuses it if its feature level is newer than this build.
-    pub(in crate::replicated) fn apply(&self, entry: &Entry) -> Result<Answer, TooOld> {
+    pub(in crate::replicated) fn apply(&self, entry: &Entry) -> Result<EntryResult, TooOld> {
         if let EntryPayload::Normal(stamped) = &entry.payload {
             self.know(stamped.level)?;
         }
@@ -24,11 +24,11 @@ impl StateMachineStore {
         let id = entry.log_id();
         held.applied = Some(id);
         Ok(match &entry.payload {
-            EntryPayload::Blank => Answer(None),
-            EntryPayload::Normal(stamped) => Answer(Some(held.state.apply(id.index, stamped))),
+            EntryPayload::Blank => EntryResult(None),
+            EntryPayload::Normal(stamped) => EntryResult(Some(held.state.apply(id.index, stamped))),
             EntryPayload::Membership(members) => {
                 held.members = Members::new(Some(id), members.clone());
-                Answer(None)
+                EntryResult(None)
             }
         })
     }
@@ -49,9 +49,9 @@ impl RaftStateMachine<Types> for StateMachineStore {
     {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
-            let answer = Self::apply(self, &entry).map_err(failed)?;
+            let response = Self::apply(self, &entry).map_err(failed)?;
             if let Some(responder) = responder {
-                responder.send(answer);
+                responder.send(response);
             }
         }
         Ok(())
@@ -61,36 +61,36 @@ impl RaftStateMachine<Types> for StateMachineStore {
         let held = self.held();
         let meta =
             SnapshotMeta { last_log_id: held.applied, last_membership: held.members.clone() };
-        ReplicaSnapshotBuilder { keeper: self.clone(), meta, image: held.state.image() }
+        ReplicaSnapshotBuilder { store: self.clone(), meta, snapshot: held.state.snapshot() }
     }
 
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMeta,
-        image: StateSnapshot,
+        snapshot: StateSnapshot,
     ) -> Result<(), io::Error> {
-        self.install(meta, image).await
+        self.install(meta, snapshot).await
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         let held = self.held();
         let snapshot = held.snapshot.clone();
-        Ok(snapshot.map(|(meta, image)| Snapshot { meta, snapshot: image }))
+        Ok(snapshot.map(|(meta, contents)| Snapshot { meta, snapshot: contents }))
     }
 }
 
 /// Writes a snapshot of the state at one log index, while the state continues to change.
 pub(crate) struct ReplicaSnapshotBuilder {
-    keeper: StateMachineStore,
+    store: StateMachineStore,
     meta: SnapshotMeta,
-    image: StateSnapshot,
+    snapshot: StateSnapshot,
 }
 
 impl RaftSnapshotBuilder<Types> for ReplicaSnapshotBuilder {
     type SnapshotData = StateSnapshot;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        self.keeper.save_snapshot(self.meta.clone(), self.image.clone()).await?;
-        Ok(Snapshot { meta: self.meta.clone(), snapshot: self.image.clone() })
+        self.store.save_snapshot(self.meta.clone(), self.snapshot.clone()).await?;
+        Ok(Snapshot { meta: self.meta.clone(), snapshot: self.snapshot.clone() })
     }
 }

@@ -11,9 +11,9 @@
 //! | `g` group u16 | the last entry's id when the replica was removed |
 
 use crate::contract::Term;
-use crate::replicated::faults::{Fault, Faults};
 use crate::replicated::journal::Journal;
 use crate::replicated::raft::types::{Entry, LogId, SnapshotMeta, Types, Vote};
+use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
 use crate::replicated::settings::{TooOld, known};
 use crate::replicated::state::snapshot_files::LoadedSnapshot;
 use crate::replicated::state::{Stamped, State};
@@ -213,7 +213,7 @@ pub(crate) struct GroupLog {
     group: GroupId,
     journal: Journal,
     tail: Arc<Mutex<StoredLog>>,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
 }
 
 pub(in crate::replicated) fn failed(
@@ -223,8 +223,13 @@ pub(in crate::replicated) fn failed(
 }
 
 impl GroupLog {
-    pub(crate) fn new(group: GroupId, journal: Journal, tail: StoredLog, faults: Faults) -> Self {
-        Self { group, journal, tail: Arc::new(Mutex::new(tail)), faults }
+    pub(crate) fn new(
+        group: GroupId,
+        journal: Journal,
+        tail: StoredLog,
+        seeded_bugs: SeededBugs,
+    ) -> Self {
+        Self { group, journal, tail: Arc::new(Mutex::new(tail)), seeded_bugs }
     }
 
     /// Returns the index of the last entry.
@@ -249,7 +254,7 @@ impl GroupLog {
     }
 
     /// Returns true if a replica removed from this node had a longer log than one that ends with
-    /// `last`. A voter that has not received the removal may still ask this node for its vote. The
+    /// `last`. A voter that has not received the removal may still request this node's vote. The
     /// replica here has forgotten its entries, so its vote could elect a leader without entries
     /// that a majority had acknowledged.
     pub(crate) fn knew_more_than(&self, last: Option<&LogId>) -> bool {
@@ -320,7 +325,7 @@ impl RaftLogStorage<Types> for GroupLog {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         self.tail.lock().vote = Some(*vote);
-        if self.faults.make(Fault::VoteNotWritten) {
+        if self.seeded_bugs.has(SeededBug::VoteNotWritten) {
             return Ok(());
         }
         self.journal.put(key(VOTE, self.group), codec::encode(vote)).await.map_err(failed)
@@ -378,7 +383,7 @@ pub(crate) fn all_known(
     knows: Level,
 ) -> Result<(), TooOld> {
     let logged = tails.values().filter_map(StoredLog::level);
-    let highest = logged.chain(kept.values().map(|kept| kept.image.level())).max();
+    let highest = logged.chain(kept.values().map(|kept| kept.snapshot.level())).max();
     known(highest.unwrap_or_default(), knows)
 }
 

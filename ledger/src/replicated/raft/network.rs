@@ -2,9 +2,9 @@
 //! sent in parts on a separate connection.
 
 use crate::peers::{FRAME_MAX, Lane, Peers};
-use crate::replicated::faults::{Fault, Faults};
 use crate::replicated::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
 use crate::replicated::raft::types::{Entry, Snapshot, Types, Vote};
+use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
 use crate::replicated::state::segment_files::Segments;
 use crate::replicated::state::snapshot::StateSnapshot;
 use crate::replicated::state::values::{SegmentId, SegmentList};
@@ -68,7 +68,7 @@ pub(crate) struct PeerSender {
 /// A Raft message and the channel for its reply.
 struct Outgoing {
     words: RaftRequest,
-    answer: oneshot::Sender<Result<Bytes, String>>,
+    response: oneshot::Sender<Result<Bytes, String>>,
 }
 
 impl PeerSender {
@@ -113,10 +113,10 @@ impl PeerSender {
         urgent: bool,
         words: RaftRequest,
     ) -> Result<Bytes, String> {
-        let (answer, answered) = oneshot::channel();
-        let said = Outgoing { words, answer };
+        let (response, responded) = oneshot::channel();
+        let said = Outgoing { words, response };
         self.queue(to, urgent).try_send(said).map_err(|_| "the send queue is full".to_owned())?;
-        answered.await.unwrap_or_else(|_| Err("the request was dropped".to_owned()))
+        responded.await.unwrap_or_else(|_| Err("the request was dropped".to_owned()))
     }
 
     /// Packs queued messages into frames until all senders are gone.
@@ -133,23 +133,25 @@ impl PeerSender {
             let mut waiting = Vec::new();
             let mut bytes = 0;
             let mut next = Some(first);
-            while let Some(Outgoing { words: one, answer }) = next {
+            while let Some(Outgoing { words: one, response }) = next {
                 bytes += one.bytes.len();
                 words.push(one);
-                waiting.push(answer);
+                waiting.push(response);
                 next = if bytes < WORDS_BYTES { queue.try_recv().ok() } else { None };
             }
             let lines = Arc::clone(&self);
             tokio::spawn(async move {
                 let reply =
                     lines.call(to, Lane::Consensus, FRAME_WITHIN, Body::RaftRequest(words)).await;
-                let answers = match reply {
-                    Ok(Reply::Answers(answers)) if answers.len() == waiting.len() => answers,
+                let responses = match reply {
+                    Ok(Reply::Responses(responses)) if responses.len() == waiting.len() => {
+                        responses
+                    }
                     Ok(other) => vec![Err(format!("unexpected reply {other:?}")); waiting.len()],
                     Err(why) => vec![Err(why); waiting.len()],
                 };
-                for (waiting, answer) in waiting.into_iter().zip(answers) {
-                    let _ = waiting.send(answer); // the caller may be gone
+                for (waiting, response) in waiting.into_iter().zip(responses) {
+                    let _ = waiting.send(response); // the caller may be gone
                 }
                 drop(room);
             });
@@ -166,10 +168,10 @@ impl PeerSender {
     ) -> Result<Reply, String> {
         self.frames.fetch_add(1, Ordering::Relaxed);
         let frame = codec::encode(&Frame { from: self.me, disk: self.disk, body });
-        let answer = tokio::time::timeout(within, self.peers.call(to, lane, frame)).await;
-        let answer = answer.map_err(|_| format!("{to} did not reply in time"))?;
-        let answer = answer.map_err(|error| error.to_string())?;
-        codec::decode(&answer).map_err(|error| format!("reply of {to}: {error}"))
+        let response = tokio::time::timeout(within, self.peers.call(to, lane, frame)).await;
+        let response = response.map_err(|_| format!("{to} did not reply in time"))?;
+        let response = response.map_err(|error| error.to_string())?;
+        codec::decode(&response).map_err(|error| format!("reply of {to}: {error}"))
     }
 }
 
@@ -178,7 +180,7 @@ pub(crate) struct RaftClientFactory {
     pub(crate) group: GroupId,
     pub(crate) lines: Arc<PeerSender>,
     pub(crate) segments: Segments,
-    pub(crate) faults: Faults,
+    pub(crate) seeded_bugs: SeededBugs,
 }
 
 impl RaftNetworkFactory<Types> for RaftClientFactory {
@@ -189,8 +191,8 @@ impl RaftNetworkFactory<Types> for RaftClientFactory {
         let segments = self.segments.clone();
         let group = self.group;
         let to = NodeId(target);
-        let faults = self.faults;
-        Client { group, to, lines, segments, urgent: false, faults }
+        let seeded_bugs = self.seeded_bugs;
+        Client { group, to, lines, segments, urgent: false, seeded_bugs }
     }
 
     /// Heartbeats have their own queue, so that they do not wait behind entries.
@@ -206,11 +208,11 @@ pub(crate) struct Client {
     lines: Arc<PeerSender>,
     segments: Segments,
     urgent: bool,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
 }
 
 impl Client {
-    async fn ask<Q: Serialize, A: DeserializeOwned>(
+    async fn request<Q: Serialize, A: DeserializeOwned>(
         &self,
         kind: Kind,
         question: &Q,
@@ -220,7 +222,7 @@ impl Client {
         let words = RaftRequest { group: self.group, kind, bytes: codec::encode(question).into() };
         let within = option.soft_ttl();
         let said = tokio::time::timeout(within, self.lines.say(self.to, urgent, words)).await;
-        let Ok(answer) = said else {
+        let Ok(response) = said else {
             let action = match kind {
                 Kind::Append => RPCTypes::AppendEntries,
                 Kind::Vote | Kind::PreVote => RPCTypes::Vote,
@@ -231,19 +233,19 @@ impl Client {
             return Err(Timeout { action, id, target, timeout: within }.into());
         };
         let unreachable = |why: String| RPCError::Unreachable(Unreachable::from_string(why));
-        let bytes = answer.map_err(unreachable)?;
+        let bytes = response.map_err(unreachable)?;
         codec::decode(&bytes).map_err(|error| unreachable(error.to_string()))
     }
 
     async fn send_part(&self, part: Part) -> Result<Bytes, StreamingError<Types>> {
         let body = Body::Snapshot(self.group, part);
         let reply = self.lines.call(self.to, Lane::Snapshots, PART_WITHIN, body).await;
-        let answer = match reply {
-            Ok(Reply::Snapshot(answer)) => answer,
+        let response = match reply {
+            Ok(Reply::Snapshot(response)) => response,
             Ok(other) => Err(format!("unexpected reply {other:?}")),
             Err(why) => Err(why),
         };
-        answer.map_err(unreachable)
+        response.map_err(unreachable)
     }
 
     async fn send_snapshot(
@@ -263,8 +265,8 @@ impl Client {
             let missing = self.send_part(Part::Pieces { transfer, number, pieces }).await?;
             self.send_segments(transfer, segments, &missing).await?;
         }
-        let answer = self.send_part(Part::End { transfer }).await?;
-        codec::decode(&answer).map_err(|error| unreachable(error.to_string()))
+        let response = self.send_part(Part::End { transfer }).await?;
+        codec::decode(&response).map_err(|error| unreachable(error.to_string()))
     }
 
     /// Sends the segments that are missing, by the reply to the part that refers to them. The peer
@@ -299,7 +301,7 @@ impl RaftNetworkV2<Types> for Client {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let cut = cut(&mut rpc);
-        if self.faults.make(Fault::AckBeforeQuorum) {
+        if self.seeded_bugs.has(SeededBug::AckBeforeQuorum) {
             let bytes = codec::encode(&rpc).into();
             let words = RaftRequest { group: self.group, kind: Kind::Append, bytes };
             let lines = Arc::clone(&self.lines);
@@ -312,12 +314,12 @@ impl RaftNetworkV2<Types> for Client {
                 None => AppendEntriesResponse::Success,
             });
         }
-        let answer = self.ask(Kind::Append, &rpc, &option).await?;
-        Ok(match (cut, answer) {
+        let response = self.request(Kind::Append, &rpc, &option).await?;
+        Ok(match (cut, response) {
             (true, AppendEntriesResponse::Success) => {
                 AppendEntriesResponse::PartialSuccess(rpc.entries.last().map(|last| last.log_id))
             }
-            (_, answer) => answer,
+            (_, response) => response,
         })
     }
 
@@ -326,7 +328,7 @@ impl RaftNetworkV2<Types> for Client {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask(Kind::Vote, &rpc, &option).await
+        self.request(Kind::Vote, &rpc, &option).await
     }
 
     async fn pre_vote(
@@ -334,7 +336,7 @@ impl RaftNetworkV2<Types> for Client {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask(Kind::PreVote, &rpc, &option).await
+        self.request(Kind::PreVote, &rpc, &option).await
     }
 
     async fn transfer_leader(
@@ -342,7 +344,7 @@ impl RaftNetworkV2<Types> for Client {
         rpc: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        self.ask(Kind::HandOver, &rpc, &option).await
+        self.request(Kind::HandOver, &rpc, &option).await
     }
 
     async fn full_snapshot(

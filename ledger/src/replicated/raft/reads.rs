@@ -1,5 +1,5 @@
-//! Linearizable reads of one group. A round of confirmation covers only the reads that were queued
-//! before it began. Reads that arrive during a round share the next one.
+//! Linearizable reads of one group (Raft's ReadIndex). A round of confirmation covers only the
+//! reads that were queued before it began. Reads that arrive during a round share the next one.
 
 use crate::contract::Refused;
 use crate::replicated::raft::replica::Replica;

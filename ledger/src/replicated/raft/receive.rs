@@ -1,4 +1,4 @@
-//! Answers messages of other replicas, and collects the snapshots that they send.
+//! Responds to messages of other replicas, and collects the snapshots that they send.
 
 use crate::replicated::messages::{Kind, Part, RaftRequest};
 use crate::replicated::raft::log::GroupLog;
@@ -19,13 +19,15 @@ pub(crate) const SNAPSHOTS_IN: usize = 8;
 
 /// Passes a Raft message to a replica. Returns the encoded reply, and true if the replica accepted
 /// its leader or granted a vote.
-pub(crate) async fn answer(
+pub(crate) async fn respond(
     replica: &Replica,
     log: &GroupLog,
     words: &RaftRequest,
 ) -> Result<(Bytes, bool), String> {
-    fn encoded<T: Serialize, E: std::fmt::Display>(answer: Result<T, E>) -> Result<Bytes, String> {
-        answer.map(|answer| codec::encode(&answer).into()).map_err(|error| error.to_string())
+    fn encoded<T: Serialize, E: std::fmt::Display>(
+        response: Result<T, E>,
+    ) -> Result<Bytes, String> {
+        response.map(|response| codec::encode(&response).into()).map_err(|error| error.to_string())
     }
     fn decoded<T: DeserializeOwned>(words: &RaftRequest) -> Result<T, String> {
         codec::decode(&words.bytes).map_err(|error| error.to_string())
@@ -45,14 +47,14 @@ pub(crate) async fn answer(
     }
     match words.kind {
         Kind::Append => {
-            let answer = raft.append_entries(decoded(words)?).await;
-            let heard = !matches!(answer, Ok(AppendEntriesResponse::HigherVote(_)) | Err(_));
-            Ok((encoded(answer)?, heard))
+            let response = raft.append_entries(decoded(words)?).await;
+            let heard = !matches!(response, Ok(AppendEntriesResponse::HigherVote(_)) | Err(_));
+            Ok((encoded(response)?, heard))
         }
         Kind::Vote => {
-            let answer = raft.vote(decoded(words)?).await;
-            let given = matches!(&answer, Ok(answer) if answer.vote_granted);
-            Ok((encoded(answer)?, given))
+            let response = raft.vote(decoded(words)?).await;
+            let given = matches!(&response, Ok(response) if response.vote_granted);
+            Ok((encoded(response)?, given))
         }
         Kind::PreVote => Ok((encoded(raft.pre_vote(decoded(words)?).await)?, false)),
         Kind::HandOver => Ok((encoded(raft.handle_transfer_leader(decoded(words)?).await)?, false)),
@@ -82,7 +84,7 @@ impl IncomingSnapshots {
             Part::Begin { transfer, vote, meta, header } => {
                 let assembly = SnapshotAssembler::new(header).map_err(|error| text(&error))?;
                 let segments = assembly.archive().segments();
-                let missing = replica.keeper().segments().missing(group, segments);
+                let missing = replica.store().segments().missing(group, segments);
                 let vote = codec::decode(&vote).map_err(|error| text(&error))?;
                 let meta = codec::decode(&meta).map_err(|error| text(&error))?;
                 let order = self.1.fetch_add(1, Ordering::Relaxed);
@@ -106,12 +108,12 @@ impl IncomingSnapshots {
                     let known = known.ok_or("no such transfer")?;
                     *known.assembly.archive().segments().get(&id).ok_or("no such segment")?
                 };
-                let segments = replica.keeper().segments();
+                let segments = replica.store().segments();
                 let saved = segments.save(group, id, segment, bytes.into()).await;
                 return saved.map(|()| Bytes::new()).map_err(|error| text(&error));
             }
             Part::Pieces { transfer, number, pieces } => {
-                let missing = replica.keeper().segments().missing(group, &listed(&pieces));
+                let missing = replica.store().segments().missing(group, &listed(&pieces));
                 let mut arrivals = self.0.lock();
                 let known = arrivals.get_mut(&group).filter(|known| {
                     (known.from, known.transfer, known.next) == (from, transfer, number)
@@ -128,8 +130,8 @@ impl IncomingSnapshots {
                     .ok_or("no such transfer")?
             }
         };
-        let image = arrival.assembly.finish().map_err(|error| text(&error))?;
-        let snapshot = Snapshot { meta: arrival.meta, snapshot: image };
+        let contents = arrival.assembly.finish().map_err(|error| text(&error))?;
+        let snapshot = Snapshot { meta: arrival.meta, snapshot: contents };
         let installed = replica.raft.install_full_snapshot(arrival.vote, snapshot).await;
         installed.map(|response| codec::encode(&response).into()).map_err(|error| text(&error))
     }

@@ -27,7 +27,7 @@ pub(in crate::replicated::raft) const APPEND_ENTRIES: u64 = 256;
 pub(crate) struct Replica {
     pub(crate) group: GroupId,
     pub(in crate::replicated) raft: Raft<Types, StateMachineStore>,
-    keeper: StateMachineStore,
+    store: StateMachineStore,
 }
 
 impl Replica {
@@ -37,24 +37,25 @@ impl Replica {
         group: GroupId,
         timers: Timers,
         log: GroupLog,
-        keeper: StateMachineStore,
+        store: StateMachineStore,
         dialler: RaftClientFactory,
         seed: u64,
     ) -> Result<Self, String> {
         let config = config(group, timers).validate().map_err(|error| error.to_string())?;
-        let raft = Raft::new(me.0, Arc::new(config), dialler, log, keeper.clone());
+        let raft = Raft::new(me.0, Arc::new(config), dialler, log, store.clone());
         let raft = DeterministicRng::<TokioRuntime>::scope(seed, raft).await;
         let raft = raft.map_err(|error| error.to_string())?;
-        Ok(Self { group, raft, keeper })
+        Ok(Self { group, raft, store })
     }
 
-    pub(crate) const fn keeper(&self) -> &StateMachineStore {
-        &self.keeper
+    pub(crate) const fn store(&self) -> &StateMachineStore {
+        &self.store
     }
 
-    /// Founds the group. Safe to call on every founder and repeatedly, with the same founders.
-    pub(crate) async fn found(&self, founders: &BTreeSet<NodeId>) -> Result<(), String> {
-        let members: BTreeSet<u64> = founders.iter().map(|node| node.0).collect();
+    /// Bootstraps the group. Idempotent: safe to call on every initial node and repeatedly, with
+    /// the same initial nodes.
+    pub(crate) async fn found(&self, initial_nodes: &BTreeSet<NodeId>) -> Result<(), String> {
+        let members: BTreeSet<u64> = initial_nodes.iter().map(|node| node.0).collect();
         match self.raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(error.to_string()),
@@ -68,7 +69,7 @@ impl Replica {
         written.data.0.ok_or(Refused::Unknown)
     }
 
-    /// Returns once a quorum, asked after this call, has confirmed that this replica leads, and
+    /// Returns once a quorum, queried after this call, has confirmed that this replica leads, and
     /// everything committed before is applied here.
     pub(crate) async fn barrier(&self) -> Result<(), Refused> {
         match self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
@@ -98,7 +99,7 @@ impl Replica {
         Changes(self.raft.server_metrics())
     }
 
-    /// Returns for how long no quorum has answered this leader, or `None` if it does not lead.
+    /// Returns for how long no quorum has responded to this leader, or `None` if it does not lead.
     pub(crate) fn unconfirmed_ms(&self) -> Option<u64> {
         let metrics = self.raft.metrics();
         let acked = metrics.borrow_watched().last_quorum_acked?;

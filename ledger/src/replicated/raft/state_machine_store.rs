@@ -2,8 +2,8 @@
 //! snapshots to disk. `apply` implements the Raft library's trait for it.
 
 use crate::contract::{Cursor, LiveRecords, LoggedPage};
-use crate::replicated::faults::{Fault, Faults};
 use crate::replicated::raft::types::{LogId, Members, SnapshotMeta};
+use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
 use crate::replicated::settings::{Retention, TooOld, known};
 use crate::replicated::state::segment_files::{SegmentError, Segments};
 use crate::replicated::state::snapshot::StateSnapshot;
@@ -28,10 +28,10 @@ pub(crate) struct StoreDeps {
     pub(crate) retention: Retention,
     /// The highest feature level that this build supports.
     pub(crate) knows: Level,
-    pub(crate) faults: Faults,
+    pub(crate) seeded_bugs: SeededBugs,
 }
 
-pub(in crate::replicated) struct Held {
+pub(in crate::replicated) struct AppliedState {
     pub(in crate::replicated) state: State,
     pub(in crate::replicated) applied: Option<LogId>,
     pub(in crate::replicated) members: Members,
@@ -45,7 +45,7 @@ pub(in crate::replicated) struct Held {
 #[derive(Clone)]
 pub(crate) struct StateMachineStore {
     group: GroupId,
-    held: Arc<Mutex<Held>>,
+    held: Arc<Mutex<AppliedState>>,
     /// Held while a snapshot is written, because a snapshot of another replica may arrive
     /// meanwhile. True once no more snapshots may be written.
     snapshot_lock: Arc<tokio::sync::Mutex<bool>>,
@@ -59,25 +59,25 @@ impl StateMachineStore {
         kept: Option<LoadedSnapshot>,
         means: StoreDeps,
     ) -> Result<Self, String> {
-        let mut held = Held {
+        let mut held = AppliedState {
             applied: None,
             members: Members::default(),
             snapshot: None,
             unknown: None,
             state: State::new((means.new_machine)(group), means.retention),
         };
-        if let Some(LoadedSnapshot { meta, image }) = kept {
+        if let Some(LoadedSnapshot { meta, snapshot: contents }) = kept {
             let meta: SnapshotMeta = codec::decode(&meta).map_err(|error| error.to_string())?;
             let machine = (means.new_machine)(group);
-            held.state.install(machine, &image).map_err(|error| error.to_string())?;
+            held.state.install(machine, &contents).map_err(|error| error.to_string())?;
             held.applied = meta.last_log_id;
             held.members = meta.last_membership.clone();
-            held.snapshot = Some((meta, image));
+            held.snapshot = Some((meta, contents));
         }
         Ok(Self { group, held: Arc::new(Mutex::new(held)), snapshot_lock: Arc::default(), means })
     }
 
-    pub(in crate::replicated) fn held(&self) -> MutexGuard<'_, Held> {
+    pub(in crate::replicated) fn held(&self) -> MutexGuard<'_, AppliedState> {
         self.held.lock()
     }
 
@@ -112,7 +112,7 @@ impl StateMachineStore {
 
     /// Returns the values without the archive.
     pub(crate) fn live(&self) -> LiveRecords {
-        LiveRecords(self.held().state.image().values)
+        LiveRecords(self.held().state.snapshot().values)
     }
 
     pub(crate) fn open_work(&self) -> Vec<Vec<u8>> {
@@ -157,29 +157,29 @@ impl StateMachineStore {
     /// Equal states have equal fingerprints.
     pub(crate) fn fingerprint(&self) -> (u64, (u64, u64)) {
         let held = self.held();
-        (held.applied.map_or(0, |id| id.index), held.state.image().fingerprint())
+        (held.applied.map_or(0, |id| id.index), held.state.snapshot().fingerprint())
     }
 
     /// Returns the index of the last applied entry, and the number of values.
     pub(crate) fn size(&self) -> (u64, usize) {
         let held = self.held();
-        (held.applied.map_or(0, |id| id.index), held.state.image().len())
+        (held.applied.map_or(0, |id| id.index), held.state.snapshot().len())
     }
 
     /// Returns the number of segments in the archive.
     pub(crate) fn archived(&self) -> usize {
-        self.held().state.image().archive().len()
+        self.held().state.snapshot().archive().len()
     }
 
     /// Returns the number of segments that are still in memory, because no snapshot refers to them
     /// yet.
     pub(crate) fn unsaved(&self) -> usize {
-        self.held().state.image().archive().unsaved().count()
+        self.held().state.snapshot().archive().unsaved().count()
     }
 
     /// Returns the feature level at which the last command was applied.
     pub(crate) fn level(&self) -> Level {
-        self.held().state.image().level()
+        self.held().state.snapshot().level()
     }
 
     /// Returns the unsupported feature level that stopped this replica, if any. Nothing was applied
@@ -199,23 +199,23 @@ impl StateMachineStore {
     pub(in crate::replicated) async fn install(
         &self,
         meta: &SnapshotMeta,
-        image: StateSnapshot,
+        snapshot: StateSnapshot,
     ) -> io::Result<()> {
-        self.know(image.level()).map_err(io::Error::other)?;
-        let missing = self.means.segments.missing(self.group, image.archive().segments());
+        self.know(snapshot.level()).map_err(io::Error::other)?;
+        let missing = self.means.segments.missing(self.group, snapshot.archive().segments());
         if !missing.is_empty() {
             return Err(io::Error::other(format!("segments are missing: {missing:?}")));
         }
         {
             let new_machine = &self.means.new_machine;
             let mut state = State::new(new_machine(self.group), self.means.retention);
-            state.install(new_machine(self.group), &image).map_err(io::Error::other)?;
+            state.install(new_machine(self.group), &snapshot).map_err(io::Error::other)?;
             let mut held = self.held();
             held.applied = meta.last_log_id;
             held.members = meta.last_membership.clone();
             held.state = state;
         }
-        self.save_snapshot(meta.clone(), image).await
+        self.save_snapshot(meta.clone(), snapshot).await
     }
 
     /// Stops all further snapshots. The Raft library may still be taking one when it ends, and that
@@ -228,9 +228,9 @@ impl StateMachineStore {
     pub(in crate::replicated) async fn save_snapshot(
         &self,
         meta: SnapshotMeta,
-        mut image: StateSnapshot,
+        mut snapshot: StateSnapshot,
     ) -> io::Result<()> {
-        let StoreDeps { snapshots, segments, faults, .. } = &self.means;
+        let StoreDeps { snapshots, segments, seeded_bugs, .. } = &self.means;
         let index = meta.last_log_id.map_or(0, |id| id.index);
         let retired = self.snapshot_lock.lock().await;
         if *retired {
@@ -239,27 +239,27 @@ impl StateMachineStore {
         if index > 0 && snapshots.newest(self.group) > Some(index) {
             return Ok(()); // a newer snapshot arrived meanwhile
         }
-        if faults.make(Fault::PurgeAboveSnapshot) {
+        if seeded_bugs.has(SeededBug::PurgeAboveSnapshot) {
             snapshots.pretend(self.group, index);
-            self.held().snapshot = Some((meta, image));
+            self.held().snapshot = Some((meta, snapshot));
             return Ok(());
         }
-        let unsaved: Vec<_> = image.archive().unsaved().collect();
+        let unsaved: Vec<_> = snapshot.archive().unsaved().collect();
         for (id, segment, sealed) in &unsaved {
-            if !faults.make(Fault::SegmentNotWritten) {
+            if !seeded_bugs.has(SeededBug::SegmentNotWritten) {
                 let saved = segments.save(self.group, *id, *segment, sealed.bytes.clone()).await;
                 saved.map_err(io::Error::other)?;
             }
         }
-        let saved = snapshots.save(self.group, index, codec::encode(&meta), &image).await;
+        let saved = snapshots.save(self.group, index, codec::encode(&meta), &snapshot).await;
         saved.map_err(io::Error::other)?;
         {
             let mut held = self.held();
             for (id, ..) in unsaved {
                 held.state.saved(id);
-                image.archive.saved(id);
+                snapshot.archive.saved(id);
             }
-            held.snapshot = Some((meta, image));
+            held.snapshot = Some((meta, snapshot));
         }
         let named = snapshots.named(self.group);
         segments.drop_expired(self.group, &named).await.map_err(io::Error::other)

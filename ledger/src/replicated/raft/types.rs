@@ -12,14 +12,14 @@ use serde::{Deserialize, Serialize};
 
 /// The result of an applied entry. `None` for entries that are not commands.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Answer(pub(crate) Option<Committed>);
+pub(crate) struct EntryResult(pub(crate) Option<Committed>);
 
 openraft::declare_raft_types!(
     /// The Raft types. There is one leader per term. Randomness comes from a seed, so that a
     /// simulation can replay an election.
     pub(crate) Types:
         D = Stamped,
-        R = Answer,
+        R = EntryResult,
         NodeId = u64,
         Node = EmptyNode,
         LeaderId = leader_id_std::LeaderId<u64, u64>,

@@ -264,7 +264,7 @@ impl Segments {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replicated::faults::Faults;
+    use crate::replicated::seeded_bugs::SeededBugs;
     use crate::replicated::state::archive::Archive;
     use crate::store::{MemoryDisk, MemoryPages};
     use proto::WallMs;
@@ -273,7 +273,7 @@ mod tests {
     #[tokio::test]
     async fn expired_records_leave_the_disk_and_the_index() {
         let store = MemoryDisk::default().open();
-        let journal = Journal::on_task(store, Duration::ZERO, Faults::default());
+        let journal = Journal::on_task(store, Duration::ZERO, SeededBugs::default());
         let pages = Arc::new(MemoryPages::default());
         let segments = Segments::new(journal, pages, SegmentIndex::new());
         let group = GroupId(1);

@@ -9,7 +9,7 @@ use proto::machine::Level;
 use serde::{Deserialize, Serialize};
 
 /// The version of [`Header`] and [`Piece`], unless there are too many segments.
-const IMAGE_VERSION: u16 = 3;
+const SNAPSHOT_VERSION: u16 = 3;
 /// The version of a snapshot whose first pieces refer to its segments, because its header has no
 /// place for them. Older builds cannot read it.
 const LONG_VERSION: u16 = 4;
@@ -60,9 +60,9 @@ impl Header {
 
 /// Why a snapshot is refused.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ImageError {
+pub(crate) enum SnapshotError {
     /// A newer or older build wrote it.
-    #[error("the snapshot has version {0}, this build reads {IMAGE_VERSION} and {LONG_VERSION}")]
+    #[error("the snapshot has version {0}, this build reads {SNAPSHOT_VERSION} and {LONG_VERSION}")]
     Version(u16),
     /// A part is missing or changed.
     #[error("the snapshot is incomplete: {0}")]
@@ -101,7 +101,7 @@ impl StateSnapshot {
     pub(crate) fn header(&self) -> Header {
         let unlisted = self.archive.unlisted().len();
         Header {
-            version: if unlisted == 0 { IMAGE_VERSION } else { LONG_VERSION },
+            version: if unlisted == 0 { SNAPSHOT_VERSION } else { LONG_VERSION },
             progress: self.progress,
             values: self.values.size() as u64,
             events: self.events.size() as u64,
@@ -139,26 +139,26 @@ impl StateSnapshot {
 /// A snapshot that is being received or read, piece by piece.
 pub(crate) struct SnapshotAssembler {
     header: Header,
-    image: StateSnapshot,
+    snapshot: StateSnapshot,
     digest: u64,
     /// The number of references to segments in the pieces.
     listed: u64,
 }
 
 impl SnapshotAssembler {
-    pub(crate) fn new(header: Header) -> Result<Self, ImageError> {
-        if !(IMAGE_VERSION..=LONG_VERSION).contains(&header.version) {
-            return Err(ImageError::Version(header.version));
+    pub(crate) fn new(header: Header) -> Result<Self, SnapshotError> {
+        if !(SNAPSHOT_VERSION..=LONG_VERSION).contains(&header.version) {
+            return Err(SnapshotError::Version(header.version));
         }
         let archive = Archive::from(&header.archive);
-        let image =
+        let snapshot =
             StateSnapshot { progress: header.progress, archive, ..StateSnapshot::default() };
-        Ok(Self { header, image, digest: 0, listed: 0 })
+        Ok(Self { header, snapshot, digest: 0, listed: 0 })
     }
 
     /// Returns the archive, as far as it has arrived.
     pub(crate) const fn archive(&self) -> &Archive {
-        &self.image.archive
+        &self.snapshot.archive
     }
 
     pub(crate) fn add(&mut self, chunk: Vec<Piece>) {
@@ -166,33 +166,33 @@ impl SnapshotAssembler {
             match piece {
                 Piece::Value(key, value) => {
                     self.digest = self.digest.wrapping_add(digest(&key, &value));
-                    self.image.values.insert_mut(key, value);
+                    self.snapshot.values.insert_mut(key, value);
                 }
                 Piece::Event(index, n, at, event) => {
-                    self.image.events.insert_mut((index, n), (at, event));
+                    self.snapshot.events.insert_mut((index, n), (at, event));
                 }
-                Piece::Record(key, value) => self.image.archive.put(key, value),
+                Piece::Record(key, value) => self.snapshot.archive.put(key, value),
                 Piece::Segment(id, segment) => {
                     self.listed += 1;
-                    self.image.archive.refer(id, segment);
+                    self.snapshot.archive.refer(id, segment);
                 }
             }
         }
     }
 
     /// Returns the snapshot, or an error if something is missing.
-    pub(crate) fn finish(self) -> Result<StateSnapshot, ImageError> {
+    pub(crate) fn finish(self) -> Result<StateSnapshot, SnapshotError> {
         let Header { progress, values, events, records, .. } = self.header;
-        if self.image.values.size() as u64 != values || self.digest != progress.digest {
-            return Err(ImageError::Torn("values"));
+        if self.snapshot.values.size() as u64 != values || self.digest != progress.digest {
+            return Err(SnapshotError::Torn("values"));
         }
-        if self.image.events.size() as u64 != events {
-            return Err(ImageError::Torn("events"));
+        if self.snapshot.events.size() as u64 != events {
+            return Err(SnapshotError::Torn("events"));
         }
-        if self.image.archive.recent().size() as u64 + self.listed != records {
-            return Err(ImageError::Torn("records"));
+        if self.snapshot.archive.recent().size() as u64 + self.listed != records {
+            return Err(SnapshotError::Torn("records"));
         }
-        Ok(self.image)
+        Ok(self.snapshot)
     }
 }
 
@@ -204,6 +204,6 @@ mod tests {
     fn a_header_of_another_version_is_refused() {
         let header = StateSnapshot::default().header();
         let other = Header { version: LONG_VERSION + 1, ..header };
-        assert!(matches!(SnapshotAssembler::new(other), Err(ImageError::Version(_))));
+        assert!(matches!(SnapshotAssembler::new(other), Err(SnapshotError::Version(_))));
     }
 }

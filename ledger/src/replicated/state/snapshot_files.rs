@@ -6,10 +6,10 @@
 //! | key | value |
 //! |---|---|
 //! | `m` group u16, number u64 | [`Manifest`] |
-//! | `p` group u16, number u64, chunk u32 | pieces of the image |
+//! | `p` group u16, number u64, chunk u32 | pieces of the snapshot |
 
 use crate::replicated::journal::{Journal, JournalFailed};
-use crate::replicated::state::snapshot::{Header, ImageError, SnapshotAssembler, StateSnapshot};
+use crate::replicated::state::snapshot::{Header, SnapshotAssembler, SnapshotError, StateSnapshot};
 use crate::replicated::state::values::{Piece, SegmentId, SegmentList, listed};
 use crate::store::{Batch, Store, StoreError};
 use parking_lot::Mutex;
@@ -41,7 +41,7 @@ pub(crate) struct Manifest {
 /// A snapshot read from disk.
 pub(crate) struct LoadedSnapshot {
     pub(crate) meta: Vec<u8>,
-    pub(crate) image: StateSnapshot,
+    pub(crate) snapshot: StateSnapshot,
 }
 
 /// The snapshots of each group on disk, oldest first.
@@ -75,7 +75,7 @@ pub(crate) enum UnreadableError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("snapshot of {0}: {1}")]
-    StateSnapshot(GroupId, #[source] ImageError),
+    StateSnapshot(GroupId, #[source] SnapshotError),
     #[error("snapshot of {0}: {1}")]
     Codec(GroupId, #[source] proto::codec::CodecError),
 }
@@ -121,8 +121,8 @@ pub(crate) fn load<S: Store>(
         let mut failed = None;
         for (number, manifest) in manifests.into_iter().rev() {
             match read(store, group, number, &manifest) {
-                Ok(image) => {
-                    kept.insert(group, LoadedSnapshot { meta: manifest.meta, image });
+                Ok(snapshot) => {
+                    kept.insert(group, LoadedSnapshot { meta: manifest.meta, snapshot });
                     break;
                 }
                 Err(error) => {
@@ -146,12 +146,12 @@ fn read<S: Store>(
     number: u64,
     manifest: &Manifest,
 ) -> Result<StateSnapshot, UnreadableError> {
-    let image = |error| UnreadableError::StateSnapshot(group, error);
-    let mut assembly = SnapshotAssembler::new(manifest.header.clone()).map_err(image)?;
+    let snapshot = |error| UnreadableError::StateSnapshot(group, error);
+    let mut assembly = SnapshotAssembler::new(manifest.header.clone()).map_err(snapshot)?;
     for chunk in 0..manifest.chunks {
         assembly.add(pieces(store, group, number, chunk)?);
     }
-    assembly.finish().map_err(image)
+    assembly.finish().map_err(snapshot)
 }
 
 fn pieces<S: Store>(
@@ -161,7 +161,8 @@ fn pieces<S: Store>(
     chunk: u32,
 ) -> Result<Vec<Piece>, UnreadableError> {
     let bytes = store.get(&chunk_key(group, number, chunk))?;
-    let missing = || UnreadableError::StateSnapshot(group, ImageError::Torn("a chunk is missing"));
+    let missing =
+        || UnreadableError::StateSnapshot(group, SnapshotError::Torn("a chunk is missing"));
     codec::decode(&bytes.ok_or_else(missing)?).map_err(|error| UnreadableError::Codec(group, error))
 }
 
@@ -193,7 +194,7 @@ impl Snapshots {
         group: GroupId,
         index: u64,
         meta: Vec<u8>,
-        image: &StateSnapshot,
+        snapshot: &StateSnapshot,
     ) -> Result<(), JournalFailed> {
         let number = self
             .shelf
@@ -202,17 +203,17 @@ impl Snapshots {
             .and_then(|all| all.last())
             .map_or(1, |last| last.number + 1);
         let mut chunks = 0;
-        for pieces in image.chunks(CHUNK_BYTES) {
+        for pieces in snapshot.chunks(CHUNK_BYTES) {
             self.journal.put(chunk_key(group, number, chunks), codec::encode(&pieces)).await?;
             chunks += 1;
         }
-        let header = image.header();
+        let header = snapshot.header();
         let manifest = Manifest { meta, index, header, chunks };
         self.journal.put(key(MANIFEST, group, number), codec::encode(&manifest)).await?;
         let old = {
             let mut shelf = self.shelf.lock();
             let all = shelf.entry(group).or_default();
-            let segments = image.archive().segments().clone();
+            let segments = snapshot.archive().segments().clone();
             all.push(SnapshotEntry { number, index, chunks, segments });
             let surplus = all.len().saturating_sub(KEPT);
             all.drain(..surplus).collect::<Vec<_>>()
@@ -225,7 +226,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Lists a snapshot that was not written. Used only by a deliberate bug.
+    /// Lists a snapshot that was not written. Used only by a seeded bug.
     pub(crate) fn pretend(&self, group: GroupId, index: u64) {
         let mut shelf = self.shelf.lock();
         let all = shelf.entry(group).or_default();
@@ -279,7 +280,7 @@ fn take_down(group: GroupId, one: &SnapshotEntry, batch: &mut Batch) {
 mod tests {
     use super::*;
     use crate::peers::FRAME_MAX;
-    use crate::replicated::faults::Faults;
+    use crate::replicated::seeded_bugs::SeededBugs;
     use crate::replicated::state::archive::LISTED_MAX;
     use crate::replicated::state::values::{Segment, Track};
     use crate::store::MemoryDisk;
@@ -303,31 +304,31 @@ mod tests {
     #[tokio::test]
     async fn a_snapshot_of_a_long_history_can_be_sent_and_read_again() {
         let disk = MemoryDisk::default();
-        let journal = Journal::on_task(disk.open(), Duration::ZERO, Faults::default());
+        let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
         let snapshots = Snapshots::new(journal.clone(), SnapshotIndex::new());
         let group = GroupId(1);
         let counts = [LISTED_MAX, LISTED_MAX + 1, 100_000];
         for (index, count) in (1..).zip(counts) {
-            let image = snapshot(count);
-            assert!(codec::encode(&image.header()).len() < FRAME_MAX / 2, "{count} segments");
-            snapshots.save(group, index, Vec::new(), &image).await.unwrap();
+            let snapshot = snapshot(count);
+            assert!(codec::encode(&snapshot.header()).len() < FRAME_MAX / 2, "{count} segments");
+            snapshots.save(group, index, Vec::new(), &snapshot).await.unwrap();
         }
         journal.stop().await;
         let (kept, shelf) = load(&disk.open()).unwrap();
         let expected = snapshot(100_000);
-        assert_eq!(kept[&group].image.archive().segments(), expected.archive().segments());
+        assert_eq!(kept[&group].snapshot.archive().segments(), expected.archive().segments());
         let known: Vec<usize> = shelf[&group].iter().map(|one| one.segments.size()).collect();
         assert_eq!(known, counts[1..], "the newest two are kept");
     }
 
     #[test]
     fn a_snapshot_without_some_of_its_segments_is_refused() {
-        let image = snapshot(LISTED_MAX + 1);
-        let chunks = image.chunks(CHUNK_BYTES / 4).count();
+        let snapshot = snapshot(LISTED_MAX + 1);
+        let chunks = snapshot.chunks(CHUNK_BYTES / 4).count();
         assert!(chunks > 1);
         for missing in 0..=chunks {
-            let mut assembly = SnapshotAssembler::new(image.header()).unwrap();
-            let there = image.chunks(CHUNK_BYTES / 4).enumerate().filter(|(n, _)| *n != missing);
+            let mut assembly = SnapshotAssembler::new(snapshot.header()).unwrap();
+            let there = snapshot.chunks(CHUNK_BYTES / 4).enumerate().filter(|(n, _)| *n != missing);
             there.for_each(|(_, chunk)| assembly.add(chunk));
             assert_eq!(assembly.finish().is_ok(), missing == chunks, "without chunk {missing}");
         }

@@ -1,11 +1,11 @@
-//! Asks the other members for their time again and again, and compares this node's clock with it.
+//! Polls the other members for their time, and compares this node's clock with it.
 
 use crate::peers::Lane;
 use crate::replicated::Replicated;
 use crate::replicated::clocks::{WRONG_MS, offset};
 use crate::replicated::cluster::NodeStatus;
 use crate::replicated::messages::{Body, Reply};
-use crate::replicated::settings::ASK_AGAIN;
+use crate::replicated::settings::RETRY_AFTER;
 use proto::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,7 +32,7 @@ impl Replicated {
             }
             differed = differs;
             let has_compared = *self.0.has_compared.borrow();
-            sleep(if has_compared { COMPARE_EVERY } else { ASK_AGAIN }).await;
+            sleep(if has_compared { COMPARE_EVERY } else { RETRY_AFTER }).await;
         }
     }
 
@@ -40,12 +40,12 @@ impl Replicated {
         let me = self.0.me();
         let known = self.0.known();
         let nodes = known.cluster.nodes.iter();
-        let counts = nodes.filter(|(_, node)| node.standing != NodeStatus::Dead);
+        let counts = nodes.filter(|(_, node)| node.status != NodeStatus::Dead);
         let members: BTreeSet<NodeId> = counts.map(|(id, _)| *id).chain([me]).collect();
         let living = (self.0.living)();
         let others = members.intersection(&living).copied().filter(|node| *node != me);
-        let asked: Vec<_> = others.map(|node| self.offset_of(node)).collect();
-        let replies = futures_util::future::join_all(asked).await;
+        let requested: Vec<_> = others.map(|node| self.offset_of(node)).collect();
+        let replies = futures_util::future::join_all(requested).await;
         let replies: BTreeMap<NodeId, i64> = replies.into_iter().flatten().collect();
         let own = offset(self.0.clock.wall(), self.0.clock.mono());
         let is_agreed = self.0.clocks().compare(own, replies, &members);
@@ -54,15 +54,15 @@ impl Replicated {
         }
     }
 
-    /// Asks a member for its time. Assumes that it replied in the middle of the round trip.
+    /// Requests a member's time. Assumes that it replied in the middle of the round trip.
     async fn offset_of(&self, node: NodeId) -> Option<(NodeId, i64)> {
-        let asked_at = self.0.clock.mono();
+        let sent_at = self.0.clock.mono();
         let reply = self.0.lines.call(node, Lane::Consensus, REPLY_WITHIN, Body::GetTime).await;
         let Ok(Reply::Time(wall)) = reply else { return None };
-        let took_ms = self.0.clock.mono().since(asked_at);
+        let took_ms = self.0.clock.mono().since(sent_at);
         // A process that was paused reads replies that are too late.
         let is_late = Duration::from_millis(took_ms) > REPLY_WITHIN;
-        (!is_late).then(|| (node, offset(wall, asked_at.plus_ms(took_ms / 2))))
+        (!is_late).then(|| (node, offset(wall, sent_at.plus_ms(took_ms / 2))))
     }
 
     /// Waits for the first comparison after the start, because the clock may be years ahead. Gives
@@ -84,7 +84,7 @@ impl Replicated {
         self.0.clocks().error_ms(own)
     }
 
-    /// Returns how far this node's clock was ahead of the others when it last asked them, in
+    /// Returns how far this node's clock was ahead of the others when it last polled them, in
     /// milliseconds. Of two nodes that differ, both see a difference.
     pub fn clock_ahead_ms(&self) -> i64 {
         self.0.clocks().ahead_ms()

@@ -17,7 +17,7 @@ use crate::replicated::Replicated;
 use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::{CLUSTER_GROUP, Change, Cluster};
 use crate::replicated::messages::{Body, Reply};
-use crate::replicated::settings::{ASK_AGAIN, LedgerFailure, PROPOSE_WITHIN, TooOld, known};
+use crate::replicated::settings::{LedgerFailure, PROPOSE_WITHIN, RETRY_AFTER, TooOld, known};
 use proto::machine::Level;
 use proto::{MonoMs, NodeId};
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// A node that was removed while it was cut off gets no more entries of group 0. So a node that has
-/// had none for this long asks whether it is still listed.
+/// had none for this long queries whether it is still listed.
 const UNLED: Duration = Duration::from_secs(5);
 
 impl Replicated {
@@ -59,7 +59,7 @@ impl Replicated {
             if told && !placed {
                 self.say_zone().await;
             }
-            let pause = if told && placed && raise.is_none() { UNLED } else { ASK_AGAIN };
+            let pause = if told && placed && raise.is_none() { UNLED } else { RETRY_AFTER };
             let is_quiet = tokio::time::timeout(pause, news.changed()).await.is_err();
             may_be_removed = is_quiet && pause == UNLED && self.is_unled();
         }
@@ -73,8 +73,8 @@ impl Replicated {
         })
     }
 
-    /// Returns true if group 0 has the zone in which this node runs. Initial nodes are stored before
-    /// they can report a zone, and a node may restart in another one.
+    /// Returns true if group 0 has the zone in which this node runs. Initial nodes are stored
+    /// before they can report a zone, and a node may restart in another one.
     fn is_placed(&self, cluster: &Cluster) -> bool {
         cluster.nodes.get(&self.0.me()).is_none_or(|listed| listed.zone == self.0.settings.zone)
     }
@@ -90,18 +90,18 @@ impl Replicated {
     async fn say_level(&self, knows: Level) -> Result<(), LedgerFailure> {
         let me = self.0.me();
         let leader = match self.change(Change::Know(me, knows)).await {
-            Ok(answer) => return self.heard_of_level(answer, knows).map(drop),
+            Ok(response) => return self.heard_of_level(response, knows).map(drop),
             Err(Refused::NotLeader { hint }) => hint,
             Err(Refused::Overloaded | Refused::TooLarge | Refused::Unknown) => None,
         };
         let others: BTreeSet<NodeId> =
             (self.0.living)().into_iter().filter(|node| *node != me).collect();
-        let asked = leader.or_else(|| self.leader(CLUSTER_GROUP)).into_iter().chain(others);
-        for node in asked {
+        let requested = leader.or_else(|| self.leader(CLUSTER_GROUP)).into_iter().chain(others);
+        for node in requested {
             let body = Body::Change(Change::Know(me, knows));
             let reply = self.0.lines.call(node, Lane::Consensus, PROPOSE_WITHIN, body).await;
-            if let Ok(Reply::Changed(answer)) = reply
-                && self.heard_of_level(answer, knows)?
+            if let Ok(Reply::Changed(response)) = reply
+                && self.heard_of_level(response, knows)?
             {
                 return Ok(());
             }
@@ -112,10 +112,10 @@ impl Replicated {
     /// Returns true if the reply is a final decision of group 0.
     fn heard_of_level(
         &self,
-        answer: Result<Cluster, ChangeRejected>,
+        response: Result<Cluster, ChangeRejected>,
         knows: Level,
     ) -> Result<bool, LedgerFailure> {
-        match answer {
+        match response {
             Ok(cluster) => {
                 self.0.learn(cluster, true);
                 Ok(true)

@@ -1,7 +1,7 @@
 //! Publishes which groups this node leads. A broken ledger leads none.
 
 use crate::contract::Leadership;
-use crate::replicated::settings::{ASK_AGAIN, known};
+use crate::replicated::settings::{RETRY_AFTER, known};
 use crate::replicated::shared::LocalReplica;
 use crate::replicated::{LedgerFailure, Replicated};
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl Replicated {
                     if !matches!(confirmed, Ok(Ok(()))) {
                         // Not confirmed yet: try again soon, even without a change of role. If the
                         // replica stopped while it led, it will never be confirmed.
-                        match tokio::time::timeout(ASK_AGAIN, changes.next()).await {
+                        match tokio::time::timeout(RETRY_AFTER, changes.next()).await {
                             Ok(false) => break,
                             Ok(true) | Err(_) => continue,
                         }
@@ -60,7 +60,7 @@ impl Replicated {
                 break;
             }
         }
-        if let Some(level) = here.replica.keeper().unknown()
+        if let Some(level) = here.replica.store().unknown()
             && let Err(too_old) = known(level, self.0.settings.level)
         {
             self.break_down(LedgerFailure::TooOld(too_old));

@@ -54,7 +54,7 @@ struct Memory {
     /// Since when this node is the published leader of group 0.
     tends_since: Option<MonoMs>,
     /// The applied index at which a group's last snapshot was requested.
-    asked: BTreeMap<GroupId, u64>,
+    requested: BTreeMap<GroupId, u64>,
     /// How many elections this node has started in each group.
     elections: BTreeMap<GroupId, u64>,
     /// The index up to which a group's log was last purged.
@@ -65,7 +65,7 @@ impl Memory {
     /// Removes the entries of groups that have no replica here any more.
     fn keep(&mut self, all: &[Arc<LocalReplica>]) {
         let here: BTreeSet<GroupId> = all.iter().map(|here| here.replica.group).collect();
-        self.asked.retain(|group, _| here.contains(group));
+        self.requested.retain(|group, _| here.contains(group));
         self.purged.retain(|group, _| here.contains(group));
     }
 }
@@ -125,7 +125,7 @@ impl Replicated {
                 }
             }
             self.give_back(&leading, &living, &mut memory).await;
-            self.tend_cluster(&living, &mut memory).await;
+            self.run_cluster_maintenance(&living, &mut memory).await;
             self.remove_stale_replicas(&all, &leaving);
             memory.keep(&all);
         }
@@ -168,14 +168,15 @@ impl Replicated {
         let places = nodes.len().max(1) as u64;
         let place = nodes.iter().position(|node| *node == self.0.me());
         let place = place.map_or(places - 1, |place| place as u64);
-        let asked = memory.elections.entry(group).or_default();
-        let chance = frozen_hash(&codec::encode(&(self.0.settings.seed, group, *asked))) % 1_000;
+        let requested = memory.elections.entry(group).or_default();
+        let chance =
+            frozen_hash(&codec::encode(&(self.0.settings.seed, group, *requested))) % 1_000;
         let (least, most) = self.0.settings.timers.election_ms;
-        let patience = least + (most - least) * (place * 1_000 + chance) / (places * 1_000);
+        let timeout = least + (most - least) * (place * 1_000 + chance) / (places * 1_000);
         let now = self.0.clock.mono();
         let heard = MonoMs(here.heard_at.load(Ordering::Relaxed));
-        if now.since(heard) >= patience && here.may_stand(self.0.me()) && !self.has_resigned() {
-            *asked += 1;
+        if now.since(heard) >= timeout && here.may_stand(self.0.me()) && !self.has_resigned() {
+            *requested += 1;
             here.heard_at.store(now.0, Ordering::Relaxed);
             here.replica.stand_for_election().await;
         }
@@ -184,15 +185,15 @@ impl Replicated {
     /// Takes snapshots and purges the log, so that neither log nor memory grows without limit.
     async fn keep_short(&self, here: &LocalReplica, memory: &mut Memory) {
         let group = here.replica.group;
-        let (applied, values) = here.replica.keeper().size();
+        let (applied, values) = here.replica.store().size();
         let covered = self.0.means.snapshots.newest(group).unwrap_or(0);
         let least = self.0.settings.retention.snapshot_entries;
-        let written = values + here.replica.keeper().archived();
+        let written = values + here.replica.store().archived();
         let enough = least.max(written as u64 / VALUES_PER_ENTRY);
-        let asked = memory.asked.entry(group).or_default();
-        let full = here.replica.keeper().unsaved() > UNSAVED_MAX && applied > *asked;
-        if full || applied >= covered.max(*asked) + enough {
-            *asked = applied;
+        let requested = memory.requested.entry(group).or_default();
+        let full = here.replica.store().unsaved() > UNSAVED_MAX && applied > *requested;
+        if full || applied >= covered.max(*requested) + enough {
+            *requested = applied;
             here.replica.take_snapshot().await;
         }
         // Keeps the log after the older snapshot, because the newer one may be damaged.
@@ -203,7 +204,7 @@ impl Replicated {
         }
     }
 
-    /// Returns true if no quorum has answered this leader for too long.
+    /// Returns true if no quorum has responded to this leader for too long.
     fn has_lost_quorum(&self, here: &LocalReplica, memory: &mut Memory) -> bool {
         let now = self.0.clock.mono();
         let since = *memory.leads_since.entry(here.replica.group).or_insert(now);
@@ -225,7 +226,8 @@ impl Replicated {
     }
 
     /// Returns the cluster as agreed in group 0, or `None` before this node has received it. The
-    /// plan from the time of its join is no reason to move replicas, because it may be long out of date.
+    /// plan from the time of its join is no reason to move replicas, because it may be long out of
+    /// date.
     pub(in crate::replicated) fn agreed(&self) -> Option<Arc<ClusterInfo>> {
         Some(self.0.known()).filter(|known| known.agreed)
     }
@@ -246,7 +248,7 @@ impl Replicated {
             // All nodes that are not dead receive the log of group 0.
             CLUSTER_GROUP => {
                 let nodes = known.cluster.nodes.iter();
-                nodes.filter(|(_, node)| node.standing != NodeStatus::Dead).map(|n| *n.0).collect()
+                nodes.filter(|(_, node)| node.status != NodeStatus::Dead).map(|n| *n.0).collect()
             }
             _ => BTreeSet::new(),
         };
@@ -255,7 +257,7 @@ impl Replicated {
         lags.retain(|node, _| living.contains(node) || !wanted.contains(node));
         // Dead and removed nodes need not catch up. Dead ones get the change when they return.
         let is_gone = |node: &&NodeId| match known.cluster.nodes.get(node) {
-            Some(listed) => listed.standing == NodeStatus::Dead,
+            Some(listed) => listed.status == NodeStatus::Dead,
             None => node.0 <= known.cluster.last_id,
         };
         lags.extend(members.learners.iter().filter(is_gone).map(|node| (*node, Some(0))));
@@ -266,9 +268,9 @@ impl Replicated {
     /// Hands at most one group over to its preferred leader, if that node has been fit for a while.
     /// Groups in which this node has no vote are all handed over at once, because they accept no
     /// writes until then. All groups are handed over if this node is about to stop, or if its clock
-    /// has been wrong for a while. The others wait while the plan is about to change, because the next plan may prefer
-    /// other leaders. Groups without quorum are left out: a leader that hands over sends no
-    /// heartbeats, so it would not notice that it was replaced.
+    /// has been wrong for a while. The others wait while the plan is about to change, because the
+    /// next plan may prefer other leaders. Groups without quorum are left out: a leader that hands
+    /// over sends no heartbeats, so it would not notice that it was replaced.
     async fn give_back(
         &self,
         leading: &[&Arc<LocalReplica>],
@@ -335,9 +337,9 @@ impl Replicated {
         wanted.or_else(|| if must_go { any_voter() } else { None })
     }
 
-    /// The work of group 0's leader: it stores the founded cluster, and marks nodes as dead that
-    /// were unreachable for too long.
-    async fn tend_cluster(&self, living: &BTreeSet<NodeId>, memory: &mut Memory) {
+    /// The work of group 0's leader: it stores the bootstrapped cluster, and marks nodes as dead
+    /// that were unreachable for too long.
+    async fn run_cluster_maintenance(&self, living: &BTreeSet<NodeId>, memory: &mut Memory) {
         let now = self.0.clock.mono();
         let known = self.0.known();
         // Every node keeps these times, so that the next leader of group 0 has them too.
@@ -352,14 +354,14 @@ impl Replicated {
             return;
         }
         let tends_since = *memory.tends_since.get_or_insert(now);
-        let founded = self.read_stale(CLUSTER_GROUP, CLUSTER_KEY).ok().flatten().is_some();
-        if !founded {
-            self.request_change(Change::Found(self.0.member.initial.cluster())).await;
+        let bootstrapped = self.read_stale(CLUSTER_GROUP, CLUSTER_KEY).ok().flatten().is_some();
+        if !bootstrapped {
+            self.request_change(Change::Bootstrap(self.0.member.initial.cluster())).await;
             return;
         }
         for (node, listed) in &known.cluster.nodes {
             let Some(since) = memory.silent.get(node) else {
-                if listed.standing == NodeStatus::Dead && *node != self.0.me() {
+                if listed.status == NodeStatus::Dead && *node != self.0.me() {
                     // The node has returned with its disk.
                     self.request_change(Change::Stand(*node, NodeStatus::Active)).await;
                 }
@@ -368,7 +370,7 @@ impl Replicated {
             let gone = now.since(*since) >= self.0.settings.grace_ms;
             if gone
                 && now.since(tends_since) >= HEARS_WITHIN_MS
-                && listed.standing != NodeStatus::Dead
+                && listed.status != NodeStatus::Dead
                 && replaceable(&known.cluster, living)
             {
                 tracing::info!(
@@ -565,10 +567,10 @@ mod tests {
 
     /// A cluster with three replicas of each group and these nodes.
     fn cluster<const N: usize>(listed: [(u64, NodeStatus); N]) -> Cluster {
-        let entry = |(id, standing): (u64, NodeStatus)| {
+        let entry = |(id, status): (u64, NodeStatus)| {
             let disk = DiskId(id.into());
             let zone = String::new();
-            (NodeId(id), NodeEntry { disk, zone, standing, level: Level::FIRST })
+            (NodeId(id), NodeEntry { disk, zone, status, level: Level::FIRST })
         };
         let nodes = listed.map(entry).into();
         Cluster {
@@ -604,9 +606,9 @@ mod tests {
         let learners = nodes([4, 5]);
         let lags = BTreeMap::from([(NodeId(4), Some(0)), (NodeId(5), Some(0))]);
         let members = Membership { voters: voters.clone(), learners, ..Membership::default() };
-        let next = |standing, living: &BTreeSet<NodeId>, wanted: &BTreeSet<NodeId>| {
+        let next = |status, living: &BTreeSet<NodeId>, wanted: &BTreeSet<NodeId>| {
             let cluster =
-                cluster([(1, Active), (2, standing), (3, Active), (4, Active), (5, Active)]);
+                cluster([(1, Active), (2, status), (3, Active), (4, Active), (5, Active)]);
             let needed = needed(&voters, &cluster, living);
             // Nodes 4 and 5 get the log, so that no learner is removed.
             next_step(&members, &lags, wanted, &nodes([4, 5]), &needed)
@@ -617,8 +619,8 @@ mod tests {
         assert_eq!(next(Active, &all, &nodes([1, 3, 4])), moved);
         assert_eq!(next(Active, &without_3, &nodes([1, 3, 4])), None);
         assert_eq!(next(Draining, &without_3, &nodes([1, 3, 4])), moved, "node 2 is to stop");
-        let mended = Some(Step::Vote(nodes([1, 2, 4])));
-        assert_eq!(next(Active, &without_3, &nodes([1, 2, 4])), mended);
-        assert_eq!(next(Active, &without_3, &nodes([1, 4, 5])), mended, "lost ones leave first");
+        let repaired = Some(Step::Vote(nodes([1, 2, 4])));
+        assert_eq!(next(Active, &without_3, &nodes([1, 2, 4])), repaired);
+        assert_eq!(next(Active, &without_3, &nodes([1, 4, 5])), repaired, "lost ones leave first");
     }
 }

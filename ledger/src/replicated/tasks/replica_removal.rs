@@ -65,7 +65,7 @@ impl Replicated {
         begun && !wanted && !listens && group != CLUSTER_GROUP
     }
 
-    /// Asks the group's leader whether this node is still a member, the probable leader first.
+    /// Queries the group's leader whether this node is still a member, the probable leader first.
     /// Returns true only if a confirmed leader replies that it is not.
     async fn is_dismissed(&self, group: GroupId) -> bool {
         let planned = self.0.known().plan.get(&group).cloned().unwrap_or_default();
@@ -111,7 +111,7 @@ impl Replicated {
             all.remove(&group);
         }
         here.replica.stop().await;
-        here.replica.keeper().retire().await;
+        here.replica.store().retire().await;
         core.arrivals.forget(group);
         let left = here.log.forget().await.map(|left| core.left().insert(group, left));
         let forgotten = left.is_ok();

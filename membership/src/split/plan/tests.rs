@@ -46,7 +46,7 @@ fn loads() -> impl Strategy<Value = Loads> {
 fn run(
     planner: &mut Planner,
     table: &mut SplitTable,
-    seen: Seen<'_>,
+    seen: Round<'_>,
     rounds: usize,
 ) -> (usize, BTreeMap<CellIndex, usize>) {
     let mut last = 0;
@@ -68,8 +68,8 @@ fn run(
     (last, times)
 }
 
-fn complete(loads: &Loads, members: usize) -> Seen<'_> {
-    Seen { loads, complete: true, members }
+fn complete(loads: &Loads, members: usize) -> Round<'_> {
+    Round { loads, complete: true, members }
 }
 
 fn planner(rules: Rules) -> Planner {
@@ -201,7 +201,7 @@ fn nothing_is_split_or_merged_because_a_member_is_silent() {
     let mut heard = loads.clone();
     let outer = *midtown().grid_disk::<Vec<_>>(3).last().unwrap();
     heard.retain(|cell, _| cell.parent(Resolution::Six) == Some(outer));
-    let silent = Seen { loads: &heard, complete: false, members: 3 };
+    let silent = Round { loads: &heard, complete: false, members: 3 };
     assert_eq!(run(&mut planner, &mut table, silent, 50).0, 0);
     // The last known load still counts. The rounds with low load start when the member reports
     // again.
@@ -235,7 +235,7 @@ fn a_dip_merges_nothing_nor_does_a_round_in_which_a_member_is_silent() {
 
     let (mut planner, mut table) = split();
     assert_eq!(run(&mut planner, &mut table, complete(&gone, 3), rounds - 1).0, 0);
-    let silent = Seen { loads: &gone, complete: false, members: 3 };
+    let silent = Round { loads: &gone, complete: false, members: 3 };
     assert_eq!(run(&mut planner, &mut table, silent, 20).0, 0);
     assert_eq!(run(&mut planner, &mut table, complete(&gone, 3), 1).0, 1, "all members report");
 }

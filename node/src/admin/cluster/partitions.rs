@@ -9,8 +9,8 @@ use proto::NodeId;
 use proto::code::{Code, Refusal};
 use std::collections::BTreeMap;
 
-const fn status(standing: NodeStatus) -> api::NodeStatus {
-    match standing {
+const fn status(status: NodeStatus) -> api::NodeStatus {
+    match status {
         NodeStatus::Active => api::NodeStatus::Active,
         NodeStatus::Draining => api::NodeStatus::Draining,
         NodeStatus::Dead => api::NodeStatus::Dead,
@@ -41,7 +41,7 @@ impl Facts {
         let view = self.membership.view();
         let node = |(id, listed): (&NodeId, &ledger::replicated::NodeEntry)| ListedNode {
             node: *id,
-            standing: status(listed.standing),
+            standing: status(listed.status),
             alive: view.member(*id).is_some(),
             votes_in: here.values().filter(|replica| replica.voters.contains(id)).count(),
             level: listed.level.0,
@@ -57,8 +57,8 @@ impl Facts {
 
     /// Drains a node, or lets it take replicas again.
     pub async fn stand(&self, node: NodeId, drain: bool) -> Result<Cluster, Refusal> {
-        let standing = if drain { NodeStatus::Draining } else { NodeStatus::Active };
-        outcome(self.ledger.stand(node, standing).await)
+        let status = if drain { NodeStatus::Draining } else { NodeStatus::Active };
+        outcome(self.ledger.stand(node, status).await)
     }
 
     /// Deletes a node from the cluster. `state` must show that nothing needs the node.

@@ -35,7 +35,7 @@ impl ClusterState {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct NodeState {
     /// Its status in the cluster. `None` if the cluster does not list it.
-    pub standing: Option<NodeStatus>,
+    pub status: Option<NodeStatus>,
     /// Whether gossip considers it live.
     pub alive: bool,
     /// Its failure domain.
@@ -44,12 +44,12 @@ pub struct NodeState {
     pub share_of_ring: f64,
     /// The highest feature level that its build supports.
     pub level: Option<u16>,
-    /// Its figures. `None` if it did not answer.
+    /// Its figures. `None` if it did not respond.
     pub figures: Option<NodeFigures>,
 }
 
 impl Facts {
-    /// Returns the state of the cluster. `figures` has the answers of its members.
+    /// Returns the state of the cluster. `figures` has the responses of its members.
     pub fn state(&self, mut figures: BTreeMap<NodeId, NodeFigures>) -> ClusterState {
         let view = self.membership.view();
         let shares = view.ring().shares();
@@ -62,7 +62,7 @@ impl Facts {
             let member = view.member(id);
             let zone = member.map(|it| it.zone.clone()).or(entry.map(|it| it.zone.clone()));
             let state = NodeState {
-                standing: entry.map(|entry| entry.standing),
+                status: entry.map(|entry| entry.status),
                 alive: member.is_some(),
                 zone: zone.unwrap_or_default(),
                 share_of_ring: shares.get(&id).copied().unwrap_or(0.0),

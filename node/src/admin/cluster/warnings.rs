@@ -44,15 +44,15 @@ fn about(kind: WarningKind, node: NodeId, text: String) -> Warning {
     Warning { kind, node: Some(node), partition: None, text }
 }
 
-/// Returns the reports of the members about their replicas of a group.
+/// Returns the reports of the members about their replicas of a partition.
 fn reports(state: &ClusterState, group: GroupId) -> impl Iterator<Item = &ReplicaFigures> {
     let figures = state.nodes.values().filter_map(|node| node.figures.as_ref());
     let replicas = figures.flat_map(|figures| &figures.replicas);
     replicas.filter(move |replica| replica.group == group)
 }
 
-/// Returns true if a group has no leader. Members that do not answer in time may lead it, but then
-/// the other replicas still hear of them.
+/// Returns true if a partition has no leader. Members that do not respond in time may lead it, but
+/// then the other replicas still hear of them.
 fn is_unled(state: &ClusterState, group: GroupId, nodes: &[NodeId]) -> bool {
     if reports(state, group).next().is_none() {
         let alive = |node| state.nodes.get(node).is_some_and(|node| node.alive);
@@ -83,7 +83,7 @@ fn under_replicated(state: &ClusterState) -> Option<Warning> {
     short.retain(|_, voters| voters.len() < goal);
     let least = short.values().map(|voters| voters.len()).min()?;
     let short: Vec<GroupId> = short.into_keys().collect();
-    let active = state.nodes.values().filter(|node| node.standing == Some(NodeStatus::Active));
+    let active = state.nodes.values().filter(|node| node.status == Some(NodeStatus::Active));
     let advice = match goal.saturating_sub(active.count()) {
         0 => "The cluster is adding voters; if this takes over a minute, look at the logs.".into(),
         1 => "Add one more node.".into(),
@@ -122,7 +122,7 @@ fn not_configured(state: &ClusterState) -> impl Iterator<Item = Warning> {
 }
 
 fn missing(id: NodeId, node: &NodeState) -> Option<Warning> {
-    let missing = node.standing == Some(NodeStatus::Active) && !node.alive;
+    let missing = node.status == Some(NodeStatus::Active) && !node.alive;
     missing.then(|| {
         let text = format!(
             "The other nodes do not see {id}. Start it. If its disk is lost, start it with an empty \
@@ -177,7 +177,7 @@ fn overloaded(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
 }
 
 fn builds(state: &ClusterState) -> Option<Warning> {
-    let counts = |node: &&NodeState| !matches!(node.standing, None | Some(NodeStatus::Dead));
+    let counts = |node: &&NodeState| !matches!(node.status, None | Some(NodeStatus::Dead));
     let levels: BTreeSet<u16> =
         state.nodes.values().filter(counts).filter_map(|node| node.level).collect();
     let least = levels.first()?;
@@ -219,7 +219,7 @@ mod tests {
     fn healthy() -> ClusterState {
         let node = |id: NodeId| {
             let state = NodeState {
-                standing: Some(NodeStatus::Active),
+                status: Some(NodeStatus::Active),
                 alive: true,
                 level: Some(3),
                 figures: Some(figures(1_000, (id == NODES[0]).then_some(7))),
@@ -250,7 +250,7 @@ mod tests {
         let cases: [(&str, Change, &[WarningKind]); 15] = [
             ("healthy", |_| {}, &[]),
             ("a node is gone", |it| *node(it, 2) = gone(), &[NodeMissing]),
-            ("a leader did not answer", |it| node(it, 0).figures = None, &[]),
+            ("a leader did not respond", |it| node(it, 0).figures = None, &[]),
             ("a leader has just failed", |it| told(it, 0).replicas[0].led_in = None, &[]),
             ("no node leads", unled_for_long, &[NoLeader]),
             (
@@ -286,8 +286,8 @@ mod tests {
     }
 
     fn gone() -> NodeState {
-        let standing = Some(NodeStatus::Active);
-        NodeState { standing, level: Some(3), ..NodeState::default() }
+        let status = Some(NodeStatus::Active);
+        NodeState { status, level: Some(3), ..NodeState::default() }
     }
 
     fn leave(state: &mut ClusterState, id: NodeId) {

@@ -65,7 +65,7 @@ pub(super) fn bookings(
     let mut live = LiveBookings { partial, ..LiveBookings::default() };
     for MapBooking { booking, pickup } in bookings {
         let [x, y] = place(within, *pickup);
-        let age_s = now.since(booking.minted_at()) / 1_000;
+        let age_s = now.since(booking.created_at()) / 1_000;
         live.id.push(booking.digits());
         live.x.push(x);
         live.y.push(y);
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_booking_is_as_old_as_its_id() {
-        let booking = BookingId::mint(Slot(1), WallMs(10_000), 1);
+        let booking = BookingId::generate(Slot(1), WallMs(10_000), 1);
         let waiting = [MapBooking { booking, pickup: point(40.0, -74.0) }];
         let live = bookings(&city(), &waiting, false, WallMs(12_999));
         assert_eq!((live.age_s, live.x, live.id[0].len()), (vec![2], vec![0], 26));

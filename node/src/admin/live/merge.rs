@@ -1,7 +1,7 @@
-//! Merges the answers of the members to one picture.
+//! Merges the responses of the members to one picture.
 
 use actors::admin::map::Selection;
-use actors::seeded_bugs::{Fault, Faults};
+use actors::seeded_bugs::{SeededBug, SeededBugs};
 use proto::record::admin::map::{BOOKINGS_MAX, CARS_MAX, MapBooking, MapCar, MapCell, MapView};
 use proto::{BookingId, DriverId};
 use rustc_hash::FxHashMap;
@@ -25,8 +25,8 @@ impl Cars {
 }
 
 /// Merges the cars. A driver who has just moved from one member's cells to another's may be in both
-/// answers. The newer position wins.
-pub(super) fn cars(views: &[MapView], faults: Faults) -> Cars {
+/// responses. The newer position wins.
+pub(super) fn cars(views: &[MapView], seeded_bugs: SeededBugs) -> Cars {
     let told: usize = views.iter().map(|view| view.cars.len()).sum();
     let mut shown: Vec<MapCar> = Vec::with_capacity(told);
     // The index of each driver's car. Never iterated.
@@ -35,7 +35,7 @@ pub(super) fn cars(views: &[MapView], faults: Faults) -> Cars {
     for car in views.iter().flat_map(|view| view.cars.iter()) {
         let index = *index_of.entry(car.driver).or_insert(shown.len());
         match shown.get_mut(index) {
-            Some(_) if faults.make(Fault::ViewShowsMoved) => shown.push(car),
+            Some(_) if seeded_bugs.has(SeededBug::ViewShowsMoved) => shown.push(car),
             Some(known) if known.at < car.at => *known = car,
             Some(_) => {}
             None => shown.push(car),
@@ -63,7 +63,7 @@ pub(super) fn bookings(views: &[MapView]) -> (Vec<MapBooking>, bool) {
     let all = views.iter().flat_map(|view| &view.bookings);
     let by_id: BTreeMap<BookingId, MapBooking> = all.map(|it| (it.booking, *it)).collect();
     let mut bookings: Vec<MapBooking> = by_id.into_values().collect();
-    bookings.sort_by_key(|it| it.booking.minted_at());
+    bookings.sort_by_key(|it| it.booking.created_at());
     let more = bookings.len() > BOOKINGS_MAX || views.iter().any(|view| view.more_bookings);
     bookings.truncate(BOOKINGS_MAX);
     (bookings, more)
@@ -91,7 +91,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn cars(views: &[MapView]) -> Cars {
-        super::cars(views, Faults::default())
+        super::cars(views, SeededBugs::default())
     }
 
     fn car(raw: u64, at: u64) -> MapCar {
@@ -129,7 +129,7 @@ mod tests {
     fn the_oldest_bookings_are_shown_once() {
         let booking = |at: u64, slot| {
             let pickup = Point::from_e7(0, 0).unwrap();
-            MapBooking { booking: BookingId::mint(Slot(slot), WallMs(at), 1), pickup }
+            MapBooking { booking: BookingId::generate(Slot(slot), WallMs(at), 1), pickup }
         };
         let bookings_of = |bookings| MapView { bookings, ..MapView::default() };
         let [old, new] = [booking(5, 9), booking(6, 2)];

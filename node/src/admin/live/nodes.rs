@@ -90,9 +90,9 @@ mod tests {
         let takeover = |at: &u64| NewLeader { group: GROUP, at: WallMs(*at), gap_ms: 800 };
         let takeovers = takeovers.iter().map(takeover).collect();
         let figures = NodeFigures { replicas: vec![replica], takeovers, ..NodeFigures::default() };
-        let standing = Some(NodeStatus::Active);
+        let status = Some(NodeStatus::Active);
         let level = Some(2);
-        NodeState { standing, alive: true, level, figures: Some(figures), ..NodeState::default() }
+        NodeState { status, alive: true, level, figures: Some(figures), ..NodeState::default() }
     }
 
     #[test]

@@ -19,20 +19,20 @@ const SECOND: (&str, &str) = (
 );
 const SUBJECT: &str = "auth0|5f7c8ec7c33c6c004bbafe82";
 
-type Answer = Arc<Mutex<(Status, String)>>;
+type Response = Arc<Mutex<(Status, String)>>;
 
-/// A web server whose answer a test can change.
+/// A web server whose response a test can change.
 struct Issuer {
     url: Url,
-    answer: Answer,
+    response: Response,
 }
 
 impl Issuer {
-    async fn start(answer: (Status, String)) -> Self {
+    async fn start(response: (Status, String)) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/keys", listener.local_addr().unwrap()).parse().unwrap();
-        let answer: Answer = Arc::new(Mutex::new(answer));
-        let now = Arc::clone(&answer);
+        let response: Response = Arc::new(Mutex::new(response));
+        let now = Arc::clone(&response);
         let respond = async move || {
             let (status, body) = now.lock().clone();
             let to: HeaderMap = [(LOCATION, "/elsewhere".parse().unwrap())].into_iter().collect();
@@ -40,10 +40,10 @@ impl Issuer {
         };
         let router = axum::Router::new().fallback(respond);
         tokio::spawn(async move { axum::serve(listener, router).await });
-        Self { url, answer }
+        Self { url, response }
     }
-    fn answers(&self, status: Status, body: String) {
-        *self.answer.lock() = (status, body);
+    fn responses(&self, status: Status, body: String) {
+        *self.response.lock() = (status, body);
     }
 }
 
@@ -73,16 +73,16 @@ fn verifier(url: &Url) -> Arc<Verifier> {
 }
 
 #[tokio::test]
-async fn answers_without_keys_are_refused_with_the_reason() {
+async fn responses_without_keys_are_refused_with_the_reason() {
     let issuer = Issuer::start((Status::OK, String::new())).await;
-    let long = format!("{{\"keys\":[],\"x\":\"{}\"}}", "x".repeat(ANSWER_MAX));
+    let long = format!("{{\"keys\":[],\"x\":\"{}\"}}", "x".repeat(RESPONSE_MAX));
     for (status, body, why) in [
         (Status::FOUND, set(&[FIRST]), "the status is 302"),
         (Status::NOT_FOUND, set(&[FIRST]), "the status is 404"),
         (Status::OK, long, "longer than 262144 bytes"),
         (Status::OK, "<html>".to_owned(), "not a JWK set"),
     ] {
-        issuer.answers(status, body);
+        issuer.responses(status, body);
         let error = fetch(&issuer.url).await.unwrap_err().to_string();
         assert!(error.contains(why) && error.contains(issuer.url.as_str()), "{error}");
     }
@@ -105,7 +105,7 @@ async fn the_last_keys_serve_while_the_url_fails_and_after_a_restart() {
         (Status::OK, set(&[])),
         (Status::OK, secret), // all who read the URL could sign
     ] {
-        issuer.answers(status, body);
+        issuer.responses(status, body);
         assert!(reader.read().await.is_err());
         assert_eq!(held(&running, FIRST), rider, "the old keys stay");
     }
@@ -115,14 +115,14 @@ async fn the_last_keys_serve_while_the_url_fails_and_after_a_restart() {
     assert_eq!(held(&restarted, FIRST), rider, "the keys come from the disk");
     assert_eq!(restarted.url.as_ref().unwrap().read_at(), running.url.as_ref().unwrap().read_at());
     let mark = restarted.identify(&token(FIRST)).unwrap().key;
-    issuer.answers(Status::OK, set(&[SECOND]));
+    issuer.responses(Status::OK, set(&[SECOND]));
     reader.read().await.unwrap();
     assert!(!restarted.has(mark), "the removed key ends its connections");
     assert_eq!(held(&restarted, SECOND), rider);
 
     // The keys of another issuer are not used, nor is a damaged file.
     let other: Url = issuer.url.join("/other").unwrap();
-    issuer.answers(Status::BAD_GATEWAY, String::new());
+    issuer.responses(Status::BAD_GATEWAY, String::new());
     assert!(KeyReader::open(&verifier(&other), directory.path()).await.is_err());
     std::fs::write(directory.path().join(FILE), "{").unwrap();
     assert!(KeyReader::open(&verifier(&issuer.url), directory.path()).await.is_err());
@@ -135,12 +135,12 @@ async fn a_token_with_a_new_key_waits_for_the_key() {
     let verifier = verifier(&issuer.url);
     let reader = KeyReader::open(&verifier, directory.path()).await.unwrap().unwrap();
     tokio::spawn(reader.run());
-    issuer.answers(Status::OK, set(&[FIRST, SECOND]));
+    issuer.responses(Status::OK, set(&[FIRST, SECOND]));
     let new = token(SECOND);
     let (one, two) = tokio::join!(verifier.identify_or_read(&new), verifier.identify_or_read(&new));
     assert!(one.is_ok() && two.is_ok(), "{one:?} {two:?}");
     // Within the same minute, no token causes another read.
-    issuer.answers(Status::OK, set(&[FIRST]));
+    issuer.responses(Status::OK, set(&[FIRST]));
     let unknown = token((FIRST.0, "another key"));
     assert_eq!(verifier.identify_or_read(&unknown).await, Err(BadToken::UnknownKey));
     assert!(verifier.identify(&new).is_ok());

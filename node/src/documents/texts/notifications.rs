@@ -1,4 +1,4 @@
-//! The texts of notices. English and Hindi are built in. An entry `notice.NAME.title` or
+//! The texts of notifications. English and Hindi are built in. An entry `notice.NAME.title` or
 //! `notice.NAME.text` of a document replaces one of them, or adds it in another language.
 
 use super::{BUILT_IN, Table, Texts};
@@ -12,10 +12,10 @@ const BUILT_IN_TAGS: [&str; 2] = [BUILT_IN, "hi"];
 /// The first part of the keys in documents.
 const PREFIX: &str = "notice.";
 
-/// The places of a notice's text: the end of the key, and the place in [`built_in`].
+/// The places of a notification's text: the end of the key, and the place in [`built_in`].
 const PARTS: [(&str, usize); 2] = [("title", 0), ("text", 1)];
 
-/// A notice in words.
+/// A notification in words.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Wording {
     /// The tag of the language.
@@ -177,7 +177,7 @@ const fn hindi(message: Message) -> [&'static str; 2] {
     }
 }
 
-/// Checks the entries for notices in a document. The error says what is invalid.
+/// Checks the entries for notifications in a document. The error says what is invalid.
 pub(crate) fn check(table: &Table) -> Result<(), String> {
     for (key, text) in table {
         let Some(rest) = key.strip_prefix(PREFIX) else { continue };
@@ -205,9 +205,9 @@ fn places(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Texts {
-    /// Returns a notice in the first of some languages that has it: that of the recipient, then the
-    /// default of the city. English comes last.
-    pub(crate) fn notice(
+    /// Returns a notification in the first of some languages that has it: that of the recipient,
+    /// then the default of the city. English comes last.
+    pub(crate) fn notification(
         &self,
         locales: &[&str],
         message: Message,
@@ -288,7 +288,7 @@ mod tests {
         let values = BTreeMap::from([("driver", "Dee".to_owned()), ("plate", "KA 1".to_owned())]);
         let said = |locale: Option<&str>| {
             let Wording { language, title, text } =
-                texts.notice(locale.as_slice(), Message::Arrived, &values);
+                texts.notification(locale.as_slice(), Message::Arrived, &values);
             (language, title, text)
         };
         let english = "Dee waits at the pickup. Look for KA 1.";

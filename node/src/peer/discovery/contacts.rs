@@ -61,7 +61,7 @@ impl Contacts {
         let is_live = view.members().iter().any(|member| addresses.contains(&member.peer));
         let (false, Some(me)) = (is_live, view.member(view.me())) else { return Ok(()) };
         let mine = self.cluster_id;
-        let problem = match self.discovery.ask(&addresses, Some((mine, me.peer))).await {
+        let problem = match self.discovery.request(&addresses, Some((mine, me.peer))).await {
             Ok((_, SeedStatus::Member { cluster_id, .. })) if cluster_id != mine => {
                 format!("belongs to another cluster, {cluster_id}")
             }

@@ -1,4 +1,4 @@
-//! The first start of a node: it asks its seeds until it is a member of a cluster.
+//! The first start of a node: it probes its seeds until it is a member of a cluster.
 
 use super::Discovery;
 use crate::config::OtherLayout;
@@ -17,7 +17,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The pause between two rounds of probes doubles from the first value up to the second.
+/// Exponential backoff: the pause between two rounds of probes doubles from the first value up to
+/// the second.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(250));
 /// A node that still waits logs a warning this often, in milliseconds.
 const WARN_EVERY_MS: u64 = 30_000;
@@ -58,8 +59,8 @@ impl Discovery {
         }
     }
 
-    /// Joins or bootstraps a cluster, however long that takes. Returns once the record is durable in
-    /// `log`, together with the addresses at which other nodes have responded. `level` is the
+    /// Joins or bootstraps a cluster, however long that takes. Returns once the record is durable
+    /// in `log`, together with the addresses at which other nodes have responded. `level` is the
     /// highest feature level of this build.
     pub(crate) async fn enter(
         &self,
@@ -69,29 +70,29 @@ impl Discovery {
         let mut pause = BACKOFF.0;
         let mut warned = self.clock.mono();
         loop {
-            let round = self.ask_all().await;
+            let round = self.query_all().await;
             let SeedStatus::Empty(me) = self.status() else {
                 unreachable!("only this function makes the node a member");
             };
             let origin = Origin { disk: me.disk, stored: me.stored.clone(), member: None };
-            let record =
-                match next_step(&me, &round.seeds, &round.callers, self.config.ledger_faults) {
-                    Step::Wait(reasons) => Err(reasons),
-                    Step::Store(set) => {
-                        self.config.check_layout(set.layout)?;
-                        self.save(log, Origin { stored: Some(set), ..origin }).await?;
-                        pause = BACKOFF.0;
-                        continue;
-                    }
-                    Step::Start(record) => {
-                        self.config.check_layout(record.initial.layout)?;
-                        Ok(record)
-                    }
-                    Step::Join(cluster, layout) => {
-                        self.config.check_layout(layout)?;
-                        self.join(&me, cluster, level, &round).await?
-                    }
-                };
+            let record = match next_step(&me, &round.seeds, &round.callers, self.config.ledger_bugs)
+            {
+                Step::Wait(reasons) => Err(reasons),
+                Step::Store(set) => {
+                    self.config.check_layout(set.layout)?;
+                    self.save(log, Origin { stored: Some(set), ..origin }).await?;
+                    pause = BACKOFF.0;
+                    continue;
+                }
+                Step::Start(record) => {
+                    self.config.check_layout(record.initial.layout)?;
+                    Ok(record)
+                }
+                Step::Join(cluster, layout) => {
+                    self.config.check_layout(layout)?;
+                    self.join(&me, cluster, level, &round).await?
+                }
+            };
             match record {
                 Ok(record) => {
                     let member = Some((self.identity.cluster.clone(), record.clone()));
@@ -119,18 +120,19 @@ impl Discovery {
         Ok(())
     }
 
-    /// Asks the seeds, and the members that have called this node, all at once.
-    async fn ask_all(&self) -> Round {
+    /// Probes the seeds, and the members that have called this node, all at once.
+    async fn query_all(&self) -> Round {
         let is_single = self.config.seeds.is_empty();
-        let mut asked = self.config.seeds.clone();
-        asked.extend(self.state.lock().members_met.iter().copied().map(Address::from));
-        let ask = async |address: &Address| self.ask(&self.resolve(address).await?, None).await;
-        let responses = join_all(asked.iter().map(ask)).await;
+        let mut requested = self.config.seeds.clone();
+        requested.extend(self.state.lock().members_met.iter().copied().map(Address::from));
+        let request =
+            async |address: &Address| self.request(&self.resolve(address).await?, None).await;
+        let responses = join_all(requested.iter().map(request)).await;
         let mut round = Round::default();
         if is_single {
             round.seeds.push((self.config.peer.into(), Ok(self.status())));
         }
-        for (place, (address, response)) in asked.into_iter().zip(responses).enumerate() {
+        for (place, (address, response)) in requested.into_iter().zip(responses).enumerate() {
             if let Ok((at, status)) = &response {
                 let is_member = matches!(status, SeedStatus::Member { .. });
                 round.responded.push((*at, is_member));
@@ -145,7 +147,7 @@ impl Discovery {
         round
     }
 
-    /// Asks one member after another for an id. The inner error has the reasons to try again.
+    /// Requests an id from one member after another. The inner error has the reasons to try again.
     async fn join(
         &self,
         me: &EmptyNode,

@@ -15,12 +15,13 @@ pub enum Lane {
     Incidents,
 }
 
-/// The most unanswered calls to one peer, on one lane. At a peer's usual 1 ms, this is a million
-/// calls per second. A peer with so many unanswered calls is stuck.
+/// The most outstanding calls to one peer, on one lane. At a peer's usual 1 ms, this is a million
+/// calls per second. A peer with so many outstanding calls is stuck.
 pub const IN_FLIGHT_MAX: usize = 1024;
-/// The same limit for chunks of snapshots, which are large: two for each of 64 groups are 96 MiB.
+/// The same limit for chunks of snapshots, which are large: two for each of 64 partitions are 96
+/// MiB.
 const CHUNKS_IN_FLIGHT_MAX: usize = 128;
-/// The pause after the first failed dial, in milliseconds. It doubles with each failure.
+/// The backoff after the first failed dial, in milliseconds. It doubles with each failure.
 const PAUSE_MIN_MS: u64 = 50;
 
 impl From<ledger::Lane> for Lane {
@@ -43,7 +44,7 @@ impl Lane {
         }
     }
 
-    /// Returns the most unanswered calls to one peer.
+    /// Returns the most outstanding calls to one peer.
     pub(super) const fn in_flight_max(self) -> usize {
         match self {
             Self::Calls | Self::Consensus | Self::Incidents => IN_FLIGHT_MAX,
@@ -61,7 +62,7 @@ impl Lane {
     }
 
     /// Returns the longest pause between dials, in milliseconds. A peer that has returned is found
-    /// within this time. For consensus it is short, because a group whose leader can't reach a
+    /// within this time. For consensus it is short, because a partition whose leader can't reach a
     /// majority serves no request. An emergency must have its second copy soon.
     const fn pause_max_ms(self) -> u64 {
         match self {
@@ -80,8 +81,9 @@ impl Lane {
         }
     }
 
-    /// Returns the pause before the next dial. It doubles with each failure, and half of it is
-    /// random, so that peers do not dial a returning node all at once.
+    /// Returns the pause before the next dial (exponential backoff with jitter). It doubles with
+    /// each failure, and half of it is random, so that peers do not dial a returning node all at
+    /// once.
     pub(super) fn pause(self, failures: u32, random: u64) -> Duration {
         let full = (PAUSE_MIN_MS << failures.min(10)).min(self.pause_max_ms());
         Duration::from_millis(full / 2 + random % (full / 2 + 1))

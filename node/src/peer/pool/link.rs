@@ -28,7 +28,7 @@ use tokio::task::AbortHandle;
 pub(super) struct Connector {
     pub(super) net: Arc<dyn Net>,
     pub(super) me: Arc<Identity>,
-    pub(super) mint: Arc<SeededRandom>,
+    pub(super) rng: Arc<SeededRandom>,
     pub(super) clock: Arc<dyn Clock>,
 }
 
@@ -38,8 +38,8 @@ pub(super) struct Link {
     lane: Lane,
     state: watch::Receiver<State>,
     woken: Arc<Notify>,
-    asked_at: AtomicU64,
-    keeper: AbortHandle,
+    sent_at: AtomicU64,
+    task: AbortHandle,
 }
 
 /// The task's side of a link.
@@ -61,7 +61,8 @@ enum State {
 struct Connection {
     client: PeerClient,
     permits: Semaphore,
-    /// When the oldest unanswered call was sent after the last answer, plus 1; 0 if there is none.
+    /// When the oldest outstanding call was sent after the last response, plus 1; 0 if there is
+    /// none.
     unheard_since: AtomicU64,
     /// Notifies the task that this connection is dead, although the network has reported no error.
     dead: Notify,
@@ -81,8 +82,8 @@ impl Link {
         let woken = Arc::new(Notify::new());
         let kept = KeptEnd { state: sender, woken: Arc::clone(&woken) };
         let task = restarted("connection to a peer", move || keep(kept.clone()));
-        let keeper = tokio::spawn(task).abort_handle();
-        Self { lane, state, woken, asked_at: AtomicU64::new(now.0), keeper }
+        let task = tokio::spawn(task).abort_handle();
+        Self { lane, state, woken, sent_at: AtomicU64::new(now.0), task }
     }
     pub(super) fn is_up(&self) -> bool {
         matches!(&*self.state.borrow(), State::Up(_))
@@ -90,11 +91,11 @@ impl Link {
     pub(super) fn is_down(&self) -> bool {
         matches!(&*self.state.borrow(), State::Down)
     }
-    pub(super) fn asked(&self, now: MonoMs) {
-        self.asked_at.store(now.0, Ordering::Relaxed);
+    pub(super) fn requested(&self, now: MonoMs) {
+        self.sent_at.store(now.0, Ordering::Relaxed);
     }
-    pub(super) fn asked_at(&self) -> MonoMs {
-        MonoMs(self.asked_at.load(Ordering::Relaxed))
+    pub(super) fn sent_at(&self) -> MonoMs {
+        MonoMs(self.sent_at.load(Ordering::Relaxed))
     }
 
     /// Ends the pause between dials, or a dial that was started before the peer returned.
@@ -120,7 +121,7 @@ impl Link {
         let Ok(_permit) = connection.permits.try_acquire() else {
             let most = self.lane.in_flight_max();
             let lane = self.lane.name();
-            let detail = format!("{to} has {most} unanswered {lane}");
+            let detail = format!("{to} has {most} outstanding {lane}");
             return Err(Refusal { owner: Some(to), ..Refusal::new(Code::Overloaded, detail) });
         };
         connection.sent(dialler.clock.mono());
@@ -148,13 +149,13 @@ impl Link {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        self.keeper.abort();
+        self.task.abort();
     }
 }
 
 impl Connection {
     fn sent(&self, now: MonoMs) {
-        // Only the first call after the last answer counts.
+        // Only the first call after the last response counts.
         let _ =
             self.unheard_since.compare_exchange(0, now.0 + 1, Ordering::Relaxed, Ordering::Relaxed);
     }
@@ -228,7 +229,7 @@ pub(super) async fn keep(
             Err(_) => tracing::debug!(%member, %at, "cannot reach the peer in time"),
         }
         state.send_replace(State::Down);
-        let pause = lane.pause(failures, dialler.mint.random());
+        let pause = lane.pause(failures, dialler.rng.random());
         failures = failures.saturating_add(1);
         tokio::select! {
             biased;
@@ -252,7 +253,7 @@ impl Connector {
         lane: Lane,
     ) -> Result<(Arc<Connection>, impl Future<Output = ()> + use<>), HelloError> {
         let mut stream = self.net.connect(at).await?;
-        let keys = handshake::dial(&mut stream, &self.me, member, &self.mint).await?;
+        let keys = handshake::dial(&mut stream, &self.me, member, &self.rng).await?;
         let mut config = tarpc::client::Config::default();
         config.max_in_flight_requests = lane.in_flight_max();
         let opened = PeerClient::new(config, transport(Private::new(stream, &keys)));
@@ -279,7 +280,7 @@ fn rpc_problem(error: &RpcError) -> &'static str {
     match error {
         RpcError::Shutdown | RpcError::Channel(_) => "closed the connection",
         RpcError::Send(_) => "could not be written to",
-        RpcError::DeadlineExceeded => "did not answer in time",
+        RpcError::DeadlineExceeded => "did not respond in time",
         RpcError::Server(_) => "gave up on the request",
     }
 }

@@ -17,28 +17,28 @@ async fn what_cannot_go_straight_goes_through_a_third_node_once() {
     let metrics = Arc::new(Metrics::default());
     let membership = Membership::fixed(seen);
     let router = NodeRouter::new(membership, Arc::clone(&one.pool), clock, Arc::clone(&metrics));
-    let ask = async |route| {
+    let request = async |route| {
         let envelope = Envelope::seal(route, Subject::Anonymous, 1, 1_000, Bytes::from("x"));
         router.serve(envelope.unwrap()).await
     };
-    let nobody = ask(Route::Cell(key)).await.result.unwrap_err();
+    let nobody = request(Route::Cell(key)).await.result.unwrap_err();
     assert_eq!((nobody.code, nobody.owner), (Code::Retry, Some(THREE)), "node 2 fails as well");
 
     one.listen(THREE, Arc::new(Echo)).await;
-    let answer = timeout(LONG, async {
+    let response = timeout(LONG, async {
         loop {
-            let reply = ask(Route::Cell(key)).await;
+            let reply = request(Route::Cell(key)).await;
             match reply.result {
                 Ok(_) => return reply,
                 Err(_) => sleep(AT_ONCE).await, // node 2 dials again
             }
         }
     });
-    let answer = answer.await.expect("an answer through node 2");
-    assert_eq!(answer.hops, 2);
+    let response = response.await.expect("an answer through node 2");
+    assert_eq!(response.hops, 2);
     assert!(metrics.text().contains("hansom_detours_total 1"), "{}", metrics.text());
 
     // A request for one specific node never takes a detour.
-    let alone = ask(Route::Node(THREE)).await.result.unwrap_err();
+    let alone = request(Route::Node(THREE)).await.result.unwrap_err();
     assert_eq!(alone.code, Code::BadPeer);
 }

@@ -37,7 +37,7 @@ impl Wires {
     pub(super) fn dials(&self, at: SocketAddr) -> usize {
         self.0.lock().get(&at).map_or(0, |port| port.dials)
     }
-    /// Leaves dials to this address without an answer until a listener is bound there.
+    /// Leaves dials to this address without a response until a listener is bound there.
     pub(super) fn swallow(&self, at: SocketAddr) {
         self.0.lock().entry(at).or_default().swallows = true;
     }

@@ -2,7 +2,7 @@
 
 use crate::App;
 use crate::auth::Identity;
-use crate::http::{self, Asker};
+use crate::http::{self, Caller};
 use crate::positions::edge::frames::FrameHandler;
 use crate::positions::edge::limits::{ConnectionLimits, Place};
 use crate::positions::frames::refusal;
@@ -20,16 +20,16 @@ use tokio::time::timeout;
 
 /// How long a client may take to send HELLO.
 const HELLO_WITHIN: Duration = Duration::from_secs(2);
-/// How many frames a client should leave unanswered. With 64 pings each, half a million pings per
+/// How many frames a client should have outstanding. With 64 pings each, half a million pings per
 /// second fill this many in 30 ms. A client that exceeds it is read more slowly, without other
 /// consequences.
-const UNANSWERED_MAX: u32 = 256;
+const PENDING_MAX: u32 = 256;
 /// The shortest interval between checks that the token is still valid and that this node still
 /// serves.
 const CHECK_EVERY_MS: u64 = 1_000;
-/// Answers are written when they reach this many bytes, even if more frames are available.
-const ANSWERS_MAX: usize = 64 << 10;
-/// How long writing the answers may take.
+/// Responses are written when they reach this many bytes, even if more frames are available.
+const RESPONSES_MAX: usize = 64 << 10;
+/// How long writing the responses may take.
 const WRITE_WITHIN: Duration = Duration::from_secs(5);
 /// How long a refused client may take to read the refusal. If the connection was closed at once,
 /// the operating system could discard the refusal because of data that the client still sends.
@@ -65,7 +65,7 @@ struct Connection {
 /// An authenticated client.
 pub(super) struct ClientConnection {
     connection: Connection,
-    asker: Asker,
+    caller: Caller,
     _place: Place,
 }
 
@@ -78,7 +78,7 @@ pub(super) async fn enter(
 ) -> Result<ClientConnection, &'static str> {
     let mut connection = Connection { stream, from, intake: Intake::up_to(HELLO_MAX) };
     match connection.welcome(app, places).await {
-        Ok((asker, place)) => Ok(ClientConnection { connection, asker, _place: place }),
+        Ok((caller, place)) => Ok(ClientConnection { connection, caller, _place: place }),
         Err(End::Gone) => Err("GONE"),
         Err(End::Refused(refusal)) => {
             connection.turn_away(&refusal).await;
@@ -91,7 +91,7 @@ impl ClientConnection {
     /// Serves the client until the connection ends.
     pub(super) async fn stay(mut self, app: &App) {
         self.connection.intake.widen();
-        let mut desk = FrameHandler::new(app, self.asker);
+        let mut desk = FrameHandler::new(app, self.caller);
         if let Err(End::Refused(refusal)) = self.connection.converse(&mut desk).await {
             self.connection.turn_away(&refusal).await;
         }
@@ -99,24 +99,24 @@ impl ClientConnection {
 }
 
 impl Connection {
-    /// Waits for HELLO and answers it.
+    /// Waits for HELLO and responds to it.
     async fn welcome(
         &mut self,
         app: &App,
         places: &Arc<ConnectionLimits>,
-    ) -> Result<(Asker, Place), End> {
+    ) -> Result<(Caller, Place), End> {
         let late =
             || Refusal::new(Code::BadRequest, format!("no HELLO within {HELLO_WITHIN:?}")).into();
-        let (number, asker) =
+        let (number, caller) =
             timeout(HELLO_WITHIN, self.hello(app)).await.unwrap_or_else(|_| Err(late()))?;
-        let place = places.take(asker.identity)?;
-        let mut answer = Vec::new();
-        welcome(app.node, asker.identity).put(number, &mut answer);
-        self.write(&mut answer).await?;
-        Ok((asker, place))
+        let place = places.take(caller.identity)?;
+        let mut response = Vec::new();
+        welcome(app.node, caller.identity).put(number, &mut response);
+        self.write(&mut response).await?;
+        Ok((caller, place))
     }
 
-    async fn hello(&mut self, app: &App) -> Result<(u32, Asker), End> {
+    async fn hello(&mut self, app: &App) -> Result<(u32, Caller), End> {
         loop {
             if let Some(frame) = self.intake.take()? {
                 return Ok((frame.number, admit(app, &frame).await?));
@@ -131,8 +131,8 @@ impl Connection {
         let mut heard = now;
         let mut checked = now;
         loop {
-            // Answer before the first read, because frames may have arrived together with HELLO.
-            if self.answer(desk).await? {
+            // Respond before the first read, because frames may have arrived together with HELLO.
+            if self.respond(desk).await? {
                 heard = now;
             } else if now.since(heard) >= idle_ms {
                 let detail = format!("no frame was accepted for {idle_ms} ms");
@@ -150,9 +150,9 @@ impl Connection {
         }
     }
 
-    /// Answers all complete frames. Returns true if at least one was accepted. A refused frame does
-    /// not count as activity.
-    async fn answer(&mut self, desk: &mut FrameHandler) -> Result<bool, End> {
+    /// Responds to all complete frames. Returns true if at least one was accepted. A refused frame
+    /// does not count as activity.
+    async fn respond(&mut self, desk: &mut FrameHandler) -> Result<bool, End> {
         let now = desk.app.clock.wall();
         let mut any = false;
         loop {
@@ -165,11 +165,11 @@ impl Connection {
                 Err(bad) => Some(Err(bad.into())),
             };
             if end.is_some() {
-                // Frames before a bad one are answered in any case.
+                // Frames before a bad one get their responses in any case.
                 desk.settle().await;
             }
-            if desk.answers.len() >= ANSWERS_MAX || end.is_some() {
-                self.write(&mut desk.answers).await?;
+            if desk.responses.len() >= RESPONSES_MAX || end.is_some() {
+                self.write(&mut desk.responses).await?;
             }
             if let Some(end) = end {
                 return end;
@@ -221,11 +221,11 @@ fn welcome(node: NodeId, identity: Identity) -> Welcome {
         true => u32::try_from(edge::PINGS_MAX).unwrap_or(u32::MAX),
         false => http::PINGS_MAX,
     };
-    Welcome { node, pings_max, unanswered_max: UNANSWERED_MAX }
+    Welcome { node, pings_max, pending_max: PENDING_MAX }
 }
 
 /// Authenticates the client that sent HELLO.
-async fn admit(app: &App, frame: &Frame<'_>) -> Result<Asker, Refusal> {
+async fn admit(app: &App, frame: &Frame<'_>) -> Result<Caller, Refusal> {
     if frame.kind().map_err(refusal)? != Kind::Hello {
         return Err(Refusal::new(Code::BadRequest, "the first frame must be HELLO"));
     }
@@ -235,5 +235,5 @@ async fn admit(app: &App, frame: &Frame<'_>) -> Result<Asker, Refusal> {
     }
     app.facts.serves().map_err(|why| Refusal::new(Code::NotReady, why))?;
     let token = (!token.is_empty()).then_some(token);
-    http::asker(app, token).await.map_err(|problem| problem.refusal)
+    http::caller(app, token).await.map_err(|problem| problem.refusal)
 }

@@ -2,7 +2,7 @@
 
 use crate::App;
 use crate::auth::Identity;
-use crate::http::Asker;
+use crate::http::Caller;
 pub(crate) use crate::positions::frames::{decode, may_say, refusal};
 use crate::positions::nearby;
 use crate::positions::pings::Lane;
@@ -23,7 +23,7 @@ const GROUP_MAX: usize = 4_096;
 const NEAR_WITHIN: Duration = Duration::from_secs(1);
 
 /// A frame whose pings are in the group.
-struct Taken {
+struct QueuedFrame {
     number: u32,
     /// The end of its pings in the group.
     end: usize,
@@ -31,36 +31,36 @@ struct Taken {
     bad: u32,
 }
 
-/// The frames of one gateway, and the answers to them.
+/// The frames of one gateway, and the responses to them.
 pub(super) struct FrameHandler {
     pub(super) app: App,
-    asker: Asker,
+    caller: Caller,
     lane: Lane,
     pings: Vec<Ping>,
-    frames: Vec<Taken>,
-    /// Answers that were not written yet.
-    pub(super) answers: Vec<u8>,
+    frames: Vec<QueuedFrame>,
+    /// Responses that were not written yet.
+    pub(super) responses: Vec<u8>,
     counted: [Counter; 3],
 }
 
 impl FrameHandler {
-    pub(super) fn new(app: &App, asker: Asker) -> Self {
+    pub(super) fn new(app: &App, caller: Caller) -> Self {
         let counted = ["pings", "near", "refused"]
             .map(|kind| app.metrics.edge_frames.get_or_create(&KindLabels { kind }).clone());
         Self {
             app: app.clone(),
-            asker,
+            caller,
             lane: app.pings.lane(),
             pings: Vec::new(),
             frames: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             counted,
         }
     }
 
     /// Checks that the gateway's token is still valid and that this node serves requests.
     pub(super) fn check(&self) -> Result<(), Refusal> {
-        self.asker.check(&self.app)?;
+        self.caller.check(&self.app)?;
         self.app.facts.serves().map_err(|why| Refusal::new(Code::NotReady, why))
     }
 
@@ -69,27 +69,27 @@ impl FrameHandler {
     pub(super) async fn take(&mut self, frame: &Frame<'_>, now: WallMs) -> bool {
         let number = frame.number;
         let done = match self.understand(frame) {
-            Ok(Wish::Pings) => self.gather(frame, now).await,
-            Ok(Wish::Near(near)) => {
+            Ok(FrameRequest::Pings) => self.gather(frame, now).await,
+            Ok(FrameRequest::Near(near)) => {
                 self.settle().await;
                 self.look(number, near).await
             }
             Err(refusal) => Err(refusal),
         };
         let Err(refusal) = done else { return true };
-        // Answers are sent in the order of the frames.
+        // Responses are sent in the order of the frames.
         self.settle().await;
-        Refused::of(&refusal).put(number, &mut self.answers);
+        Refused::of(&refusal).put(number, &mut self.responses);
         self.counted[2].inc();
         false
     }
 
-    fn understand(&self, frame: &Frame<'_>) -> Result<Wish, Refusal> {
+    fn understand(&self, frame: &Frame<'_>) -> Result<FrameRequest, Refusal> {
         match frame.kind().map_err(refusal)? {
-            Kind::Pings => Ok(Wish::Pings),
+            Kind::Pings => Ok(FrameRequest::Pings),
             Kind::Near => {
-                self.asker.identity.oversees().map_err(|problem| problem.refusal)?;
-                Ok(Wish::Near(Near::get(frame.body).map_err(refusal)?))
+                self.caller.identity.oversees().map_err(|problem| problem.refusal)?;
+                Ok(FrameRequest::Near(Near::get(frame.body).map_err(refusal)?))
             }
             Kind::Hello | Kind::Welcome | Kind::Pinged | Kind::Found | Kind::Refused => {
                 Err(refusal(BadBody::Kind(frame.kind_byte)))
@@ -100,20 +100,20 @@ impl FrameHandler {
     /// Adds the pings of a frame to the group.
     async fn gather(&mut self, frame: &Frame<'_>, now: WallMs) -> Result<(), Refusal> {
         let more = frame.pings().map_err(refusal)?.len();
-        may_say(self.asker.identity, frame)?;
-        if let Identity::Driver(driver) = self.asker.identity {
+        may_say(self.caller.identity, frame)?;
+        if let Identity::Driver(driver) = self.caller.identity {
             self.app.rates.admit_pings(driver, more)?;
         }
         if self.pings.len() + more > GROUP_MAX {
             self.settle().await;
         }
         let bad = decode(frame, now, &mut self.pings)?;
-        self.frames.push(Taken { number: frame.number, end: self.pings.len(), bad });
+        self.frames.push(QueuedFrame { number: frame.number, end: self.pings.len(), bad });
         self.counted[0].inc();
         Ok(())
     }
 
-    /// Applies the group and answers its frames.
+    /// Applies the group and responds to its frames.
     pub(super) async fn settle(&mut self) {
         if self.frames.is_empty() {
             return;
@@ -121,17 +121,17 @@ impl FrameHandler {
         let fates = self.lane.apply(&self.pings).await;
         let mut start = 0;
         let mut bad_in_all = 0;
-        for Taken { number, end, bad } in self.frames.drain(..) {
+        for QueuedFrame { number, end, bad } in self.frames.drain(..) {
             let mut counts: PingCounts = fates[start..end].iter().copied().collect();
             counts.refused += bad;
-            Pinged(counts).put(number, &mut self.answers);
+            Pinged(counts).put(number, &mut self.responses);
             (start, bad_in_all) = (end, bad_in_all + bad);
         }
         self.pings.clear();
         self.app.metrics.ping("refused", bad_in_all.into());
     }
 
-    /// Answers a search for drivers.
+    /// Serves a search for drivers.
     async fn look(&mut self, number: u32, near: Near) -> Result<(), Refusal> {
         let Near { center, radius_m, max, free_only, kind, seats, capabilities, fresh_ms } = near;
         nearby::within_sight(radius_m, max).map_err(|problem| problem.refusal)?;
@@ -145,14 +145,14 @@ impl FrameHandler {
         let NearbyResult { candidates, partial, .. } = searched.map_err(|_| late())??;
         let partial = partial || self.app.facts.ready().is_err();
         let drivers = candidates.into_iter().map(spotted).collect();
-        Found { partial, drivers }.put(number, &mut self.answers);
+        Found { partial, drivers }.put(number, &mut self.responses);
         self.counted[1].inc();
         Ok(())
     }
 }
 
 /// The request in a frame.
-enum Wish {
+enum FrameRequest {
     Pings,
     Near(Near),
 }

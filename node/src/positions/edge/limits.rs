@@ -22,12 +22,12 @@ const RETRY_AFTER_MS: u32 = 5_000;
 /// The connections of one node.
 #[derive(Debug)]
 pub(super) struct ConnectionLimits {
-    taken: Mutex<Taken>,
+    taken: Mutex<ConnectionCounts>,
     shown: Gauge,
 }
 
 #[derive(Debug, Default)]
-struct Taken {
+struct ConnectionCounts {
     all: usize,
     /// The number of connections of each driver who has any.
     of: BTreeMap<DriverId, usize>,

@@ -24,7 +24,7 @@ const FLUSH_EVERY: Duration = Duration::from_millis(25);
 /// The most pings in one call. With 28 bytes each, these are 112 KiB, which do not delay other
 /// calls for long.
 const CALL_MAX: usize = 4_096;
-/// The most calls at once: one that is served, one on its way, and two for the answers. While all
+/// The most calls at once: one that is served, one on its way, and two for the responses. While all
 /// are in use, pings accumulate, and the next calls are larger.
 const CALLS_MAX: usize = 4;
 /// The most drivers whose pings may wait: a quarter of the fleet of a large city, and 4 MB. Further
@@ -42,7 +42,7 @@ pub(crate) struct Outbox {
     some: Notify,
     /// Notified when a client waits for a ping, or when the queue is long enough.
     now: Notify,
-    /// The number of consecutive calls without an answer.
+    /// The number of consecutive calls without a response.
     failures: AtomicUsize,
     metrics: Arc<Metrics>,
 }
@@ -131,7 +131,7 @@ impl Outbox {
     }
 
     /// Adds the pings with the indexes in `items`, whose results go to `awaited`. If the last calls
-    /// to the peer had no answer, all but one of the pings are lost at once. The remaining one
+    /// to the peer had no response, all but one of the pings are lost at once. The remaining one
     /// tests whether the peer is back. Otherwise, the waiting client would also delay its pings for
     /// other peers.
     pub(crate) fn add_all(&self, pings: &[Ping], items: &[u32], awaited: &Arc<Awaited>) {
@@ -182,10 +182,10 @@ impl Outbox {
 
     async fn call(&self, router: &NodeRouter, batch: Vec<Waiter>) {
         let pings: Vec<Ping> = batch.iter().map(|waiter| waiter.ping).collect();
-        let ask = Pings { node: self.node, pings: PingBatch::from_pings(&pings) };
+        let request = Pings { node: self.node, pings: PingBatch::from_pings(&pings) };
         let subject = Subject::Anonymous;
         let context = Context { trace: 0, subject, deadline_ms: CALL_WITHIN_MS };
-        let fates: Vec<PingFate> = match router.served(ask, context).await.result {
+        let fates: Vec<PingFate> = match router.served(request, context).await.result {
             Ok(fates) => PingFates::iter(&fates).collect(),
             Err(refusal) => {
                 let code = refusal.code;

@@ -1,7 +1,8 @@
 //! Reports the sockets of this node to the partitions of their drivers. The partitions keep
 //! sessions in memory only, and a process that had them may have died. So all sessions are sent
-//! again every few seconds, in one message per node. A new leader gets them at once. The answer has
-//! the current offer of each driver, so that an offer whose push was lost still reaches the phone.
+//! again every few seconds, in one message per node. A new leader gets them at once. The response
+//! has the current offer of each driver, so that an offer whose push was lost still reaches the
+//! phone.
 
 use crate::rides::sockets::SocketRegistry;
 use crate::router::NodeRouter;
@@ -22,7 +23,7 @@ const LOOKS_BETWEEN: u32 = 25;
 /// The most sessions in one message. With about 40 bytes each, they are far below the size of a
 /// frame.
 const BATCH_MAX: usize = 2_048;
-/// How long a node may take to answer, in milliseconds.
+/// How long a node may take to respond, in milliseconds.
 const WITHIN_MS: u32 = 2_000;
 
 /// A node and its generation. A node that restarts has a new generation, and no sessions.
@@ -77,8 +78,10 @@ impl SessionRefresher {
     async fn tell(&self, node: NodeId, sessions: &[(DriverId, Session)]) -> bool {
         for batch in sessions.chunks(BATCH_MAX) {
             let context = self.router.own_context(WITHIN_MS);
-            let ask = RefreshSessions { node, sessions: batch.to_vec() };
-            let Ok(before) = self.router.served(ask, context).await.result else { return false };
+            let request = RefreshSessions { node, sessions: batch.to_vec() };
+            let Ok(before) = self.router.served(request, context).await.result else {
+                return false;
+            };
             let sockets: BTreeMap<DriverId, Session> = batch.iter().copied().collect();
             for (driver, push) in before {
                 if let Some(session) = sockets.get(&driver).copied() {

@@ -123,8 +123,8 @@ mod tests {
     fn a_drivers_place_reads_back_until_it_is_too_old_and_nonsense_is_none() {
         let now = WallMs(GOOD_MS * 3);
         let mark = Mark { index: 70_000, n: u32::MAX };
-        let offer = OfferId::mint(Slot(7), WallMs(5), 1);
-        let booking = BookingId::mint(Slot(7), WallMs(5), 2);
+        let offer = OfferId::generate(Slot(7), WallMs(5), 1);
+        let booking = BookingId::generate(Slot(7), WallMs(5), 2);
         let job = |told| Some(Job { offer, booking, told });
         for (job, ahead) in [(None, None), (job(None), Some(offer)), (job(Some(208)), None)] {
             let place = Place { mark, job, ahead };

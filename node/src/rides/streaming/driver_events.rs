@@ -1,7 +1,7 @@
 //! Converts the events of a driver to the messages to their app.
 
 use super::cursor;
-use crate::people::views::actor;
+use crate::people::views::initiator;
 use crate::rides::streams::{DriverEvent, Told, Why};
 use crate::rides::views::{offer, trip_status};
 use api::{DriverMessage, OfferEndReason};
@@ -41,7 +41,7 @@ pub(crate) fn message(
             sequence: step.sequence,
             from: step.from.map(trip_status),
             status: trip_status(step.to),
-            by: actor(step.by),
+            by: initiator(step.by),
             reason: step.reason,
             at_ms: step.at.0,
             cursor,

@@ -16,7 +16,7 @@ use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::http::sse::{BEAT_EVERY, between, json, over};
 use crate::people::eligibility;
-use crate::people::views::actor;
+use crate::people::views::initiator;
 use crate::rides::privacy::{self, Reader};
 use crate::rides::streaming::cursor::Cursor;
 use crate::rides::streams::{Down, Records, STREAMS_MAX};
@@ -136,7 +136,7 @@ pub(crate) async fn follow(
         let detail = format!("all {STREAMS_MAX} streams of this node are in use, try another node");
         Refusal::new(Code::Overloaded, detail)
     })?;
-    let come_back = between(RIDERS_COME_BACK_MS, app.mint.random());
+    let come_back = between(RIDERS_COME_BACK_MS, app.rng.random());
     let hello = Event::default().comment("following").retry(come_back);
     let clock = Arc::clone(&app.clock);
     let rider = call.only_rider();
@@ -145,7 +145,7 @@ pub(crate) async fn follow(
         Some((shown(told, own, (rider, clock.wall())), (news, clock)))
     });
     let events = stream::iter([hello]).chain(events).map(Ok::<_, Infallible>);
-    let events = events.take_until(Box::pin(over(app, call.asker())));
+    let events = events.take_until(Box::pin(over(app, call.caller())));
     Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(BEAT_EVERY)).into_response())
 }
 
@@ -230,11 +230,11 @@ fn happened(
         | EventKind::PromiseEnded { driver, offer } => {
             BookingEvent { driver_id: Some(driver), offer_id: Some(offer), ..told }
         }
-        EventKind::BookingCancelled { by } => BookingEvent { by: Some(actor(by)), ..told },
+        EventKind::BookingCancelled { by } => BookingEvent { by: Some(initiator(by)), ..told },
         EventKind::TripMoved { from, to, by } => BookingEvent {
             from: from.map(trip_status),
             to: Some(trip_status(to)),
-            by: Some(actor(by)),
+            by: Some(initiator(by)),
             ..told
         },
         EventKind::BookingReplaced { by } => BookingEvent { booking_id: Some(by), ..told },
@@ -245,7 +245,7 @@ fn happened(
             BookingEvent { safety_check: Some(safety_check(sign)), ..told }
         }
         EventKind::Registered
-        | EventKind::Standing(_)
+        | EventKind::Availability(_)
         | EventKind::OfferEnded { .. }
         | EventKind::OfferPut { .. }
         | EventKind::NextPut { .. }
@@ -287,7 +287,7 @@ const fn name(what: &EventKind) -> Option<EventName> {
         EventKind::SearchWidened { .. } => EventName::SearchWidened,
         EventKind::SafetyCheck { .. } => EventName::SafetyCheck,
         EventKind::Registered
-        | EventKind::Standing(_)
+        | EventKind::Availability(_)
         | EventKind::OfferPut { .. }
         | EventKind::OfferEnded { .. }
         | EventKind::NextPut { .. }

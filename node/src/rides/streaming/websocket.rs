@@ -3,16 +3,16 @@
 //!
 //! When a socket opens, the node registers it with the driver's partition (`RegisterSession`), so
 //! that offers are pushed to this node. [`crate::rides::sockets::session_refresh`] then repeats the
-//! registration. [`crate::rides::streams`] reads the log of the partition, and decides which messages are
-//! sent and in which order. So an event arrives even if its push was lost. An app that reconnects
-//! with its last `cursor`, to any node, gets the messages that it missed.
+//! registration. [`crate::rides::streams`] reads the log of the partition, and decides which
+//! messages are sent and in which order. So an event arrives even if its push was lost. An app that
+//! reconnects with its last `cursor`, to any node, gets the messages that it missed.
 
 mod binary;
 
 use super::cursor;
 use crate::App;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
-use crate::http::identity::Asker;
+use crate::http::identity::Caller;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::http::server::SILENCE_MAX;
@@ -32,7 +32,7 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
-use binary::{Answer, Unfit, made};
+use binary::{Response, Unfit, made};
 use proto::code::{Code, Refusal};
 use proto::edge::Refused;
 use proto::record::CityId;
@@ -131,7 +131,7 @@ impl End {
 /// current state if the cursor is missing, unknown or older than 20 hours.
 ///
 /// A browser cannot send `Authorization` here. A web app offers two subprotocols instead: `hansom`,
-/// and `hansom.token.` with the token behind it. The node answers `hansom`.
+/// and `hansom.token.` with the token behind it. The node responds with `hansom`.
 ///
 /// The node closes the socket with 1008 when the token expires, or after 16 bad messages in a row.
 /// It closes it with 1013 if the app reads too slowly, or completes no message for 75 s. A reply to
@@ -180,20 +180,20 @@ pub(crate) async fn open(
         let detail = format!("all {SOCKETS_MAX} sockets of this node are in use, try another node");
         Refusal::new(Code::Overloaded, detail)
     })?;
-    let asker = call.asker();
+    let caller = call.caller();
     let heard = app.clock.mono();
-    let held = Held { app, driver, city, context, connection, line, asker, bad: 0, heard };
+    let held = OpenSocket { app, driver, city, context, connection, line, caller, bad: 0, heard };
     let response = upgrade
         .protocols([subprotocol::NAME])
         .read_buffer_size(READ_BUFFER)
         .max_message_size(MESSAGE_MAX)
         .max_frame_size(MESSAGE_MAX)
-        .on_upgrade(move |socket| held.talk(socket));
+        .on_upgrade(move |socket| held.run_socket(socket));
     Ok(response.into_response())
 }
 
 /// An open socket.
-struct Held {
+struct OpenSocket {
     app: App,
     driver: DriverId,
     /// The driver's city. `None` until another region may serve it.
@@ -202,14 +202,14 @@ struct Held {
     connection: Connection,
     line: DriverStreamHandle,
     /// The caller with the token that opened it.
-    asker: Asker,
+    caller: Caller,
     bad: u32,
     /// When the last message was complete.
     heard: MonoMs,
 }
 
-impl Held {
-    async fn talk(mut self, mut socket: WebSocket) {
+impl OpenSocket {
+    async fn run_socket(mut self, mut socket: WebSocket) {
         let ended = self.converse(&mut socket).await;
         // This removes the registration, so that later pushes go to another socket of the driver,
         // or to none.
@@ -237,16 +237,16 @@ impl Held {
         every.tick().await; // the first tick is immediate
         let mut beats = 0;
         // The reply to the last frame. The next message is read after it is sent.
-        let mut answer: Option<Answer> = None;
+        let mut response: Option<Response> = None;
         loop {
             tokio::select! {
-                message = socket.recv(), if answer.is_none() => match message {
-                    Some(Ok(message)) => answer = self.hear(socket, message).await?,
+                message = socket.recv(), if response.is_none() => match message {
+                    Some(Ok(message)) => response = self.hear(socket, message).await?,
                     Some(Err(error)) => return Err(End::after(error)),
                     None => return Err(End::Gone),
                 },
-                frame = made(&mut answer) => {
-                    answer = None;
+                frame = made(&mut response) => {
+                    response = None;
                     send(socket, Message::binary(frame)).await?;
                 }
                 told = self.line.news.recv() => match told {
@@ -279,7 +279,7 @@ impl Held {
     }
 
     async fn beat(&mut self, socket: &mut WebSocket, beats: u32) -> Result<(), End> {
-        if let Err(refusal) = self.asker.check(&self.app) {
+        if let Err(refusal) = self.caller.check(&self.app) {
             return Err(End::Closed(close_code::POLICY, refusal.detail));
         }
         let Self { app, driver, city, context, .. } = self;
@@ -315,10 +315,10 @@ impl Held {
         &mut self,
         socket: &mut WebSocket,
         message: Message,
-    ) -> Result<Option<Answer>, End> {
+    ) -> Result<Option<Response>, End> {
         let now = self.app.clock.wall();
         self.heard = self.app.clock.mono();
-        let taken: Result<Option<Answer>, Unfit> = match message {
+        let taken: Result<Option<Response>, Unfit> = match message {
             Message::Text(text) => match self.take(&text, now) {
                 // The other positions of the message were stored, so it does not count as a bad
                 // message.
@@ -331,7 +331,7 @@ impl Held {
             },
             Message::Binary(frame) => self.take_frame(&frame, now).map(Some),
             Message::Ping(_) | Message::Pong(_) => {
-                // The WebSocket library answers pings, which costs as much as a position.
+                // The WebSocket library responds to pings, which costs as much as a position.
                 let admitted = self.app.rates.admit_pings(self.driver, 1);
                 let too_many = |refusal: Refusal| End::Closed(close_code::POLICY, refusal.detail);
                 return admitted.map(|()| None).map_err(too_many);
@@ -339,9 +339,9 @@ impl Held {
             Message::Close(_) => return Err(End::Left),
         };
         match taken {
-            Ok(answer) => {
+            Ok(response) => {
                 self.bad = 0;
-                Ok(answer)
+                Ok(response)
             }
             Err((number, refusal)) => {
                 self.bad += 1;
@@ -360,12 +360,12 @@ impl Held {
     fn take(&self, text: &str, now: WallMs) -> Result<Option<Refusal>, Refusal> {
         let message: AppMessage = serde_json::from_str(text)
             .map_err(|error| Refusal::new(Code::BadRequest, error.to_string()))?;
-        let fixes = match message {
+        let positions = match message {
             AppMessage::Ping(fix) => vec![fix],
             AppMessage::Pings { pings } => pings,
         };
-        self.app.rates.admit_pings(self.driver, fixes.len())?;
-        let checked = Checked::of(fixes.iter().map(|fix| ping(fix, self.driver)));
+        self.app.rates.admit_pings(self.driver, positions.len())?;
+        let checked = Checked::of(positions.iter().map(|fix| ping(fix, self.driver)));
         let mut checked = checked.map_err(|problem| problem.refusal)?;
         position::not_ahead(now, &mut checked.pings);
         checked.pings.into_iter().for_each(|ping| self.app.pings.take(ping));
@@ -373,7 +373,7 @@ impl Held {
     }
 }
 
-/// Sends the reason why a message was refused. A frame is answered with a frame.
+/// Sends the reason why a message was refused. The response to a frame is a frame.
 async fn tell(socket: &mut WebSocket, number: Option<u32>, refusal: &Refusal) -> Result<(), End> {
     match number {
         None => {

@@ -1,4 +1,4 @@
-//! A rider's stream: how far its events were sent, and what an answer adds. A plain value without
+//! A rider's stream: how far its events were sent, and what a response adds. A plain value without
 //! I/O.
 
 use crate::rides::streams::table::{Next, StreamState};
@@ -34,7 +34,7 @@ pub(super) struct BookingStream {
     booking: BookingId,
     trip: Option<TripId>,
     after: Option<Mark>,
-    /// `None` until the first answer.
+    /// `None` until the first response.
     now: Option<Records>,
 }
 
@@ -45,7 +45,7 @@ impl BookingStream {
         Self { rider, booking: booking.id, trip, after, now: None }
     }
 
-    /// Returns the next question. For a booking that has ended, it only verifies that all events
+    /// Returns the next query. For a booking that has ended, it only verifies that all events
     /// were sent.
     fn question(&self) -> Following {
         let Self { booking, trip, after, .. } = *self;
@@ -53,9 +53,9 @@ impl BookingStream {
         Following { of: Followee::Booking { booking, trip }, after, confirm }
     }
 
-    /// Returns the messages that follow from the answer to the last question.
-    fn news(&mut self, answer: Followed) -> Vec<Down> {
-        let Followed { upto: mark, afresh, more, events, now } = answer;
+    /// Returns the messages that follow from the response to the last query.
+    fn news(&mut self, response: Followed) -> Vec<Down> {
+        let Followed { upto: mark, afresh, more, events, now } = response;
         let had_ended = self.now.as_ref().is_some_and(has_ended);
         self.after = Some(mark);
         if let Some(Now::Booking(now)) = now {
@@ -110,13 +110,13 @@ impl StreamState for BookingStream {
         vec![self.question()]
     }
 
-    fn apply_events(&mut self, question: &Following, answer: Followed) -> (Vec<Down>, Next) {
+    fn apply_events(&mut self, question: &Following, response: Followed) -> (Vec<Down>, Next) {
         if question.after != self.after {
-            return (Vec::new(), Next::Wait); // Another answer to this question came first.
+            return (Vec::new(), Next::Wait); // Another response to this query came first.
         }
         let begins = self.now.is_none();
-        let more = answer.more;
-        let downs = self.news(answer);
+        let more = response.more;
+        let downs = self.news(response);
         let ends = |down: &Down| matches!(down, Down::End { .. } | Down::Replaced { .. });
         let next = match downs.iter().any(ends) {
             true => Next::End,
@@ -161,9 +161,9 @@ mod tests {
     }
 
     impl BookingStream {
-        fn told(&mut self, answer: Followed) -> Vec<Down> {
+        fn told(&mut self, response: Followed) -> Vec<Down> {
             let question = self.question();
-            self.apply_events(&question, answer).0
+            self.apply_events(&question, response).0
         }
     }
 
@@ -178,45 +178,45 @@ mod tests {
     }
 
     #[test]
-    fn a_story_goes_on_from_its_place_and_ends_only_when_all_was_told() {
-        let mut story = BookingStream::new(&booking(BookingState::Open), Some(at(3)));
-        let asked = story.question();
-        assert_eq!((asked.after, asked.confirm), (Some(at(3)), true));
+    fn a_stream_goes_on_from_its_place_and_ends_only_when_all_was_told() {
+        let mut follower = BookingStream::new(&booking(BookingState::Open), Some(at(3)));
+        let requested = follower.question();
+        assert_eq!((requested.after, requested.confirm), (Some(at(3)), true));
         // The records are newer than the events: the booking has ended, but that event was not sent
         // yet.
-        let downs = story.told(news(&[4, 6], 8, Some(BookingState::Expired)));
+        let downs = follower.told(news(&[4, 6], 8, Some(BookingState::Expired)));
         assert_eq!(places(&downs), [(4, false), (6, false)]);
         let newest: Vec<bool> =
             downs.iter().map(|d| matches!(d, Down::Happened { now: Some(_), .. })).collect();
         assert_eq!(newest, [false, true], "the newest event includes the current state");
-        assert_eq!((story.question().after, story.question().confirm), (Some(at(8)), true));
-        let downs = story.told(news(&[9], 9, Some(BookingState::Expired)));
+        assert_eq!((follower.question().after, follower.question().confirm), (Some(at(8)), true));
+        let downs = follower.told(news(&[9], 9, Some(BookingState::Expired)));
         assert_eq!(places(&downs), [(9, false)]);
-        let downs = story.told(news(&[], 9, Some(BookingState::Expired)));
+        let downs = follower.told(news(&[], 9, Some(BookingState::Expired)));
         assert_eq!(places(&downs), [(9, true)]);
     }
 
     #[test]
     fn a_quiet_booking_costs_no_records_and_does_not_end() {
-        let mut story = BookingStream::new(&booking(BookingState::Open), None);
+        let mut follower = BookingStream::new(&booking(BookingState::Open), None);
         let first = Followed { afresh: true, ..news(&[], 5, Some(BookingState::Open)) };
-        assert_eq!(places(&story.told(first)), [(5, false)]);
-        assert!(!story.question().confirm);
-        assert_eq!(story.told(news(&[], 7, None)), []);
-        assert_eq!(story.question().after, Some(at(7)));
+        assert_eq!(places(&follower.told(first)), [(5, false)]);
+        assert!(!follower.question().confirm);
+        assert_eq!(follower.told(news(&[], 7, None)), []);
+        assert_eq!(follower.question().after, Some(at(7)));
     }
 
     #[test]
     fn a_phone_without_gps_gives_no_reason_to_ask_the_rider() {
         let booking = booking(BookingState::Open);
         let offer = nth_offer(1);
-        let mut story = BookingStream::new(&booking, Some(at(1)));
-        story.now = Some((booking, Some(Trip { state: TripState::Arrived, ..trip(&offer) })));
+        let mut follower = BookingStream::new(&booking, Some(at(1)));
+        follower.now = Some((booking, Some(Trip { state: TripState::Arrived, ..trip(&offer) })));
         // A kilometre from the pickup.
         let point = Point::from_degrees(40.76, -73.98).unwrap();
         let sign = |accuracy_m| {
             let fix = LastPosition { driver: offer.driver, point, at: WallMs(1), accuracy_m };
-            match story.position(fix, 0) {
+            match follower.position(fix, 0) {
                 Some(Down::Position { sign, .. }) => sign,
                 other => panic!("{other:?}"),
             }

@@ -1,4 +1,4 @@
-//! A driver's stream: how far its events were sent, and what an answer or a push adds. A plain
+//! A driver's stream: how far its events were sent, and what a response or a push adds. A plain
 //! value without I/O.
 //!
 //! The driver's own log has the offers, the acceptance, and the end of each offer. The booking's
@@ -53,7 +53,7 @@ enum Step {
 #[derive(Debug)]
 pub(super) struct DriverStream {
     driver: DriverId,
-    /// `None` until the first answer, if the client sent no cursor.
+    /// `None` until the first response, if the client sent no cursor.
     place: Option<Place>,
     /// How far the log was read. It is further than `place` while events wait.
     read: Option<Mark>,
@@ -158,7 +158,7 @@ impl DriverStream {
         rests.then(|| self.told(DriverEvent::Still))
     }
 
-    fn ask_booking(&self) -> Option<Following> {
+    fn call_booking(&self) -> Option<Following> {
         // The greeting must be the first message.
         let Job { booking, told, .. } = self.job().filter(|_| self.begun)?;
         let confirm = !self.waiting.is_empty();
@@ -171,10 +171,10 @@ impl DriverStream {
     }
 
     /// Handles new events of the driver's own log.
-    fn hear_log(&mut self, after: Option<Mark>, answer: Followed) -> Vec<Told> {
-        let Followed { upto, afresh, more, events, now } = answer;
+    fn hear_log(&mut self, after: Option<Mark>, response: Followed) -> Vec<Told> {
+        let Followed { upto, afresh, more, events, now } = response;
         if after != self.read || !self.waiting.is_empty() {
-            return Vec::new(); // The same question was sent twice, and this is the second answer.
+            return Vec::new(); // The same query was sent twice, and this is the second response.
         }
         let mut told = Vec::new();
         match now {
@@ -207,7 +207,7 @@ impl DriverStream {
         self.begun = true;
         // A late push must not send an offer that has ended already.
         driver.outcomes.iter().for_each(|(offer, _)| self.note_shown(*offer));
-        self.off_duty = driver.standing().status == DriverStatus::Offline;
+        self.off_duty = driver.availability().status == DriverStatus::Offline;
         let place = self.place.filter(|place| place.job.is_none() && !self.off_duty);
         let mut told = vec![Told { news: DriverEvent::Hello { afresh: true }, place }];
         if let Some(offer) = current {
@@ -228,17 +228,17 @@ impl DriverStream {
     /// Handles the state of the booking of the current offer or trip.
     fn hear_booking(
         &mut self,
-        asked: BookingId,
+        requested: BookingId,
         after: Option<Mark>,
-        answer: Followed,
+        response: Followed,
     ) -> Vec<Told> {
         let mut told = Vec::new();
-        let Some(job) = self.job().filter(|job| job.booking == asked) else { return told };
+        let Some(job) = self.job().filter(|job| job.booking == requested) else { return told };
         if after != self.ride.after {
             return told;
         }
-        self.ride.after = Some(answer.upto);
-        let Some(Now::Booking(ride)) = answer.now else { return told };
+        self.ride.after = Some(response.upto);
+        let Some(Now::Booking(ride)) = response.now else { return told };
         let (booking, trip) = *ride;
         self.ride.trip = booking.trip;
         self.ride.why = why(&booking, job.offer);
@@ -348,7 +348,7 @@ impl DriverStream {
                 };
                 Step::Send(DriverEvent::OfferEnded { offer, booking, why })
             }
-            EventKind::Standing(DriverStatus::Accepted) => {
+            EventKind::Availability(DriverStatus::Accepted) => {
                 self.unshown = None;
                 if let Some(job) = &mut place.job {
                     job.told.get_or_insert(0);
@@ -357,7 +357,7 @@ impl DriverStream {
                 }
                 Step::Nothing
             }
-            EventKind::Standing(status) => {
+            EventKind::Availability(status) => {
                 self.off_duty = status == DriverStatus::Offline;
                 Step::Nothing
             }
@@ -403,7 +403,7 @@ impl DriverStream {
 
 /// Returns true if an offer was made after another, by the clocks of the nodes that made them.
 fn is_later(offer: OfferId, than: OfferId) -> bool {
-    offer.minted_at() > than.minted_at()
+    offer.created_at() > than.created_at()
 }
 
 impl StreamState for DriverStream {
@@ -417,9 +417,10 @@ impl StreamState for DriverStream {
         let of = Followee::Driver(self.driver);
         let after = self.read;
         let confirm = !self.begun;
-        // Waiting events are sent before the log is read further, so that at most one answer waits.
+        // Waiting events are sent before the log is read further, so that at most one response
+        // waits.
         let log = self.waiting.is_empty().then_some(Following { of, after, confirm });
-        log.into_iter().chain(self.ask_booking()).collect()
+        log.into_iter().chain(self.call_booking()).collect()
     }
 
     fn rests(&self) -> bool {
@@ -428,24 +429,24 @@ impl StreamState for DriverStream {
         self.begun && self.caught_up && self.waiting.is_empty() && !busy && !unshown
     }
 
-    fn apply_events(&mut self, question: &Following, answer: Followed) -> (Vec<Told>, Next) {
-        let asked = |shift: &Self| {
-            shift
-                .ask_booking()
-                .map(|asks| (shift.job().map(|job| job.booking), shift.ride.former, asks.confirm))
+    fn apply_events(&mut self, question: &Following, response: Followed) -> (Vec<Told>, Next) {
+        let requested = |shift: &Self| {
+            shift.call_booking().map(|requests| {
+                (shift.job().map(|job| job.booking), shift.ride.former, requests.confirm)
+            })
         };
-        let asked_before = asked(self);
+        let requested_before = requested(self);
         let waited = !self.waiting.is_empty();
-        let behind = !self.caught_up && answer.more;
+        let behind = !self.caught_up && response.more;
         let told = match question.of {
-            Followee::Driver(_) => self.hear_log(question.after, answer),
+            Followee::Driver(_) => self.hear_log(question.after, response),
             Followee::Booking { booking, .. } | Followee::Former { booking, .. } => {
-                self.hear_booking(booking, question.after, answer)
+                self.hear_booking(booking, question.after, response)
             }
         };
-        let asks = asked(self);
+        let requests = requested(self);
         let goes_on = behind || (waited && self.waiting.is_empty());
-        let hurry = goes_on || (asks.is_some() && asks != asked_before);
+        let hurry = goes_on || (requests.is_some() && requests != requested_before);
         (told, if hurry { Next::Hurry } else { Next::Wait })
     }
 }

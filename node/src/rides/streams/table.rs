@@ -1,4 +1,4 @@
-//! The table of open streams: the client of each, its next questions, and the messages that wait
+//! The table of open streams: the client of each, its next queries, and the messages that wait
 //! for its reader.
 
 use proto::rpc::{Followed, Following};
@@ -24,16 +24,17 @@ pub(super) trait StreamState {
     type Down;
     /// Returns a number for the client of the stream. It is unique within a table.
     fn whose(&self) -> u64;
-    /// Returns the questions for the leaders, a few at most.
+    /// Returns the queries for the leaders, a few at most.
     fn questions(&self) -> Vec<Following>;
     /// Returns true if every expected event will also be pushed. Then the leaders are polled less
     /// often.
     fn rests(&self) -> bool {
         false
     }
-    /// Handles an answer, which may come late or twice. Returns the messages to send, and how the
+    /// Handles a response, which may come late or twice. Returns the messages to send, and how the
     /// stream continues.
-    fn apply_events(&mut self, question: &Following, answer: Followed) -> (Vec<Self::Down>, Next);
+    fn apply_events(&mut self, question: &Following, response: Followed)
+    -> (Vec<Self::Down>, Next);
 }
 
 /// How a stream continues.
@@ -41,7 +42,7 @@ pub(super) trait StreamState {
 pub(super) enum Next {
     /// It is polled again in its next turn.
     Wait,
-    /// It has more questions and is polled at once.
+    /// It has more queries and is polled at once.
     Hurry,
     /// All events were sent.
     End,
@@ -51,7 +52,7 @@ pub(super) enum Next {
 pub(super) type StreamId = (u64, u64);
 
 struct Open<S: StreamState> {
-    story: S,
+    follower: S,
     queue: mpsc::Sender<S::Down>,
 }
 
@@ -73,8 +74,8 @@ impl<S: StreamState> Table<S> {
 
     /// Opens a stream, which is polled at once. Returns `None` if there are too many. Dropping the
     /// receiver closes the stream.
-    pub(super) fn open(&mut self, story: S) -> Option<(StreamId, mpsc::Receiver<S::Down>)> {
-        let whose = story.whose();
+    pub(super) fn open(&mut self, follower: S) -> Option<(StreamId, mpsc::Receiver<S::Down>)> {
+        let whose = follower.whose();
         let same_owner = self.streams.range((whose, 0)..=(whose, u64::MAX));
         let living = same_owner.filter(|(_, open)| !open.queue.is_closed());
         let living: Vec<StreamId> = living.map(|(id, _)| *id).collect();
@@ -90,7 +91,7 @@ impl<S: StreamState> Table<S> {
         let (queue, news) = mpsc::channel(QUEUE_MAX);
         self.last += 1;
         let id = (whose, self.last);
-        self.streams.insert(id, Open { story, queue });
+        self.streams.insert(id, Open { follower, queue });
         self.due.insert(id);
         Some((id, news))
     }
@@ -106,23 +107,24 @@ impl<S: StreamState> Table<S> {
         self.streams.retain(|_, open| !open.queue.is_closed());
     }
 
-    /// Returns the next questions. In a turn, these are the questions of all streams except most of
+    /// Returns the next queries. In a turn, these are the queries of all streams except most of
     /// the idle ones. Without a turn, they are those of streams that can't wait.
     pub(super) fn questions(&mut self, turn: Option<u64>) -> Vec<(StreamId, Following)> {
         let due = mem::take(&mut self.due);
-        let asked: Vec<_> = if let Some(turn) = turn {
+        let requested: Vec<_> = if let Some(turn) = turn {
             self.sweep();
-            let has_turn = |id: &StreamId, story: &S| {
-                !story.rests() || (id.1 + turn).is_multiple_of(REST_TURNS) || due.contains(id)
+            let has_turn = |id: &StreamId, follower: &S| {
+                !follower.rests() || (id.1 + turn).is_multiple_of(REST_TURNS) || due.contains(id)
             };
-            self.streams.iter().filter(|(id, open)| has_turn(id, &open.story)).collect()
+            self.streams.iter().filter(|(id, open)| has_turn(id, &open.follower)).collect()
         } else {
             let open = due.iter().filter_map(|id| self.streams.get_key_value(id));
             open.filter(|(_, open)| !open.queue.is_closed()).collect()
         };
         let mut questions = Vec::new();
-        for (id, open) in asked {
-            questions.extend(open.story.questions().into_iter().map(|asked| (*id, asked)));
+        for (id, open) in requested {
+            questions
+                .extend(open.follower.questions().into_iter().map(|requested| (*id, requested)));
         }
         questions
     }
@@ -132,15 +134,15 @@ impl<S: StreamState> Table<S> {
         self.due.insert(id);
     }
 
-    /// Passes an answer to its stream. Returns true if the stream must be polled again at once.
+    /// Passes a response to its stream. Returns true if the stream must be polled again at once.
     pub(super) fn apply_events(
         &mut self,
         id: StreamId,
         question: &Following,
-        answer: Followed,
+        response: Followed,
     ) -> bool {
         let Some(open) = self.streams.get_mut(&id) else { return false };
-        let (downs, next) = open.story.apply_events(question, answer);
+        let (downs, next) = open.follower.apply_events(question, response);
         if next == Next::Hurry {
             self.hurry(id);
         }
@@ -154,14 +156,14 @@ impl<S: StreamState> Table<S> {
     /// Sends each stream the message that `say` returns for it, if any.
     pub(super) fn tell_all(&mut self, say: impl Fn(&S) -> Option<S::Down>) {
         self.streams.retain(|_, open| {
-            say(&open.story).is_none_or(|down| open.queue.try_send(down).is_ok())
+            say(&open.follower).is_none_or(|down| open.queue.try_send(down).is_ok())
         });
     }
 
     /// Sends one stream the messages that `say` returns.
     pub(super) fn tell(&mut self, id: StreamId, say: impl FnOnce(&mut S) -> Vec<S::Down>) {
         if let Some(open) = self.streams.get_mut(&id) {
-            let downs = say(&mut open.story);
+            let downs = say(&mut open.follower);
             self.send(id, downs);
         }
     }
@@ -176,8 +178,8 @@ impl<S: StreamState> Table<S> {
     }
 
     /// Returns the states of all streams.
-    pub(super) fn stories(&self) -> impl Iterator<Item = &S> {
-        self.streams.values().map(|open| &open.story)
+    pub(super) fn explanations(&self) -> impl Iterator<Item = &S> {
+        self.streams.values().map(|open| &open.follower)
     }
 }
 
@@ -189,7 +191,7 @@ mod tests {
     use std::cell::Cell;
     use std::rc::Rc;
 
-    /// A stream that sends the index of each answer.
+    /// A stream that sends the index of each response.
     struct Echo(u64);
 
     impl StreamState for Echo {
@@ -200,8 +202,8 @@ mod tests {
         fn questions(&self) -> Vec<Following> {
             vec![question()]
         }
-        fn apply_events(&mut self, _: &Following, answer: Followed) -> (Vec<u64>, Next) {
-            (vec![answer.upto.index], Next::Wait)
+        fn apply_events(&mut self, _: &Following, response: Followed) -> (Vec<u64>, Next) {
+            (vec![response.upto.index], Next::Wait)
         }
     }
 
@@ -209,7 +211,7 @@ mod tests {
         Following { of: Followee::Driver(DriverId::from_raw(1)), after: None, confirm: true }
     }
 
-    fn answer(index: u64) -> Followed {
+    fn respond(index: u64) -> Followed {
         let upto = Mark { index, n: 0 };
         let events = Vec::new();
         Followed { upto, afresh: false, more: false, events, now: None }
@@ -221,7 +223,7 @@ mod tests {
         let (number, mut waiting) = table.open(Echo(1)).unwrap();
         for index in 0..=QUEUE_MAX as u64 {
             assert_eq!(table.count(), 1, "cut off before {index}");
-            table.apply_events(number, &question(), answer(index));
+            table.apply_events(number, &question(), respond(index));
         }
         assert_eq!(table.count(), 0);
         let mut told = 0;

@@ -2,17 +2,19 @@
 
 use crate::auth::Identity;
 use actors::rides::booking::attempts::offers as offers_of;
-use proto::record::matching::explain::{Asked, Considered, Dropped, Explanation, Fate, Searched};
+use proto::record::matching::explain::{
+    Considered, Dropped, Explanation, Fate, Searched, SearchedNode,
+};
 use proto::record::{Attempt, AttemptError, AttemptStatus, Booking, Offer, OfferState};
 
 /// Lists all offers of a booking, as `asker` may see them.
-pub(crate) fn offers(booking: &Booking, asker: Identity) -> Vec<api::BookingOffer> {
+pub(crate) fn offers(booking: &Booking, caller: Identity) -> Vec<api::BookingOffer> {
     let made = |(offer, state): &(Offer, OfferState)| {
         let comes = matches!(
             state,
             OfferState::Accepted | OfferState::Reassigned { .. } | OfferState::Promised
         );
-        let named = comes || asker == Identity::Driver(offer.driver) || asker.acts_for_others();
+        let named = comes || caller == Identity::Driver(offer.driver) || caller.acts_for_others();
         api::BookingOffer {
             offer_id: offer.id,
             driver_id: named.then_some(offer.driver),
@@ -82,8 +84,8 @@ pub(crate) const fn attempt_error(error: AttemptError) -> api::AttemptError {
     }
 }
 
-fn searched_node(asked: Asked) -> api::SearchedNode {
-    let Asked { node, ring_keys, hops, found } = asked;
+fn searched_node(requested: SearchedNode) -> api::SearchedNode {
+    let SearchedNode { node, ring_keys, hops, found } = requested;
     let cells = ring_keys.into_iter().map(|key| format!("{key:x}")).collect();
     api::SearchedNode { node, cells, hops, candidates: found }
 }
@@ -127,7 +129,7 @@ fn search(searched: Searched) -> api::Search {
         age_ms: searched.age_ms,
         waiting: searched.waiting,
         partial: searched.partial,
-        asked: searched.asked.into_iter().map(searched_node).collect(),
+        asked: searched.requested.into_iter().map(searched_node).collect(),
         considered: searched.considered.into_iter().map(considered_driver).collect(),
         dropped: searched.dropped.into_iter().map(dropped_driver).collect(),
         more_dropped: searched.more_dropped,
@@ -135,12 +137,12 @@ fn search(searched: Searched) -> api::Search {
 }
 
 /// Converts what one node stored about the searches of one term.
-pub(crate) fn search_log(story: Explanation) -> api::SearchLog {
+pub(crate) fn search_log(explanation: Explanation) -> api::SearchLog {
     api::SearchLog {
-        node: story.node,
-        term: story.term,
-        under_way: story.under_way,
-        searches_forgotten: story.forgotten,
-        searches: story.searches.into_iter().map(search).collect(),
+        node: explanation.node,
+        term: explanation.term,
+        under_way: explanation.under_way,
+        searches_forgotten: explanation.forgotten,
+        searches: explanation.searches.into_iter().map(search).collect(),
     }
 }

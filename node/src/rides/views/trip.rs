@@ -1,7 +1,7 @@
 //! Converts trips, receipts and trails.
 
 use super::place;
-use crate::people::views::{actor, vehicle};
+use crate::people::views::{initiator, vehicle};
 use crate::pricing::views::fare_lines;
 use actors::payments::payment::is_charged;
 use proto::record::payments::Method;
@@ -29,7 +29,7 @@ fn transition(transition: Transition) -> api::Transition {
         sequence,
         from: from.map(trip_status),
         to: trip_status(to),
-        by: actor(by),
+        by: initiator(by),
         reason,
         at_ms: at.0,
         region: region.get(),

@@ -42,7 +42,7 @@ impl SosRates {
 
 /// Returns what an app needs before an emergency.
 ///
-/// Read it at each start of the app, and keep it: in an emergency, there may be no answer.
+/// Read it at each start of the app, and keep it: in an emergency, there may be no response.
 #[utoipa::path(
     get,
     path = "/v1/sos/settings",
@@ -60,12 +60,12 @@ pub(crate) async fn settings(State(app): State<SosApp>) -> Reply {
 /// The phone draws the id at random: 128 bits as `sos_` and 26 digits, or as a UUID. It numbers and
 /// keeps each entry. The app also dials the emergency number itself. The token of a rider or driver
 /// counts for a week after it has expired, and the cluster adds their name, trip, car and emergency
-/// contacts from its records. Without a valid token, an agent decides whom to inform. Send the token
-/// with every request: once it has named the caller, requests without it change nothing.
+/// contacts from its records. Without a valid token, an agent decides whom to inform. Send the
+/// token with every request: once it has named the caller, requests without it change nothing.
 ///
-/// Send the first entry to one of the `listeners` in the settings. After 300 ms without an answer,
-/// send it to the next one as well. Then send two positions a second, and what an answer lists as
-/// `missing`. If an answer has fewer than 2 `copies`, send the next request to another listener.
+/// Send the first entry to one of the `listeners` in the settings. After 300 ms without a response,
+/// send it to the next one as well. Then send two positions a second, and what a response lists as
+/// `missing`. If a response has fewer than 2 `copies`, send the next request to another listener.
 #[utoipa::path(
     post,
     path = "/v1/sos/{id}",

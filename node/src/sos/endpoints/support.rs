@@ -1,5 +1,5 @@
-//! What the support team sees and does about emergencies. Each node answers from its own disk, so
-//! its answer may lack what another node has accepted in the last two seconds.
+//! What the support team sees and does about emergencies. Each node responds from its own disk, so
+//! its response may lack what another node has accepted in the last two seconds.
 
 use super::{Agent, InPath, SosApp, json, query};
 use crate::http::openapi;
@@ -160,7 +160,7 @@ pub(crate) async fn acknowledge(
     Ok((StatusCode::CREATED, Json(incident)).into_response())
 }
 
-/// Adds a text to an emergency. If the answer is lost, the text may be there twice.
+/// Adds a text to an emergency. If the response is lost, the text may be there twice.
 ///
 /// For support and operators.
 #[utoipa::path(

@@ -2,7 +2,7 @@
 //! core has the rules.
 
 use super::{
-    EVENT, Held, IncidentStore, PAGE, POSITION, Write, entry, row, summary_key, unreadable,
+    EVENT, IncidentStore, OnSynced, PAGE, POSITION, Write, entry, row, summary_key, unreadable,
 };
 use actors::sos::incident::retention;
 use ledger::Batch;
@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 
 impl IncidentStore {
     /// Deletes all details of incidents that were closed `keep_ms` ago, and later the rest.
-    pub(crate) async fn let_leave(&self, keep_ms: u64) -> Result<(), Refusal> {
+    pub(crate) async fn archive_expired(&self, keep_ms: u64) -> Result<(), Refusal> {
         let now = self.clock.wall();
         let is_due = |incident: &Incident| {
             retention::has_left(incident, now, keep_ms) && !retention::is_outline(incident)
@@ -103,7 +103,7 @@ impl IncidentStore {
     /// Waits until the disk has all rows of the summaries in memory.
     async fn flush(&self) -> Result<(), Refusal> {
         let (told, written) = oneshot::channel();
-        let held: Held = Box::new(move |_| {
+        let held: OnSynced = Box::new(move |_| {
             let _ = told.send(()); // the service has ended
         });
         self.place().await?.send(Write { batch: Batch::default(), held });
@@ -178,12 +178,12 @@ mod tests {
         let closed =
             EntryKind::Closed { agent: "eve".to_owned(), reason: "safe".to_owned(), taps: 1 };
         here.write(id, |_| Ok(vec![closed]), nobody()).await.unwrap();
-        here.let_leave(KEEP_MS).await.unwrap();
+        here.archive_expired(KEEP_MS).await.unwrap();
         assert!(!here.has_only_outline(id), "it was closed today");
         here.stop().await;
 
         let here = start(&disks[0], 9, 91);
-        here.let_leave(KEEP_MS).await.unwrap();
+        here.archive_expired(KEEP_MS).await.unwrap();
         assert!(here.has_only_outline(id));
         here.stop().await;
         let rows = disks[0].open().scan(b"", b"", 99).unwrap();
@@ -198,7 +198,7 @@ mod tests {
         let missing = here.lacking(id, &away.numbered(id).known).await.unwrap();
         assert_eq!(away.merge(&missing, nobody()).await.unwrap(), 4, "the closing, 3 positions");
         assert!(!away.table().get(id).unwrap().is_open());
-        away.let_leave(KEEP_MS).await.unwrap();
+        away.archive_expired(KEEP_MS).await.unwrap();
         assert!(away.has_only_outline(id));
         assert_eq!(here.differing(away.table().hashes()), []);
         assert_eq!(away.lacking(id, &here.numbered(id).known).await.unwrap(), []);
@@ -207,7 +207,7 @@ mod tests {
 
         let here = start(&disks[0], 12, 731);
         let away = start(&disks[1], 13, 731);
-        here.let_leave(KEEP_MS).await.unwrap();
+        here.archive_expired(KEEP_MS).await.unwrap();
         assert!(here.table().get(id).is_none());
         assert_eq!(away.differing(here.table().hashes()), [], "forgotten, though still stored");
         here.stop().await;

@@ -4,14 +4,14 @@
 //!   be the honest one: their emergency is accepted as one without a valid token, and an agent
 //!   checks it.
 //! * An anonymous emergency needs no proof, so each address has a few places. Many phones share
-//!   an address, so its limit never refuses a caller with a valid token. Nothing refuses an alarm of
-//!   the cluster itself.
+//!   an address, so its limit never refuses a caller with a valid token. Nothing refuses an alarm
+//!   of the cluster itself.
 //! * Strangers could fill the disk, which ends the node. What has no room is dropped, and the phone
-//!   still gets an answer. There is room for a further tap when there is none for other entries.
+//!   still gets a response. There is room for a further tap when there is none for other entries.
 
 use super::super::table::QuotaKey;
 use super::{Origin, Sender, SosCaller, Table};
-use actors::seeded_bugs::{Fault, Faults};
+use actors::seeded_bugs::{SeededBug, SeededBugs};
 use actors::sos::incident::{self, State, retention};
 use proto::code::{Code, Refusal};
 use proto::record::people::party::Party;
@@ -70,8 +70,8 @@ fn others(incident: &Incident) -> u32 {
     all.saturating_sub(incident.positions)
 }
 
-/// Returns what is stored of an entry from a phone. If the texts of the incident are too long, a tap
-/// loses its details, and a text is dropped.
+/// Returns what is stored of an entry from a phone. If the texts of the incident are too long, a
+/// tap loses its details, and a text is dropped.
 pub(super) fn fitted(incident: &Incident, entry: Entry) -> Option<Entry> {
     let has_text = matches!(entry.kind, EntryKind::Raised(_) | EntryKind::Note { .. });
     let is_too_long =
@@ -126,11 +126,11 @@ pub(crate) fn is_full(incident: &Incident) -> bool {
 pub(super) fn admit(
     table: &Table,
     sender: &Sender,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
 ) -> Result<Option<QuotaKey>, Refusal> {
     let Origin::Address(address) = sender.origin else { return Ok(None) };
     let address = QuotaKey::Address(address);
-    let caller = sender.caller.filter(|_| !faults.make(Fault::SosOneLimit));
+    let caller = sender.caller.filter(|_| !seeded_bugs.has(SeededBug::SosOneLimit));
     let (own, max) = match caller {
         Some(SosCaller { party }) if has_place(table, party) => return Ok(None),
         Some(SosCaller { party }) => (party.map(QuotaKey::Party), ANONYMOUS_WITH_TOKEN_MAX),
@@ -252,7 +252,7 @@ mod tests {
     /// Lets a sender begin incidents until they are refused. Returns how many they have begun.
     fn flood(table: &mut Table, sender: &Sender) -> usize {
         let mut begun = 0;
-        while let Ok(Some(quota_key)) = admit(table, sender, Faults::default()) {
+        while let Ok(Some(quota_key)) = admit(table, sender, SeededBugs::default()) {
             let tap = entry(table.iter().count() as u128, PHONE, 0, tap());
             table.add(&tap, true, MonoMs(0));
             table.count_against(tap.key.incident, quota_key);
@@ -276,7 +276,7 @@ mod tests {
         let floods = (2..).take_while(|address| flood(&mut table, &from(*address, None)) > 0);
         assert!(floods.count() > 500, "addresses that it takes to fill all places");
 
-        let is_admitted = |sender| admit(&table, &sender, Faults::default()).is_ok();
+        let is_admitted = |sender| admit(&table, &sender, SeededBugs::default()).is_ok();
         assert!(is_admitted(from(0, Some(Party::Rider(RiderId::from_raw(2))))));
         assert!(is_admitted(Sender { caller: None, origin: Origin::Cluster(Box::default()) }));
     }

@@ -2,7 +2,8 @@
 //! stores them. A new release that fails is then visible before its users complain.
 //!
 //! Clients choose the text of the header `X-App-Version`, so there is room for few versions, and a
-//! version that nobody uses any more gives way to a new one. Each rider or driver can introduce one.
+//! version that nobody uses any more gives way to a new one. Each rider or driver can introduce
+//! one.
 
 use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -23,7 +24,7 @@ const LENGTH_MAX: usize = 32;
 /// How long a version keeps its label without a request, in milliseconds: a day.
 const UNUSED_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// The labels of a request and its answer.
+/// The labels of a request and its response.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct AppLabels {
     app: String,

@@ -11,14 +11,14 @@ use std::sync::atomic::AtomicU64;
 /// * `restored`: another region could restore it, or has it already.
 /// * `over`: it has ended in another region, and now ends here too.
 /// * `missing`, `unreadable`: the driver's phone has no current copy, or one that does not open.
-/// * `refused`, `unanswered`: the other region could not restore it, or did not answer.
+/// * `refused`, `unanswered`: the other region could not restore it, or did not respond.
 /// * `silent`: the driver's phone was not in contact, so it is not known.
 const RESULTS: [&str; 7] =
     ["restored", "over", "missing", "unreadable", "refused", "unanswered", "silent"];
 
 /// The path at which a region returns the regions, as it knows them.
 pub(crate) const REGIONS_PATH: &str = "/v1/regions";
-/// The path at which a region answers about trips in a drill.
+/// The path at which a region responds about trips in a drill.
 pub(crate) const TRIPS_PATH: &str = "/v1/regions/trips";
 
 /// The labels of bytes between regions.
@@ -69,7 +69,7 @@ impl RegionMetrics {
         r.register("drill_seconds", "Time of other regions for the last drill", seconds);
         r.register("drill_trips", "Trips in drills with other regions", self.trips.clone());
         let bytes = self.bytes.clone();
-        r.register("region_bytes", "Bodies of requests and answers between regions", bytes);
+        r.register("region_bytes", "Bodies of requests and responses between regions", bytes);
     }
 
     /// Counts a trip by its result, one of [`RESULTS`].

@@ -19,8 +19,8 @@ struct DeliveryLabels {
 /// What the emergency service counts.
 #[derive(Debug)]
 pub struct SosMetrics {
-    /// The time until phones have their answers.
-    pub answer_seconds: Histogram,
+    /// The time until phones have their responses.
+    pub response_seconds: Histogram,
     /// Incidents that are not closed.
     pub open_incidents: Gauge,
     /// Those of them of which nobody knows who has raised them.
@@ -40,7 +40,7 @@ impl Default for SosMetrics {
             drop(deliveries.get_or_create(&DeliveryLabels { action, outcome: "failed" }));
         }
         Self {
-            answer_seconds: Histogram::new(SECONDS),
+            response_seconds: Histogram::new(SECONDS),
             open_incidents: Gauge::default(),
             anonymous_incidents: Gauge::default(),
             stored_incidents: Gauge::default(),
@@ -52,8 +52,8 @@ impl Default for SosMetrics {
 
 impl SosMetrics {
     pub(super) fn register(&self, r: &mut Registry) {
-        let answers = self.answer_seconds.clone();
-        r.register("sos_answer_seconds", "Time to answer phones in an emergency", answers);
+        let responses = self.response_seconds.clone();
+        r.register("sos_answer_seconds", "Time to respond to phones in an emergency", responses);
         let open = self.open_incidents.clone();
         r.register("sos_open_incidents", "Incidents that are not closed", open);
         let anonymous = self.anonymous_incidents.clone();

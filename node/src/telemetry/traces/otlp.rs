@@ -84,7 +84,7 @@ pub struct Span {
 
 /// The kind of a span within a node.
 pub const INTERNAL: i32 = 1;
-/// The kind of a span that answers a client.
+/// The kind of a span that responds to a client.
 pub const SERVER: i32 = 2;
 
 /// How the work of a span ended.

@@ -94,7 +94,7 @@ impl MapBox {
     }
 }
 
-/// What a node must tell. Everything that is not wanted stays empty in the answer.
+/// What a node must tell. Everything that is not wanted stays empty in the response.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapQuery {
     /// The part of the map to show.

@@ -1,4 +1,4 @@
-//! Idempotency keys of clients, and the answers that are stored for them.
+//! Idempotency keys of clients, and the responses that are stored for them.
 
 use super::Outcome;
 use crate::units::WallMs;
@@ -22,13 +22,13 @@ pub struct Idempotency {
     pub body: u64,
 }
 
-/// The first answer to an idempotency key, as stored.
+/// The first response to an idempotency key, as stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answer {
+pub struct StoredResponse {
     /// The digest of the request that the key was sent with.
     pub body: u64,
-    /// When the key was first answered.
+    /// When the key got its first response.
     pub at: WallMs,
-    /// The answer. `None` after it was moved to the archive.
+    /// The response. `None` after it was moved to the archive.
     pub outcome: Option<Outcome>,
 }

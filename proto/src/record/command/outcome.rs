@@ -13,8 +13,8 @@ pub enum Entity {
     Driver(Box<Driver>),
     Booking(Box<Booking>),
     Trip(Box<Trip>),
-    /// The idempotency key was answered before. The answer was moved to the archive, under this
-    /// key.
+    /// The idempotency key already has a response. The response was moved to the archive, under
+    /// this key.
     Kept(Key),
     /// No entity.
     Nothing,

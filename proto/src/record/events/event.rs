@@ -7,7 +7,7 @@ use crate::record::rides::booking::Offer;
 use crate::record::rides::driver::{DriverStatus, OfferEnd};
 use crate::record::rides::trip::TripState;
 use crate::record::sos::safety::Sign;
-use crate::record::{Actor, AttemptError, Key};
+use crate::record::{AttemptError, Initiator, Key};
 use crate::slot::GroupId;
 use serde::{Deserialize, Serialize};
 
@@ -48,7 +48,7 @@ pub enum EventKind {
     /// A party was registered.
     Registered,
     /// A driver's availability changed.
-    Standing(DriverStatus),
+    Availability(DriverStatus),
     /// A booking was created.
     BookingCreated,
     /// An offer was made.
@@ -78,7 +78,7 @@ pub enum EventKind {
     /// A booking was cancelled.
     BookingCancelled {
         /// The party that cancelled it.
-        by: Actor,
+        by: Initiator,
     },
     /// The search ended without a driver.
     BookingExpired,
@@ -91,7 +91,7 @@ pub enum EventKind {
         /// The state after.
         to: TripState,
         /// The party that changed the state.
-        by: Actor,
+        by: Initiator,
     },
     /// Another booking replaces this one.
     BookingReplaced {

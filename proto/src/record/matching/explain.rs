@@ -33,7 +33,7 @@ pub enum Filter {
     TooFar,
     /// The driver was offered this booking before, or cancelled it.
     OfferedBefore,
-    /// The driver's node did not answer a claim.
+    /// The driver's node did not respond to a claim.
     Silent,
     /// The driver would take too long to reach the pickup.
     PickupCap,
@@ -94,13 +94,13 @@ pub struct Dropped {
 
 /// A node that owns cells within the radius and was searched.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Asked {
+pub struct SearchedNode {
     pub node: NodeId,
     /// The cells that were searched, as ring keys.
     pub ring_keys: Vec<u64>,
     /// The number of forwards to the node: 0 for the searching node itself.
     pub hops: u8,
-    /// How many candidates it returned. `None` if it did not answer in time.
+    /// How many candidates it returned. `None` if it did not respond in time.
     pub found: Option<u16>,
 }
 
@@ -109,7 +109,7 @@ pub struct Asked {
 pub enum Fate {
     /// No claim was sent, because the driver was not needed.
     NotAsked,
-    /// A claim was sent; its answer is outstanding.
+    /// A claim was sent; its response is outstanding.
     Asked,
     /// The driver was reserved for the booking.
     Granted,
@@ -117,7 +117,7 @@ pub enum Fate {
     Lost(Option<BookingId>),
     /// The driver was not free. Contains the booking that they were busy with, if known.
     Busy(Option<BookingId>),
-    /// The driver's actor did not answer.
+    /// The driver's actor did not respond.
     Silent,
 }
 
@@ -152,10 +152,10 @@ pub struct Searched {
     pub age_ms: u32,
     /// The number of other bookings that waited in the area.
     pub waiting: u32,
-    /// Whether some owner did not answer in time.
+    /// Whether some owner did not respond in time.
     pub partial: bool,
     /// The nodes that were searched.
-    pub asked: Vec<Asked>,
+    pub requested: Vec<SearchedNode>,
     /// Eligible drivers, best first, at most [`CONSIDERED_MAX`].
     pub considered: Vec<Considered>,
     /// Ineligible drivers, nearest first, at most [`DROPPED_MAX`].

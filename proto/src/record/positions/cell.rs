@@ -34,7 +34,7 @@ pub enum PingFate {
     Stale = 1,
     /// The ping was rejected: there is no room, or its values are invalid.
     Refused = 2,
-    /// The owner of the ping's cell did not answer. The ping may have been applied.
+    /// The owner of the ping's cell did not respond. The ping may have been applied.
     Lost = 3,
 }
 
@@ -67,7 +67,7 @@ pub struct PingCounts {
     pub stale: u32,
     /// Rejected pings: there is no room, or their values are invalid.
     pub refused: u32,
-    /// Pings whose cell owner did not answer.
+    /// Pings whose cell owner did not respond.
     pub lost: u32,
 }
 

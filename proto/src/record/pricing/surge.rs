@@ -8,22 +8,22 @@ pub const ROWS_MAX: usize = 4_096;
 
 /// The surge table of a city in one minute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Market {
+pub struct SurgeTable {
     pub city: CityId,
     /// The minute in which the table applies, in minutes since 1970-01-01 UTC.
     pub minute: u64,
     /// The rows in order of vehicle type and area, each pair once, at most [`ROWS_MAX`].
-    pub rows: Vec<MarketRow>,
+    pub rows: Vec<SurgeRow>,
 }
 
 /// Riders and cars of one vehicle type in an area, and the surge there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MarketRow {
+pub struct SurgeRow {
     pub kind: VehicleType,
     /// The r7 cell.
     pub area: u64,
     /// Riders who booked here in the last five minutes, each once.
-    pub asked: u32,
+    pub requested: u32,
     /// Those of them who got a driver.
     pub found: u32,
     /// Free drivers, and drivers who went off duty here in the last five minutes.
@@ -34,9 +34,9 @@ pub struct MarketRow {
     pub surge_bp: u32,
 }
 
-impl Market {
+impl SurgeTable {
     /// Returns the row of an area. `None` if the table has no such row.
-    pub fn row(&self, kind: VehicleType, area: u64) -> Option<&MarketRow> {
+    pub fn row(&self, kind: VehicleType, area: u64) -> Option<&SurgeRow> {
         let found = self.rows.binary_search_by_key(&(kind, area), |row| (row.kind, row.area));
         self.rows.get(found.ok()?)
     }

@@ -4,7 +4,7 @@ use crate::ids::{BookingId, DriverId, OfferId, RiderId, TripId};
 use crate::record::payments::{Card, Method, PaymentTerms};
 use crate::record::people::vehicle::{Capabilities, VehicleTypes};
 use crate::record::pricing::fare::Quote;
-use crate::record::{Actor, Attempt, CityId, Place, VehicleType};
+use crate::record::{Attempt, CityId, Initiator, Place, VehicleType};
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 
@@ -133,7 +133,7 @@ pub enum BookingState {
     /// The booking ended before a trip was completed.
     Cancelled {
         /// The party that cancelled.
-        by: Actor,
+        by: Initiator,
         /// The reason, in the client's words.
         reason: String,
     },

@@ -30,7 +30,7 @@ pub enum Duty {
 pub enum Commitment {
     /// The driver has an offer to answer. A timer can free them.
     Offered { offer: Offer },
-    /// The driver accepted. Only the booking's answer or the end of the trip frees them; no timer
+    /// The driver accepted. Only the booking's response or the end of the trip frees them; no timer
     /// does.
     Accepted {
         offer: Offer,
@@ -206,21 +206,21 @@ impl DriverAvailability {
 impl Driver {
     /// Returns the driver's availability, with what is known of the rider on board. If the rider
     /// belongs to the current trip, the driver is going to the end of that trip.
-    pub fn standing_aboard(&self, aboard: Option<Aboard>) -> DriverAvailability {
-        let standing = self.standing();
+    pub fn availability_aboard(&self, aboard: Option<Aboard>) -> DriverAvailability {
+        let availability = self.availability();
         let Some(Commitment::Accepted { offer, trip: Some(_), .. }) = &self.current else {
-            return standing;
+            return availability;
         };
         let Some(aboard) = aboard.filter(|aboard| aboard.offer == offer.id) else {
-            return standing;
+            return availability;
         };
         let counts = !aboard.paused && self.next.is_none();
-        let seats_free = if counts { self.vehicle.seats } else { standing.seats_free };
+        let seats_free = if counts { self.vehicle.seats } else { availability.seats_free };
         let next_stop = Some(NextStop::Dropoff { at: offer.destination, counts });
-        DriverAvailability { next_stop, seats_free, ..standing }
+        DriverAvailability { next_stop, seats_free, ..availability }
     }
     /// Returns the driver's availability, according to the record.
-    pub fn standing(&self) -> DriverAvailability {
+    pub fn availability(&self) -> DriverAvailability {
         let next_stop = match &self.current {
             Some(Commitment::Accepted { offer, .. }) => Some(NextStop::Pickup(offer.pickup)),
             Some(Commitment::Offered { .. }) | None => None,
@@ -256,8 +256,8 @@ impl Driver {
         let count =
             |wanted: OfferEnd| self.outcomes.iter().filter(|(_, end)| *end == wanted).count();
         let accepted = count(OfferEnd::Done) + usize::from(on_trip);
-        let asked = accepted + count(OfferEnd::Declined) + count(OfferEnd::Expired);
-        u32::try_from((accepted * 10_000).checked_div(asked)?).ok()
+        let requested = accepted + count(OfferEnd::Declined) + count(OfferEnd::Expired);
+        u32::try_from((accepted * 10_000).checked_div(requested)?).ok()
     }
     /// Returns what the rider sees of the driver.
     pub fn card(&self) -> DriverCard {
@@ -288,8 +288,8 @@ mod tests {
     fn offer(n: u64) -> Offer {
         let created_at = WallMs(1);
         Offer {
-            id: OfferId::mint(Slot(1), created_at, n),
-            booking: BookingId::mint(Slot(1), created_at, n),
+            id: OfferId::generate(Slot(1), created_at, n),
+            booking: BookingId::generate(Slot(1), created_at, n),
             driver: DriverId::from_raw(1),
             attempt: 1,
             rank: 1,
@@ -344,23 +344,23 @@ mod tests {
         let mut dee = dee();
         let riding = |n| Some(Aboard { offer: offer(n).id, paused: false });
         let going = |dee: &Driver, aboard| {
-            let standing = dee.standing_aboard(aboard);
-            (standing.next_stop, standing.seats_free)
+            let availability = dee.availability_aboard(aboard);
+            (availability.next_stop, availability.seats_free)
         };
         assert_eq!(going(&dee, riding(1)), (None, 4));
         dee.current = Some(Commitment::Offered { offer: offer(1) });
         assert_eq!(going(&dee, riding(1)), (None, 4), "an offer is no ride");
-        let trip = Some(TripId::mint(Slot(1), WallMs(1), 1));
+        let trip = Some(TripId::generate(Slot(1), WallMs(1), 1));
         dee.current = Some(Commitment::Accepted { offer: offer(1), accept_key: None, trip });
         let pickup = Some(NextStop::Pickup(offer(1).pickup));
         assert_eq!(going(&dee, None), (pickup, 0));
         assert_eq!(going(&dee, riding(2)), (pickup, 0), "that rider got out");
         let dropoff = |counts| Some(NextStop::Dropoff { at: offer(1).destination, counts });
         assert_eq!(going(&dee, riding(1)), (dropoff(true), 4));
-        assert_eq!(dee.standing_aboard(riding(1)).ends(), Some(offer(1).destination));
+        assert_eq!(dee.availability_aboard(riding(1)).ends(), Some(offer(1).destination));
         let paused = Some(Aboard { offer: offer(1).id, paused: true });
         assert_eq!(going(&dee, paused), (dropoff(false), 0));
-        assert_eq!(dee.standing_aboard(paused).ends(), None);
+        assert_eq!(dee.availability_aboard(paused).ends(), None);
         dee.next = Some(Commitment::Offered { offer: offer(2) });
         assert_eq!(going(&dee, riding(1)), (dropoff(false), 0), "the next ride has the seats");
     }

@@ -16,7 +16,7 @@ pub struct Rider {
     pub name: String,
     /// The active booking, from its creation to the end of its trip. There is at most one.
     pub active: Option<BookingId>,
-    /// The rider's phone number, code, language and wishes.
+    /// The rider's phone number, code, language and preferences.
     pub profile: Profile,
     /// A temporary ban from new bookings.
     pub ban: Option<Ban>,

@@ -6,7 +6,7 @@ use crate::record::payments::Method;
 use crate::record::people::party::{Phone, Pin};
 use crate::record::people::vehicle::Vehicle;
 use crate::record::pricing::fare::{Bill, Currency, Doubt, Quote};
-use crate::record::{Actor, Place};
+use crate::record::{Initiator, Place};
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +53,7 @@ pub struct Transition {
     /// The state after.
     pub to: TripState,
     /// The party that changed the state.
-    pub by: Actor,
+    pub by: Initiator,
     /// The reason; may be empty.
     pub reason: String,
     /// When the state changed.

@@ -1,5 +1,6 @@
-//! Incidents of the emergency service. An incident is a set of immutable entries, and nodes merge
-//! their sets by union. So entries need no order, and any node accepts them alone.
+//! Incidents of the emergency service. An incident is a grow-only set of immutable entries (a
+//! CRDT), and nodes merge their sets by union. So entries need no order, and any node accepts them
+//! alone.
 
 mod numbers;
 mod sent_entries;
@@ -213,9 +214,9 @@ impl Action {
 /// How a delivery ended. The later ones replace the earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum DeliveryOutcome {
-    /// Nobody has the notice. The node repeats it.
+    /// Nobody has the notification. The node repeats it.
     Failed,
-    /// A service has the notice, or an agent sees the task.
+    /// A service has the notification, or an agent sees the task.
     Sent,
     /// The recipient has taken over, or an agent has finished the task.
     Confirmed,

@@ -1,7 +1,7 @@
-//! The consumer of the events of a storm.
+//! The consumer of the events of a run with faults.
 
 use super::{City, LOOK_EVERY};
-use crate::invariants::Broken;
+use crate::invariants::Violation;
 use crate::world::libc_overrides;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -10,13 +10,13 @@ use tokio::time::sleep;
 const LEFT_AT_END: Duration = Duration::from_secs(3);
 
 /// Waits for the last events, and compares what the consumer has taken with the records at the end.
-pub async fn judge(city: &City) -> Vec<Broken> {
+pub async fn check(city: &City) -> Vec<Violation> {
     let Some(sink) = city.cluster.sink() else { return Vec::new() };
     let until = city.plan.end.saturating_sub(LEFT_AT_END);
     let at_end = city.at_end.borrow().clone();
-    while !sink.judge(&at_end).is_empty() && libc_overrides::now() < until {
+    while !sink.check(&at_end).is_empty() && libc_overrides::now() < until {
         sleep(LOOK_EVERY).await;
     }
-    let broken = sink.judge(&at_end).into_iter();
-    broken.map(|one| Broken::new(one.law(), one.to_string())).collect()
+    let violations = sink.check(&at_end).into_iter();
+    violations.map(|one| Violation::new(one.invariant(), one.to_string())).collect()
 }

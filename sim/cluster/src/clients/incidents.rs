@@ -1,9 +1,9 @@
-//! Emergencies in a storm. Callers press the emergency button, and their phones do what `proto`
+//! Emergencies in a run with faults. Callers press the emergency button, and their phones do what `proto`
 //! says. Support takes over and closes. At the end, all nodes must show the same.
 
 use super::{CORNER, City, ms, now_ms};
 use crate::clients::phone::{get_once, sos_once};
-use crate::invariants::Broken;
+use crate::invariants::Violation;
 use crate::random::SeededRng;
 use crate::world::hosts::name;
 use crate::world::libc_overrides;
@@ -14,10 +14,10 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use proto::{IncidentId, MonoMs, Point, WallMs};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use sim_harness::checker::incidents::judge_incidents;
-use sim_harness::history::{IncidentSeen, Read, Seen, What};
+use sim_harness::checker::incidents::check_incidents;
+use sim_harness::history::{IncidentObservation, Observation, Operation, Read};
 use sim_harness::sos::records::{IncidentAtEnd, IncidentsAtEnd, Reach};
-use sim_harness::sos::{Act, Agent, Caller, CallerPlan, Outcome, SosAnswer, Step};
+use sim_harness::sos::{Act, Agent, Caller, CallerPlan, Outcome, SosResponse, Step};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -32,8 +32,8 @@ const CALL_EVERY: Duration = Duration::from_secs(1);
 const FINISH_WITHIN: Duration = Duration::from_secs(20);
 /// All nodes show the same this long after the last change.
 const MERGED_WITHIN: Duration = Duration::from_secs(5);
-/// How long a phone waits for an answer. Long before, it asks the next node.
-const ANSWER_WITHIN: Duration = Duration::from_millis(2_500);
+/// How long a phone waits for a response. Long before, it asks the next node.
+const RESPONSE_WITHIN: Duration = Duration::from_millis(2_500);
 /// The same for support.
 const ACT_WITHIN: Duration = Duration::from_secs(1);
 /// How often support reads the list of each node, and looks for something to do.
@@ -43,9 +43,9 @@ const ACT_EVERY: Duration = Duration::from_millis(50);
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 const CHECK_WITHIN: Duration = Duration::from_millis(200);
 /// A phone asks the next node after 300 ms. If more nodes than this are silent, it may need longer
-/// than the law allows, so the law does not apply.
+/// than the invariant allows, so the invariant does not apply.
 const SILENT_MAX: usize = 3;
-/// How long ago a phone has just broken. An answer comes before most disks have synced.
+/// How long ago a phone has just broken. A response comes before most disks have synced.
 const JUST: Duration = Duration::from_millis(2);
 
 /// What phones and support do.
@@ -70,12 +70,12 @@ fn mono() -> MonoMs {
     MonoMs(ms())
 }
 
-fn note(city: &City, seen: Vec<IncidentSeen>) {
+fn note(city: &City, seen: Vec<IncidentObservation>) {
     for seen in seen {
-        if matches!(seen, IncidentSeen::Broke { .. }) {
+        if matches!(seen, IncidentObservation::Broke { .. }) {
             city.emergencies.broke.set(Some(libc_overrides::now()));
         }
-        city.note(What::Incident(seen));
+        city.history.note(Operation::Incident(seen));
     }
 }
 
@@ -84,13 +84,13 @@ fn parsed<T: DeserializeOwned>(body: Value) -> T {
     serde_json::from_value(body).unwrap_or_else(|error| panic!("{error}: {text}"))
 }
 
-/// Lets callers press the button until all faults have ended, and returns the broken laws.
-pub async fn run(city: Rc<City>) -> Result<Vec<Broken>, JoinError> {
+/// Lets callers press the button until all faults have ended, and returns the violations.
+pub async fn run(city: Rc<City>) -> Result<Vec<Violation>, JoinError> {
     let others = [spawn_local(check(Rc::clone(&city))), spawn_local(support(Rc::clone(&city)))];
-    let mut dice = SeededRng::of(city.seed, "callers");
+    let mut rng = SeededRng::of(city.seed, "callers");
     let mut callers = Vec::new();
     while !city.is_closing() {
-        callers.push(spawn_local(call(Rc::clone(&city), callers.len(), dice.bits())));
+        callers.push(spawn_local(call(Rc::clone(&city), callers.len(), rng.bits())));
         sleep(CALL_EVERY).await;
     }
     for caller in callers {
@@ -101,14 +101,14 @@ pub async fn run(city: Rc<City>) -> Result<Vec<Broken>, JoinError> {
         other.await?;
     }
     sleep(MERGED_WITHIN).await;
-    let seen = city.seen();
+    let seen = city.history.read();
     let at_end = IncidentsAtEnd {
         nodes: read_back(&city, &seen).await,
         alarms: city.cluster.centre().map_or_else(Vec::new, |centre| centre.alarms()),
         reach: city.emergencies.reach.borrow().clone(),
     };
-    let broken = judge_incidents(&seen, &at_end);
-    Ok(broken.iter().map(|one| Broken::new(one.law(), one.to_string())).collect())
+    let violations = check_incidents(&seen, &at_end);
+    Ok(violations.iter().map(|one| Violation::new(one.invariant(), one.to_string())).collect())
 }
 
 /// Whether phones and support must have finished.
@@ -118,13 +118,13 @@ fn is_late(city: &City) -> bool {
 
 /// Lets a caller press the button, and sends what their phone decides to send.
 async fn call(city: Rc<City>, number: usize, bits: u64) {
-    let mut dice = SeededRng::of(bits, "caller");
-    let doors = city.lines.doors.borrow().clone();
-    let plan = CallerPlan::random(number, |n| dice.one_of(0..n));
-    let incident = IncidentId::from_raw(u128::from(bits) << 64 | u128::from(dice.bits()));
+    let mut rng = SeededRng::of(bits, "caller");
+    let known_nodes = city.lines.known_nodes();
+    let plan = CallerPlan::random(number, |n| rng.one_of(0..n));
+    let incident = IncidentId::from_raw(u128::from(bits) << 64 | u128::from(rng.bits()));
     let at = Point::from_degrees(CORNER.0, CORNER.1).expect("a place");
-    let mut caller = Caller::new(incident, (doors.len(), number), (at, None), plan, mono());
-    let mut answers = FuturesUnordered::new();
+    let mut caller = Caller::new(incident, (known_nodes.len(), number), (at, None), plan, mono());
+    let mut responses = FuturesUnordered::new();
     while !is_late(&city) {
         if city.is_closing() && city.emergencies.agent.borrow().is_idle() {
             caller.hurry(WallMs(now_ms()));
@@ -133,10 +133,12 @@ async fn call(city: Rc<City>, number: usize, bits: u64) {
         note(&city, caller.take_seen());
         match step {
             Step::Done => return,
-            Step::Send(request) => answers.push(send(doors[request.listener], incident, request)),
+            Step::Send(request) => {
+                responses.push(send(known_nodes[request.listener], incident, request))
+            }
             Step::Wait(wait_ms) => tokio::select! {
-                Some((request, answer)) = answers.next() => {
-                    caller.answered(&request, answer);
+                Some((request, response)) = responses.next() => {
+                    caller.responded(&request, response);
                     note(&city, caller.take_seen());
                 }
                 () = sleep(Duration::from_millis(wait_ms)) => {}
@@ -146,36 +148,36 @@ async fn call(city: Rc<City>, number: usize, bits: u64) {
 }
 
 /// Sends a request once.
-async fn send(node: usize, incident: IncidentId, request: SosRequest) -> (SosRequest, SosAnswer) {
+async fn send(node: usize, incident: IncidentId, request: SosRequest) -> (SosRequest, SosResponse) {
     let path = format!("/v1/sos/{incident}");
     let body = json!(request.upload);
-    let answer = match sos_once(node, ANSWER_WITHIN, ("POST", &path, Some(&body))).await {
+    let response = match sos_once(node, RESPONSE_WITHIN, ("POST", &path, Some(&body))).await {
         Ok((200 | 201, receipt)) => Ok(parsed(receipt)),
         Ok((_, problem)) => Err(problem["retry_after_ms"].as_u64()),
         Err(_) => Err(None),
     };
-    (request, answer)
+    (request, response)
 }
 
 /// Checks all nodes that clients know, again and again.
 async fn check(city: Rc<City>) {
-    // For each node, when the last check began. A node without an answer is missing.
+    // For each node, when the last check began. A node without a response is missing.
     let mut since: BTreeMap<usize, u64> = BTreeMap::new();
     while !city.emergencies.over.get() {
-        let asked_ms = ms();
-        let doors = city.lines.doors.borrow().clone();
-        let answers = join_all(doors.iter().map(|node| async move {
-            let answer = timeout(CHECK_WITHIN, get_once(*node, "/healthz")).await;
-            matches!(answer, Ok(Ok((200, _)))).then_some(*node)
+        let sent_ms = ms();
+        let known_nodes = city.lines.known_nodes();
+        let responses = join_all(known_nodes.iter().map(|node| async move {
+            let response = timeout(CHECK_WITHIN, get_once(*node, "/healthz")).await;
+            matches!(response, Ok(Ok((200, _)))).then_some(*node)
         }));
-        let answered: BTreeSet<usize> = answers.await.into_iter().flatten().collect();
-        since.retain(|node, _| answered.contains(node));
-        if doors.len() - answered.len() > SILENT_MAX {
+        let responded: BTreeSet<usize> = responses.await.into_iter().flatten().collect();
+        since.retain(|node, _| responded.contains(node));
+        if known_nodes.len() - responded.len() > SILENT_MAX {
             since.clear();
         } else {
-            for node in answered {
-                if let Some(from_ms) = since.insert(node, asked_ms) {
-                    city.emergencies.reach.borrow_mut().served(node, from_ms, asked_ms);
+            for node in responded {
+                if let Some(from_ms) = since.insert(node, sent_ms) {
+                    city.emergencies.reach.borrow_mut().served(node, from_ms, sent_ms);
                 }
             }
         }
@@ -185,7 +187,7 @@ async fn check(city: Rc<City>) {
 
 /// Takes over all emergencies, and closes them.
 async fn support(city: Rc<City>) {
-    let mut dice = SeededRng::of(city.seed, "support");
+    let mut rng = SeededRng::of(city.seed, "support");
     let mut look_at = Duration::ZERO;
     let is_over = || {
         let is_idle = city.emergencies.agent.borrow().is_idle();
@@ -198,12 +200,12 @@ async fn support(city: Rc<City>) {
         }
         if now >= look_at {
             look_at = now + LOOK_EVERY;
-            for node in city.lines.doors.borrow().iter() {
+            for node in city.lines.known_nodes().iter() {
                 spawn_local(look(Rc::clone(&city), *node));
             }
         }
         while let Some((incident, act)) = next(&city) {
-            let node = city.lines.any(&mut dice);
+            let node = city.lines.any(&mut rng);
             spawn_local(perform(Rc::clone(&city), node, incident, act));
         }
         sleep(ACT_EVERY).await;
@@ -252,9 +254,11 @@ async fn perform(city: Rc<City>, node: usize, incident: IncidentId, act: Act) {
 type Shown = BTreeMap<IncidentId, IncidentAtEnd>;
 
 /// Reads all emergencies from each running node.
-async fn read_back(city: &City, seen: &[Seen]) -> BTreeMap<String, Read<Shown>> {
-    let taps = seen.iter().filter_map(|Seen { what, .. }| {
-        let What::Incident(IncidentSeen::Tapped { incident, .. }) = what else { return None };
+async fn read_back(city: &City, seen: &[Observation]) -> BTreeMap<String, Read<Shown>> {
+    let taps = seen.iter().filter_map(|Observation { operation, .. }| {
+        let Operation::Incident(IncidentObservation::Tapped { incident, .. }) = operation else {
+            return None;
+        };
         Some(*incident)
     });
     let incidents: BTreeSet<IncidentId> = taps.collect();
@@ -263,7 +267,7 @@ async fn read_back(city: &City, seen: &[Seen]) -> BTreeMap<String, Read<Shown>> 
         let reads = join_all(incidents.iter().map(|incident| read_one(node, *incident))).await;
         let read = match reads.into_iter().collect::<io::Result<Vec<_>>>() {
             Ok(shown) => Read::Is(shown.into_iter().flatten().collect()),
-            Err(_) => Read::NoAnswer,
+            Err(_) => Read::NoResponse,
         };
         nodes.insert(name(node), read);
     }
@@ -276,13 +280,13 @@ async fn read_one(
     incident: IncidentId,
 ) -> io::Result<Option<(IncidentId, IncidentAtEnd)>> {
     let path = format!("/v1/sos/{incident}");
-    let details = match sos_once(node, ANSWER_WITHIN, ("GET", &path, None)).await? {
+    let details = match sos_once(node, RESPONSE_WITHIN, ("GET", &path, None)).await? {
         (200, details) => parsed::<IncidentDetails>(details),
         (404, _) => return Ok(None),
         (_, problem) => return Err(io::Error::other(problem.to_string())),
     };
     let path = format!("{path}/trail");
-    let (_, trail) = sos_once(node, ANSWER_WITHIN, ("GET", &path, None)).await?;
+    let (_, trail) = sos_once(node, RESPONSE_WITHIN, ("GET", &path, None)).await?;
     // A page has more points than a caller sends in a minute.
     let trail = parsed::<IncidentTrail>(trail).points.iter().map(|point| point.n).collect();
     Ok(Some((incident, IncidentAtEnd::new(&details, trail))))

@@ -50,12 +50,12 @@ pub async fn run(city: Rc<City>) {
     phone.sign_in(Party::Driver(me.to_string()));
     settled("going online", phone.post(&format!("/v1/drivers/{me}/online"), json!({})).await);
     while !is_over(&city) {
-        let node = phone.door();
+        let node = phone.node();
         if let Err(error) = watch(&city, &mut phone, me, node).await {
             // The node is down, or the connection broke.
             tracing::debug!(node, %error, "live map lost");
         }
-        let pause = phone.dice().ms(CLOSED_MS);
+        let pause = phone.rng().ms(CLOSED_MS);
         sleep(pause).await;
     }
     closes(&city).await;
@@ -67,18 +67,18 @@ fn is_over(city: &City) -> bool {
 
 /// Keeps the map of one node open for a while, and checks each picture.
 async fn watch(city: &City, phone: &mut Phone, me: DriverId, node: usize) -> io::Result<()> {
-    let ends = libc_overrides::now() + phone.dice().ms(OPEN_MS);
+    let ends = libc_overrides::now() + phone.rng().ms(OPEN_MS);
     let mut map = timeout(SILENT_MAX, open(node)).await.map_err(io::Error::other)??;
     while libc_overrides::now() < ends && !is_over(city) {
         let cars = timeout(SILENT_MAX, next_cars(&mut map)).await.map_err(io::Error::other)??;
         city.accuse(once(node, &cars));
         city.pictures.set(city.pictures.get() + 1);
-        let pause = phone.dice().ms(PAUSE_MS);
+        let pause = phone.rng().ms(PAUSE_MS);
         sleep(pause).await;
         let lng = BETWEEN[city.pictures.get() % BETWEEN.len()];
         let ping = json!({ "lat": NORTH, "lng": lng, "ts": now_ms() });
         let path = format!("/v1/drivers/{me}/location");
-        let to = phone.door();
+        let to = phone.node();
         // A lost position is no mistake.
         let _lost = phone.try_at(to, PING_WITHIN, ("POST", &path, "wanderer", Some(&ping))).await;
     }
@@ -112,12 +112,12 @@ async fn closes(city: &City) {
     for period in 1..=PERIODS_MAX {
         let before = city.cluster.map_requests();
         sleep(PERIOD).await;
-        let broken = idle(&before, &city.cluster.map_requests());
-        if broken.is_empty() {
+        let violations = idle(&before, &city.cluster.map_requests());
+        if violations.is_empty() {
             return;
         }
         if period == PERIODS_MAX {
-            city.accuse(broken);
+            city.accuse(violations);
         }
     }
 }

@@ -1,53 +1,51 @@
-//! The clients of a simulated cluster, from its founding to the evidence for the checks. `rider`
-//! and `driver` have files of their own.
+//! The clients of a simulated cluster, from its bootstrap to the evidence for the checks.
 
-pub mod driver;
 pub mod events;
 pub mod incidents;
 pub mod live_map;
+pub mod network;
 pub mod office;
-pub mod payments;
+pub mod people;
 pub mod phone;
 pub mod position_probe;
 pub mod prices;
-pub mod regions;
-pub mod retries;
-pub mod rider;
 pub mod rush;
 pub mod write_probe;
 
-use crate::clients::driver::drive;
 use crate::clients::incidents::Emergencies;
 use crate::clients::office::Office;
-use crate::clients::phone::{Lines, NO_ANSWER, Party, Phone, Refused, get_once};
-use crate::clients::retries::Rules;
-use crate::clients::rider::ride;
-use crate::invariants::Broken;
+use crate::clients::people::{drive, ride};
+use crate::clients::phone::{Lines, Party, Phone, Refused, Rules, get_once};
+use crate::invariants::Violation;
 use crate::invariants::converged::{self, Unrest};
-use crate::invariants::located::{self, Look};
+use crate::invariants::located::{self, Probe};
 use crate::invariants::recovered::Hail;
 use crate::invariants::served::Service;
 use crate::invariants::takeover::Takeovers;
 use crate::plan::fault::Fault;
 use crate::plan::schedule::Schedule;
 use crate::random::SeededRng;
-use crate::world::hosts::{http, name};
+use crate::world::clock::TrueClock;
+use crate::world::hosts::{MACHINES_MAX, http, name};
 use crate::world::libc_overrides;
 use crate::world::nodes::Cluster;
-use proto::{BookingId, DriverId, TripId};
+use proto::DriverId;
+use proto::units::Clock;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use sim_harness::checker::cities;
-use sim_harness::history::{
-    AtEnd, BookingAtEnd, DriverAtEnd, Read, Seen, Shown, TripAtEnd, What, is_reassigned,
-};
+use sim_harness::checker::payments::check_payments;
+use sim_harness::clients::addresses::NodeAddresses;
+use sim_harness::clients::counters::ClientCounters;
+use sim_harness::clients::population::Population;
+use sim_harness::history::{AtEnd, History, Observation, Operation};
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 use std::rc::Rc;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::spawn_local;
+use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::sleep;
 
 /// Poll interval of all waits for a state.
@@ -57,13 +55,13 @@ const LOOKS_MAX: u32 = 360;
 
 /// How riders and drivers behave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Manners {
+pub enum Workload {
     /// Each rider rides twice. Each booking is declined once at most, and never cancelled.
     Quiet,
     /// Riders book until all faults have ended, cancel some bookings, and want more drivers than
     /// there are. Drivers decline offers, ignore them, and cancel trips.
-    Stormy,
-    /// Drivers behave as in a storm. Riders arrive at a constant rate, whatever happens to them:
+    Chaotic,
+    /// Drivers behave as in a run with faults. Riders arrive at a constant rate, whatever happens to them:
     /// see `rush`.
     Rush,
 }
@@ -95,7 +93,7 @@ pub struct City {
     /// The plan of the run.
     pub plan: Rc<Schedule>,
     /// How riders and drivers behave.
-    pub manners: Manners,
+    pub workload: Workload,
     /// What all phones share.
     pub lines: Rc<Lines>,
     /// The machines, for checks that clients cannot make.
@@ -110,8 +108,12 @@ pub struct City {
     pub service: RefCell<Service>,
     /// Duration of takeovers.
     pub takeovers: RefCell<Takeovers>,
-    /// Number of rides that a driver had accepted as their next one, during another ride.
-    pub nexts: Cell<usize>,
+    /// The riders and drivers.
+    pub people: Population,
+    /// What riders and drivers have done.
+    pub counters: Arc<ClientCounters>,
+    /// What all clients have observed.
+    pub history: Arc<History>,
     /// What operators have achieved.
     pub office: Office,
     /// What phones and support do about emergencies.
@@ -119,21 +121,17 @@ pub struct City {
     /// Number of pictures that the live map has shown.
     pub pictures: Cell<usize>,
     /// Checks from the two sides of cuts.
-    pub looks: RefCell<Vec<Look>>,
+    pub looks: RefCell<Vec<Probe>>,
     /// All users are registered, and the cluster is at rest.
     pub opened: Cell<bool>,
     /// The riders of a rush hour.
     pub hails: RefCell<Vec<Hail>>,
-    seen: RefCell<Vec<Seen>>,
     at_end: RefCell<AtEnd>,
     /// Riders make no new bookings.
     closing: Cell<bool>,
     closed: Cell<bool>,
-    /// Bookings that a driver has declined, in a quiet city. Each is declined once at most: if all
-    /// four drivers declined it, it would rightly expire.
-    declined: RefCell<BTreeSet<BookingId>>,
     waiting: RefCell<Vec<String>>,
-    broken: RefCell<Vec<Broken>>,
+    violations: RefCell<Vec<Violation>>,
     /// How long after the end of all faults everything was at rest.
     rested: Cell<Option<Duration>>,
 }
@@ -142,11 +140,11 @@ pub struct City {
 #[derive(Debug)]
 pub struct Evidence {
     /// What the clients observed.
-    pub seen: Vec<Seen>,
+    pub seen: Vec<Observation>,
     /// The records as they were read at the end.
     pub at_end: AtEnd,
-    /// Laws that were found broken during the run.
-    pub broken: Vec<Broken>,
+    /// Violations that were found during the run.
+    pub violations: Vec<Violation>,
     /// How long after the end of all faults everything was at rest. `None` if the run did not wait
     /// for it, or it never was.
     pub rested: Option<Duration>,
@@ -157,15 +155,23 @@ impl City {
     pub fn new(
         seed: u64,
         plan: Rc<Schedule>,
-        (manners, rules): (Manners, Rules),
+        (workload, rules): (Workload, Rules),
         cluster: Rc<Cluster>,
     ) -> Rc<Self> {
-        let patience = plan.end.saturating_sub(Duration::from_secs(2));
-        let lines = Lines::to(cluster.kept(), patience, rules);
+        let deadline = plan.end.saturating_sub(Duration::from_secs(2));
+        let lines = Lines::to(cluster.kept(), deadline, rules);
+        let history = Arc::new(History::begin(Arc::new(TrueClock)));
+        let counters = Arc::new(ClientCounters::new(MACHINES_MAX));
+        let people = people::population(
+            (seed, &plan, workload),
+            (&lines, &cluster),
+            Arc::clone(&history),
+            Arc::clone(&counters),
+        );
         Rc::new(Self {
             seed,
             plan,
-            manners,
+            workload,
             lines,
             cluster,
             orders: RefCell::default(),
@@ -173,20 +179,20 @@ impl City {
             split: RefCell::default(),
             service: RefCell::default(),
             takeovers: RefCell::default(),
-            nexts: Cell::default(),
+            people,
+            counters,
+            history,
             office: Office::default(),
             emergencies: Emergencies::default(),
             pictures: Cell::default(),
             looks: RefCell::default(),
             opened: Cell::default(),
             hails: RefCell::default(),
-            seen: RefCell::default(),
             at_end: RefCell::default(),
             closing: Cell::default(),
             closed: Cell::default(),
-            declined: RefCell::default(),
             waiting: RefCell::default(),
-            broken: RefCell::default(),
+            violations: RefCell::default(),
             rested: Cell::default(),
         })
     }
@@ -194,6 +200,7 @@ impl City {
     /// Stops new bookings: all faults have ended.
     pub fn close(&self) {
         self.closing.set(true);
+        self.people.wind_down();
         self.cluster.calm();
     }
     /// Whether riders stop after their current booking.
@@ -204,52 +211,69 @@ impl City {
     pub fn is_closed(&self) -> bool {
         self.closed.get()
     }
-    /// Whether a driver may decline this booking. In a quiet city, returns true only once for each
-    /// booking.
-    pub fn may_decline(&self, booking: BookingId) -> bool {
-        self.manners != Manners::Quiet || self.declined.borrow_mut().insert(booking)
+
+    /// Registers a user in each region. They have the same id everywhere.
+    pub async fn register(&self, phone: &mut Phone, path: &str, body: Value) -> Value {
+        let next = self.cluster.next_region();
+        if !next.is_empty() {
+            let lines = Lines::to(next, self.lines.until, self.lines.rules);
+            let rng = SeededRng::of(self.seed, &format!("elsewhere {}", body["external_id"]));
+            let mut elsewhere = Phone::new(Party::Nobody, rng, lines);
+            settled("registering elsewhere", elsewhere.post(path, body.clone()).await);
+        }
+        settled("registering", phone.post(path, body).await)
+    }
+
+    /// Lets all clients use the next region from now on. Every region serves the city, because
+    /// nodes read a regions file only through real sockets.
+    pub fn move_on(&self) {
+        self.people
+            .move_on(&NodeAddresses::new(self.cluster.kept().into_iter().map(http).collect()));
+        self.lines.traffic().have_moved = true;
     }
 
     /// When everything that clients wait for must have ended.
-    pub fn patience(&self) -> Duration {
-        match self.manners {
-            Manners::Quiet => self.lines.until,
-            Manners::Stormy | Manners::Rush => self.plan.heal + converged::WITHIN,
+    pub fn deadline(&self) -> Duration {
+        match self.workload {
+            Workload::Quiet => self.lines.until,
+            Workload::Chaotic | Workload::Rush => self.plan.heal + converged::WITHIN,
         }
     }
-    /// Records that a client still waited after that time.
-    pub fn waits(&self, what: String) {
-        self.waiting.borrow_mut().push(what);
+
+    /// Waits until all riders have finished. Those who wait for too long are recorded and stopped.
+    async fn wait_for(&self, riders: Vec<JoinHandle<()>>) -> turmoil::Result {
+        let ride = if self.workload == Workload::Quiet { Duration::ZERO } else { converged::RIDE };
+        while !riders.iter().all(JoinHandle::is_finished) {
+            let late =
+                |more, riders: u64| libc_overrides::now() >= self.deadline() + more && riders > 0;
+            let (searching, riding) = (self.counters.searching.get(), self.counters.riding.get());
+            if late(Duration::ZERO, searching) || late(ride, riding) {
+                let waiting =
+                    format!("{searching} riders wait for a driver, {riding} are on a ride");
+                self.waiting.borrow_mut().push(waiting);
+                riders.iter().for_each(JoinHandle::abort);
+                return Ok(());
+            }
+            sleep(LOOK_EVERY).await;
+        }
+        for rider in riders {
+            rider.await?;
+        }
+        Ok(())
     }
 
     /// Returns the evidence for the checks.
     pub fn evidence(&self) -> Evidence {
-        let mut broken = self.broken.borrow().clone();
-        broken.extend(self.lines.odd.borrow().iter().cloned());
+        let mut violations = self.violations.borrow().clone();
+        violations.extend(self.lines.traffic().violations.clone());
         // In a quiet city, no prober writes to each partition.
-        if self.manners == Manners::Stormy {
-            broken.extend(self.service.borrow().broken());
+        if self.workload == Workload::Chaotic {
+            violations.extend(self.service.borrow().violations());
         }
-        broken.extend(located::judge(&self.looks.borrow()));
-        let seen = self.seen.borrow().clone();
+        violations.extend(located::check(&self.looks.borrow()));
+        let seen = self.history.read();
         let at_end = self.at_end.borrow().clone();
-        Evidence { seen, at_end, broken, rested: self.rested.get() }
-    }
-
-    /// Records what a client observed.
-    pub fn note(&self, what: What) {
-        let at_ms = ms();
-        if let What::Shown(shown) = &what {
-            tracing::debug!(?shown, "seen");
-        } else {
-            tracing::info!(?what, "seen");
-        }
-        self.seen.borrow_mut().push(Seen { at_ms, what });
-    }
-
-    /// Records the state that an answer showed.
-    pub fn shown(&self, shown: Option<Shown>) {
-        shown.into_iter().for_each(|shown| self.note(What::Shown(shown)));
+        Evidence { seen, at_end, violations, rested: self.rested.get() }
     }
 
     /// Creates a phone with its own randomness. `who` is its name.
@@ -260,21 +284,23 @@ impl City {
     /// Runs all clients: waits until the cluster is ready and at rest, and until all riders have
     /// finished. Then waits for rest, and reads all records back.
     pub async fn live(self: Rc<Self>) -> turmoil::Result {
-        let founders = self.lines.doors.borrow().clone();
-        open(&[founders, self.cluster.next_region()].concat()).await;
-        if self.manners == Manners::Rush {
+        let initial_nodes = self.lines.known_nodes();
+        open(&[initial_nodes, self.cluster.next_region()].concat()).await;
+        if self.workload == Workload::Rush {
             rush::hour(&self).await;
             return Ok(());
         }
-        payments::accept_cards(&self).await;
+        if self.plan.pays {
+            people::accept_payments(&self).await;
+        }
         let mut operators = None;
         if self.plan.office {
-            office::found(&self).await;
+            office::create_cities(&self).await;
             operators = Some(spawn_local(office::run(Rc::clone(&self))));
         }
         let mut others = Vec::new();
         let mut calls = None;
-        if self.manners == Manners::Stormy {
+        if self.workload == Workload::Chaotic {
             calls = self.plan.calls.then(|| spawn_local(incidents::run(Rc::clone(&self))));
             others = write_probe::all(&self);
             others.push(spawn_local(position_probe::scout(Rc::clone(&self))));
@@ -288,17 +314,15 @@ impl City {
         let riders: Vec<_> =
             (0..self.plan.riders).map(|n| spawn_local(ride(Rc::clone(&self), n))).collect();
         self.opened.set(true);
-        for rider in riders {
-            rider.await?;
-        }
-        if self.manners == Manners::Stormy {
+        self.wait_for(riders).await?;
+        if self.workload == Workload::Chaotic {
             while !self.is_closing() {
                 sleep(LOOK_EVERY).await;
             }
             position_probe::fresh(&self).await;
         }
         self.closed.set(true);
-        for task in drivers.into_iter().chain(others) {
+        for task in others {
             task.await?;
         }
         let notes = match operators {
@@ -306,9 +330,17 @@ impl City {
             None => None,
         };
         self.come_to_rest().await;
-        self.read_back().await;
-        self.accuse(payments::judge(&self).await);
-        self.accuse(events::judge(&self).await);
+        drivers.iter().for_each(JoinHandle::abort);
+        let at_end = self.people.read_back().await;
+        if self.plan.office {
+            office::check_cities(&self, &at_end).await;
+        }
+        *self.at_end.borrow_mut() = at_end;
+        if let Some(payments) = self.people.settle_payments(&self.drivers()).await {
+            let found = check_payments(&self.history.read(), &payments);
+            self.accuse(found.iter().map(|one| Violation::new(one.invariant(), one.to_string())));
+        }
+        self.accuse(events::check(&self).await);
         if let Some(notes) = notes {
             office::audit(&self, notes).await;
         }
@@ -327,10 +359,15 @@ impl City {
                 let what = if drain { "drain" } else { "activate" };
                 let id = self.cluster.node_id(node).unwrap_or(proto::NodeId::NONE);
                 let path = format!("/v1/cluster/nodes/{id}/{what}");
-                let answer = phone.post(&path, json!({})).await;
-                tracing::info!(node = name(node), what, ok = answer.is_ok(), "command answered");
-                let answer = answer.map(drop).map_err(|refused| refused.code);
-                self.obeyed.borrow_mut().insert(fault, answer);
+                let response = phone.post(&path, json!({})).await;
+                tracing::info!(
+                    node = name(node),
+                    what,
+                    ok = response.is_ok(),
+                    "command got its response"
+                );
+                let response = response.map(drop).map_err(|refused| refused.code);
+                self.obeyed.borrow_mut().insert(fault, response);
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -339,7 +376,7 @@ impl City {
     /// Waits until nothing is pending. Reports what still is when the time is over.
     async fn come_to_rest(&self) {
         let mut phone = self.phone("inspector");
-        let until = self.patience().max(libc_overrides::now() + converged::CLEARED);
+        let until = self.deadline().max(libc_overrides::now() + converged::CLEARED);
         loop {
             let unrest = self.unrest(&mut phone).await;
             if unrest.is_none() {
@@ -347,7 +384,7 @@ impl City {
                 return;
             }
             if libc_overrides::now() >= until {
-                self.broken.borrow_mut().extend(converged::judge(&unrest));
+                self.violations.borrow_mut().extend(converged::check(&unrest));
                 return;
             }
             sleep(LOOK_EVERY).await;
@@ -357,9 +394,7 @@ impl City {
     async fn unrest(&self, phone: &mut Phone) -> Unrest {
         let mut unrest = Unrest { waiting: self.waiting.borrow().clone(), ..Unrest::default() };
         unrest.waiting.extend(self.lines.unsettled.borrow().iter().cloned());
-        let (mut bookings, mut trips, mut drivers) = Default::default();
-        self.named(&mut bookings, &mut trips, &mut drivers);
-        for driver in drivers {
+        for driver in self.drivers() {
             if let Some(known) = phone.try_once("GET", &format!("/v1/drivers/{driver}"), None).await
             {
                 let bound = |field: &str| known[field].is_string();
@@ -377,7 +412,7 @@ impl City {
         let on = self.cluster.on();
         // A node with a blank disk is missing for longer than a quiet run lasts.
         let is_blank = self.plan.faults.iter().any(|due| matches!(due.fault, Fault::Blank(_)));
-        if !(is_blank && self.manners == Manners::Quiet) {
+        if !(is_blank && self.workload == Workload::Quiet) {
             unrest.lacking = cluster.replicas().are_whole(&cluster.wanted(), &on).err();
         }
         unrest.views = self.views().await.err();
@@ -391,7 +426,7 @@ impl City {
         let mut views: BTreeMap<String, usize> = BTreeMap::new();
         for node in &here {
             let view = get_once(*node, "/v1/cluster").await;
-            let (_, view) = view.map_err(|e| format!("{} does not answer: {e}", name(*node)))?;
+            let (_, view) = view.map_err(|e| format!("{} does not respond: {e}", name(*node)))?;
             let members = view["members"].as_array().cloned().unwrap_or_default();
             let known: Vec<String> =
                 members.iter().map(|m| format!("{} {}", m["node"], m["generation"])).collect();
@@ -408,75 +443,18 @@ impl City {
         if views.len() == 1 { Ok(()) } else { Err(format!("nodes disagree: {views:?}")) }
     }
 
-    /// Reads all records that clients know, and those that they refer to.
-    async fn read_back(&self) {
-        let mut phone = self.phone("reader");
-        let mut at_end = AtEnd::default();
-        let (mut trips, mut drivers, mut bookings) = Default::default();
-        self.named(&mut bookings, &mut trips, &mut drivers);
-        let mut rides = Vec::new();
-        let mut homes = BTreeMap::new();
-        for booking in bookings {
-            let asked_ms = ms();
-            let read = phone.get(&format!("/v1/bookings/{booking}")).await;
-            rides.extend(read.as_ref().ok().map(|value| office::as_ride(booking, value)));
-            let read = record(read, as_booking);
-            self.shown(read.is().map(|now| Shown::booking(asked_ms, booking, now)));
-            trips.extend(read.is().and_then(|booking| booking.trip));
-            at_end.bookings.insert(booking, read);
-        }
-        for driver in drivers {
-            let read = phone.get(&format!("/v1/drivers/{driver}")).await;
-            homes.extend(read.as_ref().ok().map(|value| (driver, office::city_of(value))));
-            let read = record(read, |value| DriverAtEnd {
-                trip: maybe_id(value, "current_trip_id"),
-                booking: maybe_id(value, "current_booking_id"),
-                next: maybe_id(value, "next_booking_id"),
-            });
-            at_end.drivers.insert(driver, read);
-        }
-        for trip in trips {
-            let asked_ms = ms();
-            let read = record(phone.get(&format!("/v1/trips/{trip}")).await, as_trip);
-            self.shown(read.is().map(|now| Shown::trip(asked_ms, trip, now)));
-            at_end.trips.insert(trip, read);
-        }
-        if self.plan.office {
-            let wrong = cities::judge(&rides, &homes).into_iter();
-            self.accuse(wrong.map(|what| Broken::new(office::CITIES, what)));
-        }
-        *self.at_end.borrow_mut() = at_end;
+    /// Returns the drivers who take rides.
+    pub fn drivers(&self) -> Vec<DriverId> {
+        let driver = |Observation { operation, .. }| {
+            let Operation::DriverAcked { driver } = operation else { return None };
+            Some(driver)
+        };
+        self.history.read().into_iter().filter_map(driver).collect()
     }
 
-    fn named(
-        &self,
-        bookings: &mut BTreeSet<BookingId>,
-        trips: &mut BTreeSet<TripId>,
-        drivers: &mut BTreeSet<DriverId>,
-    ) {
-        for Seen { what, .. } in &*self.seen.borrow() {
-            if let What::BookingAcked { booking, .. } = what {
-                bookings.insert(*booking);
-            }
-            if let What::AcceptAcked { booking, trip, driver, .. } = what {
-                bookings.insert(*booking);
-                trips.insert(*trip);
-                drivers.insert(*driver);
-            }
-            if let What::DriverAcked { driver } = what {
-                drivers.insert(*driver);
-            }
-        }
-    }
-
-    /// What clients have observed so far.
-    pub fn seen(&self) -> Vec<Seen> {
-        self.seen.borrow().clone()
-    }
-
-    /// Records broken laws.
-    pub fn accuse(&self, broken: impl IntoIterator<Item = Broken>) {
-        self.broken.borrow_mut().extend(broken);
+    /// Records violations.
+    pub fn accuse(&self, violations: impl IntoIterator<Item = Violation>) {
+        self.violations.borrow_mut().extend(violations);
     }
 }
 
@@ -509,24 +487,16 @@ pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T
     panic!("waited too long until {what}");
 }
 
-/// The answer to a request that must not be refused.
-pub fn settled(doing: &str, answer: Result<Value, Refused>) -> Value {
-    answer.unwrap_or_else(|refused| panic!("{doing} was refused: {refused:?}"))
-}
-
-fn record<T>(read: Result<Value, Refused>, of: impl FnOnce(&Value) -> T) -> Read<T> {
-    match read {
-        Ok(value) => Read::Is(of(&value)),
-        Err(refused) if refused.code == NO_ANSWER => Read::NoAnswer,
-        Err(refused) => Read::Missing(refused.code),
-    }
+/// The response to a request that must not be refused.
+pub fn settled(doing: &str, response: Result<Value, Refused>) -> Value {
+    response.unwrap_or_else(|refused| panic!("{doing} was refused: {refused:?}"))
 }
 
 /// A random place, at most about this many metres north or south, and east or west, of [`CORNER`].
-pub fn place(dice: &mut SeededRng, metres: usize) -> Value {
+pub fn place(rng: &mut SeededRng, metres: usize) -> Value {
     // A hundred-thousandth of a degree is about a metre.
     let mut off = |base: f64| {
-        let off = i32::try_from(dice.one_of(0..2 * metres)).expect("small");
+        let off = i32::try_from(rng.one_of(0..2 * metres)).expect("small");
         base + f64::from(off - i32::try_from(metres).expect("small")) / 100_000.0
     };
     json!({ "lat": off(CORNER.0), "lng": off(CORNER.1) })
@@ -556,43 +526,12 @@ pub fn maybe_id<T: FromStr<Err: Debug>>(value: &Value, name: &str) -> Option<T> 
     value[name].as_str().map(|text| text.parse().expect("an id"))
 }
 
-/// A booking, from the JSON of the API.
-pub fn as_booking(value: &Value) -> BookingAtEnd {
-    let count = |status: &str| {
-        let offers = value["offers"].as_array().into_iter().flatten();
-        offers.filter(|made| made["status"] == status).map(|_| 1).sum()
-    };
-    BookingAtEnd {
-        status: field(value, "status"),
-        driver: maybe_id(value, "driver_id"),
-        trip: maybe_id(value, "trip_id"),
-        changes: count("REASSIGNED"),
-        lapses: count("LAPSED"),
-    }
-}
-
-/// A trip, from the JSON of the API.
-pub fn as_trip(value: &Value) -> TripAtEnd {
-    TripAtEnd {
-        booking: id(value, "booking_id"),
-        driver: id(value, "driver_id"),
-        status: field(value, "status"),
-        path: value["transitions"].as_array().map_or_else(Vec::new, |steps| {
-            steps.iter().map(|step| (field(step, "to"), field(step, "at_ms"))).collect()
-        }),
-        reassigned: value["transitions"].as_array().and_then(|steps| steps.last()).is_some_and(
-            |last| is_reassigned(field(last, "by"), last["reason"].as_str().unwrap_or_default()),
-        ),
-    }
-}
-
 /// Simulated milliseconds since the run began.
 pub fn ms() -> u64 {
-    u64::try_from(libc_overrides::now().as_millis()).expect("a short run")
+    TrueClock.mono().0
 }
 
 /// Milliseconds since 1970, by a correct clock.
 pub fn now_ms() -> u64 {
-    let now = libc_overrides::EPOCH + libc_overrides::now();
-    u64::try_from(now.as_millis()).expect("this century")
+    TrueClock.wall().0
 }

@@ -1,13 +1,13 @@
-//! The operators of a storm. They found two cities side by side, change prices, turn surge off and
+//! The operators of a run with faults. They create two cities side by side, change prices, turn surge off and
 //! on, and offer bookings to drivers of their choice. `inspector` observes meanwhile.
 
 mod inspector;
 
 use super::prices::{sedan, surge_line, surge_of};
 use super::{CORNER, City, maybe_id, place, settled, text, until};
-use crate::clients::phone::{NO_ANSWER, Phone, get_once};
-use crate::clients::retries::TRY_WITHIN;
-use crate::invariants::Broken;
+use crate::clients::phone::TRY_WITHIN;
+use crate::clients::phone::{NO_RESPONSE, Phone, get_once};
+use crate::invariants::Violation;
 use crate::invariants::covered::Checks;
 use crate::world::hosts::name;
 use crate::world::libc_overrides;
@@ -15,26 +15,28 @@ use futures_util::future::join_all;
 use inspector::Observed;
 use proto::BookingId;
 use serde_json::{Value, json};
-use sim_harness::checker::cities::Ride;
+use sim_harness::checker::cities::{self, Ride};
 use sim_harness::checker::documents::{self, AckedVersion, Version, VersionsPage};
 use sim_harness::checker::surge;
+use sim_harness::history::AtEnd;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The name of the law about cities.
+/// The name of the invariant about cities.
 pub const CITIES: &str = "a ride and its drivers belong to one city";
-/// The name of the law about histories.
+/// The name of the invariant about histories.
 const HISTORY: &str = "every version once in the history";
-/// The name of the law about the switch.
+/// The name of the invariant about the switch.
 const SWITCH: &str = "no surge while it is off";
-/// The name of the law about changes of documents.
+/// The name of the invariant about changes of documents.
 const SPREADS: &str = "a change reaches all nodes within two seconds";
-/// The name of the law about quotes.
+/// The name of the invariant about quotes.
 const ONE_SURGE: &str = "all nodes quote one surge, close to that of the neighbours";
-/// How long after the answer to a change a node may lack it.
+/// How long after the response to a change a node may lack it.
 const SPREADS_WITHIN: Duration = Duration::from_secs(2);
 /// How long after a node has received the switch its prices may still have surge.
 const SURGE_ENDS_WITHIN: Duration = Duration::from_secs(2);
@@ -85,7 +87,7 @@ pub const fn home_of(driver: usize) -> usize {
 }
 
 /// A booking, from the JSON of the API.
-pub fn as_ride(booking: BookingId, value: &Value) -> Ride {
+fn as_ride(booking: BookingId, value: &Value) -> Ride {
     let west = value["pickup"]["lng"].as_f64().is_some_and(|lng| lng < BORDER_LNG);
     let offers = value["offers"].as_array().into_iter().flatten();
     Ride {
@@ -97,13 +99,29 @@ pub fn as_ride(booking: BookingId, value: &Value) -> Ride {
 }
 
 /// The city of a booking or driver. 0 if it has none.
-pub fn city_of(value: &Value) -> u16 {
+fn city_of(value: &Value) -> u16 {
     value["city_id"].as_u64().and_then(|city| city.try_into().ok()).unwrap_or(0)
 }
 
+/// Checks that each booking belongs to the city of its pickup, and that only its drivers got offers.
+pub async fn check_cities(city: &City, at_end: &AtEnd) {
+    let mut phone = city.phone("reader");
+    let mut rides = Vec::new();
+    for booking in at_end.bookings.keys() {
+        let read = phone.get(&format!("/v1/bookings/{booking}")).await;
+        rides.extend(read.ok().map(|value| as_ride(*booking, &value)));
+    }
+    let mut homes = BTreeMap::new();
+    for driver in at_end.drivers.keys() {
+        let read = phone.get(&format!("/v1/drivers/{driver}")).await;
+        homes.extend(read.ok().map(|value| (*driver, city_of(&value))));
+    }
+    city.accuse(cities::check(&rides, &homes).into_iter().map(|what| Violation::new(CITIES, what)));
+}
+
 /// Creates the cities, and waits until all running nodes have them.
-pub async fn found(city: &City) {
-    let mut phone = city.phone("founder");
+pub async fn create_cities(city: &City) {
+    let mut phone = city.phone("planner");
     let south = CORNER.0 - SIZE / 2.0;
     let north = CORNER.0 + SIZE / 2.0;
     for (number, west) in [(1, BORDER_LNG - SIZE), (2, BORDER_LNG)] {
@@ -115,7 +133,7 @@ pub async fn found(city: &City) {
         });
         let path = format!("/v1/documents/city.{number}");
         let new = json!({ "version": 0, "body": body });
-        settled("founding a city", phone.put(&path, new).await);
+        settled("creating a city", phone.put(&path, new).await);
     }
     until("all nodes have the cities", async || {
         for node in city.cluster.running() {
@@ -138,14 +156,14 @@ async fn work(city: &City) -> Vec<AckedVersion> {
     let mut phone = city.phone("office");
     let mut acked: Vec<AckedVersion> = Vec::new();
     while !city.is_closing() {
-        let surge_min_bp = 1_000 * phone.dice().one_of(11..19);
+        let surge_min_bp = 1_000 * phone.rng().one_of(11..19);
         if set_surge(&mut phone, surge_min_bp, &mut acked).await.is_none() {
             break; // the run reports it
         }
         city.office.edits.set(acked.len());
         for _ in 0..OFFERS {
             offer(city, &mut phone).await;
-            let pause = phone.dice().ms(PAUSE_MS);
+            let pause = phone.rng().ms(PAUSE_MS);
             sleep(pause).await;
         }
         if acked.len().is_multiple_of(SWITCHED_EVERY) {
@@ -156,7 +174,7 @@ async fn work(city: &City) -> Vec<AckedVersion> {
 }
 
 /// Sets the lowest surge, and allows the highest. Returns the new version of the policy, or `None`
-/// without an answer.
+/// without a response.
 async fn set_surge(phone: &mut Phone, min_bp: usize, acked: &mut Vec<AckedVersion>) -> Option<u64> {
     let why = format!("change {}", acked.len() + 1);
     let rule = json!({ "set": { "surge_min_bp": min_bp, "surge_max_bp": SURGE_MAX_BP } });
@@ -164,7 +182,7 @@ async fn set_surge(phone: &mut Phone, min_bp: usize, acked: &mut Vec<AckedVersio
     let version = acked.last().map_or(0, |last| last.version);
     let change = json!({ "version": version, "why": why, "body": body });
     let set = match phone.put("/v1/documents/policy", change).await {
-        Err(refused) if refused.code == NO_ANSWER => return None,
+        Err(refused) if refused.code == NO_RESPONSE => return None,
         set => settled("changing the policy", set),
     };
     let version = set["version"].as_u64().unwrap_or(0);
@@ -182,8 +200,8 @@ async fn offer(city: &City, phone: &mut Phone) {
     if waiting.is_empty() || drivers.is_empty() {
         return;
     }
-    let booking = &waiting[phone.dice().one_of(0..waiting.len())];
-    let driver = &drivers[phone.dice().one_of(0..drivers.len())];
+    let booking = &waiting[phone.rng().one_of(0..waiting.len())];
+    let driver = &drivers[phone.rng().one_of(0..drivers.len())];
     let path = format!("/v1/bookings/{}/offers", text(booking, "booking_id"));
     let body = json!({ "driver_id": driver["driver_id"] });
     // It may be refused for many reasons. Then the search goes on without it.
@@ -200,7 +218,7 @@ async fn list(phone: &mut Phone, kind: &str, query: &str) -> Vec<Value> {
 /// Turns surge off, checks the prices of a node, and turns surge on again.
 async fn switch(city: &City, phone: &mut Phone) {
     for off in [true, false] {
-        // The run reports a request that got no answer.
+        // The run reports a request that got no response.
         if phone.put("/v1/documents/off.surge", json!({ "body": off })).await.is_err() {
             return;
         }
@@ -212,12 +230,12 @@ async fn switch(city: &City, phone: &mut Phone) {
 
 /// Checks that a node shows no surge once it has the switch for a while.
 async fn surge_ends(city: &City, phone: &mut Phone) {
-    let node = phone.door();
+    let node = phone.node();
     let since = libc_overrides::now();
     let Some(version) = switched_off(phone, node).await else { return };
     sleep(SURGE_ENDS_WITHIN).await;
-    let pickup = place(phone.dice(), 300);
-    let destination = place(phone.dice(), 4_000);
+    let pickup = place(phone.rng(), 300);
+    let destination = place(phone.rng(), 4_000);
     let ride = json!({ "pickup": pickup, "destination": destination });
     let quotes =
         phone.try_at(node, TRY_WITHIN, ("POST", "/v1/quotes", "office", Some(&ride))).await;
@@ -228,7 +246,7 @@ async fn surge_ends(city: &City, phone: &mut Phone) {
     if is_off && city.cluster.is_on_since(node, since) && surge > 1.0 {
         let node = name(node);
         let what = format!("{node} quotes {surge} while it has version {version} of the switch");
-        city.accuse([Broken::new(SWITCH, what)]);
+        city.accuse([Violation::new(SWITCH, what)]);
     }
 }
 
@@ -239,7 +257,7 @@ async fn switched_off(phone: &mut Phone, node: usize) -> Option<u64> {
     (switch["body"] == true).then(|| switch["version"].as_u64())?
 }
 
-/// Checks the laws of operators, after the cluster has come to rest.
+/// Checks the invariants of operators, after the cluster has come to rest.
 pub async fn audit(city: &City, notes: Notes) {
     let Notes { mut acked, observed } = notes;
     let mut phone = city.phone("auditor");
@@ -252,7 +270,7 @@ pub async fn audit(city: &City, notes: Notes) {
     for (node, known) in nodes.iter().zip(versions) {
         if !known.as_ref().is_ok_and(|(_, policy)| policy["version"] == version) {
             let what = format!("{} lacks version {version}: {known:?}", name(*node));
-            city.accuse([Broken::new(SPREADS, what)]);
+            city.accuse([Violation::new(SPREADS, what)]);
         }
     }
     compare_quotes(city, &nodes).await;
@@ -264,8 +282,8 @@ pub async fn audit(city: &City, notes: Notes) {
 async fn compare_quotes(city: &City, nodes: &[usize]) {
     let line = async |node: &usize| surge_line(&mut city.phone("passer-by"), *node).await;
     let lines: Result<Vec<_>, _> = join_all(nodes.iter().map(line)).await.into_iter().collect();
-    let wrong = lines.as_deref().map_or_else(|refused| vec![refused.clone()], surge::judge);
-    city.accuse(wrong.into_iter().map(|what| Broken::new(ONE_SURGE, what)));
+    let wrong = lines.as_deref().map_or_else(|refused| vec![refused.clone()], surge::check);
+    city.accuse(wrong.into_iter().map(|what| Violation::new(ONE_SURGE, what)));
     let slopes = lines.iter().flatten().filter(|line| line.varies()).count();
     city.office.count(|checks| checks.slopes += slopes);
 }
@@ -276,7 +294,7 @@ async fn read_history(city: &City, phone: &mut Phone, acked: &[AckedVersion]) {
     let mut cursor = String::new();
     loop {
         let path = format!("/v1/documents/policy/history?limit=50{cursor}");
-        // The run is over, or reports that it got no answer.
+        // The run is over, or reports that it got no response.
         let Ok(page) = phone.get(&path).await else { return };
         let page: VersionsPage = serde_json::from_value(page).expect("a page of a history");
         history.extend(page.versions);
@@ -285,6 +303,6 @@ async fn read_history(city: &City, phone: &mut Phone, acked: &[AckedVersion]) {
             None => break,
         }
     }
-    let wrong = documents::judge(acked, &history);
-    city.accuse(wrong.into_iter().map(|what| Broken::new(HISTORY, what)));
+    let wrong = documents::check(acked, &history);
+    city.accuse(wrong.into_iter().map(|what| Violation::new(HISTORY, what)));
 }

@@ -1,36 +1,56 @@
-//! The HTTP client of a simulated phone. It sends a request to a random node. Without a final
-//! answer it repeats the request at another node, with the same idempotency key. `retries` says for
-//! how long. HTTP/1.1 is written by hand, because no client library connects through turmoil's
-//! streams.
+//! A client for any JSON request, for the operators, probes and adversaries of a run. Its retries are
+//! those of the shipped client. It can also send a request to one node once.
 
-use crate::clients::retries::{Budget, Rules, TRY_WITHIN};
-use crate::invariants::Broken;
-use crate::invariants::responses;
+use super::network::{self, ClientNetwork, Traffic};
 use crate::invariants::responses::Said;
 use crate::random::SeededRng;
-use crate::world::hosts::sos;
-use crate::world::{libc_overrides, nodes};
+use crate::world::clock::TrueClock;
+use crate::world::hosts::{MACHINES_MAX, http, sos};
+use crate::world::libc_overrides;
+use api::client::{Client, Config, Failure, Key, RetryPolicy, Routing, Token};
+use bytes::Bytes;
+use parking_lot::MutexGuard;
+use proto::record::people::party;
 use serde_json::Value;
-use std::cell::{Cell, RefCell};
+use sim_harness::clients::addresses::NodeAddresses;
+use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-/// The code of a request that got no final answer before the phone gave up. No node sends it.
-pub const NO_ANSWER: &str = "NO_ANSWER";
-/// The code of a refusal because the record is unknown, after the loss of a region. The record may
-/// be lost with it. No node sends this code.
-pub const LOST: &str = "LOST";
-/// The codes of nodes that mean this.
-const UNKNOWN: &[&str] = &["BOOKING_NOT_FOUND", "OFFER_NOT_FOUND", "TRIP_NOT_FOUND"];
+/// The code of a request that got no final response before the phone gave up. No node sends it.
+pub const NO_RESPONSE: &str = "NO_RESPONSE";
+/// Timeout of one try. It is longer than a node's own deadline.
+pub const TRY_WITHIN: Duration = Duration::from_secs(4);
+
+/// For how long all phones of a run retry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rules {
+    /// Until the end of the run. The invariants need the outcome of every call.
+    ToTheEnd,
+    /// While the call is useful.
+    Sound,
+    /// The seeded bug: for a minute, even if the call is useless by then.
+    ForAMinute,
+}
+
+impl Rules {
+    /// Returns the timeout of one try, in milliseconds. In a rush hour, healthy nodes respond within
+    /// 0.3 s.
+    pub const fn try_ms(self) -> u64 {
+        match self {
+            Self::ToTheEnd => 4_000,
+            Self::Sound | Self::ForAMinute => 600,
+        }
+    }
+}
 
 /// The user that a request is sent for.
 #[derive(Debug, Clone)]
 pub enum Party {
-    /// No user.
     Nobody,
     /// A driver, by the text of their id.
     Driver(String),
@@ -40,213 +60,147 @@ pub enum Party {
     Bearer(String),
 }
 
-/// A final refusal: a retry would get the same answer.
+/// A final refusal: a retry would get the same response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
     /// The stable error code.
     pub code: String,
-    /// The explanation.
     pub detail: String,
 }
 
-/// What all phones of a run share: the known nodes, the retry rules, and counters.
+/// What all phones of a run share.
 #[derive(Debug)]
 pub struct Lines {
     /// The nodes that clients know.
-    pub doors: RefCell<Vec<usize>>,
-    /// Whether these are the nodes of another region than at first.
-    pub have_moved: Cell<bool>,
+    pub addresses: NodeAddresses,
+    pub network: ClientNetwork,
     /// When phones stop retrying, at the end of the run.
     pub until: Duration,
-    /// The retry rules.
     pub rules: Rules,
-    /// Number of successful requests.
-    pub ok: Cell<u64>,
-    /// Number of requests that were finally refused.
-    pub rejected: Cell<u64>,
-    /// Number of retries, for any reason.
-    pub asked_again: Cell<u64>,
-    /// Requests that never got a final answer.
+    /// Requests that never got a final response.
     pub unsettled: RefCell<Vec<String>>,
-    /// Answers of nodes that asked for a retry, with their times.
-    pub told_to: RefCell<Vec<(Duration, String)>>,
-    /// Answers that no node may give.
-    pub odd: RefCell<Vec<Broken>>,
 }
 
 impl Lines {
-    /// Creates the shared state of phones that know these nodes, and retry by these rules until
-    /// `until`.
-    pub fn to(doors: Vec<usize>, until: Duration, rules: Rules) -> Rc<Self> {
-        Rc::new(Self {
-            doors: RefCell::new(doors),
-            have_moved: Cell::default(),
-            until,
-            rules,
-            ok: Cell::default(),
-            rejected: Cell::default(),
-            asked_again: Cell::default(),
-            unsettled: RefCell::default(),
-            told_to: RefCell::default(),
-            odd: RefCell::default(),
-        })
+    /// Creates the shared state of phones that know these nodes.
+    pub fn to(nodes: Vec<usize>, until: Duration, rules: Rules) -> Rc<Self> {
+        let addresses = NodeAddresses::new(nodes.into_iter().map(http).collect());
+        let network = ClientNetwork::default();
+        Rc::new(Self { addresses, network, until, rules, unsettled: RefCell::default() })
     }
-    /// A random node of those that clients know.
-    pub fn any(&self, dice: &mut SeededRng) -> usize {
-        let doors = self.doors.borrow();
-        doors[dice.one_of(0..doors.len())]
+    /// Returns what clients have sent and received so far.
+    pub fn traffic(&self) -> MutexGuard<'_, Traffic> {
+        self.network.traffic.lock()
     }
-}
-
-fn count(what: &Cell<u64>) {
-    what.set(what.get() + 1);
+    /// Returns the nodes that clients know.
+    pub fn known_nodes(&self) -> Vec<usize> {
+        let index = |address| (0..MACHINES_MAX).find(|node| http(*node) == address);
+        self.addresses.all().into_iter().filter_map(index).collect()
+    }
+    /// Lets clients use a node from now on, or no more.
+    pub fn set_known(&self, node: usize, is_known: bool) {
+        let others = self.known_nodes().into_iter().filter(|other| *other != node);
+        self.addresses.set(others.chain(is_known.then_some(node)).map(http).collect());
+    }
+    /// Returns a random node of those that clients know.
+    pub fn any(&self, rng: &mut SeededRng) -> usize {
+        let nodes = self.known_nodes();
+        nodes[rng.one_of(0..nodes.len())]
+    }
 }
 
 /// A phone, with its own randomness and retry budget.
 pub struct Phone {
     party: Party,
-    dice: SeededRng,
+    rng: SeededRng,
     lines: Rc<Lines>,
-    budget: Budget,
-}
-
-/// One HTTP request.
-#[derive(Debug, Clone, Copy)]
-struct Request<'a> {
-    method: &'a str,
-    path: &'a str,
-    party: &'a Party,
-    key: &'a str,
-    body: Option<&'a Value>,
-}
-
-struct Response {
-    status: u16,
-    body: Value,
-}
-
-/// Why a single try failed.
-struct Failed {
-    /// The refusal, or why there was no answer.
-    why: String,
-    /// The pause that the answer asked for. Zero if it asked for none.
-    retry_after: Duration,
-}
-
-impl Failed {
-    /// The answer asked for no pause, or there was none.
-    fn without_pause(why: impl ToString) -> Self {
-        Self { why: why.to_string(), retry_after: Duration::ZERO }
-    }
+    client: Client,
 }
 
 impl Phone {
     /// Creates the phone of `party`.
-    pub fn new(party: Party, dice: SeededRng, lines: Rc<Lines>) -> Self {
-        let budget = Budget::full(libc_overrides::now());
-        Self { party, dice, lines, budget }
+    pub fn new(party: Party, rng: SeededRng, lines: Rc<Lines>) -> Self {
+        let config = Config {
+            way: Routing::AnySeed,
+            retry_policy: RetryPolicy { try_ms: lines.rules.try_ms(), ..RetryPolicy::default() },
+            transport: Some(Arc::new(lines.network.clone())),
+            ..Config::new(lines.addresses.clone(), 0)
+        };
+        let client = Client::new(config, Arc::new(TrueClock)).expect("it has a transport");
+        let mut phone = Self { party: Party::Nobody, rng, lines, client };
+        phone.sign_in(party);
+        phone
     }
     /// Sets the user, once their id is known.
     pub fn sign_in(&mut self, party: Party) {
+        if let Party::Bearer(token) = &party {
+            self.client.set_token(Token::new(token).expect("a token is ASCII"));
+        }
         self.party = party;
     }
-    /// The user of this phone.
+    /// Returns the user of this phone.
     pub const fn party(&self) -> &Party {
         &self.party
     }
-    /// The randomness of this phone, which its user draws from as well.
-    pub const fn dice(&mut self) -> &mut SeededRng {
-        &mut self.dice
+    /// Returns the randomness of this phone, which its user draws from as well.
+    pub const fn rng(&mut self) -> &mut SeededRng {
+        &mut self.rng
     }
-    /// A random node of those that it knows.
-    pub fn door(&mut self) -> usize {
-        self.lines.any(&mut self.dice)
+    /// Returns a random node of those that it knows.
+    pub fn node(&mut self) -> usize {
+        self.lines.any(&mut self.rng)
     }
     /// Sends a GET request, with retries.
     pub async fn get(&mut self, path: &str) -> Result<Value, Refused> {
-        self.ask("GET", path, None, self.lines.until).await
+        self.send("GET", path, Value::Null).await
     }
     /// Sends a POST request, with retries.
     pub async fn post(&mut self, path: &str, body: Value) -> Result<Value, Refused> {
-        self.ask("POST", path, Some(body), self.lines.until).await
-    }
-    /// Sends a request with another method, with retries.
-    pub async fn send(&mut self, method: &str, path: &str, body: Value) -> Result<Value, Refused> {
-        self.ask(method, path, Some(body), self.lines.until).await
+        self.send("POST", path, body).await
     }
     /// Sends a PUT request, with retries.
     pub async fn put(&mut self, path: &str, body: Value) -> Result<Value, Refused> {
-        self.ask("PUT", path, Some(body), self.lines.until).await
+        self.send("PUT", path, body).await
     }
-    /// Sends a GET request whose answer is useless after `until`.
-    pub async fn get_by(&mut self, until: Duration, path: &str) -> Result<Value, Refused> {
-        self.ask("GET", path, None, until).await
+    /// Sends a request with any method, with retries.
+    pub async fn send(&mut self, method: &str, path: &str, body: Value) -> Result<Value, Refused> {
+        self.send_by(self.lines.until, method, path, body).await
     }
-    /// Sends a POST request whose effect is useless after `until`.
-    pub async fn post_by(
+
+    /// Sends a request that is useless after `useful_until`, with retries.
+    pub async fn send_by(
         &mut self,
-        until: Duration,
+        useful_until: Duration,
+        method: &str,
         path: &str,
         body: Value,
     ) -> Result<Value, Refused> {
-        self.ask("POST", path, Some(body), until).await
-    }
-
-    async fn ask(
-        &mut self,
-        method: &str,
-        path: &str,
-        body: Option<Value>,
-        useful_until: Duration,
-    ) -> Result<Value, Refused> {
-        let key = format!("{:016x}", self.dice.bits());
-        let mut last = String::new();
-        let rules = self.lines.rules;
-        let until = rules.until(libc_overrides::now(), useful_until, self.lines.until);
-        while libc_overrides::now() < until {
-            let node = self.door();
-            let request =
-                Request { method, path, party: &self.party, key: &key, body: body.as_ref() };
-            match timeout(rules.try_within(), exchange(node, request)).await {
-                Ok(Ok(Response { status, body })) => {
-                    let name = format!("{method} {path} at {}", nodes::name(node));
-                    match responses::said(&name, status, &body) {
-                        Ok(Said::Ok) => {
-                            count(&self.lines.ok);
-                            return Ok(body);
-                        }
-                        Ok(Said::Rejected) => {
-                            count(&self.lines.rejected);
-                            let text =
-                                |field: &str| body[field].as_str().unwrap_or_default().to_owned();
-                            let code = text("code");
-                            let is_lost =
-                                self.lines.have_moved.get() && UNKNOWN.contains(&code.as_str());
-                            let code = if is_lost { LOST.into() } else { code };
-                            return Err(Refused { code, detail: text("detail") });
-                        }
-                        Ok(Said::Retry) => {
-                            last = format!("{name}: {body}");
-                            let told = (libc_overrides::now(), last.clone());
-                            self.lines.told_to.borrow_mut().push(told);
-                        }
-                        Err(odd) => {
-                            last = odd.to_string();
-                            self.lines.odd.borrow_mut().push(odd);
-                        }
-                    }
-                }
-                Ok(Err(error)) => last = error.to_string(),
-                Err(_) => last = format!("{} did not answer in time", nodes::name(node)),
+        let now = libc_overrides::now();
+        let until = match self.lines.rules {
+            Rules::ToTheEnd => self.lines.until,
+            Rules::Sound => useful_until,
+            Rules::ForAMinute => now + Duration::from_secs(60),
+        };
+        let within_ms = until.min(self.lines.until).saturating_sub(now).as_millis();
+        let call = self.client.request(method.parse().expect("a method"), path, Some(&body));
+        let call = call
+            .keyed(Key(self.rng.bits().into()))
+            .within_ms(within_ms.try_into().unwrap_or(u64::MAX));
+        let call = match &self.party {
+            Party::Driver(id) => call.by(party::Party::Driver(id.parse().expect("a driver's id"))),
+            Party::Rider(id) => call.by(party::Party::Rider(id.parse().expect("a rider's id"))),
+            Party::Nobody | Party::Bearer(_) => call,
+        };
+        call.await.map_err(|failure| match failure {
+            Failure::Refused(refused) => {
+                Refused { code: refused.code.to_string(), detail: refused.detail }
             }
-            tracing::debug!(target: "sim_cluster::phone", last, "retrying");
-            count(&self.lines.asked_again);
-            let pause = self.dice.ms(rules.pause_ms());
-            sleep(pause + rules.wait(&mut self.budget, libc_overrides::now() + pause)).await;
-        }
-        let detail = format!("{method} {path} got no final answer, the last was: {last}");
-        self.lines.unsettled.borrow_mut().push(detail.clone());
-        Err(Refused { code: NO_ANSWER.into(), detail })
+            Failure::OutcomeUnknown(_) | Failure::Unreadable(_) => {
+                let detail = format!("{method} {path}: {failure}");
+                self.lines.unsettled.borrow_mut().push(detail.clone());
+                Refused { code: NO_RESPONSE.into(), detail }
+            }
+        })
     }
 
     /// Sends a request to a random node once. For requests that are not worth a retry.
@@ -256,95 +210,43 @@ impl Phone {
         path: &str,
         body: Option<&Value>,
     ) -> Option<Value> {
-        self.try_or_wait(method, path, body).await.ok()
+        let node = self.node();
+        let key = format!("{:016x}", self.rng.bits());
+        self.try_at(node, TRY_WITHIN, (method, path, &key, body)).await.ok()
     }
 
-    /// Sends a request to a random node once. The error is the pause that the answer asked for. It
-    /// is zero if the answer asked for none, or if there was none.
-    pub async fn try_or_wait(
-        &mut self,
-        method: &str,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<Value, Duration> {
-        let node = self.door();
-        let key = format!("{:016x}", self.dice.bits());
-        let answer = self.once(node, TRY_WITHIN, (method, path, &key, body)).await;
-        answer.map_err(|failed| failed.retry_after)
-    }
-
-    /// Sends a request to this node once. The error says whether it was refused, or not answered in
-    /// time.
+    /// Sends a request to this node once. The error says whether it was refused, or got no response.
     pub async fn try_at(
         &mut self,
         node: usize,
         within: Duration,
-        request: (&str, &str, &str, Option<&Value>),
-    ) -> Result<Value, String> {
-        self.once(node, within, request).await.map_err(|failed| failed.why)
-    }
-
-    async fn once(
-        &self,
-        node: usize,
-        within: Duration,
         (method, path, key, body): (&str, &str, &str, Option<&Value>),
-    ) -> Result<Value, Failed> {
-        let request = Request { method, path, party: &self.party, key, body };
-        let answer = self.answer(node, within, request).await;
-        if let Err(Failed { why, .. }) = &answer {
-            let at = nodes::name(node);
-            tracing::debug!(target: "sim_cluster::phone", method, path, at, why, "request failed");
-        }
-        answer
-    }
-
-    async fn answer(
-        &self,
-        node: usize,
-        within: Duration,
-        request: Request<'_>,
-    ) -> Result<Value, Failed> {
-        let Request { method, path, .. } = request;
-        let answer = timeout(within, exchange(node, request)).await;
-        let answer = answer.map_err(|_| Failed::without_pause("no answer in time"))?;
-        let Response { status, body } = answer.map_err(Failed::without_pause)?;
-        let name = format!("{method} {path} at {}", nodes::name(node));
-        match responses::said(&name, status, &body) {
-            Ok(Said::Ok) => {
-                count(&self.lines.ok);
-                Ok(body)
+    ) -> Result<Value, String> {
+        let request = request(&self.party, http(node), (method, path, body), key);
+        let result = match timeout(within, self.lines.network.exchange(request)).await {
+            Ok(Ok((response, Said::Ok))) => Ok(json(response.body())),
+            Ok(Ok((response, _))) => {
+                Err(format!("{} {}", response.status().as_u16(), json(response.body())))
             }
-            Ok(Said::Rejected | Said::Retry) => {
-                let why = format!("{status} {body}");
-                let retry_after_ms = body["retry_after_ms"].as_u64().unwrap_or(0);
-                Err(Failed { why, retry_after: Duration::from_millis(retry_after_ms) })
-            }
-            Err(odd) => {
-                let failed = Failed::without_pause(&odd);
-                self.lines.odd.borrow_mut().push(odd);
-                Err(failed)
-            }
-        }
+            Ok(Err(none)) => Err(none.to_string()),
+            Err(_) => Err("no response in time".to_owned()),
+        };
+        result.inspect_err(|why| tracing::debug!(method, path, node, why, "request failed"))
     }
 }
 
-/// Sends a GET request to one node, without a user and without retries.
+/// Sends a GET request to one node, without a user and without retries. Returns status and body.
 pub async fn get_once(node: usize, path: &str) -> io::Result<(u16, Value)> {
-    let request = Request { method: "GET", path, party: &Party::Nobody, key: "", body: None };
-    let answer = timeout(TRY_WITHIN, exchange(node, request)).await;
-    let Response { status, body, .. } = answer.map_err(io::Error::other)??;
-    Ok((status, body))
+    once(TRY_WITHIN, request(&Party::Nobody, http(node), ("GET", path, None), "")).await
 }
 
 /// Sends a request to a node's listener for emergencies, without a user and without retries.
-/// Returns status and body.
 pub async fn sos_once(
     node: usize,
     within: Duration,
-    request: (&str, &str, Option<&Value>),
+    sent: (&str, &str, Option<&Value>),
 ) -> io::Result<(u16, Value)> {
-    sos_once_as(&Party::Nobody, node, within, request).await
+    sos_once_as(&Party::Nobody, node, within, sent).await
 }
 
 /// The same for a user.
@@ -352,47 +254,35 @@ pub async fn sos_once_as(
     party: &Party,
     node: usize,
     within: Duration,
-    (method, path, body): (&str, &str, Option<&Value>),
+    sent: (&str, &str, Option<&Value>),
 ) -> io::Result<(u16, Value)> {
-    let request = Request { method, path, party, key: "", body };
-    let answer = timeout(within, exchange_at(sos(node), request)).await;
-    let Response { status, body } = answer.map_err(io::Error::other)??;
-    Ok((status, body))
+    once(within, request(party, sos(node), sent, "")).await
 }
 
-async fn exchange(node: usize, request: Request<'_>) -> io::Result<Response> {
-    exchange_at(nodes::http(node), request).await
+async fn once(within: Duration, request: http::Request<Bytes>) -> io::Result<(u16, Value)> {
+    let response = timeout(within, network::exchange(request)).await?.map_err(io::Error::other)?;
+    Ok((response.status().as_u16(), json(response.body())))
 }
 
-async fn exchange_at(at: SocketAddr, request: Request<'_>) -> io::Result<Response> {
-    let Request { method, path, party, key, body } = request;
-    let body = body.map(Value::to_string).unwrap_or_default();
-    let mut head = format!("{method} {path} HTTP/1.1\r\nhost: {at}\r\nconnection: close\r\n");
-    match party {
-        Party::Nobody => {}
-        Party::Driver(id) => head += &format!("x-driver-id: {id}\r\n"),
-        Party::Rider(id) => head += &format!("x-user-id: {id}\r\n"),
-        Party::Bearer(token) => head += &format!("authorization: Bearer {token}\r\n"),
-    }
+fn request(
+    party: &Party,
+    to: SocketAddr,
+    (method, path, body): (&str, &str, Option<&Value>),
+    key: &str,
+) -> http::Request<Bytes> {
+    let request = http::Request::builder().method(method).uri(format!("http://{to}{path}"));
+    let mut request = match party {
+        Party::Nobody => request,
+        Party::Driver(id) => request.header("x-driver-id", id),
+        Party::Rider(id) => request.header("x-user-id", id),
+        Party::Bearer(token) => request.header("authorization", format!("Bearer {token}")),
+    };
     if method != "GET" {
-        head += &format!("idempotency-key: {key}\r\ncontent-type: application/json\r\n");
-        head += &format!("content-length: {}\r\n", body.len());
+        request = request.header("idempotency-key", key).header("content-type", "application/json");
     }
-    let mut stream = turmoil::net::TcpStream::connect(at).await?;
-    stream.write_all(format!("{head}\r\n{body}").as_bytes()).await?;
-    let mut bytes = Vec::new();
-    stream.read_to_end(&mut bytes).await?;
-    read(&bytes).ok_or_else(|| io::Error::new(io::ErrorKind::UnexpectedEof, "incomplete answer"))
+    request.body(body.map(Value::to_string).unwrap_or_default().into()).expect("a valid request")
 }
 
-/// Parses an answer. `None` if it is incomplete.
-fn read(bytes: &[u8]) -> Option<Response> {
-    let text = std::str::from_utf8(bytes).ok()?;
-    let (head, body) = text.split_once("\r\n\r\n")?;
-    let status = head.split(' ').nth(1)?.parse().ok()?;
-    let header = |name| head.lines().find_map(|line| line.strip_prefix(name));
-    if header("content-length: ")?.parse() != Ok(body.len()) {
-        return None;
-    }
-    Some(Response { status, body: serde_json::from_str(body).unwrap_or_default() })
+fn json(body: &[u8]) -> Value {
+    serde_json::from_slice(body).unwrap_or_default()
 }

@@ -2,12 +2,12 @@
 
 use super::{CORNER, City, Split, maybe_id, now_ms, place};
 use crate::clients::phone::{Party, Phone};
-use crate::invariants::located::{self, Look};
+use crate::invariants::located::{self, Probe};
 use crate::world::hosts::{name, names};
 use crate::world::libc_overrides;
 use proto::DriverId;
 use serde_json::{Value, json};
-use sim_harness::history::{Seen, What};
+use sim_harness::history::{Observation, Operation};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -56,8 +56,8 @@ async fn look(city: &City, phone: &mut Phone, me: DriverId, split: &Split, side:
     if there.is_empty() || !there.iter().all(serves) {
         return;
     }
-    let node = there[phone.dice().one_of(0..there.len())];
-    let mut ping = place(phone.dice(), 2_000);
+    let node = there[phone.rng().one_of(0..there.len())];
+    let mut ping = place(phone.rng(), 2_000);
     let around = format!("/v1/nearby?lat={}&lng={}", ping["lat"], ping["lng"]);
     ping["ts"] = json!(now_ms());
     let path = format!("/v1/drivers/{me}/location");
@@ -76,7 +76,7 @@ async fn look(city: &City, phone: &mut Phone, me: DriverId, split: &Split, side:
     let refused = taken.err().or(shown.err()).map(|why| format!("{}: {why}", name(node)));
     let after = began.saturating_sub(split.since);
     let side = names(side.iter().copied());
-    city.looks.borrow_mut().push(Look { at: began, after, side, refused });
+    city.looks.borrow_mut().push(Probe { at: began, after, side, refused });
 }
 
 /// Checks that every node shows recent positions of all drivers.
@@ -108,9 +108,9 @@ async fn ages(city: &City, phone: &mut Phone, node: usize) -> Vec<(String, Optio
     };
     let seen: BTreeMap<DriverId, Duration> =
         seen.iter().filter_map(|value| Some((maybe_id(value, "driver_id")?, age(value)))).collect();
-    let at_work = |Seen { what, .. }: &Seen| {
-        if let What::DriverAcked { driver } = what { Some(*driver) } else { None }
+    let at_work = |Observation { operation, .. }: &Observation| {
+        if let Operation::DriverAcked { driver } = operation { Some(*driver) } else { None }
     };
-    let drivers: Vec<DriverId> = city.seen().iter().filter_map(at_work).collect();
+    let drivers: Vec<DriverId> = city.history.read().iter().filter_map(at_work).collect();
     drivers.into_iter().map(|driver| (driver.to_string(), seen.get(&driver).copied())).collect()
 }

@@ -1,6 +1,6 @@
 //! A rush hour: riders arrive at a constant rate, even if nodes cannot keep up, and each request
-//! costs a node time. A short storm delays the nodes. Afterwards, riders must be served as before
-//! (`laws::recovered`).
+//! costs a node time. A short series of faults delays the nodes. Afterwards, riders must be served as before
+//! (`invariants::recovered`).
 //!
 //! The model of cost: a node serves the requests of clients one after the other, each in
 //! [`RUSH_REQUEST_TAKES`](crate::plan::schedule::RUSH_REQUEST_TAKES) (`net`). A request whose
@@ -8,16 +8,15 @@
 //! consensus, calls between nodes and messages on open sockets cost nothing.
 //!
 //! The arithmetic: 2 riders arrive each second. Each causes some 9 requests, with those of their
-//! driver. That is 18 requests a second, and three nodes serve 30. A phone without a retry budget
-//! sends a request every 0.8 s. So some 25 unanswered calls overload the nodes for as long as
-//! phones repeat them.
+//! driver. That is 18 requests a second, and three nodes serve 30. A phone without a response sends a request
+//! about every 1.3 s. So some 40 pending calls overload the nodes for as long as phones repeat them.
 //!
 //! # Not done
 //! The nodes' own admission control (`actors::load_shedding`) measures how long ready tasks wait. In the
 //! simulation they never wait, so it has no effect.
 
 use super::{City, id, place, text};
-use crate::clients::driver::drive;
+use crate::clients::people::drive;
 use crate::clients::phone::Party;
 use crate::invariants::recovered::{Hail, PATIENCE};
 use crate::random::SeededRng;
@@ -42,13 +41,13 @@ pub async fn hour(city: &Rc<City>) {
     let mut people = vec![spawn_local(Rc::clone(city).operate())];
     people.extend((0..city.plan.drivers).map(|n| spawn_local(drive(Rc::clone(city), n))));
     city.opened.set(true);
-    let mut dice = SeededRng::of(city.seed, "arrivals");
+    let mut rng = SeededRng::of(city.seed, "arrivals");
     for n in 0.. {
         if libc_overrides::now() >= LAST_AT {
             break;
         }
         people.push(spawn_local(hail(Rc::clone(city), n)));
-        sleep(dice.ms(GAP_MS)).await;
+        sleep(rng.ms(GAP_MS)).await;
     }
     sleep(PATIENCE).await;
     people.iter().for_each(tokio::task::JoinHandle::abort);
@@ -70,18 +69,21 @@ async fn find_driver(city: &City, n: usize, leaves: Duration) -> Option<()> {
     let mut phone = city.phone(&format!("rider {n}"));
     let name = format!("rider {n}");
     let name = json!({ "name": name, "external_id": name });
-    let rider = phone.post_by(leaves, "/v1/riders", name).await.ok()?;
+    let rider = phone.send_by(leaves, "POST", "/v1/riders", name).await.ok()?;
     phone.sign_in(Party::Rider(text(&rider, "rider_id")));
     while libc_overrides::now() < leaves {
-        let pickup = place(phone.dice(), 300);
-        let destination = place(phone.dice(), 4_000);
+        let pickup = place(phone.rng(), 300);
+        let destination = place(phone.rng(), 300);
         let body = json!({ "pickup": pickup, "destination": destination });
-        let booking = phone.post_by(leaves, "/v1/bookings", body).await.ok()?;
+        let booking = phone.send_by(leaves, "POST", "/v1/bookings", body).await.ok()?;
         let booking: BookingId = id(&booking, "booking_id");
         let mut searches = true;
         while searches && libc_overrides::now() < leaves {
             sleep(LOOK_EVERY).await;
-            let known = phone.get_by(leaves, &format!("/v1/bookings/{booking}")).await.ok()?;
+            let known = phone
+                .send_by(leaves, "GET", &format!("/v1/bookings/{booking}"), json!(null))
+                .await
+                .ok()?;
             match text(&known, "status").as_str() {
                 "PENDING" => {}
                 "ASSIGNED" | "COMPLETED" | "PAID" => return Some(()),

@@ -49,17 +49,17 @@ async fn probe(city: Rc<City>, group: u16, name: String) {
         }
         let duty = if n.is_multiple_of(2) { "online" } else { "offline" };
         let path = format!("/v1/drivers/{me}/{duty}");
-        let asked = libc_overrides::now();
+        let requested = libc_overrides::now();
         let key = format!("{name} {n}");
         // Tries the nodes in turn: with random choice, one prober once hit a dead node ten times in
         // a row.
-        let doors = city.lines.doors.borrow().clone();
-        let node = doors[n % doors.len()];
-        let answer = phone.try_at(node, WITHIN, ("POST", &path, &key, Some(&json!({})))).await;
-        if answer.is_ok() {
+        let known_nodes = city.lines.known_nodes();
+        let node = known_nodes[n % known_nodes.len()];
+        let response = phone.try_at(node, WITHIN, ("POST", &path, &key, Some(&json!({})))).await;
+        if response.is_ok() {
             let now = libc_overrides::now();
             city.service.borrow_mut().acked(now, group);
-            city.takeovers.borrow_mut().acked(asked, now, group);
+            city.takeovers.borrow_mut().acked(requested, now, group);
             sleep(CALM).await;
         } else {
             sleep(EAGER).await;

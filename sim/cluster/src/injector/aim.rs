@@ -1,7 +1,7 @@
 //! Chooses the nodes that a fault hits, and checks whether the state of the cluster allows the
 //! fault.
 
-use super::{FaultInjector, World};
+use super::{FaultInjector, Targets};
 use crate::plan::fault::{Fault, Whom};
 use crate::world::hosts::MACHINES_MAX;
 use crate::world::replicas::Replicas;
@@ -14,7 +14,7 @@ impl FaultInjector {
     /// The node that a fault hits now.
     fn victim(
         &self,
-        world: &World<'_, '_>,
+        targets: &Targets<'_, '_>,
         replicas: &Replicas,
         whom: Whom,
     ) -> Result<usize, String> {
@@ -25,7 +25,7 @@ impl FaultInjector {
                 awake.ok_or_else(|| format!("{group} has no leader"))
             }
             Whom::Someone(n) => {
-                let running = world.cluster.running();
+                let running = targets.cluster.running();
                 let awake: Vec<usize> =
                     running.into_iter().filter(|index| !self.links.stands_still(*index)).collect();
                 if awake.is_empty() {
@@ -40,20 +40,20 @@ impl FaultInjector {
     /// All nodes that a fault hits now.
     pub(in crate::injector) fn victims(
         &self,
-        world: &World<'_, '_>,
+        targets: &Targets<'_, '_>,
         replicas: &Replicas,
         what: Fault,
     ) -> Result<Vec<usize>, String> {
-        let on = world.cluster.on();
+        let on = targets.cluster.on();
         match (what, what.whom()) {
-            (_, Some(whom)) => Ok(vec![self.victim(world, replicas, whom)?]),
+            (_, Some(whom)) => Ok(vec![self.victim(targets, replicas, whom)?]),
             (Fault::PowerLoss(_), None) => Ok(on),
-            (Fault::RegionLoss, None) => Ok(world.cluster.kept()),
+            (Fault::RegionLoss, None) => Ok(targets.cluster.kept()),
             (Fault::MajorityLoss(_), None) => {
-                let most = world.cluster.kept().len() / 2 + 1;
+                let most = targets.cluster.kept().len() / 2 + 1;
                 Ok(on.into_iter().take(most).collect())
             }
-            (Fault::Cut(_), None) => Ok(world.cluster.running()),
+            (Fault::Cut(_), None) => Ok(targets.cluster.running()),
             _ => Ok(Vec::new()),
         }
     }
@@ -61,16 +61,16 @@ impl FaultInjector {
     /// Checks whether the state of the cluster allows this fault. The error says why not.
     pub(in crate::injector) fn may(
         &self,
-        world: &World<'_, '_>,
+        targets: &Targets<'_, '_>,
         replicas: &Replicas,
         what: Fault,
         victims: &[usize],
     ) -> Result<(), String> {
-        let cluster = world.cluster;
+        let cluster = targets.cluster;
         if self.active.iter().any(|active| active.what == Fault::RegionLoss) {
             return Err("no region is in use".into());
         }
-        if what == Fault::RegionLoss && !world.city.opened.get() {
+        if what == Fault::RegionLoss && !targets.city.opened.get() {
             return Err("not all nodes have been ready yet".into());
         }
         if let Fault::Crash(_, loss) = what
@@ -78,7 +78,7 @@ impl FaultInjector {
         {
             return Err(format!("its disk never reached this state: {:?}", loss.moment));
         }
-        if what == Fault::Join && cluster.kept().len() >= self.plan.founders + GROWTH_MAX {
+        if what == Fault::Join && cluster.kept().len() >= self.plan.initial_nodes + GROWTH_MAX {
             return Err("the cluster has grown enough".into());
         }
         if matches!(what, Fault::Drain(_)) && cluster.running().len() <= 3 {

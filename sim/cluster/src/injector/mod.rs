@@ -6,7 +6,7 @@ mod aim;
 mod watch;
 
 use crate::clients::{City, Order};
-use crate::invariants::Broken;
+use crate::invariants::Violation;
 use crate::invariants::covered::Happened;
 use crate::invariants::equal::Equality;
 use crate::plan::fault::{Fault, Kind, Shape, Whom};
@@ -20,7 +20,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// A fault that had to wait longer than this is skipped.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 /// Interval at which waiting faults are tried, replicas are compared, and partitions are checked.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Interval at which a flapping link changes.
@@ -58,13 +58,13 @@ pub struct FaultInjector {
     forgotten: usize,
 }
 
-/// The results of a storm.
+/// The results of a simulation run.
 #[derive(Debug, Default)]
 pub struct Aftermath {
     /// The result of each fault.
     pub faults: Vec<Happened>,
     /// Replicas that differ.
-    pub broken: Vec<Broken>,
+    pub violations: Vec<Violation>,
     /// How often two replicas were compared.
     pub compared: u64,
     /// How often a machine was restarted.
@@ -74,7 +74,7 @@ pub struct Aftermath {
 }
 
 /// Everything that a fault can change.
-struct World<'a, 'b> {
+struct Targets<'a, 'b> {
     sim: &'a mut turmoil::Sim<'b>,
     cluster: &'a Cluster,
     city: &'a City,
@@ -109,20 +109,20 @@ impl FaultInjector {
     /// Begins and ends all faults that are due. Must be called after every step of the simulation.
     pub fn step(&mut self, sim: &mut turmoil::Sim<'_>, cluster: &Cluster, city: &City) {
         let now = sim.elapsed();
-        let world = &mut World { sim, cluster, city, now };
+        let targets = &mut Targets { sim, cluster, city, now };
         let faults = &self.plan.faults;
         while !self.healed && self.next < faults.len() && faults[self.next].at <= now {
             self.waiting.insert(self.next);
             self.next += 1;
         }
         for at in 0..self.active.len() {
-            self.flap(world, at);
+            self.flap(targets, at);
         }
         let over: Vec<usize> =
             (0..self.active.len()).rev().filter(|at| self.active[*at].until <= now).collect();
         for at in over {
             let active = self.active.swap_remove(at);
-            self.end(world, active);
+            self.end(targets, active);
         }
         let in_time = now >= self.looked + LOOK_EVERY;
         for fault in self.waiting.clone() {
@@ -132,19 +132,19 @@ impl FaultInjector {
             if !in_time && !each_moment {
                 continue;
             }
-            match self.begin(world, fault) {
+            match self.begin(targets, fault) {
                 Ok(()) => drop(self.waiting.remove(&fault)),
-                Err(why) if now > at + PATIENCE => self.skip(fault, why),
+                Err(why) if now > at + TIMEOUT => self.skip(fault, why),
                 Err(_) => {}
             }
         }
         if in_time {
             self.looked = now;
-            self.start_who_stopped_late(world);
-            self.look(world);
+            self.start_who_stopped_late(targets);
+            self.look(targets);
         }
         if now >= self.plan.heal && !self.healed {
-            self.heal(world);
+            self.heal(targets);
         }
     }
 
@@ -154,15 +154,15 @@ impl FaultInjector {
         let aimed = matches!(what.whom(), Some(Whom::Leader(_)));
         let kind = what.kind();
         let whom = String::new();
-        tracing::info!(target: "sim_cluster::storm", fault, ?what, note, "fault skipped");
+        tracing::info!(target: "sim_cluster::fault", fault, ?what, note, "fault skipped");
         self.happened.insert(fault, Happened { kind, at_ms: None, whom, led: 0, aimed, note });
     }
 
     /// Begins a fault. The error says why it must wait.
-    fn begin(&mut self, world: &mut World<'_, '_>, fault: usize) -> Result<(), String> {
+    fn begin(&mut self, targets: &mut Targets<'_, '_>, fault: usize) -> Result<(), String> {
         let Due { lasts, fault: what, .. } = self.plan.faults[fault];
-        let now = world.now;
-        let cluster = world.cluster;
+        let now = targets.now;
+        let cluster = targets.cluster;
         if let Fault::Crash(_, loss) = what
             && !cluster.running().into_iter().any(|index| cluster.is_at(index, loss.moment))
         {
@@ -171,21 +171,22 @@ impl FaultInjector {
         // Only disks have the entries of that phone then.
         if self.plan.calls
             && matches!(what, Fault::PowerLoss(_))
-            && !world.city.emergencies.has_phone_just_broken()
+            && !targets.city.emergencies.has_phone_just_broken()
         {
             return Err("no phone of a caller has just broken".into());
         }
         let replicas = cluster.replicas();
-        let mut victims = self.victims(world, &replicas, what)?;
+        let mut victims = self.victims(targets, &replicas, what)?;
         if victims.is_empty() && what != Fault::Join {
             return Err("no running node to hit".into());
         }
         let led: BTreeSet<u16> = victims.iter().flat_map(|index| replicas.led_by(*index)).collect();
-        self.may(world, &replicas, what, &victims)?;
+        self.may(targets, &replicas, what, &victims)?;
         let mut note = String::new();
         match what {
             Fault::Crash(_, loss) | Fault::PowerLoss(loss) | Fault::MajorityLoss(loss) => {
-                let lost = victims.iter().map(|index| cluster.crash(world.sim, *index, loss.kept));
+                let lost =
+                    victims.iter().map(|index| cluster.crash(targets.sim, *index, loss.kept));
                 let lost: usize = lost.sum();
                 self.forgotten += lost;
                 note = format!("{lost} unsynced writes lost");
@@ -198,40 +199,40 @@ impl FaultInjector {
                 let middle = victims[0];
                 self.links.cut(fault, links::pairs(shape, middle, &cluster.kept()));
             }
-            Fault::SlowLink(_, ms) => self.latency(world, victims[0], Some((ms, ms))),
+            Fault::SlowLink(_, ms) => self.latency(targets, victims[0], Some((ms, ms))),
             Fault::LossyLink(_, percent, ms) => {
                 cluster.air.set(victims[0], percent);
-                self.latency(world, victims[0], Some((1, ms.max(1))));
+                self.latency(targets, victims[0], Some((1, ms.max(1))));
             }
             Fault::SlowDisk(_, ms) => {
                 cluster.with_disks(victims[0], |disk| disk.slow_down(Duration::from_millis(ms)));
             }
             Fault::FailingDisk(_) => cluster.with_disks(victims[0], |disk| disk.fail(true)),
             Fault::ClockJump(_, ms) => cluster.set_clock(victims[0], ms),
-            Fault::Join => victims = vec![Self::join(world)],
+            Fault::Join => victims = vec![Self::join(targets)],
             Fault::Drain(_) => {
                 let order = Order { fault, node: victims[0], drain: true };
-                world.city.orders.borrow_mut().push_back(order);
+                targets.city.orders.borrow_mut().push_back(order);
             }
             Fault::Wipe(_) => {
-                cluster.lose(world.sim, victims[0]);
-                world.city.lines.doors.borrow_mut().retain(|door| *door != victims[0]);
+                cluster.lose(targets.sim, victims[0]);
+                targets.city.lines.set_known(victims[0], false);
             }
             Fault::Blank(_) => {
-                cluster.blank(world.sim, victims[0]);
-                world.city.lines.doors.borrow_mut().retain(|door| *door != victims[0]);
+                cluster.blank(targets.sim, victims[0]);
+                targets.city.lines.set_known(victims[0], false);
             }
             Fault::RegionLoss => {
                 while let Some(active) = self.active.pop() {
-                    self.end(world, active);
+                    self.end(targets, active);
                 }
                 // One of them may have replaced a lost machine just now.
                 victims = cluster.kept();
-                victims.iter().for_each(|index| cluster.lose(world.sim, *index));
+                victims.iter().for_each(|index| cluster.lose(targets.sim, *index));
             }
         }
         let whom = names(victims.iter().copied());
-        tracing::info!(target: "sim_cluster::storm", fault, ?what, whom, ?led, note, "fault begins");
+        tracing::info!(target: "sim_cluster::fault", fault, ?what, whom, ?led, note, "fault begins");
         let kind = what.kind();
         let led_now = led.len();
         let aimed = matches!(what.whom(), Some(Whom::Leader(_)));
@@ -240,38 +241,38 @@ impl FaultInjector {
         if takes_leaders(what) {
             let led: Vec<u16> = led.into_iter().collect();
             let clean = self.active.is_empty();
-            world.city.takeovers.borrow_mut().begin(now, fault, kind, &led, clean);
+            targets.city.takeovers.borrow_mut().begin(now, fault, kind, &led, clean);
         }
         let until = now + lasts;
         let flapped = (true, now);
         if what != Fault::Join {
             self.active.push(Active { fault, began: now, until, what, victims, flapped });
         }
-        self.changed(world, fault);
+        self.changed(targets, fault);
         Ok(())
     }
 
-    fn join(world: &mut World<'_, '_>) -> usize {
-        let index = world.cluster.add(world.sim);
-        world.city.lines.doors.borrow_mut().push(index);
+    fn join(targets: &mut Targets<'_, '_>) -> usize {
+        let index = targets.cluster.add(targets.sim);
+        targets.city.lines.set_known(index, true);
         index
     }
 
-    fn latency(&self, world: &World<'_, '_>, node: usize, ms: Option<(u64, u64)>) {
+    fn latency(&self, targets: &Targets<'_, '_>, node: usize, ms: Option<(u64, u64)>) {
         let healthy = LATENCY;
         let (least, most) = ms.map_or(healthy, |(least, most)| {
             (Duration::from_millis(least), Duration::from_millis(most))
         });
-        for other in (0..world.cluster.size()).filter(|other| *other != node) {
+        for other in (0..targets.cluster.size()).filter(|other| *other != node) {
             let a = name(node);
             let b = name(other);
-            world.sim.set_link_latency(a.as_str(), b.as_str(), least);
-            world.sim.set_link_max_message_latency(a.as_str(), b.as_str(), most);
+            targets.sim.set_link_latency(a.as_str(), b.as_str(), least);
+            targets.sim.set_link_max_message_latency(a.as_str(), b.as_str(), most);
         }
     }
 
-    fn flap(&mut self, world: &mut World<'_, '_>, at: usize) {
-        let now = world.now;
+    fn flap(&mut self, targets: &mut Targets<'_, '_>, at: usize) {
+        let now = targets.now;
         let Active {
             fault, what: Fault::Cut(shape @ Shape::Flap(_)), ref victims, flapped, ..
         } = self.active[at]
@@ -282,43 +283,43 @@ impl FaultInjector {
             return;
         }
         if flapped.0 {
-            self.links.mend(fault);
+            self.links.repair(fault);
         } else {
-            self.links.cut(fault, links::pairs(shape, victims[0], &world.cluster.kept()));
+            self.links.cut(fault, links::pairs(shape, victims[0], &targets.cluster.kept()));
         }
         self.active[at].flapped = (!flapped.0, now);
-        self.links.apply(world.sim, world.cluster.size());
+        self.links.apply(targets.sim, targets.cluster.size());
     }
 
-    fn end(&mut self, world: &mut World<'_, '_>, active: Active) {
+    fn end(&mut self, targets: &mut Targets<'_, '_>, active: Active) {
         let Active { fault, what, victims, began, .. } = active;
-        let cluster = world.cluster;
-        tracing::info!(target: "sim_cluster::storm", fault, ?what, "fault ends");
+        let cluster = targets.cluster;
+        tracing::info!(target: "sim_cluster::fault", fault, ?what, "fault ends");
         match what {
             Fault::Crash(..) | Fault::PowerLoss(_) | Fault::MajorityLoss(_) => {
-                self.restart(world, &victims);
+                self.restart(targets, &victims);
             }
             Fault::Blank(_) => {
-                self.restart(world, &victims);
-                world.city.lines.doors.borrow_mut().push(victims[0]);
+                self.restart(targets, &victims);
+                targets.city.lines.set_known(victims[0], true);
             }
             Fault::Pause(_) => cluster.with_disks(victims[0], |disk| disk.stand_still(false)),
-            Fault::SlowLink(..) => self.latency(world, victims[0], None),
+            Fault::SlowLink(..) => self.latency(targets, victims[0], None),
             Fault::LossyLink(..) => {
                 cluster.air.set(victims[0], 0);
-                self.latency(world, victims[0], None);
+                self.latency(targets, victims[0], None);
             }
             Fault::SlowDisk(..) => {
                 cluster.with_disks(victims[0], |disk| disk.slow_down(Duration::ZERO));
             }
             Fault::FailingDisk(_) => {
-                let stopped = cluster.has_ended(world.sim, victims[0]);
+                let stopped = cluster.has_ended(targets.sim, victims[0]);
                 cluster.with_disks(victims[0], |disk| disk.fail(false));
-                self.judge_failing(world, victims[0], stopped, began);
+                self.check_failing(targets, victims[0], stopped, began);
                 if stopped {
-                    self.restart(world, &victims);
+                    self.restart(targets, &victims);
                 } else {
-                    self.stopping.insert(victims[0], (fault, world.now));
+                    self.stopping.insert(victims[0], (fault, targets.now));
                 }
                 self.remark(fault, if stopped { "it stopped itself" } else { "it did not stop" });
             }
@@ -327,33 +328,35 @@ impl FaultInjector {
                 let replicas = cluster.replicas();
                 let groups = (1..=PARTITIONS).map(GroupId);
                 let votes = groups.filter(|g| replicas.voters(*g).contains(&victims[0])).count();
-                let obeyed = world.city.obeyed.borrow().get(&fault).cloned();
+                let obeyed = targets.city.obeyed.borrow().get(&fault).cloned();
                 self.remark(fault, &format!("{obeyed:?}, then voter in {votes} partitions"));
                 if cluster.kept().contains(&victims[0]) {
                     let order = Order { fault, node: victims[0], drain: false };
-                    world.city.orders.borrow_mut().push_back(order);
+                    targets.city.orders.borrow_mut().push_back(order);
                 }
             }
             Fault::Wipe(_) => {
-                let index = Self::join(world);
+                let index = Self::join(targets);
                 self.remark(fault, &format!("replaced by {}", name(index)));
             }
             Fault::RegionLoss => {
                 cluster.leave_region();
                 self.equality.forget();
-                world.city.move_on();
+                targets.city.move_on();
             }
             Fault::Cut(_) | Fault::Join => {}
         }
-        self.links.mend(fault);
-        self.changed(world, fault);
+        self.links.repair(fault);
+        self.changed(targets, fault);
     }
 
-    fn restart(&mut self, world: &mut World<'_, '_>, victims: &[usize]) {
+    fn restart(&mut self, targets: &mut Targets<'_, '_>, victims: &[usize]) {
         for index in victims {
-            if !world.cluster.on().contains(index) || world.cluster.has_ended(world.sim, *index) {
+            if !targets.cluster.on().contains(index)
+                || targets.cluster.has_ended(targets.sim, *index)
+            {
                 self.stopping.remove(index);
-                world.cluster.restart(world.sim, *index);
+                targets.cluster.restart(targets.sim, *index);
                 self.restarts += 1;
             }
         }
@@ -361,11 +364,11 @@ impl FaultInjector {
 
     /// Restarts nodes that stopped themselves shortly after their failed disk was repaired. A node
     /// that stops later has another reason, and stays down.
-    fn start_who_stopped_late(&mut self, world: &mut World<'_, '_>) {
-        self.stopping.retain(|_, (_, mended)| world.now <= *mended + watch::STOPS_WITHIN);
+    fn start_who_stopped_late(&mut self, targets: &mut Targets<'_, '_>) {
+        self.stopping.retain(|_, (_, repaired)| targets.now <= *repaired + watch::STOPS_WITHIN);
         for (victim, (fault, _)) in self.stopping.clone() {
-            if world.cluster.has_ended(world.sim, victim) {
-                self.restart(world, &[victim]);
+            if targets.cluster.has_ended(targets.sim, victim) {
+                self.restart(targets, &[victim]);
                 self.remark(fault, "the node stopped itself after the disk was repaired");
             }
         }
@@ -379,35 +382,35 @@ impl FaultInjector {
     }
 
     /// Applies the changes of this fault to the network, and records the time.
-    fn changed(&mut self, world: &mut World<'_, '_>, fault: usize) {
-        self.unchanged = world.now;
-        self.links.apply(world.sim, world.cluster.size());
-        world.city.service.borrow_mut().changed();
-        world.city.takeovers.borrow_mut().disturbed(fault);
-        *world.city.split.borrow_mut() = self.split(world);
+    fn changed(&mut self, targets: &mut Targets<'_, '_>, fault: usize) {
+        self.unchanged = targets.now;
+        self.links.apply(targets.sim, targets.cluster.size());
+        targets.city.service.borrow_mut().changed();
+        targets.city.takeovers.borrow_mut().disturbed(fault);
+        *targets.city.split.borrow_mut() = self.split(targets);
     }
 
     /// Ends all faults, and restarts all machines that are not lost.
-    fn heal(&mut self, world: &mut World<'_, '_>) {
+    fn heal(&mut self, targets: &mut Targets<'_, '_>) {
         self.healed = true;
-        tracing::info!(target: "sim_cluster::storm", "all faults end");
+        tracing::info!(target: "sim_cluster::fault", "all faults end");
         self.next = self.plan.faults.len();
         for fault in self.waiting.clone() {
             self.skip(fault, "all faults ended before".into());
         }
         while let Some(active) = self.active.pop() {
-            self.end(world, active);
+            self.end(targets, active);
         }
-        let kept = world.cluster.kept();
-        self.restart(world, &kept);
-        world.city.close();
+        let kept = targets.cluster.kept();
+        self.restart(targets, &kept);
+        targets.city.close();
     }
 
     /// Returns the results.
     pub fn aftermath(self) -> Aftermath {
         Aftermath {
             faults: self.happened.into_values().collect(),
-            broken: self.equality.broken(),
+            violations: self.equality.violations(),
             compared: self.equality.compared(),
             restarts: self.restarts,
             forgotten: self.forgotten,

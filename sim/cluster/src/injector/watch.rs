@@ -1,9 +1,9 @@
-//! Checks during a storm: whether replicas are equal, which partitions could serve, the sides of a
-//! cut, and whether a node notices that its disk fails.
+//! Checks during a simulation run: whether replicas are equal, which partitions could serve, the
+//! sides of a network partition, and whether a node detects that its disk fails.
 
-use super::{Active, FaultInjector, World};
+use super::{Active, FaultInjector, Targets};
 use crate::clients::Split;
-use crate::invariants::{Broken, able};
+use crate::invariants::{Violation, able};
 use crate::plan::fault::{Fault, Shape};
 use crate::plan::schedule::PARTITIONS;
 use crate::world::hosts::name;
@@ -20,31 +20,31 @@ impl FaultInjector {
     /// written something, and so noticed the failure. But if its peers are down or behind a slow
     /// link, it may have nothing to write. So the check applies only if nothing else happened for
     /// long enough.
-    pub(in crate::injector) fn judge_failing(
+    pub(in crate::injector) fn check_failing(
         &self,
-        world: &World<'_, '_>,
+        targets: &Targets<'_, '_>,
         victim: usize,
         stopped: bool,
         began: Duration,
     ) {
-        let cluster = world.cluster;
-        let lasted = world.now.saturating_sub(began);
+        let cluster = targets.cluster;
+        let lasted = targets.now.saturating_sub(began);
         let since = u64::try_from(began.as_millis()).unwrap_or(u64::MAX);
         let later = self.happened.values().any(|other| other.at_ms.is_some_and(|at| at > since));
         let alone = self.active.is_empty() && !later && cluster.on().contains(&victim);
-        let calm = world.now.saturating_sub(self.unchanged.max(began));
+        let calm = targets.now.saturating_sub(self.unchanged.max(began));
         if stopped || !alone || calm < STOPS_WITHIN {
             return;
         }
         let replicas = cluster.replicas();
         if (1..=PARTITIONS).map(GroupId).any(|group| replicas.voters(group).contains(&victim)) {
             let what = format!("{} ran on for {lasted:?} with a failing disk", name(victim));
-            world.city.accuse([Broken::new("a node whose disk fails stops", what)]);
+            targets.city.accuse([Violation::new("a node whose disk fails stops", what)]);
         }
     }
 
     /// The two sides of a cut, if they are fully separate and no other fault disturbs the links.
-    pub(in crate::injector) fn split(&self, world: &World<'_, '_>) -> Option<Split> {
+    pub(in crate::injector) fn split(&self, targets: &Targets<'_, '_>) -> Option<Split> {
         let disturbs = |active: &&Active| {
             !matches!(active.what, Fault::Crash(..) | Fault::ClockJump(..) | Fault::Drain(_))
         };
@@ -55,7 +55,7 @@ impl FaultInjector {
             return None;
         }
         let middle = cut.victims[0];
-        let (few, many): (Vec<usize>, Vec<usize>) = world
+        let (few, many): (Vec<usize>, Vec<usize>) = targets
             .cluster
             .kept()
             .into_iter()
@@ -65,14 +65,14 @@ impl FaultInjector {
         if few.iter().any(|a| many.iter().any(|b| hears(*a, *b))) {
             return None;
         }
-        Some(Split { since: world.now, sides: [few, many] })
+        Some(Split { since: targets.now, sides: [few, many] })
     }
 
     /// Compares replicas, and checks which partitions could serve.
-    pub(in crate::injector) fn look(&mut self, world: &World<'_, '_>) {
-        let replicas = world.cluster.replicas();
+    pub(in crate::injector) fn look(&mut self, targets: &Targets<'_, '_>) {
+        let replicas = targets.cluster.replicas();
         self.equality.look(&replicas);
-        if !world.city.opened.get() || world.city.is_closed() {
+        if !targets.city.opened.get() || targets.city.is_closed() {
             return;
         }
         let quiet = self.active.iter().all(|active| {
@@ -85,34 +85,34 @@ impl FaultInjector {
                     | Fault::FailingDisk(_)
             )
         });
-        let mut service = world.city.service.borrow_mut();
+        let mut service = targets.city.service.borrow_mut();
         for group in 1..=PARTITIONS {
-            let able = self.somebody_could_lead(world, &replicas, GroupId(group));
+            let able = self.could_have_leader(targets, &replicas, GroupId(group));
             if !able {
-                world.city.takeovers.borrow_mut().unable(group);
+                targets.city.takeovers.borrow_mut().unable(group);
             }
             let why = || {
                 let leader = replicas.leader(GroupId(group)).map(|(index, _)| name(index));
                 let active: Vec<&Fault> = self.active.iter().map(|active| &active.what).collect();
-                let standing = replicas.standing(GroupId(group));
-                format!("led by {leader:?}, during {active:?}, {standing:?}")
+                let electability = replicas.electability(GroupId(group));
+                format!("led by {leader:?}, during {active:?}, {electability:?}")
             };
-            service.sample(world.now, group, quiet && able, why);
+            service.sample(targets.now, group, quiet && able, why);
         }
     }
 
-    /// Whether some running replica of a group could be elected by the others that run and that it
-    /// can reach.
-    fn somebody_could_lead(
+    /// Whether some running replica of a partition could be elected by the others that run and that
+    /// it can reach.
+    fn could_have_leader(
         &self,
-        world: &World<'_, '_>,
+        targets: &Targets<'_, '_>,
         replicas: &Replicas,
         group: GroupId,
     ) -> bool {
-        let running = world.cluster.running();
-        let mut standing = replicas.standing(group);
-        standing.retain(|node, _| running.contains(node) && !self.links.stands_still(*node));
-        let talk = |a, b| self.links.hears(a, b) && self.links.hears(b, a);
-        able::somebody_could_lead(&standing, talk)
+        let running = targets.cluster.running();
+        let mut electability = replicas.electability(group);
+        electability.retain(|node, _| running.contains(node) && !self.links.stands_still(*node));
+        let connected = |a, b| self.links.hears(a, b) && self.links.hears(b, a);
+        able::could_have_leader(&electability, connected)
     }
 }

@@ -1,5 +1,5 @@
-//! Whether a partition could have a leader, by the rules of Raft alone. The laws accept that a
-//! partition without one does not serve.
+//! Whether a partition could have a leader, by the rules of Raft alone. The invariants accept that
+//! a partition without one does not serve.
 //!
 //! A replica can be elected only by a majority of *each* set of voters that its own log contains
 //! (two during a change of members). It must exchange messages with these voters, and none of them
@@ -8,19 +8,19 @@
 //! followers' logs are parts of its own. So if there is no such replica, no write can be
 //! acknowledged, whatever the software does.
 
-use crate::world::replicas::Standing;
+use crate::world::replicas::Electability;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether one of these replicas could be elected by the others. Replicas are given by machine, and
 /// `talk` says which two can exchange messages.
-pub fn somebody_could_lead(
-    standing: &BTreeMap<usize, Standing>,
-    talk: impl Fn(usize, usize) -> bool,
+pub fn could_have_leader(
+    electability: &BTreeMap<usize, Electability>,
+    connected: impl Fn(usize, usize) -> bool,
 ) -> bool {
-    standing.iter().filter(|(_, own)| own.may_stand).any(|(node, own)| {
+    electability.iter().filter(|(_, own)| own.may_stand).any(|(node, own)| {
         let votes = |voter: &usize| {
-            let voice = standing.get(voter).filter(|voice| voice.last <= own.last);
-            voice.is_some() && (voter == node || talk(*node, *voter))
+            let voice = electability.get(voter).filter(|voice| voice.last <= own.last);
+            voice.is_some() && (voter == node || connected(*node, *voter))
         };
         let most = |voters: &BTreeSet<usize>| {
             voters.iter().filter(|voter| votes(voter)).count() > voters.len() / 2
@@ -33,13 +33,13 @@ pub fn somebody_could_lead(
 mod tests {
     use super::*;
 
-    fn replica(quorums: &[&[usize]], last: (u64, u64)) -> Standing {
+    fn replica(quorums: &[&[usize]], last: (u64, u64)) -> Electability {
         let quorums = quorums.iter().map(|voters| voters.iter().copied().collect()).collect();
-        Standing { may_stand: true, quorums, last }
+        Electability { may_stand: true, quorums, last }
     }
-    fn able(all: &[(usize, Standing)], cut: &[(usize, usize)]) -> bool {
-        let talk = |a, b| !cut.contains(&(a, b)) && !cut.contains(&(b, a));
-        somebody_could_lead(&all.iter().cloned().collect(), talk)
+    fn able(all: &[(usize, Electability)], cut: &[(usize, usize)]) -> bool {
+        let connected = |a, b| !cut.contains(&(a, b)) && !cut.contains(&(b, a));
+        could_have_leader(&all.iter().cloned().collect(), connected)
     }
 
     #[test]
@@ -63,14 +63,14 @@ mod tests {
     }
 
     #[test]
-    fn nobody_votes_for_a_log_that_ends_before_his_own() {
+    fn nobody_votes_for_a_log_that_ends_before_its_own() {
         let of = |node, last| (node, replica(&[&[1, 2, 3]], last));
         assert!(able(&[of(1, (2, 1)), of(2, (1, 9))], &[]));
         // Node 1 has the later log, but can only reach node 3, which is not running. Node 2 would
         // need the vote of node 1.
         assert!(!able(&[of(1, (2, 1)), of(2, (1, 9))], &[(1, 2)]));
         assert!(!able(
-            &[(1, Standing { may_stand: false, ..of(1, (2, 1)).1 }), of(2, (1, 9))],
+            &[(1, Electability { may_stand: false, ..of(1, (2, 1)).1 }), of(2, (1, 9))],
             &[]
         ));
     }

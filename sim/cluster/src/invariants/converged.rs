@@ -2,11 +2,11 @@
 //! driver is held or taken without a reason. Every partition has its replicas, and all nodes see
 //! the same cluster.
 
-use super::Broken;
+use super::Violation;
 use std::time::Duration;
 
-/// The name of the law.
-pub const LAW: &str = "at rest after the heal";
+/// The name of the invariant.
+pub const INVARIANT: &str = "at rest after the heal";
 /// How long it may take to come to rest.
 pub const WITHIN: Duration = Duration::from_secs(10);
 /// Additional time for riders who have a driver by then: several may have queued for one of three
@@ -35,11 +35,11 @@ impl Unrest {
     }
 }
 
-/// Returns a broken law for everything that is not at rest when the time is over.
-pub fn judge(unrest: &Unrest) -> Vec<Broken> {
+/// Returns a violation for everything that is not at rest when the time is over.
+pub fn check(unrest: &Unrest) -> Vec<Violation> {
     let Unrest { waiting, bound, lacking, views } = unrest;
     let all = waiting.iter().chain(bound).chain(lacking).chain(views);
-    all.map(|what| Broken::new(LAW, what.clone())).collect()
+    all.map(|what| Violation::new(INVARIANT, what.clone())).collect()
 }
 
 #[cfg(test)]
@@ -48,14 +48,14 @@ mod tests {
 
     #[test]
     fn each_unrest_is_named() {
-        assert_eq!(judge(&Unrest::default()), []);
+        assert_eq!(check(&Unrest::default()), []);
         let unrest = Unrest {
-            waiting: vec!["rider 1 for an answer".into()],
+            waiting: vec!["rider 1 for a response".into()],
             bound: vec!["driver 2 is held".into()],
             lacking: Some("g1 has two votes".into()),
             views: Some("n1 sees two".into()),
         };
         assert!(!unrest.is_none());
-        assert_eq!(judge(&unrest).len(), 4);
+        assert_eq!(check(&unrest).len(), 4);
     }
 }

@@ -10,7 +10,7 @@ use std::ops::AddAssign;
 /// Minimum percentage of the planned faults that must have happened. Some wait for a state that
 /// does not occur: a wipe waits while a partition lacks a replica.
 const HAPPENED_MIN: usize = 60;
-/// Minimum percentage of requests that must have got a final answer.
+/// Minimum percentage of requests that must have got a final response.
 const SETTLED_MIN: u64 = 90;
 /// Minimum number of bookings.
 const BOOKINGS_MIN: usize = 10;
@@ -39,9 +39,9 @@ pub struct Done {
     pub ok: u64,
     /// Requests that were finally refused.
     pub rejected: u64,
-    /// Tries that were answered with "retry", or not at all.
+    /// Tries that got the response "retry", or none.
     pub retry: u64,
-    /// Requests that never got a final answer.
+    /// Requests that never got a final response.
     pub unsettled: u64,
     /// Bookings made.
     pub bookings: usize,
@@ -65,7 +65,7 @@ pub struct Done {
     pub restored: usize,
 }
 
-/// How much evidence the laws of operators had.
+/// How much evidence the invariants of operators had.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checks {
     /// Entries that whole lists had to have.
@@ -88,7 +88,7 @@ impl AddAssign for Checks {
 }
 
 /// Returns why a run is invalid. Empty if it is valid.
-pub fn judge(faults: &[Happened], done: Done) -> Vec<String> {
+pub fn check(faults: &[Happened], done: Done) -> Vec<String> {
     let mut invalid = Vec::new();
     let happened = faults.iter().filter(|fault| fault.at_ms.is_some()).count();
     if happened * 100 < faults.len() * HAPPENED_MIN {
@@ -98,7 +98,8 @@ pub fn judge(faults: &[Happened], done: Done) -> Vec<String> {
     invalid.extend(missed.map(|f| format!("{} was aimed at a leader, but hit {}", f.kind, f.whom)));
     let settled = done.ok + done.rejected;
     if settled * 100 < (settled + done.unsettled) * SETTLED_MIN || settled == 0 {
-        invalid.push(format!("{settled} requests got a final answer, {} did not", done.unsettled));
+        invalid
+            .push(format!("{settled} requests got a final response, {} did not", done.unsettled));
     }
     if faults.iter().any(|fault| fault.kind == Kind::RegionLoss) && done.restored == 0 {
         invalid.push("no trip went on in another region".into());
@@ -148,14 +149,14 @@ mod tests {
     #[test]
     fn a_run_in_which_nothing_happened_or_nobody_got_anything_is_invalid() {
         let good = [fault(Some(5), 2, true), fault(Some(6), 0, false)];
-        assert_eq!(judge(&good, BUSY), [""; 0]);
-        assert_eq!(judge(&[fault(None, 0, true)], BUSY).len(), 1);
-        assert_eq!(judge(&[fault(Some(5), 0, true)], BUSY).len(), 1);
-        assert_eq!(judge(&good, Done { unsettled: 50, ..BUSY }).len(), 1);
-        assert_eq!(judge(&good, Done::default()).len(), 2);
+        assert_eq!(check(&good, BUSY), [""; 0]);
+        assert_eq!(check(&[fault(None, 0, true)], BUSY).len(), 1);
+        assert_eq!(check(&[fault(Some(5), 0, true)], BUSY).len(), 1);
+        assert_eq!(check(&good, Done { unsettled: 50, ..BUSY }).len(), 1);
+        assert_eq!(check(&good, Done::default()).len(), 2);
         let lost = [Happened { kind: Kind::RegionLoss, ..fault(Some(5), 8, false) }];
-        assert_eq!(judge(&lost, BUSY).len(), 1);
-        assert_eq!(judge(&lost, Done { restored: 1, ..BUSY }), [""; 0]);
+        assert_eq!(check(&lost, BUSY).len(), 1);
+        assert_eq!(check(&lost, Done { restored: 1, ..BUSY }), [""; 0]);
     }
 
     #[test]

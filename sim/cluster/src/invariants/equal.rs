@@ -1,23 +1,23 @@
-//! Replicas of a group that have applied the same log entries have the same state. Whenever two
+//! Replicas of a partition that have applied the same log entries have the same state. Whenever two
 //! have the same applied index, the digests of their states must be equal.
 
-use super::Broken;
+use super::Violation;
 use crate::world::hosts::name;
 use crate::world::replicas::Replicas;
 use proto::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The name of the law.
-pub const LAW: &str = "equal replicas";
-/// Number of digests that are kept for each group. Replicas that are further apart than this are
-/// not compared.
+/// The name of the invariant.
+pub const INVARIANT: &str = "equal replicas";
+/// Number of digests that are kept for each partition. Replicas that are further apart than this
+/// are not compared.
 const REMEMBERED_MAX: usize = 256;
 
-/// The digests of all groups, and the differences found.
+/// The digests of all partitions, and the differences found.
 #[derive(Debug, Default)]
 pub struct Equality {
     seen: BTreeMap<GroupId, BTreeMap<u64, (u64, usize)>>,
-    differing: BTreeSet<Broken>,
+    differing: BTreeSet<Violation>,
     compared: u64,
 }
 
@@ -43,14 +43,14 @@ impl Equality {
             let b = name(machine);
             let what =
                 format!("{group} at entry {applied}: {a} has {first:016x}, {b} {digest:016x}");
-            self.differing.insert(Broken::new(LAW, what));
+            self.differing.insert(Violation::new(INVARIANT, what));
         }
         while seen.len() > REMEMBERED_MAX {
             seen.pop_first();
         }
     }
 
-    /// Forgets all digests, because another region is in use. Its groups have the same numbers.
+    /// Forgets all digests, because another region is in use. Its partitions have the same numbers.
     pub fn forget(&mut self) {
         self.seen.clear();
     }
@@ -61,7 +61,7 @@ impl Equality {
     }
 
     /// Returns all differences found.
-    pub fn broken(&self) -> Vec<Broken> {
+    pub fn violations(&self) -> Vec<Violation> {
         self.differing.iter().cloned().collect()
     }
 }
@@ -76,11 +76,11 @@ mod tests {
         equality.add(GroupId(7), 5, 0xa, 0);
         equality.add(GroupId(7), 6, 0xb, 1);
         equality.add(GroupId(8), 5, 0xc, 1);
-        assert_eq!((equality.compared(), equality.broken()), (0, vec![]));
+        assert_eq!((equality.compared(), equality.violations()), (0, vec![]));
         equality.add(GroupId(7), 5, 0xa, 1);
         equality.add(GroupId(7), 6, 0xd, 2);
         assert_eq!(equality.compared(), 2);
-        let [broken] = &equality.broken()[..] else { panic!("one differs") };
-        assert!(broken.what.contains("g7 at entry 6: n2 has"), "{broken}");
+        let [violations] = &equality.violations()[..] else { panic!("one differs") };
+        assert!(violations.what.contains("g7 at entry 6: n2 has"), "{violations}");
     }
 }

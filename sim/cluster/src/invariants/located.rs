@@ -1,12 +1,12 @@
 //! Positions stay available. While a cut separates two sides, each side accepts positions and
-//! answers searches for drivers. After all faults have ended, every node shows recent positions of
+//! serves searches for drivers. After all faults have ended, every node shows recent positions of
 //! all drivers on duty.
 
-use super::Broken;
+use super::Violation;
 use std::time::Duration;
 
-/// The name of the law.
-pub const LAW: &str = "location served on both sides";
+/// The name of the invariant.
+pub const INVARIANT: &str = "location served on both sides";
 /// Time after a cut until the ring of each side contains only the nodes of that side.
 pub const SETTLED_AFTER: Duration = Duration::from_secs(4);
 /// After all faults have ended, no position of a driver on duty is older than this.
@@ -14,38 +14,38 @@ pub const FRESH: Duration = Duration::from_secs(20);
 
 /// One check from one side of a cut.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Look {
+pub struct Probe {
     /// When it was made.
     pub at: Duration,
     /// Time since the cut began.
     pub after: Duration,
     /// The nodes of the side.
     pub side: String,
-    /// The refusal. `None` if the position was accepted and the search was answered.
+    /// The refusal. `None` if the position was accepted and the search got a response.
     pub refused: Option<String>,
 }
 
-/// Returns a broken law for each check that was refused after the ring had time to adapt.
-pub fn judge(looks: &[Look]) -> Vec<Broken> {
+/// Returns a violation for each check that was refused after the ring had time to adapt.
+pub fn check(looks: &[Probe]) -> Vec<Violation> {
     let settled = looks.iter().filter(|look| look.after >= SETTLED_AFTER);
     settled
-        .filter_map(|Look { at, after, side, refused }| {
+        .filter_map(|Probe { at, after, side, refused }| {
             let refused = refused.as_ref()?;
             let what =
                 format!("at {at:?}, {after:?} after the cut, on the side of {side}: {refused}");
-            Some(Broken::new(LAW, what))
+            Some(Violation::new(INVARIANT, what))
         })
         .collect()
 }
 
 /// Checks the age of the positions that a node shows of drivers on duty. The age is `None` if it
 /// does not show the driver.
-pub fn fresh(node: &str, drivers: &[(String, Option<Duration>)]) -> Vec<Broken> {
+pub fn fresh(node: &str, drivers: &[(String, Option<Duration>)]) -> Vec<Violation> {
     let stale = drivers.iter().filter(|(_, age)| age.is_none_or(|age| age > FRESH));
     stale
         .map(|(driver, age)| {
             let how = age.map_or("not at all".into(), |age| format!("at a position {age:?} old"));
-            Broken::new(LAW, format!("{node} shows driver {driver} {how}"))
+            Violation::new(INVARIANT, format!("{node} shows driver {driver} {how}"))
         })
         .collect()
 }
@@ -55,19 +55,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_side_that_refuses_after_a_while_breaks_the_law() {
-        let look = |after, refused: Option<&str>| Look {
+    fn a_side_that_refuses_after_a_while_violates_the_invariant() {
+        let look = |after, refused: Option<&str>| Probe {
             at: Duration::from_secs(20),
             after: Duration::from_secs(after),
             side: "n1".into(),
             refused: refused.map(Into::into),
         };
-        assert_eq!(judge(&[look(1, Some("503")), look(9, None)]), []);
-        assert_eq!(judge(&[look(9, Some("503"))]).len(), 1);
+        assert_eq!(check(&[look(1, Some("503")), look(9, None)]), []);
+        assert_eq!(check(&[look(9, Some("503"))]).len(), 1);
     }
 
     #[test]
-    fn a_driver_must_be_seen_where_he_was_lately() {
+    fn a_driver_must_be_seen_at_a_recent_position() {
         let seconds = |s| Some(Duration::from_secs(s));
         let seen = [("a".to_owned(), seconds(3)), ("b".into(), seconds(21)), ("c".into(), None)];
         assert_eq!(fresh("n1", &seen).len(), 2);

@@ -1,5 +1,6 @@
-//! What must be true of a run, besides the laws of [`sim_harness::checker`] about its history. Laws
-//! check what clients observed. Laws about replicas check the status that nodes report.
+//! What must be true of a run, besides the invariants of [`sim_harness::checker`] about its
+//! history. Invariants check what clients observed. Invariants about replicas check the status that
+//! nodes report.
 
 pub mod able;
 pub mod converged;
@@ -16,24 +17,24 @@ pub mod takeover;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A broken law, with the evidence.
+/// A violation, with the evidence.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Broken {
-    /// The name of the law.
-    pub law: String,
+pub struct Violation {
+    /// The name of the invariant.
+    pub invariant: String,
     /// What was observed.
     pub what: String,
 }
 
-impl Broken {
-    /// Creates the report of a broken law.
-    pub fn new(law: &str, what: impl Into<String>) -> Self {
-        Self { law: law.to_owned(), what: what.into() }
+impl Violation {
+    /// Creates a violation.
+    pub fn new(invariant: &str, what: impl Into<String>) -> Self {
+        Self { invariant: invariant.to_owned(), what: what.into() }
     }
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.law, self.what)
+        write!(f, "{}: {}", self.invariant, self.what)
     }
 }

@@ -4,12 +4,12 @@
 //! The bound is fixed. A comparison with the same seed without faults would double the cost of each
 //! run. Rush hours without faults keep the bound (`tests/it/rush.rs`).
 
-use super::Broken;
+use super::Violation;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The name of the law.
-pub const LAW: &str = "riders are served as before the faults";
+/// The name of the invariant.
+pub const INVARIANT: &str = "riders are served as before the faults";
 /// A rider without a driver leaves after this time.
 pub const PATIENCE: Duration = Duration::from_secs(8);
 /// How long after the last fault the backlog must be done.
@@ -40,17 +40,17 @@ pub struct Served {
 }
 
 /// Counts the riders who arrived after the backlog must be done. `mended` is when all faults ended.
-pub fn count(hails: &[Hail], mended: Duration) -> Served {
-    let after = hails.iter().filter(|hail| hail.at >= mended + SETTLED_AFTER);
+pub fn count(hails: &[Hail], repaired: Duration) -> Served {
+    let after = hails.iter().filter(|hail| hail.at >= repaired + SETTLED_AFTER);
     let in_time = |hail: &&Hail| hail.took.is_some_and(|took| took <= PATIENCE);
     Served { riders: after.clone().count(), served: after.filter(in_time).count() }
 }
 
-/// Returns the broken law if too few riders were served.
-pub fn judge(Served { riders, served }: Served) -> Option<Broken> {
+/// Returns the violation if too few riders were served.
+pub fn check(Served { riders, served }: Served) -> Option<Violation> {
     let what =
         format!("{served} of {riders} riders got a driver, {SETTLED_AFTER:?} after the last fault");
-    (served * 100 < riders * SERVED_MIN).then(|| Broken::new(LAW, what))
+    (served * 100 < riders * SERVED_MIN).then(|| Violation::new(INVARIANT, what))
 }
 
 /// Why the run is invalid. `None` if it is valid.
@@ -70,7 +70,7 @@ mod tests {
         let served = count(&hails, s(20));
         assert_eq!(served, Served { riders: 3, served: 1 });
         assert!(invalid(served).is_some());
-        assert!(judge(Served { riders: 32, served: 7 }).is_some());
-        assert_eq!(judge(Served { riders: 32, served: 8 }), None);
+        assert!(check(Served { riders: 32, served: 7 }).is_some());
+        assert_eq!(check(Served { riders: 32, served: 8 }), None);
     }
 }

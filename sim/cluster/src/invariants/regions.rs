@@ -1,47 +1,50 @@
 //! After the loss of a region, the rides on drivers' phones go on in the next one, and those that
-//! had ended stay ended. The checker's laws of a lost region assume that no request is in progress
-//! at the loss, and that riders wait for their drivers. In a storm, some trips must be left out.
+//! had ended stay ended. The checker's invariants of a lost region assume that no request is in
+//! progress at the loss, and that riders wait for their drivers. In a simulation run, some trips
+//! must be left out.
 
 use proto::{BookingId, RegionId, TripId};
 use sim_harness::checker::lost_region::LostRegion;
 use sim_harness::checker::{self, Evidence, Violation};
-use sim_harness::history::{AtEnd, PhoneSeen, Seen, Step, What};
+use sim_harness::history::{AtEnd, Observation, Operation, PhoneObservation, Step};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Compares a run in which clients moved to another region with the records there. Returns the
 /// violations, and the number of trips that went on there.
-pub fn judge(seen: &[Seen], at_end: &AtEnd) -> (Vec<Violation>, usize) {
-    let mut lost = LostRegion::of(seen, at_end);
-    let certain = must_go_on(seen);
+pub fn check(observations: &[Observation], at_end: &AtEnd) -> (Vec<Violation>, usize) {
+    let mut lost = LostRegion::of(observations, at_end);
+    let certain = must_go_on(observations);
     lost.stored.retain(|trip| certain.contains(trip));
     lost.restored.retain(|trip| certain.contains(trip));
-    let mut found = checker::judge(&lost.kept, at_end);
+    let mut found = checker::check(&lost.kept, at_end);
     found.retain(|one| !may_overlap(one));
-    found.extend(lost.judge());
+    found.extend(lost.check());
     (found, lost.restored.len())
 }
 
 /// Returns the trips that must go on in the next region if a phone has a copy.
 ///
-/// Others may be over: because their driver had asked to end them, or because a client asked to
+/// Others may be over: because their driver had sent a request to end them, or a client one to
 /// cancel them later. Or their rider did not know the booking, and has booked again.
-fn must_go_on(seen: &[Seen]) -> BTreeSet<TripId> {
-    let moved = |one: &Seen| matches!(one.what, What::Phone(PhoneSeen::Moved { .. }));
+fn must_go_on(observations: &[Observation]) -> BTreeSet<TripId> {
+    let moved = |one: &Observation| {
+        matches!(one.operation, Operation::Phone(PhoneObservation::Moved { .. }))
+    };
     let mut known: BTreeSet<BookingId> = BTreeSet::new();
     let mut trips: BTreeMap<TripId, BookingId> = BTreeMap::new();
-    for Seen { what, .. } in seen.iter().take_while(|one| !moved(one)) {
-        if let What::BookingAcked { booking, .. } = what {
+    for Observation { operation, .. } in observations.iter().take_while(|one| !moved(one)) {
+        if let Operation::BookingAcked { booking, .. } = operation {
             known.insert(*booking);
         }
-        if let What::AcceptAcked { booking, trip, .. } = what {
+        if let Operation::AcceptAcked { booking, trip, .. } = operation {
             trips.insert(*trip, *booking);
         }
-        if let What::StepAsked { trip, step: Step::End, .. } = what {
+        if let Operation::StepRequested { trip, step: Step::End, .. } = operation {
             trips.remove(trip);
         }
     }
-    for Seen { what, .. } in seen {
-        if let What::CancelAsked { booking } = what {
+    for Observation { operation, .. } in observations {
+        if let Operation::CancelRequested { booking } = operation {
             known.remove(booking);
         }
     }
@@ -65,20 +68,21 @@ mod tests {
     use proto::{DriverId, OfferId, RiderId, Slot, WallMs};
 
     fn booking(n: u64) -> BookingId {
-        BookingId::mint(Slot(1), WallMs(1), n)
+        BookingId::generate(Slot(1), WallMs(1), n)
     }
     fn trip(n: u64) -> TripId {
-        TripId::mint(Slot(1), WallMs(1), n)
+        TripId::generate(Slot(1), WallMs(1), n)
     }
 
     #[test]
     fn a_trip_must_go_on_unless_it_may_be_over_or_its_rider_may_have_booked_again() {
         let driver = DriverId::from_raw(1);
-        let offer = OfferId::mint(Slot(1), WallMs(1), 1);
+        let offer = OfferId::generate(Slot(1), WallMs(1), 1);
         let rider = RiderId::from_raw(1);
-        let acked = |n| What::BookingAcked { booking: booking(n), rider, asked_ms: 0 };
-        let accepted = |n| What::AcceptAcked { offer, booking: booking(n), trip: trip(n), driver };
-        let end = |n| What::StepAsked { trip: trip(n), driver, step: Step::End };
+        let acked = |n| Operation::BookingAcked { booking: booking(n), rider, sent_ms: 0 };
+        let accepted =
+            |n| Operation::AcceptAcked { offer, booking: booking(n), trip: trip(n), driver };
+        let end = |n| Operation::StepRequested { trip: trip(n), driver, step: Step::End };
         let history = [
             acked(1),
             accepted(1),
@@ -88,13 +92,14 @@ mod tests {
             accepted(3),
             acked(4),
             accepted(4),
-            What::Phone(PhoneSeen::Moved { region: 2 }),
+            Operation::Phone(PhoneObservation::Moved { region: 2 }),
             end(1),
-            What::CancelAsked { booking: booking(4) },
+            Operation::CancelRequested { booking: booking(4) },
             acked(5),
             accepted(5),
         ];
-        let seen: Vec<Seen> = history.into_iter().map(|what| Seen { at_ms: 0, what }).collect();
+        let seen: Vec<Observation> =
+            history.into_iter().map(|operation| Observation { at_ms: 0, operation }).collect();
         assert_eq!(must_go_on(&seen), BTreeSet::from([trip(1)]));
     }
 

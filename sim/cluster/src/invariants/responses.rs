@@ -1,14 +1,14 @@
-//! Each answer means one of three things: success, a final refusal, or "retry". Its status and its
-//! code must agree on which.
+//! Each response means one of three things: success, a final refusal, or "retry". Its status and
+//! its code must agree on which.
 
-use super::Broken;
+use super::Violation;
 use proto::Code;
 use serde_json::Value;
 
-/// The name of the law.
-pub const LAW: &str = "only OK, REJECTED or RETRY";
+/// The name of the invariant.
+pub const INVARIANT: &str = "only OK, REJECTED or RETRY";
 
-/// The meaning of an answer.
+/// The meaning of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Said {
     /// The request succeeded.
@@ -19,16 +19,51 @@ pub enum Said {
     Retry,
 }
 
-/// Returns the meaning of an answer. Fails if status and code do not agree, or are unknown.
-pub fn said(request: &str, status: u16, body: &Value) -> Result<Said, Broken> {
+/// Returns the meaning of a response. Fails if status and code do not agree, or are unknown.
+pub fn said(request: &str, status: u16, body: &Value) -> Result<Said, Violation> {
     let name = body["code"].as_str().unwrap_or_default();
     let code = Code::ALL.iter().find(|code| code.as_str() == name);
     match (status, code) {
         (200..=299, _) => Ok(Said::Ok),
         (429 | 503, Some(code)) if code.retryable() => Ok(Said::Retry),
         (400..=499, Some(code)) if !code.retryable() => Ok(Said::Rejected),
-        _ => Err(Broken::new(LAW, format!("{request} was answered {status} {body}"))),
+        _ => Err(Violation::new(INVARIANT, format!("{request} got the response {status} {body}"))),
     }
+}
+
+/// Checks the refusal of a `POST` by an honest rider or driver. It must say that the request came too
+/// late, or that the price or a debt needs the rider's attention.
+pub fn of_honest_client(
+    path: &str,
+    problem: &Value,
+    next_rides: bool,
+    moved: bool,
+) -> Option<Violation> {
+    const LATE: [&str; 4] = ["OFFER_EXPIRED", "OFFER_TAKEN", "BOOKING_ENDED", "TRIP_CANCELLED"];
+    const LOST: [&str; 3] = ["BOOKING_NOT_FOUND", "OFFER_NOT_FOUND", "TRIP_NOT_FOUND"];
+    let code = problem["code"].as_str().unwrap_or_default();
+    let is_expected = match path.rsplit('/').next().unwrap_or_default() {
+        // A node that has just started may lack a city. After the loss of a region, an earlier ride
+        // may be under way again.
+        "bookings" => {
+            ["PAYMENT_DUE", "PRICE_CHANGED", "NOT_SERVED"].contains(&code)
+                || moved && code == "RIDER_HAS_ACTIVE_BOOKING"
+        }
+        // The last means that a better driver has just taken the ride over.
+        "cancel" if path.starts_with("/v1/bookings") => {
+            ["BOOKING_ENDED", "CANNOT_CANCEL_IN_PROGRESS", "BOOKING_ALREADY_ASSIGNED"]
+                .contains(&code)
+        }
+        // The next ride is no longer this driver's, or has become a trip.
+        "accept" if next_rides && code == "DRIVER_BUSY" => true,
+        "decline" if next_rides && code == "OFFER_ALREADY_ACCEPTED" => true,
+        "accept" | "decline" | "arrive" | "start" | "end" | "cancel" | "online" => {
+            LATE.contains(&code)
+        }
+        _ => true,
+    };
+    let is_odd = !(is_expected || moved && LOST.contains(&code));
+    is_odd.then(|| Violation::new("honest requests are not refused", format!("{path}: {problem}")))
 }
 
 #[cfg(test)]
@@ -37,7 +72,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn an_answer_is_one_of_three_or_breaks_the_law() {
+    fn a_response_is_one_of_three_or_violates_the_invariant() {
         let said = |status, code: &str| said("GET /", status, &json!({ "code": code }));
         assert_eq!(said(201, ""), Ok(Said::Ok));
         assert_eq!(said(503, "RETRY"), Ok(Said::Retry));

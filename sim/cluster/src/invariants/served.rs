@@ -1,13 +1,13 @@
 //! A partition serves whenever it can. If a majority of its replicas runs and exchanges messages,
-//! and no fault has begun or ended for a while, its writes are answered.
+//! and no fault has begun or ended for a while, its writes are acknowledged.
 
-use super::Broken;
+use super::Violation;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The name of the law.
-pub const LAW: &str = "a majority serves";
-/// A partition must answer a write within this time after the last change, and from then on at
+/// The name of the invariant.
+pub const INVARIANT: &str = "a majority serves";
+/// A partition must acknowledge a write within this time after the last change, and from then on at
 /// least once in each such interval.
 pub const WITHIN: Duration = Duration::from_secs(5);
 
@@ -23,7 +23,7 @@ struct Partition {
 #[derive(Debug, Default)]
 pub struct Service {
     partitions: BTreeMap<u16, Partition>,
-    broken: Vec<Broken>,
+    violations: Vec<Violation>,
 }
 
 impl Service {
@@ -39,12 +39,12 @@ impl Service {
         let late = now.saturating_sub(since.max(partition.acked)) > WITHIN;
         if late && !std::mem::replace(&mut partition.accused, late) {
             let what = format!(
-                "partition {group} has had an undisturbed majority since {since:?} and answered no \
+                "partition {group} has had an undisturbed majority since {since:?} and acknowledged no \
                  write until {now:?}, the last at {:?}; {}",
                 partition.acked,
                 why()
             );
-            self.broken.push(Broken::new(LAW, what));
+            self.violations.push(Violation::new(INVARIANT, what));
         } else if !late {
             partition.accused = false;
         }
@@ -55,14 +55,14 @@ impl Service {
         self.partitions.values_mut().for_each(|partition| partition.able = None);
     }
 
-    /// Records that a write was answered now.
+    /// Records that a write was acknowledged now.
     pub fn acked(&mut self, now: Duration, group: u16) {
         self.partitions.entry(group).or_default().acked = now;
     }
 
     /// Returns the partitions that did not serve.
-    pub fn broken(&self) -> Vec<Broken> {
-        self.broken.clone()
+    pub fn violations(&self) -> Vec<Violation> {
+        self.violations.clone()
     }
 }
 
@@ -70,7 +70,7 @@ impl Service {
 mod tests {
     use super::*;
 
-    fn judged(acks: &[u64], unable: &[u64], changes: &[u64]) -> usize {
+    fn checked(acks: &[u64], unable: &[u64], changes: &[u64]) -> usize {
         let mut service = Service::default();
         for second in 0..30 {
             let now = Duration::from_secs(second);
@@ -82,20 +82,20 @@ mod tests {
             }
             service.sample(now, 1, !unable.contains(&second), String::new);
         }
-        service.broken().len()
+        service.violations().len()
     }
 
     #[test]
-    fn silence_of_a_majority_in_a_quiet_world_breaks_the_law_once_for_each_silence() {
-        assert_eq!(judged(&[3, 7, 11, 15, 19, 23, 27], &[], &[]), 0);
-        assert_eq!(judged(&[3, 7], &[], &[]), 1);
-        assert_eq!(judged(&[3, 7, 20, 24, 28], &[], &[]), 1);
-        assert_eq!(judged(&[3, 7, 20], &[], &[]), 2);
+    fn silence_of_a_majority_in_a_quiet_world_violates_the_invariant_once_for_each_silence() {
+        assert_eq!(checked(&[3, 7, 11, 15, 19, 23, 27], &[], &[]), 0);
+        assert_eq!(checked(&[3, 7], &[], &[]), 1);
+        assert_eq!(checked(&[3, 7, 20, 24, 28], &[], &[]), 1);
+        assert_eq!(checked(&[3, 7, 20], &[], &[]), 2);
     }
 
     #[test]
     fn nobody_is_accused_while_the_world_changes_or_without_a_majority() {
-        assert_eq!(judged(&[], &[4, 8, 12, 16, 20, 24, 28], &[]), 0);
-        assert_eq!(judged(&[], &[], &[4, 8, 12, 16, 20, 24, 28]), 0);
+        assert_eq!(checked(&[], &[4, 8, 12, 16, 20, 24, 28], &[]), 0);
+        assert_eq!(checked(&[], &[], &[4, 8, 12, 16, 20, 24, 28]), 0);
     }
 }

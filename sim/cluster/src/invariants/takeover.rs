@@ -1,6 +1,6 @@
-//! Measures how long a takeover takes: from the fault that hit the leader to the first answered
-//! write that was sent after it. This is a figure and not a law; [`super::served`] sets the bound.
-//! Takeovers that another fault disturbed are counted separately.
+//! Measures how long a takeover takes: from the fault that hit the leader to the first acknowledged
+//! write that was sent after it. This is a figure and not an invariant; [`super::served`] sets the
+//! bound. Takeovers that another fault disturbed are counted separately.
 
 use crate::plan::fault::Kind;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use std::time::Duration;
 pub struct Takeover {
     /// The kind of fault that hit the leader.
     pub kind: Kind,
-    /// How long its writes were not answered, in milliseconds.
+    /// How long its writes were not acknowledged, in milliseconds.
     pub took_ms: u64,
     /// Whether no other fault happened meanwhile, and some replica could be elected all the time.
     pub clean: bool,
@@ -52,10 +52,10 @@ impl Takeovers {
         self.open.entry(group).and_modify(|open| open.clean = false);
     }
 
-    /// Records an answered write, with the time at which it was sent.
-    pub fn acked(&mut self, asked: Duration, now: Duration, group: u16) {
+    /// Records an acknowledged write, with the time at which it was sent.
+    pub fn acked(&mut self, requested: Duration, now: Duration, group: u16) {
         if let Some(open) = self.open.get(&group)
-            && asked >= open.at
+            && requested >= open.at
         {
             let took_ms = u64::try_from((now - open.at).as_millis()).unwrap_or(u64::MAX);
             self.done.push(Takeover { kind: open.kind, took_ms, clean: open.clean });
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_takeover_ends_with_a_write_that_was_asked_after_the_fault() {
+    fn a_takeover_ends_with_a_write_that_was_sent_after_the_fault() {
         let ms = Duration::from_millis;
         let mut takeovers = Takeovers::default();
         takeovers.begin(ms(100), 1, Kind::Crash, &[1, 2], true);

@@ -87,7 +87,8 @@ pub enum Fault {
     /// every partition has all its replicas, because a partition cannot survive the permanent loss
     /// of a majority of its disks.
     Wipe(Whom),
-    /// A machine loses its disks, and starts again with the same flags. It must join under a new id.
+    /// A machine loses its disks, and starts again with the same flags. It must join under a new
+    /// id.
     Blank(Whom),
     /// The region in use loses all machines and disks. At the end, all clients use the next one.
     RegionLoss,
@@ -123,9 +124,9 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All kinds that storms use. A blank disk under an old id ends a node, so that kind has tests
-    /// of its own. Only storms in two regions lose one.
-    pub const STORM: [Self; 21] = [
+    /// All kinds that ordinary runs use. A blank disk under an old id ends a node, so that kind has
+    /// tests of its own. Only runs in two regions lose one.
+    pub const RANDOM: [Self; 21] = [
         Self::Crash,
         Self::CrashInSync,
         Self::CrashUnsynced,

@@ -28,7 +28,7 @@ pub const RUSH_REQUEST_TAKES: Duration = Duration::from_millis(100);
 /// Number of drivers. A ride takes 3 s, so six of them are busy.
 pub const RUSH_DRIVERS: usize = 12;
 
-/// When the first fault begins, in milliseconds. Before, the cluster is founded, and users
+/// When the first fault begins, in milliseconds. Before, the cluster is bootstrapped, and users
 /// register.
 const FIRST_MS: std::ops::Range<u64> = 2_500..5_000;
 /// When all faults end, in milliseconds.
@@ -39,33 +39,33 @@ const END_MS: u64 = 60_000;
 const RUSH_FIRST_MS: std::ops::Range<u64> = 7_000..9_000;
 const RUSH_HEAL_MS: u64 = 22_000;
 /// Pause between two faults, in milliseconds. Most faults overlap with the next. After a long pause
-/// a fault is alone, so that the laws of a quiet cluster can be checked.
+/// a fault is alone, so that the invariants of a quiet cluster can be checked.
 const GAP_MS: std::ops::Range<u64> = 300..3_000;
 const LONG_GAP_MS: std::ops::Range<u64> = 5_000..9_000;
 /// Percentage of long pauses.
 const LONG_GAPS: u32 = 15;
-/// In one of this many storms, bookings may change to a better driver.
+/// In one of this many runs, bookings may change to a better driver.
 const CHANGES_IN: u64 = 4;
-/// Seeds modulo 32 of the storms in which drivers may accept their next ride during another. Some
+/// Seeds modulo 32 of the runs in which drivers may accept their next ride during another. Some
 /// of them have clock jumps, and others have none. None of them is a seed that once found a
 /// mistake.
 const NEXTS: [u64; 8] = [4, 7, 8, 10, 19, 20, 24, 26];
-/// Seeds modulo 16 of the storms in which riders pay by card. They are odd, because a clock jump of
+/// Seeds modulo 16 of the runs in which riders pay by card. They are odd, because a clock jump of
 /// an hour makes payments overdue. None of them is a seed that once found a mistake.
 const PAYS: [u64; 2] = [5, 9];
-/// How much longer such a storm may take: a payment is looked up every 10 s.
+/// How much longer such a run may take: a payment is looked up every 10 s.
 const PAYS_MS: u64 = 30_000;
-/// Seeds modulo 32 of the storms with two cities, in which operators change prices and offer
+/// Seeds modulo 32 of the runs with two cities, in which operators change prices and offer
 /// bookings to drivers. None of them is in `NEXTS`, or a seed that once found a mistake.
 const OFFICES: [u64; 4] = [2, 22, 28, 31];
-/// How much longer such a storm may take: operators compare the prices of all nodes.
+/// How much longer such a run may take: operators compare the prices of all nodes.
 const OFFICES_MS: u64 = 10_000;
-/// Seeds modulo 64 of the storms in which riders call for help. None of them is in another list, or
+/// Seeds modulo 64 of the runs in which riders call for help. None of them is in another list, or
 /// a seed that once found a mistake.
 const CALLS: [u64; 8] = [15, 18, 32, 35, 38, 43, 46, 59];
-/// How much longer such a storm may take: support closes all emergencies, and nodes merge them.
+/// How much longer such a run may take: support closes all emergencies, and nodes merge them.
 const CALLS_MS: u64 = 20_000;
-/// Seeds modulo 64 of the storms in which an operator opens the live map. Only the first is in
+/// Seeds modulo 64 of the runs in which an operator opens the live map. Only the first is in
 /// another list, and none is a seed that once found a mistake.
 const MAPS: [u64; 4] = [2, 48, 55, 62];
 /// When the first of two regions is lost, in milliseconds. Then there are trips under way, and the
@@ -88,13 +88,13 @@ pub struct Due {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
     /// Number of nodes that found the cluster of each region.
-    pub founders: usize,
+    pub initial_nodes: usize,
     /// Number of regions. If there are two, the first one is lost.
     pub regions: usize,
     /// Duration of a disk sync, on every machine.
     pub sync_takes: Duration,
-    /// How long one client request keeps a node busy. Zero in storms, which test the order of
-    /// events and not load.
+    /// How long one client request keeps a node busy. Zero in ordinary runs, which test the order
+    /// of events and not load.
     pub request_takes: Duration,
     /// Number of riders, who book repeatedly.
     pub riders: usize,
@@ -133,7 +133,7 @@ pub fn usual() -> FaultWeights {
         let found = weights.iter().find(|(kinds, _)| kinds.contains(kind));
         found.map_or(4, |(_, weight)| *weight)
     };
-    Kind::STORM.iter().map(|kind| (*kind, weight(kind))).collect()
+    Kind::RANDOM.iter().map(|kind| (*kind, weight(kind))).collect()
 }
 
 /// Weights of these kinds only, besides crashes.
@@ -143,30 +143,30 @@ pub fn of_kinds(kinds: &[Kind]) -> FaultWeights {
 }
 
 impl Schedule {
-    /// The plan of a storm.
-    pub fn storm(seed: u64, diet: &FaultWeights) -> Self {
-        let mut dice = SeededRng::of(seed, "storm");
-        let founders = [3, 3, 5, 5, 7][dice.one_of(0..5)];
+    /// The plan of an ordinary simulation run.
+    pub fn random(seed: u64, diet: &FaultWeights) -> Self {
+        let mut rng = SeededRng::of(seed, "storm");
+        let initial_nodes = [3, 3, 5, 5, 7][rng.one_of(0..5)];
         // From a fast disk to a slow one.
-        let sync_takes = dice.ms(2..40);
-        let riders = 6 + dice.one_of(0..4);
-        let drivers = 3 + dice.one_of(0..3);
-        // Storms with odd seeds have no clock jumps, so that records can be compared by their
-        // times.
+        let sync_takes = rng.ms(2..40);
+        let riders = 6 + rng.one_of(0..4);
+        let drivers = 3 + rng.one_of(0..3);
+        // Simulation runs with odd seeds have no clock jumps, so that records can be compared by
+        // their times.
         let diet: FaultWeights = diet
             .iter()
             .filter(|(kind, _)| *kind != Kind::ClockJump || seed.is_multiple_of(2))
             .copied()
             .collect();
-        let faults = faults(&diet, FIRST_MS, HEAL_MS, &mut dice);
+        let faults = faults(&diet, FIRST_MS, HEAL_MS, &mut rng);
         let heal = Duration::from_millis(HEAL_MS);
         let end = Duration::from_millis(END_MS);
         // The seed is odd then, so there are no clock jumps.
         let changes = seed % CHANGES_IN == 1;
         let nexts = NEXTS.contains(&(seed % 32));
         let request_takes = Duration::ZERO;
-        let storm = Self {
-            founders,
+        let random = Self {
+            initial_nodes,
             regions: 1,
             sync_takes,
             request_takes,
@@ -182,10 +182,10 @@ impl Schedule {
             heal,
             end,
         };
-        let storm = if OFFICES.contains(&(seed % 32)) { storm.with_cities() } else { storm };
-        let storm = if MAPS.contains(&(seed % 64)) { storm.watched() } else { storm };
-        let storm = if CALLS.contains(&(seed % 64)) { storm.called() } else { storm };
-        if PAYS.contains(&(seed % 16)) { storm.paid() } else { storm }
+        let random = if OFFICES.contains(&(seed % 32)) { random.with_cities() } else { random };
+        let random = if MAPS.contains(&(seed % 64)) { random.watched() } else { random };
+        let random = if CALLS.contains(&(seed % 64)) { random.called() } else { random };
+        if PAYS.contains(&(seed % 16)) { random.paid() } else { random }
     }
 
     /// The same plan with two cities and their operators. These replace the policy, so no rider
@@ -213,15 +213,15 @@ impl Schedule {
     /// The same plan in two regions of three machines, of which the first is lost. Nothing else is
     /// special. Clocks are right, because the times of ids decide which trip of a rider goes on.
     pub fn in_two_regions(self, seed: u64) -> Self {
-        let mut dice = SeededRng::of(seed, "region loss");
-        let at = dice.ms(REGION_LOST_MS);
-        let (fault, lasts) = of_kind(Kind::RegionLoss, &mut dice);
+        let mut rng = SeededRng::of(seed, "region loss");
+        let at = rng.ms(REGION_LOST_MS);
+        let (fault, lasts) = of_kind(Kind::RegionLoss, &mut rng);
         let mut faults = self.faults;
         faults.retain(|due| due.fault.kind() != Kind::ClockJump);
         let place = faults.partition_point(|due| due.at <= at);
         faults.insert(place, Due { at, lasts, fault });
         Self {
-            founders: 3,
+            initial_nodes: 3,
             regions: 2,
             changes: false,
             nexts: false,
@@ -235,13 +235,14 @@ impl Schedule {
         }
     }
 
-    /// The plan of a rush hour: a short storm, after which riders and drivers go on as before.
+    /// The plan of a rush hour: a short burst of faults, after which riders and drivers go on as
+    /// before.
     pub fn rush(seed: u64, diet: &FaultWeights) -> Self {
-        let mut dice = SeededRng::of(seed, "rush");
-        let sync_takes = dice.ms(2..20);
-        let faults = faults(diet, RUSH_FIRST_MS, RUSH_HEAL_MS, &mut dice);
+        let mut rng = SeededRng::of(seed, "rush");
+        let sync_takes = rng.ms(2..20);
+        let faults = faults(diet, RUSH_FIRST_MS, RUSH_HEAL_MS, &mut rng);
         Self {
-            founders: RUSH_NODES,
+            initial_nodes: RUSH_NODES,
             regions: 1,
             sync_takes,
             request_takes: RUSH_REQUEST_TAKES,
@@ -261,14 +262,14 @@ impl Schedule {
 
     /// The plan of a short run with one fault or none, and with enough drivers for all riders.
     pub fn quiet(seed: u64, fault: Option<(Fault, Duration)>) -> Self {
-        let mut dice = SeededRng::of(seed, "disks");
-        let sync_takes = dice.ms(2..120);
-        let at = dice.ms(5_000..12_000);
+        let mut rng = SeededRng::of(seed, "disks");
+        let sync_takes = rng.ms(2..120);
+        let at = rng.ms(5_000..12_000);
         let faults = fault.into_iter().map(|(fault, lasts)| Due { at, lasts, fault }).collect();
         let heal = Duration::from_secs(40);
         let end = Duration::from_secs(90);
         Self {
-            founders: 3,
+            initial_nodes: 3,
             regions: 1,
             sync_takes,
             request_takes: Duration::ZERO,
@@ -293,22 +294,22 @@ fn faults(
     diet: &FaultWeights,
     first_ms: std::ops::Range<u64>,
     heal_ms: u64,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
 ) -> Vec<Due> {
     let mut faults = Vec::new();
-    let mut at = dice.ms(first_ms);
+    let mut at = rng.ms(first_ms);
     while at < Duration::from_millis(heal_ms - 1_000) {
-        let (fault, lasts) = of_kind(chosen(diet, dice), dice);
+        let (fault, lasts) = of_kind(chosen(diet, rng), rng);
         faults.push(Due { at, lasts, fault });
-        let gap = if dice.percent(LONG_GAPS) { LONG_GAP_MS } else { GAP_MS };
-        at += dice.ms(gap);
+        let gap = if rng.percent(LONG_GAPS) { LONG_GAP_MS } else { GAP_MS };
+        at += rng.ms(gap);
     }
     faults
 }
 
-fn chosen(diet: &FaultWeights, dice: &mut SeededRng) -> Kind {
+fn chosen(diet: &FaultWeights, rng: &mut SeededRng) -> Kind {
     let sum: u32 = diet.iter().map(|(_, weight)| weight).sum();
-    let mut left = dice.one_of(0..sum.max(1) as usize);
+    let mut left = rng.one_of(0..sum.max(1) as usize);
     for (kind, weight) in diet {
         match left.checked_sub(*weight as usize) {
             Some(rest) => left = rest,
@@ -319,16 +320,16 @@ fn chosen(diet: &FaultWeights, dice: &mut SeededRng) -> Kind {
 }
 
 /// Chooses a fault of this kind, and its duration.
-fn of_kind(kind: Kind, dice: &mut SeededRng) -> (Fault, Duration) {
-    let whom = if dice.percent(60) {
-        Whom::Leader(u16::try_from(dice.one_of(1..usize::from(PARTITIONS) + 1)).unwrap_or(1))
+fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
+    let whom = if rng.percent(60) {
+        Whom::Leader(u16::try_from(rng.one_of(1..usize::from(PARTITIONS) + 1)).unwrap_or(1))
     } else {
-        Whom::Someone(dice.one_of(0..64))
+        Whom::Someone(rng.one_of(0..64))
     };
     let moments = [(Kind::CrashInSync, Moment::MidSync), (Kind::CrashUnsynced, Moment::Unasked)];
     let moment = moments.into_iter().find(|(of, _)| *of == kind).map_or(Moment::Any, |it| it.1);
-    let loss = Loss { kept: dice.one_of(0..3), moment };
-    let mut number = |range| u64::try_from(dice.ms(range).as_millis()).unwrap_or(0);
+    let loss = Loss { kept: rng.one_of(0..3), moment };
+    let mut number = |range| u64::try_from(rng.ms(range).as_millis()).unwrap_or(0);
     let (fault, lasts) = match kind {
         Kind::Crash | Kind::CrashInSync | Kind::CrashUnsynced => {
             (Fault::Crash(whom, loss), 0..10_000)
@@ -360,12 +361,13 @@ fn of_kind(kind: Kind, dice: &mut SeededRng) -> (Fault, Duration) {
         Kind::Blank => (Fault::Blank(whom), 1_000..5_000),
         Kind::RegionLoss => (Fault::RegionLoss, 1_000..4_000),
     };
-    (fault, dice.ms(lasts))
+    (fault, rng.ms(lasts))
 }
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { founders, sync_takes, riders, drivers, office, faults, heal, end, .. } = self;
+        let Self { initial_nodes, sync_takes, riders, drivers, office, faults, heal, end, .. } =
+            self;
         let cities = if *office { "two cities" } else { "one city" };
         let may = match (self.changes, self.nexts) {
             (true, _) => "bookings may change drivers",
@@ -378,7 +380,7 @@ impl fmt::Display for Schedule {
         let regions = if self.regions > 1 { " in each of two regions" } else { "" };
         writeln!(
             f,
-            "{founders} nodes{regions}, syncs of {sync_takes:?}, {riders} riders, \
+            "{initial_nodes} nodes{regions}, syncs of {sync_takes:?}, {riders} riders, \
              {drivers} drivers ({may}{pays}{calls}{map}), {cities}, faults end at {heal:?}, over by {end:?}"
         )?;
         for Due { at, lasts, fault } in faults {
@@ -395,20 +397,20 @@ mod tests {
 
     #[test]
     fn a_plan_is_its_seeds_and_every_kind_of_fault_comes_up() {
-        assert_eq!(Schedule::storm(7, &usual()), Schedule::storm(7, &usual()));
-        assert_ne!(Schedule::storm(7, &usual()), Schedule::storm(8, &usual()));
-        let plans: Vec<Schedule> = (0..100).map(|seed| Schedule::storm(seed, &usual())).collect();
+        assert_eq!(Schedule::random(7, &usual()), Schedule::random(7, &usual()));
+        assert_ne!(Schedule::random(7, &usual()), Schedule::random(8, &usual()));
+        let plans: Vec<Schedule> = (0..100).map(|seed| Schedule::random(seed, &usual())).collect();
         let kinds: BTreeSet<Kind> =
             plans.iter().flat_map(|plan| &plan.faults).map(|due| due.fault.kind()).collect();
-        assert_eq!(kinds, Kind::STORM.into());
-        let sizes: BTreeSet<usize> = plans.iter().map(|plan| plan.founders).collect();
+        assert_eq!(kinds, Kind::RANDOM.into());
+        let sizes: BTreeSet<usize> = plans.iter().map(|plan| plan.initial_nodes).collect();
         assert_eq!(sizes, [3, 5, 7].into());
     }
 
     #[test]
-    fn faults_come_in_order_and_before_the_world_is_mended() {
+    fn faults_come_in_order_and_before_the_world_is_repaired() {
         for seed in 0..50 {
-            let plan = Schedule::storm(seed, &usual());
+            let plan = Schedule::random(seed, &usual());
             assert!(plan.faults.is_sorted_by_key(|due| due.at), "{plan}");
             assert!(plan.faults.iter().all(|due| due.at < plan.heal), "{plan}");
             assert!(plan.faults.len() > 8, "{plan}");
@@ -417,7 +419,7 @@ mod tests {
 
     #[test]
     fn riders_pay_by_card_where_clocks_do_not_jump() {
-        let plans = (1..=64).map(|seed| Schedule::storm(seed, &usual()));
+        let plans = (1..=64).map(|seed| Schedule::random(seed, &usual()));
         let paid: Vec<Schedule> = plans.filter(|plan| plan.pays).collect();
         assert_eq!(paid.len(), 8);
         let jumps =
@@ -427,16 +429,16 @@ mod tests {
     }
 
     #[test]
-    fn riders_call_for_help_in_one_storm_of_eight_that_has_nothing_else_special() {
-        let plans = (1..=64).map(|seed| Schedule::storm(seed, &usual()));
+    fn riders_call_for_help_in_one_run_of_eight_that_has_nothing_else_special() {
+        let plans = (1..=64).map(|seed| Schedule::random(seed, &usual()));
         let called: Vec<Schedule> = plans.filter(|plan| plan.calls).collect();
         assert_eq!(called.len(), 8);
         assert!(!called.iter().any(|plan| plan.pays || plan.office || plan.nexts));
     }
 
     #[test]
-    fn an_operator_opens_the_live_map_in_one_storm_of_sixteen() {
-        let plans = (1..=64).map(|seed| Schedule::storm(seed, &usual()));
+    fn an_operator_opens_the_live_map_in_one_run_of_sixteen() {
+        let plans = (1..=64).map(|seed| Schedule::random(seed, &usual()));
         let watched: Vec<Schedule> = plans.filter(|plan| plan.map).collect();
         assert_eq!(watched.len(), 4);
         assert!(!watched.iter().any(|plan| plan.pays || plan.calls || plan.nexts));
@@ -445,7 +447,7 @@ mod tests {
     #[test]
     fn the_first_of_two_regions_is_lost_amid_other_faults() {
         for seed in 1..=64 {
-            let plan = Schedule::storm(seed, &usual()).in_two_regions(seed);
+            let plan = Schedule::random(seed, &usual()).in_two_regions(seed);
             let kinds: Vec<Kind> = plan.faults.iter().map(|due| due.fault.kind()).collect();
             assert!(plan.faults.is_sorted_by_key(|due| due.at), "{plan}");
             assert!(!kinds.contains(&Kind::ClockJump), "{plan}");
@@ -456,7 +458,7 @@ mod tests {
 
     #[test]
     fn a_diet_has_nothing_else() {
-        let plan = Schedule::storm(1, &of_kinds(&[Kind::Wipe]));
+        let plan = Schedule::random(1, &of_kinds(&[Kind::Wipe]));
         let allowed = [Kind::Crash, Kind::CrashInSync, Kind::Wipe];
         assert!(plan.faults.iter().all(|due| allowed.contains(&due.fault.kind())), "{plan}");
     }

@@ -1,5 +1,6 @@
-//! The mistakes that the simulation must detect, each with the faults that bring it out. They show
-//! that the laws can find something. Only builds with the feature `plant` can make them.
+//! The seeded bugs that the simulation must detect, each with the faults that bring it out. They
+//! show that the invariants can find something. Only builds with the feature `seeded-bugs` can make
+//! them.
 
 use crate::plan::fault::Kind;
 use crate::plan::schedule::{FaultWeights, Scenario, of_kinds, usual};
@@ -7,16 +8,16 @@ use crate::plan::schedule::{FaultWeights, Scenario, of_kinds, usual};
 /// The name of the mistake that phones can make.
 pub const UNBOUNDED_RETRIES: &str = "retry-without-budget";
 
-/// A mistake that can be planted.
+/// A seeded bug.
 #[derive(Debug, Clone, Copy)]
-pub struct Mutant {
-    /// The name, for `--plant`.
+pub struct SeededBug {
+    /// The name, for `--seeded-bug`.
     pub name: &'static str,
     /// A description of the mistake.
     pub what: &'static str,
     /// Kinds of faults that bring it out, besides crashes. If empty, all kinds are used.
     pub kinds: &'static [Kind],
-    /// Whether it shows in rush hours, and not in storms.
+    /// Whether it shows in rush hours, and not in ordinary runs.
     pub rush: bool,
     /// Whether it shows only where riders pay by card.
     pub pays: bool,
@@ -31,47 +32,43 @@ pub struct Mutant {
 }
 
 /// All mistakes.
-pub const ALL: [Mutant; 29] = [
-    mutant("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
-    mutant("ack-before-sync", "a write counts as durable before the sync", POWER),
-    mutant("vote-not-written", "a vote is sent but not written to disk", POWER),
-    mutant("vote-overtakes", "a vote is sent before earlier entries are synced", SYNCS),
-    mutant("wiped-is-known", "a blank disk comes back under its old id", &[Kind::Blank]),
-    mutant("purge-above-snapshot", "the log is purged above the last snapshot", &[Kind::Crash]),
-    mutant("ttl-frees-taken", "the offer's timer frees a driver who has accepted", &[]),
-    mutant("release-frees-all", "a release frees the driver of any commitment", &[]),
-    mutant("assign-again-refused", "a booking refuses a repeated assign", &[]),
-    mutant("accept-again-refused", "a repeated accept of a driver is refused", &[]),
-    mutant("read-without-barrier", "a former leader still answers reads", CUTS),
-    mutant("hash-order", "a booking's offers are stored in hash order", &[]),
+pub const ALL: [SeededBug; 29] = [
+    bug("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
+    bug("ack-before-sync", "a write counts as durable before the sync", POWER),
+    bug("vote-not-written", "a vote is sent but not written to disk", POWER),
+    bug("vote-overtakes", "a vote is sent before earlier entries are synced", SYNCS),
+    bug("wiped-is-known", "a blank disk comes back under its old id", &[Kind::Blank]),
+    bug("purge-above-snapshot", "the log is purged above the last snapshot", &[Kind::Crash]),
+    bug("ttl-frees-taken", "the offer's timer frees a driver who has accepted", &[]),
+    bug("release-frees-all", "a release frees the driver of any commitment", &[]),
+    bug("assign-again-refused", "a booking refuses a repeated assign", &[]),
+    bug("accept-again-refused", "a repeated accept of a driver is refused", &[]),
+    bug("read-without-barrier", "a former leader still serves reads", CUTS),
+    bug("hash-order", "a booking's offers are stored in hash order", &[]),
     paid("confirm-before-commit", "a payment intent is confirmed before it is committed"),
     paid("refund-without-look-up", "a refund is repeated without a look at the provider"),
     paid("release-posts-again", "a repeated release posts the driver's earnings again"),
-    paid("cursor-without-answer", "the cursor of a sink moves although the sink has not answered"),
-    mutant("surge-after-off", "prices have surge although an operator has turned it off", &[]),
-    mutant("quote-ignored", "a booking gets the current price, not the one its rider saw", &[]),
-    Mutant {
+    paid("cursor-without-answer", "the cursor of a sink moves although the sink has not responded"),
+    bug("surge-after-off", "prices have surge although an operator has turned it off", &[]),
+    bug("quote-ignored", "a booking gets the current price, not the one its rider saw", &[]),
+    SeededBug {
         rush: true,
-        ..mutant(
-            UNBOUNDED_RETRIES,
-            "phones repeat each call for a minute, even if it is useless",
-            &[],
-        )
+        ..bug(UNBOUNDED_RETRIES, "phones repeat each call for a minute, even if it is useless", &[])
     },
     sos("sos-ack-before-sync", "an emergency is confirmed before it is on disk", POWER),
     sos("sos-no-takeover", "only the node that accepted an emergency reports it", POWER),
     sos("sos-close-ignores-taps", "a closing includes taps that the agent did not know", &[]),
-    Mutant {
+    SeededBug {
         regions: true,
-        ..mutant("restore-revives", "a finished trip goes on if a phone brings it back", &[])
+        ..bug("restore-revives", "a finished trip goes on if a phone brings it back", &[])
     },
-    Mutant {
+    SeededBug {
         map: true,
-        ..mutant("view-shows-moved", "the live map shows a car in two cells", LATE)
+        ..bug("view-shows-moved", "the live map shows a car in two cells", LATE)
     },
-    Mutant {
+    SeededBug {
         scenario: Scenario::Bootstrap,
-        ..mutant("bootstrap-with-majority", "a majority of the seeds bootstraps a cluster", &[])
+        ..bug("bootstrap-with-majority", "a majority of the seeds bootstraps a cluster", &[])
     },
     exploited("no-top-speed", "a ride is billed whatever speed its distance needs"),
     exploited("earnings-not-held", "a driver's earnings can be paid out before the rider has paid"),
@@ -87,8 +84,8 @@ const CUTS: &[Kind] = &[Kind::Isolate, Kind::Halves, Kind::Mute, Kind::Pause];
 /// Messages between nodes are late or lost, and nodes disagree about the owners of cells.
 const LATE: &[Kind] = &[Kind::SlowLink, Kind::LossyLink, Kind::Isolate, Kind::Halves];
 
-const fn mutant(name: &'static str, what: &'static str, kinds: &'static [Kind]) -> Mutant {
-    Mutant {
+const fn bug(name: &'static str, what: &'static str, kinds: &'static [Kind]) -> SeededBug {
+    SeededBug {
         name,
         what,
         kinds,
@@ -101,28 +98,28 @@ const fn mutant(name: &'static str, what: &'static str, kinds: &'static [Kind]) 
     }
 }
 
-const fn paid(name: &'static str, what: &'static str) -> Mutant {
-    Mutant { pays: true, ..mutant(name, what, &[]) }
+const fn paid(name: &'static str, what: &'static str) -> SeededBug {
+    SeededBug { pays: true, ..bug(name, what, &[]) }
 }
 
-const fn sos(name: &'static str, what: &'static str, kinds: &'static [Kind]) -> Mutant {
-    Mutant { calls: true, ..mutant(name, what, kinds) }
+const fn sos(name: &'static str, what: &'static str, kinds: &'static [Kind]) -> SeededBug {
+    SeededBug { calls: true, ..bug(name, what, kinds) }
 }
 
-const fn exploited(name: &'static str, what: &'static str) -> Mutant {
-    Mutant { scenario: Scenario::Adversaries, ..mutant(name, what, &[]) }
+const fn exploited(name: &'static str, what: &'static str) -> SeededBug {
+    SeededBug { scenario: Scenario::Adversaries, ..bug(name, what, &[]) }
 }
 
-impl Mutant {
+impl SeededBug {
     /// Returns the mistake with this name.
     pub fn named(name: &str) -> Option<Self> {
-        ALL.into_iter().find(|mutant| mutant.name == name)
+        ALL.into_iter().find(|bug| bug.name == name)
     }
     /// Returns the flags of the same search without the mistake.
     pub fn sound(&self) -> Vec<String> {
         let names: Vec<&str> = self.kinds.iter().map(|kind| kind.as_str()).collect();
         let only = if names.is_empty() { vec![] } else { vec!["--only".into(), names.join(",")] };
-        let manners = [
+        let workload = [
             (self.rush, "--rush"),
             (self.pays, "--paid"),
             (self.calls, "--emergencies"),
@@ -131,8 +128,8 @@ impl Mutant {
             (self.scenario == Scenario::Bootstrap, "--bootstrap"),
             (self.scenario == Scenario::Adversaries, "--adversaries"),
         ];
-        let manners = manners.into_iter().filter(|(is, _)| *is).map(|(_, flag)| flag.into());
-        manners.chain(only).collect()
+        let workload = workload.into_iter().filter(|(is, _)| *is).map(|(_, flag)| flag.into());
+        workload.chain(only).collect()
     }
     /// The weights of faults for its search.
     pub fn diet(&self) -> FaultWeights {
@@ -146,9 +143,8 @@ mod tests {
 
     #[test]
     fn names_are_unique() {
-        let names: std::collections::BTreeSet<&str> =
-            ALL.iter().map(|mutant| mutant.name).collect();
+        let names: std::collections::BTreeSet<&str> = ALL.iter().map(|bug| bug.name).collect();
         assert_eq!(names.len(), ALL.len());
-        assert!(ALL.iter().all(|mutant| Mutant::named(mutant.name).is_some()));
+        assert!(ALL.iter().all(|bug| SeededBug::named(bug.name).is_some()));
     }
 }

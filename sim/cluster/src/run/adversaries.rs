@@ -1,7 +1,7 @@
 //! Simulation runs with clients who cheat, while machines crash and links are cut. The nodes check
 //! tokens, and the payment provider has all its faults.
 //!
-//! * Drivers lie about steps, positions and cash, and ask for all their money: `rides`.
+//! * Drivers lie about steps, positions and cash, and request all their money: `rides`.
 //! * Riders dodge the payment, and some press the emergency button during their ride.
 //! * A stranger floods the emergency service, from the address of the riders' phones.
 //!
@@ -14,10 +14,11 @@
 
 mod rides;
 
+use crate::clients::network::Traffic;
+use crate::clients::phone::Rules;
 use crate::clients::phone::{Lines, Party, Phone, get_once, sos_once, sos_once_as};
-use crate::clients::retries::Rules;
 use crate::clients::{settled, until};
-use crate::invariants::Broken;
+use crate::invariants::Violation;
 use crate::invariants::covered::{Done, Happened};
 use crate::plan::fault::Kind;
 use crate::plan::schedule::PARTITIONS;
@@ -71,7 +72,7 @@ struct Ride {
     distance_km: f64,
     total_minor: u64,
     driver_minor: u64,
-    /// Whether staff have asked to release the earnings.
+    /// Whether staff have sent a request to release the earnings.
     is_released: bool,
 }
 
@@ -93,7 +94,7 @@ struct World {
     calls: RefCell<Vec<Call>>,
     /// The number of the stranger's requests that were refused.
     shed: Cell<usize>,
-    broken: RefCell<Vec<Broken>>,
+    violations: RefCell<Vec<Violation>>,
 }
 
 /// Runs the clients and faults of a job's seed, and checks the invariants.
@@ -103,15 +104,15 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     let provider = Arc::new(SimulatedProvider::new(seed));
     let speed = TOP_SPEED_KMH.to_string();
     let flags = ["--auth-keys", KEYS, "--top-speed-kmh", &speed, "--booking-ttl-ms", "6000"];
-    let planted = job.plant.iter().map(|name| format!("--plant={name}"));
+    let seeded = job.seeded_bug.iter().map(|name| format!("--seeded-bug={name}"));
     let plan = Plan {
         seed,
-        founders: NODES,
+        initial_nodes: NODES,
         regions: 1,
         seeds_wait: false,
         sync_takes: rng.ms(1..10),
         request_takes: Duration::ZERO,
-        flags: flags.into_iter().map(Into::into).chain(planted).collect(),
+        flags: flags.into_iter().map(Into::into).chain(seeded).collect(),
         provider: Some(Arc::clone(&provider)),
         centre: None,
         sink: None,
@@ -125,14 +126,15 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         rides: RefCell::default(),
         calls: RefCell::default(),
         shed: Cell::default(),
-        broken: RefCell::default(),
+        violations: RefCell::default(),
     });
     sim.client(CITY, Rc::clone(&world).live());
     let faults = with_faults(&mut sim, &cluster, &world, &mut rng);
 
-    let mut broken = [world.broken.take(), world.lines.odd.take()].concat();
-    broken.sort_unstable();
-    broken.dedup();
+    let mut violations =
+        [world.violations.take(), world.lines.traffic().violations.clone()].concat();
+    violations.sort_unstable();
+    violations.dedup();
     let (carried, alarms) = (world.rides.borrow().len(), world.calls.borrow().len());
     let lacking = [
         (world.provider.statement().charges.len(), "no card was charged"),
@@ -140,12 +142,11 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         (world.shed.get(), "the flood reached no limit"),
     ];
     let lacking = lacking.into_iter().filter(|(count, _)| *count == 0);
-    let Lines { ok, rejected, asked_again, .. } = &*world.lines;
-    let (ok, rejected, retry) = (ok.get(), rejected.get(), asked_again.get());
+    let Traffic { ok, rejected, retries: retry, .. } = *world.lines.traffic();
     Outcome {
         seed,
-        founders: NODES,
-        broken,
+        initial_nodes: NODES,
+        violations,
         invalid: lacking.map(|(_, why)| why.to_owned()).collect(),
         restarts: faults.iter().filter(|fault| fault.kind == Kind::Crash).count(),
         faults,
@@ -193,7 +194,7 @@ fn with_faults(
                     others(machine).for_each(|other| sim.partition(name(machine), other));
                 }
                 let (whom, note) = (name(machine), String::new());
-                tracing::info!(target: "dst", %kind, whom, "fault begins");
+                tracing::info!(target: "sim_cluster", %kind, whom, "fault begins");
                 let at_ms = u64::try_from(now.as_millis()).ok();
                 faults.push(Happened { kind, at_ms, whom, led, aimed: false, note });
                 current = Some((kind, machine));
@@ -205,7 +206,7 @@ fn with_faults(
 
 impl World {
     fn accuse(&self, invariant: &str, what: String) {
-        self.broken.borrow_mut().push(Broken::new(invariant, what));
+        self.violations.borrow_mut().push(Violation::new(invariant, what));
     }
 
     fn phone(&self, role: Role, subject: &str) -> Phone {
@@ -254,12 +255,12 @@ impl World {
 
     /// Presses the emergency button. The phone sends nothing about its owner but the token.
     async fn call(&self, rider: &mut Phone, caller: Value) {
-        let incident = IncidentId::from_raw(u128::from(rider.dice().bits()) << 32);
+        let incident = IncidentId::from_raw(u128::from(rider.rng().bits()) << 32);
         let path = format!("/v1/sos/{incident}");
         let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
         self.calls.borrow_mut().push(Call { incident, caller });
         while libc_overrides::now() < END {
-            let node = rider.door();
+            let node = rider.node();
             match sos_once_as(rider.party(), node, SOS_WITHIN, ("POST", &path, Some(&tap))).await {
                 Ok((200 | 201, receipt)) if receipt["copies"] != 0 => return,
                 Ok((400..500, problem)) => {

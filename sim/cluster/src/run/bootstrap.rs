@@ -13,7 +13,7 @@
 //! * [`ALL_JOIN`]: if at most one disk was lost, all machines are members of a working cluster soon
 //!   after the last fault.
 
-use crate::invariants::Broken;
+use crate::invariants::Violation;
 use crate::invariants::covered::Happened;
 use crate::plan::fault::Kind;
 use crate::plan::schedule::PARTITIONS;
@@ -48,7 +48,7 @@ const AIMED_PCT: u32 = 25;
 #[derive(Debug, Clone, Copy)]
 enum Repair {
     Restart(usize),
-    Mend(usize, usize),
+    Repair(usize, usize),
 }
 
 struct Simulation<'a> {
@@ -76,12 +76,12 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     let seeds = [3, 3, 3, 5][rng.one_of(0..4)];
     let plan = Plan {
         seed: job.seed,
-        founders: seeds,
+        initial_nodes: seeds,
         regions: 1,
         seeds_wait: true,
         sync_takes: rng.ms(1..40),
         request_takes: Duration::ZERO,
-        flags: job.plant.iter().map(|name| format!("--plant={name}")).collect(),
+        flags: job.seeded_bug.iter().map(|name| format!("--seeded-bug={name}")).collect(),
         provider: None,
         centre: None,
         sink: None,
@@ -93,7 +93,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     let mut run = Simulation {
         origins: vec![None; cluster.size()],
         wipes: ([1, 1, 3, 12][rng.one_of(0..4)], 0),
-        outcome: Outcome { seed: job.seed, founders: seeds, ..Outcome::default() },
+        outcome: Outcome { seed: job.seed, initial_nodes: seeds, ..Outcome::default() },
         repairs: Vec::new(),
         cut_until: BTreeMap::new(),
         member_since: BTreeMap::new(),
@@ -114,7 +114,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
 
 impl Simulation<'_> {
     fn accuse(&mut self, invariant: &str, what: String) {
-        self.outcome.broken.push(Broken::new(invariant, what));
+        self.outcome.violations.push(Violation::new(invariant, what));
     }
 
     /// Starts the machines in a random order, and causes faults. Returns when all have ended.
@@ -171,7 +171,7 @@ impl Simulation<'_> {
         for (_, repair) in self.repairs.extract_if(.., |(at, _)| *at <= now) {
             match repair {
                 Repair::Restart(machine) => self.cluster.restart(&mut self.sim, machine),
-                Repair::Mend(a, b) => self.sim.repair(name(a), name(b)),
+                Repair::Repair(a, b) => self.sim.repair(name(a), name(b)),
             }
         }
         let running = self.cluster.running();
@@ -227,7 +227,7 @@ impl Simulation<'_> {
             self.cut(machine);
         }
         let whom = names(victims);
-        tracing::info!(target: "dst", %kind, whom, "fault begins");
+        tracing::info!(target: "sim_cluster", %kind, whom, "fault begins");
         let at_ms = u64::try_from(now.as_millis()).ok();
         let note = String::new();
         self.outcome.faults.push(Happened { kind, at_ms, whom, led: 0, aimed: false, note });
@@ -242,7 +242,7 @@ impl Simulation<'_> {
             if self.rng.percent(85) && self.cut_until.get(&link).is_none_or(|end| *end < now) {
                 self.sim.partition(name(machine), name(other));
                 self.cut_until.insert(link, until);
-                self.repairs.push((until, Repair::Mend(machine, other)));
+                self.repairs.push((until, Repair::Repair(machine, other)));
             }
         }
     }
@@ -270,8 +270,9 @@ impl Simulation<'_> {
         let disks: BTreeSet<DiskId> = self.clusters[&old].values().copied().collect();
         let is_old = |machine: usize| {
             let Some(origin) = &self.origins[machine] else { return false };
-            // A seed may join the old cluster just after it has agreed to the new one, if a link was
-            // mended at that moment. The old cluster could not have prevented the new one then.
+            // A seed may join the old cluster just after it has agreed to the new one, if a link
+            // was repaired at that moment. The old cluster could not have prevented the new one
+            // then.
             let came_late = origin.stored.as_ref().is_some_and(|set| set.disks == new)
                 && origin
                     .member

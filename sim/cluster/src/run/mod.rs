@@ -3,13 +3,13 @@
 pub mod adversaries;
 pub mod bootstrap;
 
-use crate::clients::retries::Rules;
-use crate::clients::{City, Evidence, Manners};
+use crate::clients::phone::Rules;
+use crate::clients::{City, Evidence, Workload};
 use crate::injector::{Aftermath, FaultInjector};
 use crate::invariants::covered::{self, Done, Happened};
 use crate::invariants::recovered::{self, Served};
 use crate::invariants::takeover::Takeover;
-use crate::invariants::{Broken, regions};
+use crate::invariants::{Violation, regions};
 use crate::plan::fault::Kind;
 use crate::plan::schedule::{Scenario, Schedule};
 use crate::plan::seeded_bugs::UNBOUNDED_RETRIES;
@@ -24,7 +24,7 @@ use node::clock::SystemClock;
 use parking_lot::Mutex;
 use proto::units::Clock;
 use serde::{Deserialize, Serialize};
-use sim_harness::checker::{self, Violation, judge};
+use sim_harness::checker::{self, check};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, Once, OnceLock};
@@ -35,10 +35,10 @@ use tracing_subscriber::layer::SubscriberExt;
 const TICK: Duration = Duration::from_millis(1);
 /// How long after its planned end a run is aborted.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
-/// Number of log lines in a story.
-const STORY: usize = 120;
-/// Node flags of storms: short timeouts, so that many of them pass within a minute.
-const STORMY: &[&str] = &[
+/// Number of log lines in an explanation.
+const EXCERPT_LINES: usize = 120;
+/// Node flags of ordinary runs: short timeouts, so that many of them pass within a minute.
+const SHORT_TIMEOUTS: &[&str] = &[
     "--offer-ttl-ms",
     "2500",
     "--offer-shown-ms",
@@ -72,8 +72,8 @@ const CHANGING: &[&str] = &[
 const NEXT: &[&str] =
     &["--next-within-ms", "2000", "--next-patience-ms", "3000", "--speed-cms", "200000"];
 
-/// Node flags for storms in two regions. The keys are equal in both. Trips take seconds, so phones
-/// back them up 200 times as often as usual.
+/// Node flags for simulation runs in two regions. The keys are equal in both. Trips take seconds,
+/// so phones back them up 200 times as often as usual.
 const PHONES: &[&str] = &[
     "--seal-keys",
     concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/seal_keys.json"),
@@ -81,7 +81,7 @@ const PHONES: &[&str] = &[
     "1200",
 ];
 
-/// Node flags for storms with emergencies.
+/// Node flags for simulation runs with emergencies.
 const CENTRE: &[&str] = &["--sos-settings", SETTINGS];
 
 /// One run to execute.
@@ -92,23 +92,37 @@ pub struct Job {
     /// The plan of the run.
     pub plan: Schedule,
     /// How riders and drivers behave.
-    pub manners: Manners,
+    pub workload: Workload,
     /// How much of the log is kept.
     pub detail: Detail,
-    /// The planted mistake of all nodes, or of all phones.
-    pub plant: Option<String>,
+    /// The seeded bug of all nodes, or of all phones.
+    pub seeded_bug: Option<String>,
     /// Who takes part.
     pub scenario: Scenario,
 }
 
 impl Job {
-    /// A storm.
-    pub fn storm(seed: u64, plan: Schedule, detail: Detail) -> Self {
-        Self { seed, plan, manners: Manners::Stormy, detail, plant: None, scenario: Scenario::City }
+    /// An ordinary simulation run, with random faults.
+    pub fn random(seed: u64, plan: Schedule, detail: Detail) -> Self {
+        Self {
+            seed,
+            plan,
+            workload: Workload::Chaotic,
+            detail,
+            seeded_bug: None,
+            scenario: Scenario::City,
+        }
     }
     /// A rush hour.
     pub fn rush(seed: u64, plan: Schedule, detail: Detail) -> Self {
-        Self { seed, plan, manners: Manners::Rush, detail, plant: None, scenario: Scenario::City }
+        Self {
+            seed,
+            plan,
+            workload: Workload::Rush,
+            detail,
+            seeded_bug: None,
+            scenario: Scenario::City,
+        }
     }
     /// A run that needs no plan.
     pub fn of(scenario: Scenario, seed: u64, detail: Detail) -> Self {
@@ -119,9 +133,9 @@ impl Job {
         Self {
             seed,
             plan,
-            manners: Manners::Quiet,
-            detail: Detail::Story,
-            plant: None,
+            workload: Workload::Quiet,
+            detail: Detail::Excerpt,
+            seeded_bug: None,
             scenario: Scenario::City,
         }
     }
@@ -133,23 +147,23 @@ pub struct Run {
     /// The log of the run.
     pub trace: Trace,
     pub plan: Schedule,
-    /// Answers that asked clients for a retry, with their times.
+    /// Responses that told clients to retry, with their times.
     pub told_to: Vec<(Duration, String)>,
     /// The errors with which nodes ended.
     pub said: Vec<String>,
-    /// Broken laws and figures.
+    /// Violations and figures.
     pub outcome: Outcome,
 }
 
-/// Broken laws and figures of a run. Worker processes send it as JSON.
+/// Violations and figures of a run. Worker processes send it as JSON.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Outcome {
     /// The seed of the run.
     pub seed: u64,
-    /// Number of nodes that founded the cluster.
-    pub founders: usize,
-    /// The broken laws.
-    pub broken: Vec<Broken>,
+    /// Number of nodes that bootstrapped the cluster.
+    pub initial_nodes: usize,
+    /// The violations.
+    pub violations: Vec<Violation>,
     /// Why the run is no evidence. Empty if it is valid.
     pub invalid: Vec<String>,
     /// The result of each fault.
@@ -178,9 +192,9 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// Whether a law was broken.
+    /// Whether an invariant was violated.
     pub fn is_bad(&self) -> bool {
-        !self.broken.is_empty()
+        !self.violations.is_empty()
     }
 }
 
@@ -188,7 +202,7 @@ impl Outcome {
 /// order that depends on the numbers.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// Runs one job. A panic counts as a broken law.
+/// Runs one job. A panic counts as a violation.
 pub fn run(job: &Job) -> Run {
     let _turn = ONE_AT_A_TIME.lock();
     // The first run in a process creates some state that later runs share, such as ractor's tables
@@ -211,7 +225,7 @@ fn hear_panics() {
         let before = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
             if libc_overrides::is_simulated() {
-                tracing::error!(target: "dst", "{info}");
+                tracing::error!(target: "sim_cluster", "{info}");
             }
             if !libc_overrides::is_simulated() || std::env::var_os("DST_LIVE").is_some() {
                 before(info);
@@ -229,12 +243,12 @@ fn on_a_fresh_thread(job: &Job) -> Run {
     thread.join().unwrap_or_else(|panic| {
         let why = panic.downcast_ref::<String>().map(String::as_str);
         let why = why.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("?");
-        let said = kept.grep(&[" ERROR dst:"]).join("\n");
-        let broken = vec![Broken::new("no panic", format!("{why}\n{said}"))];
+        let said = kept.grep(&[" ERROR sim_cluster:"]).join("\n");
+        let violations = vec![Violation::new("no panic", format!("{why}\n{said}"))];
         let seed = job.seed;
-        let founders = job.plan.founders;
+        let initial_nodes = job.plan.initial_nodes;
         let trace = kept.sum();
-        let outcome = Outcome { seed, founders, broken, trace, ..Outcome::default() };
+        let outcome = Outcome { seed, initial_nodes, violations, trace, ..Outcome::default() };
         let told_to = Vec::new();
         let said = Vec::new();
         Run { trace: kept, plan: job.plan.clone(), told_to, said, outcome }
@@ -249,9 +263,10 @@ pub fn replay(seed: u64) -> String {
 impl Run {
     /// The last lines of the log that matter to a reader: client observations, membership, warnings
     /// and errors.
-    pub fn story(&self) -> String {
-        let lines = self.trace.grep(&[" ERROR ", " WARN ", " INFO membership", " INFO dst"]);
-        lines[lines.len().saturating_sub(STORY)..].join("\n")
+    pub fn excerpt(&self) -> String {
+        let lines =
+            self.trace.grep(&[" ERROR ", " WARN ", " INFO membership", " INFO sim_cluster"]);
+        lines[lines.len().saturating_sub(EXCERPT_LINES)..].join("\n")
     }
 
     /// One line of figures.
@@ -283,31 +298,31 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     }
     let plan = Rc::new(job.plan.clone());
     let mut sim = network(job.seed, plan.end + GIVE_UP_AFTER);
-    let flags = match job.manners {
-        Manners::Quiet => &[],
-        Manners::Stormy | Manners::Rush => STORMY,
+    let flags = match job.workload {
+        Workload::Quiet => &[],
+        Workload::Chaotic | Workload::Rush => SHORT_TIMEOUTS,
     };
-    let of_phones = job.plant.as_deref() == Some(UNBOUNDED_RETRIES);
-    let planted = job.plant.iter().filter(|_| !of_phones);
-    let planted = planted.flat_map(|name| ["--plant".to_owned(), name.clone()]);
-    let rules = match job.manners {
-        Manners::Rush if of_phones => Rules::ForAMinute,
-        Manners::Rush => Rules::Sound,
-        Manners::Quiet | Manners::Stormy => Rules::ToTheEnd,
+    let of_phones = job.seeded_bug.as_deref() == Some(UNBOUNDED_RETRIES);
+    let seeded = job.seeded_bug.iter().filter(|_| !of_phones);
+    let seeded = seeded.flat_map(|name| ["--seeded-bug".to_owned(), name.clone()]);
+    let rules = match job.workload {
+        Workload::Rush if of_phones => Rules::ForAMinute,
+        Workload::Rush => Rules::Sound,
+        Workload::Quiet | Workload::Chaotic => Rules::ToTheEnd,
     };
     let changing = if plan.changes { CHANGING } else { &[] };
     let next = if plan.nexts { NEXT } else { &[] };
     let centre = if plan.calls { CENTRE } else { &[] };
     let phones = if plan.regions > 1 { PHONES } else { &[] };
     let flags = flags.iter().chain(changing).chain(next).chain(centre).chain(phones);
-    let flags = flags.map(|flag| (*flag).to_owned()).chain(planted).collect();
-    let Schedule { founders, regions, sync_takes, request_takes, .. } = *plan;
+    let flags = flags.map(|flag| (*flag).to_owned()).chain(seeded).collect();
+    let Schedule { initial_nodes, regions, sync_takes, request_takes, .. } = *plan;
     let provider = plan.pays.then(|| Arc::new(SimulatedProvider::new(job.seed)));
     let centre = plan.calls.then(|| Arc::new(SimulatedCentre::new(job.seed)));
     let sink = plan.pays.then(|| Arc::new(SimulatedSink::new(job.seed)));
     let start = Plan {
         seed: job.seed,
-        founders,
+        initial_nodes,
         regions,
         seeds_wait: false,
         sync_takes,
@@ -318,61 +333,65 @@ fn simulate(job: &Job, trace: Trace) -> Run {
         sink,
     };
     let cluster = Cluster::start(&mut sim, start);
-    let city = City::new(job.seed, Rc::clone(&plan), (job.manners, rules), Rc::clone(&cluster));
+    let city = City::new(job.seed, Rc::clone(&plan), (job.workload, rules), Rc::clone(&cluster));
     sim.client(CITY, Rc::clone(&city).live());
-    let mut storm = FaultInjector::new(Rc::clone(&plan));
+    let mut random = FaultInjector::new(Rc::clone(&plan));
     loop {
         libc_overrides::set_now(sim.elapsed());
         let over = sim.step().unwrap_or_else(|error| panic!("{error}"));
-        storm.step(&mut sim, &cluster, &city);
-        if over && storm.is_over() {
+        random.step(&mut sim, &cluster, &city);
+        if over && random.is_over() {
             break;
         }
     }
     let took_ms = u64::try_from(sim.elapsed().as_millis()).unwrap_or(u64::MAX);
     let said = cluster.said().into_iter().map(|(_, said)| said).collect();
     drop(sim);
-    let outcome = outcome(job, &city, storm.aftermath(), took_ms, &trace);
-    let told_to = city.lines.told_to.borrow().clone();
+    let outcome = outcome(job, &city, random.aftermath(), took_ms, &trace);
+    let told_to = city.lines.traffic().told_to.clone();
     Run { trace, plan: job.plan.clone(), told_to, said, outcome }
 }
 
-fn outcome(job: &Job, city: &City, storm: Aftermath, took_ms: u64, trace: &Trace) -> Outcome {
-    let Evidence { seen, at_end, mut broken, rested } = city.evidence();
-    let Aftermath { faults, broken: unequal, compared, restarts, forgotten } = storm;
+fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trace) -> Outcome {
+    let Evidence { seen, at_end, mut violations, rested } = city.evidence();
+    let Aftermath { faults, violations: unequal, compared, restarts, forgotten } = random;
     let mut restored = 0;
     // In a rush hour, records are not read back.
-    let mut judged = match job.manners {
-        Manners::Rush => Vec::new(),
-        Manners::Quiet | Manners::Stormy if city.has_moved() => {
-            let (found, trips) = regions::judge(&seen, &at_end);
+    let mut checked = match job.workload {
+        Workload::Rush => Vec::new(),
+        Workload::Quiet | Workload::Chaotic if city.lines.traffic().have_moved => {
+            let (found, trips) = regions::check(&seen, &at_end);
             restored = trips;
             found
         }
-        Manners::Quiet | Manners::Stormy => judge(&seen, &at_end),
+        Workload::Quiet | Workload::Chaotic => check(&seen, &at_end),
     };
     // Records have the wall clock times of leaders. After a clock jump of an hour, these do not
     // show what happened at the same time. The observations of clients still do.
     if faults.iter().any(|fault| fault.kind == Kind::ClockJump && fault.at_ms.is_some()) {
-        judged.retain(|one| {
-            !matches!(one, Violation::TwoTrips { evidence: checker::Evidence::Records, .. })
+        checked.retain(|one| {
+            !matches!(
+                one,
+                checker::Violation::TwoTrips { evidence: checker::Evidence::Records, .. }
+            )
         });
     }
-    broken.extend(judged.iter().map(|one| Broken::new(one.law(), one.to_string())));
-    broken.extend(unequal);
-    broken.sort_unstable();
-    broken.dedup();
+    violations.extend(checked.iter().map(|one| Violation::new(one.invariant(), one.to_string())));
+    violations.extend(unequal);
+    violations.sort_unstable();
+    violations.dedup();
     let carried = at_end.bookings.values().filter(|b| b.is().is_some_and(|b| b.status.is_served()));
     let lines = &city.lines;
+    let traffic = lines.traffic();
     let done = Done {
-        ok: lines.ok.get(),
-        rejected: lines.rejected.get(),
-        retry: lines.asked_again.get(),
+        ok: traffic.ok,
+        rejected: traffic.rejected,
+        retry: traffic.retries,
         unsettled: lines.unsettled.borrow().len() as u64,
         bookings: at_end.bookings.len(),
         carried: carried.count(),
         changed: at_end.trips.values().filter(|t| t.is().is_some_and(|t| t.reassigned)).count(),
-        nexts: city.nexts.get(),
+        nexts: usize::try_from(city.counters.next_rides.get()).unwrap_or(usize::MAX),
         edits: city.office.edits.get(),
         chosen: city.office.chosen.get(),
         checks: city.office.checks.get(),
@@ -380,18 +399,18 @@ fn outcome(job: &Job, city: &City, storm: Aftermath, took_ms: u64, trace: &Trace
         pictures: city.pictures.get(),
         restored,
     };
-    let served = (job.manners == Manners::Rush)
+    let served = (job.workload == Workload::Rush)
         .then(|| recovered::count(&city.hails.borrow(), job.plan.heal));
-    broken.extend(served.and_then(recovered::judge));
-    let invalid = match job.manners {
-        Manners::Quiet => Vec::new(),
-        Manners::Rush => served.and_then(recovered::invalid).into_iter().collect(),
-        Manners::Stormy => covered::judge(&faults, done),
+    violations.extend(served.and_then(recovered::check));
+    let invalid = match job.workload {
+        Workload::Quiet => Vec::new(),
+        Workload::Rush => served.and_then(recovered::invalid).into_iter().collect(),
+        Workload::Chaotic => covered::check(&faults, done),
     };
     Outcome {
         seed: job.seed,
-        founders: job.plan.founders,
-        broken,
+        initial_nodes: job.plan.initial_nodes,
+        violations,
         invalid,
         faults,
         takeovers: city.takeovers.borrow().done(),
@@ -453,14 +472,14 @@ pub fn visit_with_crashes(
         begin(seed);
         let mut sim = network(seed, longest);
         let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
-        let Schedule { founders, regions, sync_takes, request_takes, .. } =
+        let Schedule { initial_nodes, regions, sync_takes, request_takes, .. } =
             Schedule::quiet(seed, None);
         let provider = None;
         let centre = None;
         let sink = None;
         let plan = Plan {
             seed,
-            founders,
+            initial_nodes,
             regions,
             seeds_wait: false,
             sync_takes,

@@ -5,7 +5,7 @@
 pub mod report;
 pub mod results_file;
 
-use crate::invariants::Broken;
+use crate::invariants::Violation;
 use crate::run::{Job, Outcome, run};
 use indicatif::{ProgressBar, ProgressStyle};
 use std::io::{self, BufRead, BufReader, Write};
@@ -106,8 +106,8 @@ pub fn search(
                         outcome.and_then(|worker| worker.run(seed)).unwrap_or_else(|why| {
                             worker = Worker::start(flags);
                             let what = format!("the worker process ended or hung: {why}");
-                            let broken = vec![Broken::new("no panic", what)];
-                            Outcome { seed, broken, ..Outcome::default() }
+                            let violations = vec![Violation::new("no panic", what)];
+                            Outcome { seed, violations, ..Outcome::default() }
                         });
                     if send.send(outcome).is_err() {
                         return;
@@ -130,9 +130,9 @@ pub fn search(
                     bar.set_position(outcomes.len() as u64);
                     bar.set_message(format!("{} bad: {bad:?}", bad.len()));
                     if bar.is_hidden() && outcomes.len().is_multiple_of(LINE_EVERY) {
-                        let mut talk = io::stderr().lock();
+                        let mut stderr = io::stderr().lock();
                         let _closed =
-                            writeln!(talk, "{} of {count} seeds, bad: {bad:?}", outcomes.len());
+                            writeln!(stderr, "{} of {count} seeds, bad: {bad:?}", outcomes.len());
                     }
                     told = enough.map(drop);
                     if ends {

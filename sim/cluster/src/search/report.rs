@@ -1,4 +1,4 @@
-//! Figures of many runs: faults, completed work, and broken laws.
+//! Figures of many runs: faults, completed work, and violations.
 
 use crate::invariants::covered::{self, Checks};
 use crate::plan::fault::Kind;
@@ -8,9 +8,9 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// How many seeds with broken laws are printed in detail.
+/// How many seeds with violations are printed in detail.
 const SHOWN: usize = 5;
-/// How many broken laws of one seed are printed.
+/// How many violations of one seed are printed.
 const SHOWN_OF_SEED: usize = 4;
 /// With fewer runs or faults, the rule of three gives no useful bound.
 const BOUND_FROM: usize = 10;
@@ -63,16 +63,16 @@ pub struct Figures {
     pub seeds: usize,
     /// Invalid runs by seed, with the reasons.
     pub invalid: BTreeMap<u64, Vec<String>>,
-    /// Runs in which a law was broken, by seed, with the evidence.
-    pub broken: BTreeMap<u64, Vec<String>>,
-    /// How often each law was broken.
-    pub laws: BTreeMap<String, usize>,
+    /// Runs in which an invariant was violated, by seed, with the evidence.
+    pub violations: BTreeMap<u64, Vec<String>>,
+    /// How often each invariant was violated.
+    pub invariants: BTreeMap<String, usize>,
     /// Simulated time, in seconds.
     pub simulated_s: u64,
     /// Time of one core, in seconds.
     pub wall_s: u64,
-    /// Number of runs by number of founders.
-    pub founders: BTreeMap<usize, usize>,
+    /// Number of runs by number of initial nodes.
+    pub initial_nodes: BTreeMap<usize, usize>,
     /// Faults by kind.
     pub faults: BTreeMap<Kind, OfKind>,
     /// Total number of faults.
@@ -89,7 +89,7 @@ pub struct Figures {
     pub rejected: u64,
     /// Number of retries.
     pub retry: u64,
-    /// Number of requests that never got a final answer.
+    /// Number of requests that never got a final response.
     pub unsettled: u64,
     /// Number of bookings.
     pub bookings: usize,
@@ -123,8 +123,8 @@ pub struct Figures {
     pub served: usize,
     /// Time from the end of all faults to rest.
     pub rest: Spread,
-    /// If no law was broken: an upper bound for the share of faults that break one, at 95 %
-    /// confidence (the rule of three). `None` if one was, or with too few faults.
+    /// If no invariant was violated: an upper bound for the share of faults that violate one, at 95
+    /// % confidence (the rule of three). `None` if one was, or with too few faults.
     pub bound_per_fault: Option<f64>,
     /// The same bound for seeds.
     pub bound_per_seed: Option<f64>,
@@ -162,7 +162,7 @@ impl Figures {
         figures.wall_s /= 1_000;
         #[expect(clippy::cast_precision_loss, reason = "a probability of six digits")]
         let bound = |n: usize| (n >= BOUND_FROM).then(|| 3.0 / n as f64);
-        if figures.broken.is_empty() {
+        if figures.violations.is_empty() {
             figures.bound_per_fault = bound(figures.happened);
             figures.bound_per_seed = bound(figures.seeds - figures.invalid.len());
         }
@@ -172,12 +172,12 @@ impl Figures {
     fn add(&mut self, outcome: &Outcome) {
         let Outcome { seed, done, .. } = outcome;
         self.seeds += 1;
-        *self.founders.entry(outcome.founders).or_default() += 1;
+        *self.initial_nodes.entry(outcome.initial_nodes).or_default() += 1;
         if outcome.is_bad() {
-            let broken = outcome.broken.iter().map(ToString::to_string).collect();
-            self.broken.insert(*seed, broken);
-            for broken in &outcome.broken {
-                *self.laws.entry(broken.law.clone()).or_default() += 1;
+            let violations = outcome.violations.iter().map(ToString::to_string).collect();
+            self.violations.insert(*seed, violations);
+            for violations in &outcome.violations {
+                *self.invariants.entry(violations.invariant.clone()).or_default() += 1;
             }
         } else if !outcome.invalid.is_empty() {
             self.invalid.insert(*seed, outcome.invalid.clone());
@@ -213,7 +213,7 @@ impl Figures {
         self.served += outcome.served.map_or(0, |served| served.served);
     }
 
-    /// Returns the table as text, with the first broken laws and the commands that replay them.
+    /// Returns the table as text, with the first violations and the commands that replay them.
     pub fn table(&self, flags: &str) -> String {
         let mut table = Table::new();
         table
@@ -224,18 +224,20 @@ impl Figures {
             table.add_row([name, value]);
         }
         let mut text = format!("{table}\n");
-        for (seed, broken) in self.broken.iter().take(SHOWN) {
+        for (seed, violations) in self.violations.iter().take(SHOWN) {
             let again = replay(*seed);
             let _infallible = writeln!(text, "\nseed {seed}, replay with: {again}{flags}");
-            for what in broken.iter().take(SHOWN_OF_SEED) {
+            for what in violations.iter().take(SHOWN_OF_SEED) {
                 let _infallible = writeln!(text, "  {what}");
             }
-            if broken.len() > SHOWN_OF_SEED {
-                let _infallible = writeln!(text, "  ... and {} more", broken.len() - SHOWN_OF_SEED);
+            if violations.len() > SHOWN_OF_SEED {
+                let _infallible =
+                    writeln!(text, "  ... and {} more", violations.len() - SHOWN_OF_SEED);
             }
         }
-        if self.broken.len() > SHOWN {
-            let rest: Vec<String> = self.broken.keys().skip(SHOWN).map(u64::to_string).collect();
+        if self.violations.len() > SHOWN {
+            let rest: Vec<String> =
+                self.violations.keys().skip(SHOWN).map(u64::to_string).collect();
             let _infallible = writeln!(text, "\nalso broken in seeds {}", rest.join(" "));
         }
         for (seed, why) in self.invalid.iter().take(SHOWN) {
@@ -247,8 +249,11 @@ impl Figures {
     fn rows(&self) -> Vec<[String; 2]> {
         let mut rows = Vec::new();
         let mut row = |name: &str, value: String| rows.push([name.to_owned(), value]);
-        let sizes: Vec<String> =
-            self.founders.iter().map(|(nodes, runs)| format!("{runs} of {nodes} nodes")).collect();
+        let sizes: Vec<String> = self
+            .initial_nodes
+            .iter()
+            .map(|(nodes, runs)| format!("{runs} of {nodes} nodes"))
+            .collect();
         row(
             "seeds",
             format!("{} ({}), {} invalid", self.seeds, sizes.join(", "), self.invalid.len()),
@@ -276,7 +281,7 @@ impl Figures {
         row(
             "requests",
             format!(
-                "{} ok, {} rejected; {} retries; {} never answered",
+                "{} ok, {} rejected; {} retries; {} without a final response",
                 self.ok, self.rejected, self.retry, self.unsettled
             ),
         );
@@ -314,20 +319,20 @@ impl Figures {
         row("takeover, undisturbed", text(self.takeover));
         row("takeover, with other faults or without a majority", text(self.disturbed));
         row("time to rest after the last fault", text(self.rest));
-        for (law, count) in &self.laws {
-            row(&format!("BROKEN {law}"), format!("{count} times"));
+        for (invariant, count) in &self.invariants {
+            row(&format!("BROKEN {invariant}"), format!("{count} times"));
         }
         let verdict = match (self.bound_per_fault, self.bound_per_seed) {
             (Some(fault), Some(seed)) => format!(
-                "no law broken: at 95 % confidence fewer than {:.3} % of faults, {:.2} % of such minutes, break one",
+                "no violation: at 95 % confidence fewer than {:.3} % of faults, {:.2} % of such minutes, cause one",
                 fault * 100.0,
                 seed * 100.0
             ),
-            _ if !self.broken.is_empty() => {
-                format!("laws broken in {} of {} runs", self.broken.len(), self.seeds)
+            _ if !self.violations.is_empty() => {
+                format!("violations in {} of {} runs", self.violations.len(), self.seeds)
             }
             _ if self.seeds > self.invalid.len() => {
-                "no law broken, but too few runs for a bound".into()
+                "no violation, but too few runs for a bound".into()
             }
             _ => "no valid run".into(),
         };
@@ -344,16 +349,17 @@ fn text(spread: Spread) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::Broken;
+    use crate::invariants::Violation;
 
     #[test]
     fn a_bound_is_stated_only_where_nothing_was_found() {
         let good = Outcome { seed: 1, ..Outcome::default() };
-        let bad = Outcome { seed: 2, broken: vec![Broken::new("x", "y")], ..Outcome::default() };
+        let bad =
+            Outcome { seed: 2, violations: vec![Violation::new("x", "y")], ..Outcome::default() };
         let figures = Figures::of(&vec![good.clone(); 300]);
         assert_eq!(figures.bound_per_seed, Some(0.01));
         let figures = Figures::of(&[good, bad]);
-        assert_eq!((figures.bound_per_seed, figures.broken.len()), (None, 1));
+        assert_eq!((figures.bound_per_seed, figures.violations.len()), (None, 1));
         assert!(figures.table("").contains("cargo sim --seed 2"), "{}", figures.table(""));
     }
 

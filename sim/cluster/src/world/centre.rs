@@ -1,8 +1,8 @@
 //! The dispatch centre of a simulation: the core of the simulated centre behind the trait that the
-//! nodes call, without sockets. All nodes share one. One answer in ten is none until it is calmed.
+//! nodes call, without sockets. All nodes share one. One response in ten fails until it is calmed.
 
 use crate::world::libc_overrides;
-use connectors::notifications::{Channel, Delivered, Failed, Notice, Recipient};
+use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient};
 use ledger::BoxFuture;
 use parking_lot::Mutex;
 use proto::{IncidentId, MonoMs};
@@ -50,26 +50,29 @@ impl Channel for SimulatedCentre {
     fn deliver<'a>(
         &'a self,
         key: &'a str,
-        notice: &'a Notice,
+        notification: &'a Notification,
     ) -> BoxFuture<'a, Result<Delivered, Failed>> {
         Box::pin(async move {
-            if !matches!(notice.recipient, Recipient::Centre(_)) {
+            if !matches!(notification.recipient, Recipient::Centre(_)) {
                 return Ok(Delivered::Sent);
             }
-            let id = notice.incident.as_ref().and_then(|incident| incident["incident_id"].as_str());
+            let id = notification
+                .incident
+                .as_ref()
+                .and_then(|incident| incident["incident_id"].as_str());
             let Some(Ok(incident)) = id.map(str::parse::<IncidentId>) else {
                 return Err(Failed::Refused("the request has no incident".to_owned()));
             };
             sleep(TRAVELS).await;
             let now = u64::try_from(libc_overrides::now().as_millis()).unwrap_or(u64::MAX);
             let reply = self.0.lock().receive(key, incident, MonoMs(now));
-            let CentreReply::Answer { status, after_ms } = reply else {
+            let CentreReply::Response { status, after_ms } = reply else {
                 return std::future::pending().await; // the node stops waiting
             };
             sleep(Duration::from_millis(after_ms)).await;
             match status {
                 200 => Ok(Delivered::Confirmed),
-                500.. => Err(Failed::Unanswered(format!("status {status}"))),
+                500.. => Err(Failed::NoResponse(format!("status {status}"))),
                 _ => Err(Failed::Refused(format!("status {status}"))),
             }
         })

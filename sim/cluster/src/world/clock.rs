@@ -1,5 +1,6 @@
 //! The clock of a machine. Its wall time can be wrong, while its monotonic time is always right.
 
+use super::libc_overrides;
 use node::clock::SystemClock;
 use proto::units::{Clock, MonoMs, WallMs};
 use std::sync::Arc;
@@ -31,5 +32,18 @@ impl Clock for WrongClock {
     }
     fn precise_us(&self) -> u64 {
         self.right.precise_us()
+    }
+}
+
+/// The clock of clients, which is always right. Its monotonic time begins with the run.
+#[derive(Debug)]
+pub struct TrueClock;
+
+impl Clock for TrueClock {
+    fn mono(&self) -> MonoMs {
+        MonoMs(libc_overrides::now().as_millis().try_into().expect("a short run"))
+    }
+    fn wall(&self) -> WallMs {
+        WallMs(libc_overrides::EPOCH.as_secs() * 1_000).plus_ms(self.mono().0)
     }
 }

@@ -2,7 +2,7 @@
 //! simulated network.
 //!
 //! A cut link loses the messages on it, and turmoil's TCP does not send them again. Connections
-//! over it stay broken, as behind a firewall that has dropped their state. Programs must notice
+//! over it stay broken, as behind a firewall that has dropped their state. Programs must detect
 //! this themselves. Messages on a held link are not lost, but delayed.
 
 use crate::plan::fault::Shape;
@@ -106,7 +106,7 @@ impl Links {
         self.held.insert(fault, machine);
     }
     /// Removes the effects of a fault.
-    pub fn mend(&mut self, fault: usize) {
+    pub fn repair(&mut self, fault: usize) {
         self.deaf.remove(&fault);
         self.held.remove(&fault);
     }
@@ -209,12 +209,12 @@ mod tests {
         let mut links = Links::default();
         links.cut(1, [(0, 1)].into());
         links.cut(2, [(0, 1), (1, 0)].into());
-        links.mend(2);
+        links.repair(2);
         assert!(!links.hears(0, 1) && links.hears(1, 0));
         links.hold(3, 1);
         assert!(links.wanted(End::Machine(0), End::Machine(1)).held);
         assert!(links.wanted(End::Machine(1), End::City).held);
-        links.mend(1);
+        links.repair(1);
         assert!(links.hears(0, 1));
     }
 }

@@ -20,8 +20,8 @@ use tokio::time::{Sleep, sleep};
 use turmoil::net::{TcpListener, TcpStream, UdpSocket};
 
 /// Length of a busy node's request queue. Further connections are closed at once. In a rush hour
-/// the full queue is 1.6 s of work, while a phone waits 0.6 s for an answer: with a full queue, all
-/// answers are too late.
+/// the full queue is 1.6 s of work, while a phone waits 0.6 s for a response: with a full queue,
+/// all responses are too late.
 const WAITING_MAX: u32 = 16;
 
 /// For each machine, the percentage of datagrams that it loses when sending. The same percentage is
@@ -65,12 +65,12 @@ impl Net for Simulated {
         Box::pin(async move {
             let listener = TcpListener::bind(here(at)).await?;
             if at == hosts::http(self.machine) && !self.request_takes.is_zero() {
-                let door = BusyDoor {
+                let node = BusyListener {
                     listener,
                     takes: self.request_takes,
                     free_at: libc_overrides::now(),
                 };
-                return Ok(Box::new(door) as Box<dyn Listener>);
+                return Ok(Box::new(node) as Box<dyn Listener>);
             }
             Ok(Box::new(SimListener(listener)) as Box<dyn Listener>)
         })
@@ -86,10 +86,10 @@ impl Net for Simulated {
     fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
         Box::pin(async move {
             let socket = UdpSocket::bind(here(at)).await?;
-            let dice = Mutex::new(SeededRng::of(self.chance, "air"));
+            let rng = Mutex::new(SeededRng::of(self.chance, "air"));
             let machine = self.machine;
             let air = self.air.clone();
-            Ok(Box::new(SimDatagrams { socket, machine, air, dice }) as Box<dyn Datagrams>)
+            Ok(Box::new(SimDatagrams { socket, machine, air, rng }) as Box<dyn Datagrams>)
         })
     }
 }
@@ -111,14 +111,14 @@ impl Listener for SimListener {
 /// The listener of a node that serves one request after the other, each for the same time. Virtual
 /// time passes only while something waits, so the cost of work must be added. Phones open a
 /// connection for each request. A connection whose client is gone costs as much as any other.
-struct BusyDoor {
+struct BusyListener {
     listener: TcpListener,
     takes: Duration,
     /// When all accepted requests are served.
     free_at: Duration,
 }
 
-impl Listener for BusyDoor {
+impl Listener for BusyListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>> {
         Box::pin(async move {
             loop {
@@ -179,7 +179,7 @@ struct SimDatagrams {
     socket: UdpSocket,
     machine: usize,
     air: PacketLoss,
-    dice: Mutex<SeededRng>,
+    rng: Mutex<SeededRng>,
 }
 
 impl SimDatagrams {
@@ -189,8 +189,8 @@ impl SimDatagrams {
         if poor == 0 {
             return 1;
         }
-        let mut dice = self.dice.lock();
-        if dice.percent(poor) { 0 } else { 1 + usize::from(dice.percent(poor)) }
+        let mut rng = self.rng.lock();
+        if rng.percent(poor) { 0 } else { 1 + usize::from(rng.percent(poor)) }
     }
 }
 

@@ -20,7 +20,7 @@ use ledger::replicated::{Origin, Retention};
 use ledger::{MemoryDisk, Replicated, TaskMonitor};
 use node::random::SeededRandom;
 use node::startup::{PriorityThreads, Storage};
-use node::telemetry::metrics::{AskLabels, Metrics};
+use node::telemetry::metrics::{Metrics, RequestLabels};
 use node::{Config, Node, NodeDeps};
 use proto::{GroupId, NodeId, WallMs};
 use std::cell::{Cell, Ref, RefCell};
@@ -53,7 +53,7 @@ pub struct Plan {
     /// The seed of the run.
     pub seed: u64,
     /// Number of nodes that found the cluster of each region.
-    pub founders: usize,
+    pub initial_nodes: usize,
     /// Number of regions.
     pub regions: usize,
     /// Whether empty seeds wait for a call from a cluster that exists, as they do by default. Runs
@@ -160,7 +160,7 @@ impl Machine {
                 request_takes,
             }),
             clock: Arc::new(WrongClock::starting_at(wall, Arc::clone(&self.off))),
-            mint: Arc::new(SeededRandom::from_seed(chance)),
+            rng: Arc::new(SeededRandom::from_seed(chance)),
             storage: Storage::Memory {
                 log,
                 snapshots,
@@ -211,7 +211,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Adds the founders of all regions to a simulation, and starts them.
+    /// Adds the initial nodes of all regions to a simulation, and starts them.
     pub fn start(sim: &mut turmoil::Sim<'_>, plan: Plan) -> Rc<Self> {
         // turmoil assigns addresses in order of lookup.
         for index in 0..MACHINES_MAX {
@@ -224,7 +224,7 @@ impl Cluster {
             air: PacketLoss::default(),
         };
         for region in 0..cluster.plan.regions {
-            for _ in 0..cluster.plan.founders {
+            for _ in 0..cluster.plan.initial_nodes {
                 cluster.add_to(region, cluster.first_of(region), sim);
             }
         }
@@ -243,7 +243,7 @@ impl Cluster {
 
     /// The machines that bootstrap the cluster of a region.
     fn first_of(&self, region: usize) -> Vec<usize> {
-        (region * self.plan.founders..(region + 1) * self.plan.founders).collect()
+        (region * self.plan.initial_nodes..(region + 1) * self.plan.initial_nodes).collect()
     }
 
     fn add_to(&self, region: usize, seeds: Vec<usize>, sim: &mut turmoil::Sim<'_>) -> usize {
@@ -465,17 +465,17 @@ impl Cluster {
 
     /// How often each running node has served its part of the live map since its start.
     pub fn map_requests(&self) -> BTreeMap<usize, u64> {
-        let labels = AskLabels { ask: "GetMapView", outcome: "OK" };
+        let labels = RequestLabels { ask: "GetMapView", outcome: "OK" };
         let served = |node: usize| {
             let machine = self.machine(node);
             let metrics = machine.metrics.borrow();
-            let served = metrics.as_ref()?.asks.get_or_create(&labels).get();
+            let served = metrics.as_ref()?.rpcs.get_or_create(&labels).get();
             Some((node, served))
         };
         self.running().into_iter().filter_map(served).collect()
     }
 
-    /// The wanted replicas of each group, from the node with the newest version of the cluster
+    /// The wanted replicas of each partition, from the node with the newest version of the cluster
     /// state.
     pub fn wanted(&self) -> BTreeMap<GroupId, BTreeSet<usize>> {
         let machines = self.machines.borrow();

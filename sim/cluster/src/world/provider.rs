@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use proto::record::payments::{Card, Failure, RefundState, Returned};
 use proto::{PaymentId, RiderId, WallMs};
 use serde_json::Value;
+use sim_harness::clients::payments::PaymentProvider;
 use sim_harness::payments::records::Statement;
 use sim_harness::payments::{
     Decline, Emulator, Faults, IntentStatus, PROVIDER, Reply, Request, SetupStatus, TestCard,
@@ -19,10 +20,10 @@ use sim_harness::payments::{
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How long a node waits for an answer, as with a real provider.
-const ANSWER_WITHIN_MS: u64 = 10_000;
-/// How long an answer takes without a fault.
-const ANSWER_MS: u64 = 100;
+/// How long a node waits for a response, as with a real provider.
+const RESPONSE_WITHIN_MS: u64 = 10_000;
+/// How long a response takes without a fault.
+const RESPONSE_MS: u64 = 100;
 
 /// The provider.
 #[derive(Debug)]
@@ -33,13 +34,22 @@ fn now() -> WallMs {
     WallMs(u64::try_from(now.as_millis()).unwrap_or(u64::MAX))
 }
 
-type Answer<T> = Result<T, ProviderError>;
+type Outcome<T> = Result<T, ProviderError>;
+
+impl PaymentProvider for SimulatedProvider {
+    fn post(&self, path: &str, form: String) {
+        self.tap(path.to_owned(), form);
+    }
+    fn statement(&self, _: u64) -> Statement {
+        self.statement()
+    }
+}
 
 impl SimulatedProvider {
     /// Creates the provider of a run. It has all faults but long outages.
     pub fn new(seed: u64) -> Self {
         let mut emulator = Emulator::new(seed, WallMs(0));
-        emulator.set_answer_ms(ANSWER_MS);
+        emulator.set_response_ms(RESPONSE_MS);
         emulator.set_faults(Faults { outages: false, ..Faults::ALL }, WallMs(0));
         Self(Mutex::new(emulator))
     }
@@ -80,7 +90,7 @@ impl SimulatedProvider {
         path: &str,
         form: String,
         key: Option<String>,
-    ) -> Answer<(u16, Value)> {
+    ) -> Outcome<(u16, Value)> {
         let reply = {
             let mut emulator = self.0.lock();
             let request = Request {
@@ -94,19 +104,19 @@ impl SimulatedProvider {
         };
         let lost = |after_ms| async move {
             sleep(Duration::from_millis(after_ms)).await;
-            Err(ProviderError::Lost("no answer".into()))
+            Err(ProviderError::Lost("no response".into()))
         };
         match reply {
-            Reply::Closed => lost(ANSWER_MS).await,
-            Reply::Silence => lost(ANSWER_WITHIN_MS).await,
-            Reply::Answer { after_ms, .. } if after_ms > ANSWER_WITHIN_MS => {
-                lost(ANSWER_WITHIN_MS).await
+            Reply::Closed => lost(RESPONSE_MS).await,
+            Reply::Silence => lost(RESPONSE_WITHIN_MS).await,
+            Reply::Response { after_ms, .. } if after_ms > RESPONSE_WITHIN_MS => {
+                lost(RESPONSE_WITHIN_MS).await
             }
-            Reply::Answer { status, body, after_ms, .. } => {
+            Reply::Response { status, body, after_ms, .. } => {
                 sleep(Duration::from_millis(after_ms)).await;
                 // The code that nodes ship decides what the response means.
                 let response = Response::new(status, body.as_bytes());
-                match connectors::payments::judge(&response) {
+                match connectors::payments::classify(&response) {
                     Ok(()) | Err(ProviderError::Refused(_)) => Ok((status, response.json)),
                     Err(error) => Err(error),
                 }
@@ -115,7 +125,7 @@ impl SimulatedProvider {
     }
 
     /// The same for a request that must succeed.
-    async fn done(&self, path: &str, form: String, key: Option<String>) -> Answer<Value> {
+    async fn done(&self, path: &str, form: String, key: Option<String>) -> Outcome<Value> {
         match self.send("POST", path, form, key).await? {
             (200, body) => Ok(body),
             (_, body) => Err(ProviderError::Refused(body.to_string())),
@@ -129,7 +139,7 @@ impl SimulatedProvider {
         intent: IntentRef,
         what: &str,
         form: String,
-    ) -> Answer<Intent> {
+    ) -> Outcome<Intent> {
         let IntentRef { intent, .. } = intent;
         let path = format!("payment_intents/{intent}{what}");
         let (status, body) = self.send(method, &path, form, None).await?;
@@ -139,7 +149,7 @@ impl SimulatedProvider {
         }
     }
 
-    fn intent(&self, id: &str) -> Answer<Intent> {
+    fn intent(&self, id: &str) -> Outcome<Intent> {
         let emulator = self.0.lock();
         let known = emulator.account().intent(id);
         let known = known.map_err(|unknown| ProviderError::Refused(unknown.to_string()))?;
@@ -166,7 +176,7 @@ fn text(value: &Value, name: &str) -> String {
 }
 
 impl Provider for SimulatedProvider {
-    fn create(&self, new: NewIntent) -> BoxFuture<'_, Answer<Intent>> {
+    fn create(&self, new: NewIntent) -> BoxFuture<'_, Outcome<Intent>> {
         Box::pin(async move {
             let NewIntent { payment, key, minor, currency, card } = new;
             let Card { customer, method, .. } = card;
@@ -179,25 +189,25 @@ impl Provider for SimulatedProvider {
         })
     }
 
-    fn set_card(&self, intent: IntentRef, card: Card) -> BoxFuture<'_, Answer<Intent>> {
+    fn set_card(&self, intent: IntentRef, card: Card) -> BoxFuture<'_, Outcome<Intent>> {
         let form = format!("payment_method={}", card.method);
         Box::pin(self.about("POST", intent, "", form))
     }
 
-    fn confirm(&self, intent: IntentRef, payer: Payer) -> BoxFuture<'_, Answer<Intent>> {
+    fn confirm(&self, intent: IntentRef, payer: Payer) -> BoxFuture<'_, Outcome<Intent>> {
         let form = format!("off_session={}", payer == Payer::Absent);
         Box::pin(self.about("POST", intent, "/confirm", form))
     }
 
-    fn look_up(&self, intent: IntentRef) -> BoxFuture<'_, Answer<Intent>> {
+    fn look_up(&self, intent: IntentRef) -> BoxFuture<'_, Outcome<Intent>> {
         Box::pin(self.about("GET", intent, "", String::new()))
     }
 
-    fn cancel(&self, intent: IntentRef) -> BoxFuture<'_, Answer<Intent>> {
+    fn cancel(&self, intent: IntentRef) -> BoxFuture<'_, Outcome<Intent>> {
         Box::pin(self.about("POST", intent, "/cancel", String::new()))
     }
 
-    fn refund(&self, new: NewRefund) -> BoxFuture<'_, Answer<RefundState>> {
+    fn refund(&self, new: NewRefund) -> BoxFuture<'_, Outcome<RefundState>> {
         Box::pin(async move {
             let NewRefund { intent, payment, number, key, minor, .. } = new;
             let form = format!(
@@ -215,7 +225,7 @@ impl Provider for SimulatedProvider {
         intent: IntentRef,
         _payment: PaymentId,
         number: u16,
-    ) -> BoxFuture<'_, Answer<Option<RefundState>>> {
+    ) -> BoxFuture<'_, Outcome<Option<RefundState>>> {
         Box::pin(async move {
             let form = format!("payment_intent={}&limit=100", intent.intent);
             let (_, refunds) = self.send("GET", "refunds", form, None).await?;
@@ -227,9 +237,9 @@ impl Provider for SimulatedProvider {
         })
     }
 
-    fn returned(&self, intent: IntentRef) -> BoxFuture<'_, Answer<Returned>> {
+    fn returned(&self, intent: IntentRef) -> BoxFuture<'_, Outcome<Returned>> {
         Box::pin(async move {
-            let sum = async |list, left_out: &str| -> Answer<u64> {
+            let sum = async |list, left_out: &str| -> Outcome<u64> {
                 let form = format!("payment_intent={}&limit=100", intent.intent);
                 let (_, all) = self.send("GET", list, form, None).await?;
                 let all = all["data"].as_array().into_iter().flatten();
@@ -244,11 +254,11 @@ impl Provider for SimulatedProvider {
     }
 
     /// Only webhooks need it, and a simulation has none.
-    fn payment_of(&self, _intent: IntentRef) -> BoxFuture<'_, Answer<Option<PaymentId>>> {
+    fn payment_of(&self, _intent: IntentRef) -> BoxFuture<'_, Outcome<Option<PaymentId>>> {
         Box::pin(async { Ok(None) })
     }
 
-    fn start_setup(&self, rider: RiderId, card: Option<Card>) -> BoxFuture<'_, Answer<Setup>> {
+    fn start_setup(&self, rider: RiderId, card: Option<Card>) -> BoxFuture<'_, Outcome<Setup>> {
         Box::pin(async move {
             let of_rider = format!("metadata[rider]={rider}");
             let customer = match card {
@@ -265,7 +275,7 @@ impl Provider for SimulatedProvider {
         })
     }
 
-    fn finish_setup(&self, rider: RiderId, setup: String) -> BoxFuture<'_, Answer<Option<Card>>> {
+    fn finish_setup(&self, rider: RiderId, setup: String) -> BoxFuture<'_, Outcome<Option<Card>>> {
         Box::pin(async move {
             self.send("GET", &format!("setup_intents/{setup}"), String::new(), None).await?;
             let emulator = self.0.lock();
@@ -285,7 +295,7 @@ impl Provider for SimulatedProvider {
     }
 
     /// Only `hansom payments reconcile` reads statements, and it does not run in a simulation.
-    fn statement(&self, _wanted: StatementQuery) -> BoxFuture<'_, Answer<StatementPage>> {
+    fn statement(&self, _wanted: StatementQuery) -> BoxFuture<'_, Outcome<StatementPage>> {
         Box::pin(async { Ok(StatementPage::default()) })
     }
 }

@@ -6,7 +6,7 @@ use ledger::replicated::ReplicaStatus;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Replica states by machine and group.
+/// Replica states by machine and partition.
 #[derive(Debug, Clone, Default)]
 pub struct Replicas(pub BTreeMap<usize, BTreeMap<GroupId, ReplicaStatus>>, pub Machines);
 
@@ -23,37 +23,38 @@ impl Machines {
 }
 
 impl Replicas {
-    /// The leader of a group and its replica state. If several claim to lead, the one with the
+    /// The leader of a partition and its replica state. If several claim to lead, the one with the
     /// highest term.
     pub fn leader(&self, group: GroupId) -> Option<(usize, &ReplicaStatus)> {
         let of = self.0.iter().filter_map(|(index, all)| Some((*index, all.get(&group)?)));
         of.filter(|(_, status)| status.leads).max_by_key(|(_, status)| status.term)
     }
 
-    /// The groups that a machine leads. Group 0 is left out, because it serves no client requests.
+    /// The partitions that a machine leads. Group 0 is left out, because it serves no client
+    /// requests.
     pub fn led_by(&self, index: usize) -> BTreeSet<u16> {
         let groups = (1..=PARTITIONS).map(GroupId);
         let led = groups.filter(|g| self.leader(*g).is_some_and(|(leader, _)| leader == index));
         led.map(|group| group.0).collect()
     }
 
-    /// The voters of a group, from its leader. Without a leader, from the replica with the highest
-    /// term and then the highest applied index.
+    /// The voters of a partition, from its leader. Without a leader, from the replica with the
+    /// highest term and then the highest applied index.
     pub fn voters(&self, group: GroupId) -> BTreeSet<usize> {
         let all = self.0.values().filter_map(|all| all.get(&group));
         let newest = all.max_by_key(|status| (status.leads, status.term, status.applied));
         newest.map(|s| s.voters.iter().map(|node| self.1.of(*node)).collect()).unwrap_or_default()
     }
 
-    /// What decides elections in a group, by machine.
-    pub fn standing(&self, group: GroupId) -> BTreeMap<usize, Standing> {
+    /// What decides elections in a partition, by machine.
+    pub fn electability(&self, group: GroupId) -> BTreeMap<usize, Electability> {
         let of = |(index, all): (&usize, &BTreeMap<GroupId, ReplicaStatus>)| {
             let ReplicaStatus { quorums, may_stand, last, .. } = all.get(&group)?;
-            let seats =
+            let members =
                 |voters: &BTreeSet<NodeId>| voters.iter().map(|node| self.1.of(*node)).collect();
-            let quorums = quorums.iter().map(seats).collect();
+            let quorums = quorums.iter().map(members).collect();
             let last = (last.0.0, last.1);
-            Some((*index, Standing { may_stand: *may_stand, quorums, last }))
+            Some((*index, Electability { may_stand: *may_stand, quorums, last }))
         };
         self.0.iter().filter_map(of).collect()
     }
@@ -80,7 +81,7 @@ impl Replicas {
             for voter in &voters {
                 // A replica that has not received the last change yet may need a majority of the
                 // old voters.
-                let quorums = self.standing(*group).get(voter).map(|own| own.quorums.clone());
+                let quorums = self.electability(*group).get(voter).map(|own| own.quorums.clone());
                 if quorums.is_some_and(|quorums| quorums != [voters.clone()]) {
                     return Err(format!("{group} has old voters on {}", name(*voter)));
                 }
@@ -98,7 +99,7 @@ impl Replicas {
 
 /// What decides whether a replica can be elected.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct Electability {
     /// Whether it may become a candidate.
     pub may_stand: bool,
     /// The sets of voters that its log contains, by machine.

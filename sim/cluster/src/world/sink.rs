@@ -1,5 +1,5 @@
 //! A sink of events, without sockets. All nodes share one. Until it is calmed, it loses messages
-//! and answers. A consumer takes what it stores.
+//! and responds. A consumer takes what it stores.
 
 use crate::random::SeededRng;
 use crate::world::libc_overrides;
@@ -8,7 +8,7 @@ use connectors::events::{Sink, SinkError, Start, Target};
 use ledger::BoxFuture;
 use parking_lot::Mutex;
 use sim_harness::checker::Violation;
-use sim_harness::checker::events::judge_events;
+use sim_harness::checker::events::check_events;
 use sim_harness::history::AtEnd;
 use sim_harness::history::events::Received;
 use std::collections::BTreeSet;
@@ -18,14 +18,14 @@ use tokio::time::sleep;
 
 /// The most messages of one delivery.
 const BATCH_MAX: usize = 5;
-/// How long an answer takes, in milliseconds. The longest is later than any node waits.
-const ANSWER_MS: std::ops::Range<u64> = 1..50;
+/// How long a response takes, in milliseconds. The longest is later than any node waits.
+const RESPONSE_MS: std::ops::Range<u64> = 1..50;
 const LATE_MS: std::ops::Range<u64> = 1_000..12_000;
 /// The share of deliveries with each fault, in percent.
 const FAULTS: u32 = 10;
 
 struct State {
-    dice: SeededRng,
+    rng: SeededRng,
     calm: bool,
     received: Received,
 }
@@ -42,8 +42,8 @@ impl std::fmt::Debug for SimulatedSink {
 impl SimulatedSink {
     /// Creates the sink of a run.
     pub fn new(seed: u64) -> Self {
-        let dice = SeededRng::of(seed, "sink");
-        Self(Mutex::new(State { dice, calm: false, received: Received::default() }))
+        let rng = SeededRng::of(seed, "sink");
+        Self(Mutex::new(State { rng, calm: false, received: Received::default() }))
     }
 
     /// Ends all faults.
@@ -58,18 +58,18 @@ impl SimulatedSink {
     }
 
     /// Compares what the consumer has with the records at the end.
-    pub fn judge(&self, at_end: &AtEnd) -> Vec<Violation> {
-        judge_events(&self.0.lock().received, at_end)
+    pub fn check(&self, at_end: &AtEnd) -> Vec<Violation> {
+        check_events(&self.0.lock().received, at_end)
     }
 
-    /// Stores some messages. Returns the answer, and how long it takes.
+    /// Stores some messages. Returns the response, and how long it takes.
     fn store(&self, messages: &[Event]) -> (Duration, Result<(), SinkError>) {
         let mut state = self.0.lock();
-        let State { dice, calm, received } = &mut *state;
-        let mut fault = || !*calm && dice.percent(FAULTS);
+        let State { rng, calm, received } = &mut *state;
+        let mut fault = || !*calm && rng.percent(FAULTS);
         let is_lost = fault();
         let is_partial = fault();
-        let has_no_answer = fault();
+        let has_no_response = fault();
         let is_late = fault();
         let count = match (is_lost, is_partial) {
             (true, _) => 0,
@@ -81,9 +81,9 @@ impl SimulatedSink {
         for message in &messages[..count] {
             received.take(message.clone(), now_ms);
         }
-        let takes = dice.ms(if is_late { LATE_MS } else { ANSWER_MS });
-        let is_stored = count == messages.len() && !has_no_answer;
-        (takes, if is_stored { Ok(()) } else { Err(SinkError::Failed("no answer".into())) })
+        let takes = rng.ms(if is_late { LATE_MS } else { RESPONSE_MS });
+        let is_stored = count == messages.len() && !has_no_response;
+        (takes, if is_stored { Ok(()) } else { Err(SinkError::Failed("no response".into())) })
     }
 }
 
@@ -94,9 +94,9 @@ impl Sink for SimulatedSink {
 
     fn deliver<'a>(&'a self, messages: &'a [Event]) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(async move {
-            let (takes, answer) = self.store(messages);
+            let (takes, response) = self.store(messages);
             sleep(takes).await;
-            answer
+            response
         })
     }
 }

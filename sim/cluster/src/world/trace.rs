@@ -26,13 +26,13 @@ const SHOWN_MAX: usize = 240;
 /// between processes. The effects of both are visible in the lines of other targets.
 const UNHEARD: &[&str] = &["tokio", "runtime", "ractor"];
 /// Targets of which only warnings and errors are recorded. openraft logs a thousand lines a second
-/// about the state of each group. Its messages are in turmoil's lines, byte by byte.
+/// about the state of each partition. Its messages are in turmoil's lines, byte by byte.
 const RETICENT: &[&str] = &["openraft"];
 
-/// Targets whose events are part of the story: the simulation itself, membership, and errors.
-const TOLD: &[&str] = &["dst", "membership", "ledger", "node"];
-/// Number of story lines that are kept, the last ones.
-const STORY_MAX: usize = 4_000;
+/// Targets whose events are part of the explanation: the simulation itself, membership, and errors.
+const TOLD: &[&str] = &["sim_cluster", "membership", "ledger", "node"];
+/// Number of explanation lines that are kept, the last ones.
+const EXCERPT_MAX: usize = 4_000;
 
 /// Which events are recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub enum Detail {
     /// All events. The hashes of equal runs are compared with this level.
     Full,
     /// Only the events for readers. A search of many seeds has no time for more.
-    Story,
+    Excerpt,
 }
 
 /// The log of a run, in order.
@@ -83,7 +83,7 @@ impl Trace {
         let hash = lines.hash;
         lines.lines.push_back((hash, line.into()));
         lines.count += 1;
-        if self.detail == Detail::Story && lines.lines.len() > STORY_MAX {
+        if self.detail == Detail::Excerpt && lines.lines.len() > EXCERPT_MAX {
             lines.lines.pop_front();
         }
     }
@@ -135,7 +135,7 @@ struct Host(String);
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Trace {
     fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
         let of = |targets: &[&str]| targets.iter().any(|t| metadata.target().starts_with(t));
-        if self.detail == Detail::Story {
+        if self.detail == Detail::Excerpt {
             // The span that names the running host.
             if metadata.is_span() {
                 return metadata.name() == "node";

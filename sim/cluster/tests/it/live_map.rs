@@ -12,7 +12,12 @@ fn the_map_shows_each_car_once_and_costs_nothing_while_it_is_closed() {
     let seed = number("SIM_SEED").unwrap_or(1);
     let run = run(&Job::quiet(seed, Schedule::quiet(seed, None).watched()));
     let outcome = &run.outcome;
-    assert!(outcome.broken.is_empty(), "seed {seed}: {:#?}\n{}", outcome.broken, run.story());
+    assert!(
+        outcome.violations.is_empty(),
+        "seed {seed}: {:#?}\n{}",
+        outcome.violations,
+        run.excerpt()
+    );
     let pictures = outcome.done.pictures;
-    assert!(pictures >= PICTURES_MIN, "seed {seed}: {pictures} pictures\n{}", run.story());
+    assert!(pictures >= PICTURES_MIN, "seed {seed}: {pictures} pictures\n{}", run.excerpt());
 }

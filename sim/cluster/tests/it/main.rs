@@ -1,5 +1,6 @@
 //! Tests of the simulation itself. One seed must give one trace. All bookings must end in a ride
-//! without faults, and after one fault. A few storms must break no law; `cargo sim` runs many.
+//! without faults, and after one fault. A few simulation runs must violate no invariant; `cargo
+//! sim` runs many.
 //!
 //! * `SIM_SEED=7 cargo t-sim --test it` runs that one seed.
 //! * `SIM_SEEDS=100 ...` runs that many.
@@ -9,16 +10,16 @@
 
 mod live_map;
 mod outside;
-#[cfg(feature = "plant")]
-mod planted;
 mod races;
 mod regions;
 mod rush;
+#[cfg(feature = "seeded-bugs")]
+mod seeded_bugs;
 mod silence;
 mod surge;
 
-use sim_cluster::clients::Manners;
-use sim_cluster::clients::rider::RIDES;
+use sim_cluster::clients::Workload;
+use sim_cluster::clients::people::RIDES;
 use sim_cluster::plan::fault::{Fault, Loss, Moment, Whom};
 use sim_cluster::plan::schedule::{Scenario, Schedule, usual};
 use sim_cluster::run::{Job, Outcome, Run, replay, run};
@@ -35,7 +36,8 @@ const BOOTSTRAPS: u64 = 12;
 const ADVERSARIES: u64 = 3;
 /// How many of [`FOUND`] are run without `SIM_FULL=1`.
 const FOUND_IN_THE_GATE: usize = 12;
-/// Storms that once found a mistake, and which. Seeds 87, 129, 142, 145 and 221 also found one.
+/// Simulation runs that once found a bug, and which. Seeds 87, 129, 142, 145 and 221 also found
+/// one.
 const FOUND: &[(u64, &str)] = &[
     (6, "a replica that had moved away lost its log, and voted for a leader with half of it"),
     (11, "nodes with a majority of each partition were not ready while a dead one was a member"),
@@ -54,7 +56,7 @@ const FOUND: &[(u64, &str)] = &[
         "a booking made by a clock an hour ahead got its full lifetime again from each new leader",
     ),
     (1182, "a replica was removed while its leader, cut off from it, changed the members with it"),
-    (1235, "a replaced leader kept another from handing over a group without its vote"),
+    (1235, "a replaced leader kept another from handing over a partition without its vote"),
     (1283, "a leader tried forever to hand over to a replica that had been removed meanwhile"),
     (1536, "a booking made by a clock an hour ahead outlived the leader that should have ended it"),
     (
@@ -79,34 +81,34 @@ fn seeds(usual: u64) -> Vec<u64> {
 }
 
 /// Runs a quiet city with one fault or none.
-#[expect(clippy::print_stdout, reason = "the figures of a run help to judge a failure")]
+#[expect(clippy::print_stdout, reason = "the figures of a run help to understand a failure")]
 fn quiet(seed: u64, fault: Option<(Fault, Duration)>) -> Run {
     let run = run(&Job::quiet(seed, Schedule::quiet(seed, fault)));
     println!("seed {seed}: {}", run.summary());
     run
 }
 
-/// Fails with the seed if a law was broken. In a quiet city, also fails if a booking did not end in
-/// a ride.
-fn judge(seed: u64, run: &Run, manners: Manners) {
+/// Fails with the seed if an invariant was violated. In a quiet city, also fails if a booking did
+/// not end in a ride.
+fn check(seed: u64, run: &Run, workload: Workload) {
     let outcome = &run.outcome;
     let all = run.plan.riders * RIDES;
     let carried = outcome.done.carried;
     assert!(
-        outcome.broken.is_empty() && (manners == Manners::Stormy || carried == all),
+        outcome.violations.is_empty() && (workload == Workload::Chaotic || carried == all),
         "seed {seed}: {carried} bookings carried, broken: {:#?}\n{}\n{}",
-        outcome.broken,
-        run.story(),
+        outcome.violations,
+        run.excerpt(),
         replay(seed),
     );
 }
 
 #[test]
-fn on_a_calm_day_every_booking_is_carried_and_nobody_asks_twice() {
+fn on_a_calm_day_every_booking_is_carried_and_nobody_retries() {
     let seed = number("SIM_SEED").unwrap_or(1);
     let run = quiet(seed, None);
-    judge(seed, &run, Manners::Quiet);
-    assert_eq!(run.outcome.done.retry, 0, "seed {seed}: {:?}\n{}", run.told_to, run.story());
+    check(seed, &run, Workload::Quiet);
+    assert_eq!(run.outcome.done.retry, 0, "seed {seed}: {:?}\n{}", run.told_to, run.excerpt());
 }
 
 #[test]
@@ -116,23 +118,23 @@ fn a_machine_that_loses_power_while_it_syncs_costs_nothing_that_was_acked() {
         let whom = usize::try_from(seed).expect("a small seed");
         let down = Duration::from_millis(1_000 + seed * 7_919 % 14_000);
         let run = quiet(seed, Some((Fault::Crash(Whom::Someone(whom), loss), down)));
-        judge(seed, &run, Manners::Quiet);
-        judge_takeover(seed, &run, down);
+        check(seed, &run, Workload::Quiet);
+        check_takeover(seed, &run, down);
         assert_eq!(run.said, [""; 0], "seed {seed}: a node ended by itself");
         assert!(run.outcome.faults[0].at_ms.is_some(), "seed {seed}: its disk was never writing");
     }
 }
 
-/// Fails with the seed if a client was asked to retry after the takeover must have been complete,
+/// Fails with the seed if a client was told to retry after the takeover must have been complete,
 /// and before the machine was back.
-fn judge_takeover(seed: u64, run: &Run, down: Duration) {
+fn check_takeover(seed: u64, run: &Run, down: Duration) {
     let began = run.outcome.faults[0].at_ms.map_or(Duration::MAX, Duration::from_millis);
     let late = began + TAKEN_OVER_WITHIN..began.saturating_add(down);
     let late: Vec<_> = run.told_to.iter().filter(|(at, _)| late.contains(at)).collect();
     assert!(
         late.is_empty(),
         "seed {seed}: not taken over within {TAKEN_OVER_WITHIN:?}: {late:#?}\n{}\n{}",
-        run.story(),
+        run.excerpt(),
         replay(seed),
     );
 }
@@ -142,7 +144,7 @@ fn a_machine_whose_disk_comes_back_empty_joins_as_a_new_node_and_costs_nothing_t
     let seed = number("SIM_SEED").unwrap_or(1);
     let down = Duration::from_secs(5);
     let run = quiet(seed, Some((Fault::Blank(Whom::Leader(1)), down)));
-    judge(seed, &run, Manners::Quiet);
+    check(seed, &run, Workload::Quiet);
     assert_eq!(run.said, [""; 0], "seed {seed}: a node ended by itself");
     let joins = run.trace.grep(&["joined a cluster"]);
     assert!(matches!(&joins[..], [join] if join.contains("n4")), "seed {seed}: {joins:?}");
@@ -151,18 +153,28 @@ fn a_machine_whose_disk_comes_back_empty_joins_as_a_new_node_and_costs_nothing_t
 #[test]
 fn one_seed_list_gives_one_cluster_whatever_happens_during_the_bootstrap() {
     for seed in seeds(BOOTSTRAPS) {
-        let run = run(&Job::of(Scenario::Bootstrap, seed, Detail::Story));
-        let broken = &run.outcome.broken;
-        assert!(broken.is_empty(), "{broken:#?}\n{}\n{} --bootstrap", run.story(), replay(seed));
+        let run = run(&Job::of(Scenario::Bootstrap, seed, Detail::Excerpt));
+        let violations = &run.outcome.violations;
+        assert!(
+            violations.is_empty(),
+            "{violations:#?}\n{}\n{} --bootstrap",
+            run.excerpt(),
+            replay(seed)
+        );
     }
 }
 
 #[test]
 fn cheats_gain_nothing_and_a_flood_silences_no_rider() {
     for seed in seeds(ADVERSARIES) {
-        let run = run(&Job::of(Scenario::Adversaries, seed, Detail::Story));
-        let Outcome { broken, invalid, .. } = &run.outcome;
-        assert!(broken.is_empty(), "{broken:#?}\n{}\n{} --adversaries", run.story(), replay(seed));
+        let run = run(&Job::of(Scenario::Adversaries, seed, Detail::Excerpt));
+        let Outcome { violations, invalid, .. } = &run.outcome;
+        assert!(
+            violations.is_empty(),
+            "{violations:#?}\n{}\n{} --adversaries",
+            run.excerpt(),
+            replay(seed)
+        );
         assert!(invalid.is_empty(), "seed {seed}: {invalid:?}");
     }
 }
@@ -172,27 +184,27 @@ fn a_node_whose_disk_fails_stops_itself() {
     let seed = number("SIM_SEED").unwrap_or(3);
     let fault = Fault::FailingDisk(Whom::Leader(1));
     let run = quiet(seed, Some((fault, Duration::from_secs(3))));
-    judge(seed, &run, Manners::Quiet);
+    check(seed, &run, Workload::Quiet);
     let stopped = matches!(&run.said[..], [said] if said.contains("write-ahead log"));
     assert!(stopped, "seed {seed}: {:?}\n{}", run.said, replay(seed));
 }
 
 #[test]
-fn storms_that_found_something_find_it_no_more() {
-    let asked = number("SIM_SEED").is_some() || number("SIM_SEEDS").is_some();
+fn runs_that_found_something_find_it_no_more() {
+    let requested = number("SIM_SEED").is_some() || number("SIM_SEEDS").is_some();
     let count = if number("SIM_FULL").is_some() { FOUND.len() } else { FOUND_IN_THE_GATE };
     let found = FOUND.iter().take(count).map(|(seed, _)| *seed).collect();
-    let chosen = if asked { seeds(SEEDS) } else { found };
+    let chosen = if requested { seeds(SEEDS) } else { found };
     for seed in chosen {
-        let run = storm(seed, Detail::Story);
+        let run = random(seed, Detail::Excerpt);
         let was = FOUND.iter().find(|(known, _)| *known == seed).map_or("", |(_, was)| was);
         println!("seed {seed}: {} {was}", run.summary());
-        judge(seed, &run, Manners::Stormy);
+        check(seed, &run, Workload::Chaotic);
     }
 }
 
-fn storm(seed: u64, detail: Detail) -> Run {
-    run(&Job::storm(seed, Schedule::storm(seed, &usual()), detail))
+fn random(seed: u64, detail: Detail) -> Run {
+    run(&Job::random(seed, Schedule::random(seed, &usual()), detail))
 }
 
 fn parting(a: &Trace, b: &Trace) -> Option<String> {
@@ -208,15 +220,19 @@ fn parting(a: &Trace, b: &Trace) -> Option<String> {
 #[test]
 fn one_seed_is_one_trace() {
     let seed = number("SIM_SEED").unwrap_or(2);
-    let first = storm(seed, Detail::Full);
-    let again = storm(seed, Detail::Full);
+    let first = random(seed, Detail::Full);
+    let again = random(seed, Detail::Full);
     println!("seed {seed}: {}", first.summary());
     if let Some(parting) = parting(&first.trace, &again.trace) {
         panic!("seed {seed} gave two traces in one process\n{parting}\n{}", replay(seed));
     }
     let elsewhere = trace_in_another_process(seed);
     assert_eq!(first.trace.sum(), elsewhere, "seed {seed} gave another trace in another process");
-    assert_eq!(first.outcome.faults, storm(seed, Detail::Story).outcome.faults, "level of detail");
+    assert_eq!(
+        first.outcome.faults,
+        random(seed, Detail::Excerpt).outcome.faults,
+        "level of detail"
+    );
 }
 
 fn trace_in_another_process(seed: u64) -> (u64, usize) {
@@ -238,7 +254,7 @@ fn trace_in_another_process(seed: u64) -> (u64, usize) {
 #[test]
 fn this_binary_run_by_itself_tells_a_trace() {
     if let Some(seed) = number(TRACE_OF) {
-        let trace = storm(seed, Detail::Full).trace;
+        let trace = random(seed, Detail::Full).trace;
         if let Ok(directory) = std::env::var("SIM_TRACES") {
             trace.write(&Path::new(&directory).join("elsewhere"));
         }

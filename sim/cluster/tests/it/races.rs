@@ -5,8 +5,8 @@
 use crate::number;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use sim_cluster::clients::phone::Rules;
 use sim_cluster::clients::phone::{Lines, Party, Phone, Refused};
-use sim_cluster::clients::retries::Rules;
 use sim_cluster::clients::{now_ms, open, settled, text, until};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
@@ -33,7 +33,7 @@ const TTL_MS: u64 = 1_500;
 type Ending = (String, String);
 
 /// Runs a race many times, and counts the results.
-#[expect(clippy::print_stdout, reason = "the number of each result helps to judge a failure")]
+#[expect(clippy::print_stdout, reason = "the number of each result helps to understand a failure")]
 fn endings<F>(
     flags: &'static [&'static str],
     race: impl Fn(Town) -> F + Copy + Send + 'static,
@@ -85,7 +85,7 @@ fn only(endings: &BTreeMap<Ending, u64>, ways: &[(&str, &str)]) {
 
 /// A rider and two drivers, far from all other towns.
 struct Town {
-    dice: SeededRng,
+    rng: SeededRng,
     lines: Rc<Lines>,
     lat: f64,
     rider: Phone,
@@ -94,8 +94,8 @@ struct Town {
     drivers: [(Phone, String); 2],
 }
 
-fn told(answer: &Result<Value, Refused>) -> String {
-    answer.as_ref().map_or_else(|refused| refused.code.clone(), |_| "ok".into())
+fn told(response: &Result<Value, Refused>) -> String {
+    response.as_ref().map_or_else(|refused| refused.code.clone(), |_| "ok".into())
 }
 
 impl Town {
@@ -126,7 +126,7 @@ impl Town {
         let drivers = <[(Phone, String); 2]>::try_from(drivers).ok().expect("two drivers");
         #[expect(clippy::cast_precision_loss, reason = "a few towns")]
         let lat = 40.0 + 0.2 * n as f64;
-        Self { dice: SeededRng::of(seed, &format!("town {n}")), lines, lat, rider, other, drivers }
+        Self { rng: SeededRng::of(seed, &format!("town {n}")), lines, lat, rider, other, drivers }
     }
 
     /// Brings the first `how_many` drivers online, and sends their positions.
@@ -153,7 +153,7 @@ impl Town {
         let (phone, id) = &mut self.drivers[driver];
         for _ in 0..600 {
             let offers = phone.get(&format!("/v1/drivers/{id}/offers")).await;
-            let offers = settled("asking", offers);
+            let offers = settled("reading offers", offers);
             if let Some(offer) = offers["offers"].get(0).filter(|it| it["booking_id"] == booking) {
                 return offer.clone();
             }
@@ -176,7 +176,7 @@ impl Town {
     }
 
     fn head_starts(&mut self) -> (Duration, Duration) {
-        (self.dice.ms(0..HEAD_START_MS), self.dice.ms(0..HEAD_START_MS))
+        (self.rng.ms(0..HEAD_START_MS), self.rng.ms(0..HEAD_START_MS))
     }
 
     /// Sends one request of the driver and one of the rider at nearly the same time.
@@ -281,7 +281,7 @@ fn race_c_a_trip_that_is_ended_twice_is_charged_once() {
         let Party::Driver(id) = town.drivers[0].0.party().clone() else { panic!("a driver") };
         let mut old = Phone::new(
             Party::Driver(id),
-            SeededRng::of(town.dice.bits(), "old"),
+            SeededRng::of(town.rng.bits(), "old"),
             Rc::clone(&town.lines),
         );
         let (first, second) = town.head_starts();
@@ -299,7 +299,7 @@ fn race_c_a_trip_that_is_ended_twice_is_charged_once() {
         assert_eq!(times(&now, "COMPLETED"), 1, "{now}");
         assert_eq!(now["odometer_km"], if one.is_ok() { 1.0 } else { 2.0 }, "{now}");
         let winner = one.as_ref().or(two.as_ref()).expect("one request succeeded");
-        assert_eq!(now["fare"], winner["fare"], "the trip has the fare that the answer showed");
+        assert_eq!(now["fare"], winner["fare"], "the trip has the fare that the response showed");
         town.rest().await;
         (town, (told(&one), told(&two)))
     });
@@ -362,7 +362,7 @@ fn race_e_a_driver_who_accepts_two_offers_has_the_one_that_stands() {
             let Party::Driver(id) = town.drivers[0].0.party().clone() else { panic!("a driver") };
             let mut old = Phone::new(
                 Party::Driver(id),
-                SeededRng::of(town.dice.bits(), "old"),
+                SeededRng::of(town.rng.bits(), "old"),
                 Rc::clone(&town.lines),
             );
             let (first, second) = town.head_starts();
@@ -397,7 +397,7 @@ fn race_f_an_accept_beside_the_end_of_the_offers_time_is_in_time_or_not() {
             let booking = Town::book(town.lat, &mut town.rider).await;
             let offer = town.offer(0, &booking).await;
             let left = offer["expires_in_ms"].as_u64().expect("a number").min(TTL_MS);
-            let early = town.dice.ms(0..300);
+            let early = town.rng.ms(0..300);
             sleep((Duration::from_millis(left + 200)).saturating_sub(early)).await;
             let yes = json!({ "offer_id": offer["offer_id"] });
             let (driver, id) = &mut town.drivers[0];

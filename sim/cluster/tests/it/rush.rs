@@ -1,6 +1,6 @@
-//! Tests of rush hours. Nodes that need time for each request recover from a short storm, unless
-//! phones retry without a budget. The last test shows in each CI run that the law can fail, because
-//! mistakes of phones do not need the feature `plant`.
+//! Tests of rush hours. Nodes that need time for each request recover from a short burst of faults,
+//! unless phones retry without a budget. The last test shows in each CI run that the invariant can
+//! fail, because seeded bugs of phones do not need the feature `seeded-bugs`.
 
 use crate::seeds;
 use sim_cluster::invariants::recovered;
@@ -12,32 +12,36 @@ use sim_cluster::world::trace::Detail;
 /// Number of rush hours in CI. Each takes 5 s of one core.
 const SEEDS: u64 = 2;
 
-#[expect(clippy::print_stdout, reason = "the figures of a run help to judge a failure")]
-fn rush(seed: u64, faults: bool, plant: Option<&str>) -> Run {
+#[expect(clippy::print_stdout, reason = "the figures of a run help to understand a failure")]
+fn rush(seed: u64, faults: bool, seeded_bug: Option<&str>) -> Run {
     let mut plan = Schedule::rush(seed, &usual());
     if !faults {
         plan.faults.clear();
     }
-    let run = run(&Job { plant: plant.map(Into::into), ..Job::rush(seed, plan, Detail::Story) });
+    let run = run(&Job {
+        seeded_bug: seeded_bug.map(Into::into),
+        ..Job::rush(seed, plan, Detail::Excerpt)
+    });
     println!("seed {seed}: {} {:?}", run.summary(), run.outcome.served);
     run
 }
 
 #[test]
-fn after_a_storm_riders_are_served_as_before() {
+fn after_a_burst_of_faults_riders_are_served_as_before() {
     for seed in seeds(SEEDS) {
         let outcome = rush(seed, true, None).outcome;
-        assert_eq!((outcome.broken, outcome.invalid), (vec![], vec![]), "seed {seed}");
+        assert_eq!((outcome.violations, outcome.invalid), (vec![], vec![]), "seed {seed}");
     }
 }
 
 #[test]
-fn a_storm_starts_an_overload_that_phones_without_a_budget_keep_going() {
+fn faults_start_an_overload_that_phones_without_a_retry_budget_keep_going() {
     for seed in seeds(SEEDS) {
         let calm = rush(seed, false, Some(UNBOUNDED_RETRIES)).outcome;
-        assert_eq!(calm.broken, [], "seed {seed}: without a storm the mistake does not show");
+        assert_eq!(calm.violations, [], "seed {seed}: without faults the bug does not show");
         let outcome = rush(seed, true, Some(UNBOUNDED_RETRIES)).outcome;
-        let laws: Vec<&str> = outcome.broken.iter().map(|broken| broken.law.as_str()).collect();
-        assert_eq!(laws, [recovered::LAW], "seed {seed}");
+        let invariants: Vec<&str> =
+            outcome.violations.iter().map(|violations| violations.invariant.as_str()).collect();
+        assert_eq!(invariants, [recovered::INVARIANT], "seed {seed}");
     }
 }

@@ -2,9 +2,9 @@
 //! crashes. No rider pays more than they were shown, and a switch ends it.
 
 use serde_json::{Value, json};
+use sim_cluster::clients::phone::Rules;
 use sim_cluster::clients::phone::{Lines, Party, Phone};
 use sim_cluster::clients::prices::{sedan, surge_line, surge_of};
-use sim_cluster::clients::retries::Rules;
 use sim_cluster::clients::{CORNER, now_ms, open, settled, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit_with_crashes;
@@ -53,7 +53,7 @@ async fn surges(rider: &mut Phone) -> Vec<f64> {
     for node in NODES {
         lines.push(surge_line(rider, node).await.expect("prices"));
     }
-    assert_eq!(surge::judge(&lines), Vec::<String>::new());
+    assert_eq!(surge::check(&lines), Vec::<String>::new());
     lines.swap_remove(0).surges
 }
 
@@ -66,7 +66,7 @@ async fn book(rider: &mut Phone, shown: &Value) -> f64 {
 }
 
 async fn shown(rider: &mut Phone) -> Value {
-    sedan(&settled("asking for prices", rider.post("/v1/quotes", ride()).await))
+    sedan(&settled("requesting a quote", rider.post("/v1/quotes", ride()).await))
 }
 
 /// Returns the node that is off at a time.

@@ -5,7 +5,7 @@
 //! Messages may be lost, late, repeated and out of order, and any node may crash between any two
 //! steps. So a message is a *fact*: a bit that is set when a record first justifies it, and never
 //! cleared. Any later step may act on it, or none. The state needs no queues, and covers every
-//! crash, because shells are stateless and use only the records.
+//! crash, because actors are stateless and use only the records.
 //!
 //! * S1: a driver has at most one trip on the road.
 //! * S2: a booking has at most one trip on the road.
@@ -13,7 +13,7 @@
 //! * S4: an offer that was withdrawn is never shown to its driver again.
 //! * S5: the driver whom a booking waits for as a next ride has promised that ride.
 //!
-//! `tests/saga.rs` checks the shipped code against the same laws, at random.
+//! `tests/saga.rs` checks the shipped code against the same invariants, at random.
 
 mod state;
 
@@ -21,16 +21,16 @@ use state::{ATTEMPTS, BOOKINGS, Booking, DRIVERS, Driver, Offer, Offers, Phase, 
 use stateright::{Checker, Expectation, HasDiscoveries, Model, Property};
 use std::fmt::Debug;
 
-/// The features of the design that are on, and the planted mistake.
+/// The features of the design that are on, and the seeded bug.
 #[derive(Debug, Clone, Copy, Default)]
 struct Saga {
     next: bool,
     reassign: bool,
-    mistake: Option<Mistake>,
+    bug: Option<SeededBug>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mistake {
+enum SeededBug {
     /// The expiry of an offer frees a driver who has accepted.
     TtlFreesTaken,
     /// A `Release` frees the driver of any commitment.
@@ -78,18 +78,18 @@ enum Slot {
 }
 
 impl Saga {
-    fn makes(self, mistake: Mistake) -> bool {
-        self.mistake == Some(mistake)
+    fn makes(self, bug: SeededBug) -> bool {
+        self.bug == Some(bug)
     }
 
     fn hold(self, state: &mut State, offer: Offer) {
         let driver = &mut state.drivers[offer.driver()];
-        if driver.done.has(offer) && !self.makes(Mistake::OutcomesForgotten) {
+        if driver.done.has(offer) && !self.makes(SeededBug::OutcomesForgotten) {
             return;
         }
         let room = match (driver.current, driver.next) {
             (None, None) => &mut driver.current,
-            (Some(Promise::Taken(current)), None)
+            (Some(Promise::Accepted(current)), None)
                 if self.next && current.booking() != offer.booking() =>
             {
                 &mut driver.next
@@ -103,13 +103,13 @@ impl Saga {
     fn assign(self, state: &mut State, offer: Offer, slot: Slot) {
         let booking = offer.booking();
         let Booking { phase, pending, .. } = state.bookings[booking];
-        let stands = pending.has(offer) || self.makes(Mistake::AssignIgnoresEnd);
+        let stands = pending.has(offer) || self.makes(SeededBug::AssignIgnoresEnd);
         match phase {
             Phase::Open if stands => {
                 state.bookings[booking].pending.drop(offer);
                 state.settle_all(booking);
                 match slot {
-                    Slot::Next if !self.makes(Mistake::NextIsATripAtOnce) => {
+                    Slot::Next if !self.makes(SeededBug::NextIsATripAtOnce) => {
                         state.bookings[booking].phase = Phase::Waits(offer);
                     }
                     Slot::Current | Slot::Next => state.ride(offer),
@@ -118,13 +118,13 @@ impl Saga {
             // The promised ride is the driver's current one by now.
             Phase::Waits(own) if own == offer && slot == Slot::Current => state.ride(offer),
             Phase::Waits(own) | Phase::Rides { offer: own, .. }
-                if own == offer && !self.makes(Mistake::RepeatedAssignIsRefused) => {}
+                if own == offer && !self.makes(SeededBug::RepeatedAssignIsRefused) => {}
             Phase::Rides { offer: old, picked_up: false }
                 if stands && old != offer && slot == Slot::Current && self.reassign =>
             {
                 state.bookings[booking].pending.drop(offer);
                 state.settle_all(booking);
-                if !self.makes(Mistake::ReassignLeavesTheTrip) {
+                if !self.makes(SeededBug::ReassignLeavesTheTrip) {
                     state.trips.drop(old);
                 }
                 state.settle(old);
@@ -162,7 +162,7 @@ impl Saga {
                 let offer = Offer::of(booking, it.attempt, driver);
                 it.pending.add(offer);
                 if let Phase::Rides { offer: old, .. } = it.phase
-                    && self.makes(Mistake::ReassignFreesFirst)
+                    && self.makes(SeededBug::ReassignFreesFirst)
                 {
                     state.settled.add(old);
                 }
@@ -186,12 +186,12 @@ impl Saga {
             Step::Accept(offer) => {
                 let Driver { current, next, .. } = &mut state.drivers[offer.driver()];
                 if *current == Some(Promise::Held(offer)) {
-                    *current = Some(Promise::Taken(offer));
+                    *current = Some(Promise::Accepted(offer));
                     state.accepted.add(offer);
                 } else {
-                    *next = Some(Promise::Taken(offer));
+                    *next = Some(Promise::Accepted(offer));
                     state.accepted_next.add(offer);
-                    if self.makes(Mistake::PromoteWithoutEnd) {
+                    if self.makes(SeededBug::PromoteWithoutEnd) {
                         state.promoted.add(offer);
                     }
                 }
@@ -199,12 +199,12 @@ impl Saga {
             Step::Assign(offer, slot) => self.assign(state, offer, slot),
             Step::Promote(offer) => self.assign(state, offer, Slot::Current),
             Step::Release(offer) => {
-                state.release(offer, self.makes(Mistake::ReleaseIgnoresOffer));
+                state.release(offer, self.makes(SeededBug::ReleaseIgnoresOffer));
             }
         }
     }
 
-    /// The steps of a booking's shell, its rider and its driver.
+    /// The steps of a booking's actor, its rider and its driver.
     fn booking_steps(self, state: &State, booking: u8, steps: &mut Vec<Step>) {
         let Booking { attempt, phase, pending } = state.bookings[booking as usize];
         let more = attempt + 1 < ATTEMPTS;
@@ -256,10 +256,10 @@ impl Model for Saga {
                     Promise::Held(offer) => {
                         steps.extend([Step::Expire(offer), Step::Accept(offer)]);
                     }
-                    Promise::Taken(offer) if self.makes(Mistake::TtlFreesTaken) => {
+                    Promise::Accepted(offer) if self.makes(SeededBug::TtlFreesTaken) => {
                         steps.push(Step::Expire(offer));
                     }
-                    Promise::Taken(_) => {}
+                    Promise::Accepted(_) => {}
                 }
             }
         }
@@ -273,7 +273,7 @@ impl Model for Saga {
     fn next_state(&self, state: &State, step: Step) -> Option<State> {
         let mut next = state.clone();
         self.take(&mut next, &step);
-        if self.mistake.is_none() {
+        if self.bug.is_none() {
             next.forget_the_dead();
         }
         let next = next.first_of_its_likes();
@@ -290,7 +290,7 @@ impl Model for Saga {
             }),
             Property::always("S3 a driver on a trip is taken by it", |_, state: &State| {
                 let is_taken = |trip: Offer| {
-                    state.drivers[trip.driver()].current == Some(Promise::Taken(trip))
+                    state.drivers[trip.driver()].current == Some(Promise::Accepted(trip))
                 };
                 state.trips.iter().all(is_taken)
             }),
@@ -301,7 +301,7 @@ impl Model for Saga {
                 state.bookings.iter().all(|booking| match booking.phase {
                     Phase::Waits(offer) => {
                         let Driver { current, next, .. } = &state.drivers[offer.driver()];
-                        [current, next].contains(&&Some(Promise::Taken(offer)))
+                        [current, next].contains(&&Some(Promise::Accepted(offer)))
                     }
                     Phase::Open | Phase::Rides { .. } | Phase::Over => true,
                 })
@@ -327,22 +327,22 @@ impl Model for Saga {
     }
 }
 
-/// Returns the first broken law, and the number of steps that lead to it.
-fn first_broken(saga: Saga) -> Option<(&'static str, usize)> {
+/// Returns the first violation, and the number of steps that lead to it.
+fn first_violation(saga: Saga) -> Option<(&'static str, usize)> {
     let finish = HasDiscoveries::AnyFailures;
     let checker = saga.checker().threads(2).finish_when(finish).spawn_bfs().join();
     let always = saga.properties().into_iter().filter(|it| it.expectation == Expectation::Always);
-    let mut broken = always.filter_map(|law| {
-        let path = checker.discovery(law.name)?;
-        Some((law.name, path.into_actions().len()))
+    let mut violations = always.filter_map(|invariant| {
+        let path = checker.discovery(invariant.name)?;
+        Some((invariant.name, path.into_actions().len()))
     });
-    broken.next()
+    violations.next()
 }
 
 #[test]
-fn the_saga_keeps_its_laws_in_every_state_there_is() {
+fn the_saga_keeps_its_invariants_in_every_state_there_is() {
     for (next, reassign) in [(false, false), (true, true)] {
-        let saga = Saga { next, reassign, mistake: None };
+        let saga = Saga { next, reassign, bug: None };
         let checker = saga.checker().threads(2).spawn_bfs().join();
         println!("next {next}, reassign {reassign}: {} states", checker.unique_state_count());
         checker.assert_properties();
@@ -350,9 +350,9 @@ fn the_saga_keeps_its_laws_in_every_state_there_is() {
 }
 
 #[test]
-fn every_planted_mistake_breaks_a_law() {
-    use Mistake::*;
-    for mistake in [
+fn every_seeded_bug_violates_an_invariant() {
+    use SeededBug::*;
+    for bug in [
         TtlFreesTaken,
         ReleaseIgnoresOffer,
         RepeatedAssignIsRefused,
@@ -363,8 +363,8 @@ fn every_planted_mistake_breaks_a_law() {
         ReassignLeavesTheTrip,
         OutcomesForgotten,
     ] {
-        let found = first_broken(Saga { next: true, reassign: true, mistake: Some(mistake) });
-        let (law, steps) = found.unwrap_or_else(|| panic!("{mistake:?} breaks nothing"));
-        println!("{mistake:?} breaks {law} in {steps} steps");
+        let found = first_violation(Saga { next: true, reassign: true, bug: Some(bug) });
+        let (invariant, steps) = found.unwrap_or_else(|| panic!("{bug:?} breaks nothing"));
+        println!("{bug:?} breaks {invariant} in {steps} steps");
     }
 }

@@ -58,12 +58,12 @@ impl Offers {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Promise {
     Held(Offer),
-    Taken(Offer),
+    Accepted(Offer),
 }
 
 impl Promise {
     pub(crate) const fn offer(self) -> Offer {
-        let (Self::Held(offer) | Self::Taken(offer)) = self;
+        let (Self::Held(offer) | Self::Accepted(offer)) = self;
         offer
     }
 }
@@ -143,7 +143,7 @@ impl State {
         driver.done.add(offer);
         if driver.current.is_some_and(|it| it.offer() == offer || ignores) {
             driver.current = driver.next.take();
-            if let Some(Promise::Taken(next)) = driver.current {
+            if let Some(Promise::Accepted(next)) = driver.current {
                 self.promoted.add(next);
             }
         } else if driver.next.is_some_and(|it| it.offer() == offer) {
@@ -183,7 +183,7 @@ impl State {
         let offer = |offer: Offer| Offer(offer.0 ^ names);
         let promise = |promise: Promise| match promise {
             Promise::Held(it) => Promise::Held(offer(it)),
-            Promise::Taken(it) => Promise::Taken(offer(it)),
+            Promise::Accepted(it) => Promise::Accepted(offer(it)),
         };
         let mut drivers = self.drivers.clone().map(|Driver { current, next, done }| Driver {
             current: current.map(promise),

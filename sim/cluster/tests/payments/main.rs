@@ -1,6 +1,6 @@
-//! Random test of payment shells, changes of the leader, and the payment service. Every request may
-//! arrive late, repeatedly or never, and every answer may be lost. Several shells work on one
-//! payment at once, as those of deposed leaders do. These laws are checked after each step:
+//! Random test of payment actors, changes of the leader, and the payment service. Every request may
+//! arrive late, repeatedly or never, and every response may be lost. Several actors work on one
+//! payment at once, as those of deposed leaders do. These invariants are checked after each step:
 //!
 //! * P1: a payment is charged at most once, and never after it was written off.
 //! * P4: the service has each refund at most once, with the amount that the cluster has confirmed.
@@ -12,7 +12,7 @@ mod ride;
 mod service;
 
 use actors::machine::{Machine, system};
-use actors::seeded_bugs::{Fault, Faults};
+use actors::seeded_bugs::{SeededBug, SeededBugs};
 use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, Outcome};
 use proto::record::payments::{Charge, Failure, PaymentState, RefundState};
@@ -21,18 +21,18 @@ use proto::{PaymentId, WallMs, codec};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use ride::{ride, trip};
-use service::{Answer, Intent, Request, Service};
+use service::{Intent, Request, Response, Service};
 
 /// The amount of each refund. The bill has some 600.
 const REFUND: u64 = 100;
-/// Number of steps of a shell that charges a payment without a fault. A refund has fewer.
+/// Number of steps of an actor that charges a payment without a fault. A refund has fewer.
 const CHARGE_STEPS: usize = 5;
 
-/// The next step of a shell.
+/// The next step of an actor.
 #[derive(Debug, Clone, PartialEq)]
 enum Next {
     /// Read the records, and look up what they name.
-    Look,
+    Probe,
     /// Commit an intent that was created.
     Commit {
         intent: usize,
@@ -61,18 +61,18 @@ enum Next {
     },
 }
 
-/// A shell. It has the same steps as those in `actors/src/runtime/payments`.
+/// An actor. It has the same steps as those in `actors/src/runtime/payments`.
 #[derive(Debug, Clone)]
-struct Shell {
+struct PaymentActor {
     next: Next,
     /// The last request with an idempotency key, and how often it has failed.
     request: String,
     failures: u16,
 }
 
-impl Shell {
+impl PaymentActor {
     const fn new() -> Self {
-        Self { next: Next::Look, request: String::new(), failures: 0 }
+        Self { next: Next::Probe, request: String::new(), failures: 0 }
     }
 
     fn key(&mut self, request: String) -> String {
@@ -87,12 +87,12 @@ impl Shell {
 struct World {
     machine: Machine,
     service: Service,
-    shells: Vec<Shell>,
+    actors: Vec<PaymentActor>,
     /// Requests that are still on their way, although their senders may have given up.
     late: Vec<Request>,
     /// The payment, once it is settled.
     settled: Option<Payment>,
-    faults: Faults,
+    seeded_bugs: SeededBugs,
     rng: ChaCha8Rng,
     now: u64,
     /// Whether everything arrives.
@@ -107,14 +107,14 @@ fn reference(intent: usize) -> String {
 }
 
 impl World {
-    fn new(seed: u64, faults: Faults) -> Self {
+    fn new(seed: u64, seeded_bugs: SeededBugs) -> Self {
         let mut world = Self {
-            machine: Machine::with_faults(faults),
+            machine: Machine::with_seeded_bugs(seeded_bugs),
             service: Service::default(),
-            shells: Vec::new(),
+            actors: Vec::new(),
             late: Vec::new(),
             settled: None,
-            faults,
+            seeded_bugs,
             rng: ChaCha8Rng::seed_from_u64(seed),
             now: 0,
             calm: false,
@@ -151,8 +151,8 @@ impl World {
         !self.calm && self.rng.random_range(0..n) == 0
     }
 
-    /// Sends a request. Returns `None` if the answer does not come.
-    fn call(&mut self, request: Request) -> Option<Answer> {
+    /// Sends a request. Returns `None` if the response does not come.
+    fn call(&mut self, request: Request) -> Option<Response> {
         if self.one_in(8) {
             self.late.push(request.clone());
         }
@@ -160,19 +160,19 @@ impl World {
             return None;
         }
         let luck = !self.one_in(4);
-        let answer = self.service.serve(&request, luck);
-        (!self.one_in(8)).then_some(answer)
+        let response = self.service.serve(&request, luck);
+        (!self.one_in(8)).then_some(response)
     }
 
     fn step(&mut self) {
         match self.rng.random_range(0..12) {
-            // A new leader starts a shell, and the earlier one may go on.
-            0 if self.shells.len() < 3 => {
-                self.shells.push(Shell::new());
+            // A new leader starts an actor, and the earlier one may go on.
+            0 if self.actors.len() < 3 => {
+                self.actors.push(PaymentActor::new());
             }
-            1 if !self.shells.is_empty() => {
-                let gone = self.rng.random_range(0..self.shells.len());
-                self.shells.remove(gone);
+            1 if !self.actors.is_empty() => {
+                let gone = self.rng.random_range(0..self.actors.len());
+                self.actors.remove(gone);
             }
             2 if !self.late.is_empty() => {
                 let arrives = self.rng.random_range(0..self.late.len());
@@ -182,43 +182,43 @@ impl World {
             }
             // Keys are forgotten after a day. Until then, each request has arrived.
             3 if self.late.is_empty() && self.one_in(4) => {
-                self.service.answered.clear();
-                self.shells.clear();
+                self.service.responded.clear();
+                self.actors.clear();
             }
-            4 => self.wish(Next::Pay),
-            5 if self.rng.random_range(0..20) == 0 => self.wish(Next::Cancel),
+            4 => self.expect(Next::Pay),
+            5 if self.rng.random_range(0..20) == 0 => self.expect(Next::Cancel),
             6 => {
                 if let Some(paid) = self.settled.clone() {
                     let payment = Box::new(paid);
                     let _busy = self.commit(Command::StartRefund { payment, minor: Some(REFUND) });
                 }
             }
-            _ if !self.shells.is_empty() => {
-                let works = self.rng.random_range(0..self.shells.len());
+            _ if !self.actors.is_empty() => {
+                let works = self.rng.random_range(0..self.actors.len());
                 self.work(works);
             }
             _ => {}
         }
     }
 
-    /// Gives a request of a person to an idle shell.
-    fn wish(&mut self, next: Next) {
-        if let Some(idle) = self.shells.iter_mut().find(|shell| shell.next == Next::Look) {
+    /// Gives a request of a person to an idle actor.
+    fn expect(&mut self, next: Next) {
+        if let Some(idle) = self.actors.iter_mut().find(|actor| actor.next == Next::Probe) {
             idle.next = next;
         }
     }
 
-    /// Takes the next step of a shell.
+    /// Takes the next step of an actor.
     fn work(&mut self, number: usize) {
-        let next = self.next_of(number).unwrap_or(Next::Look);
-        self.shells[number].next = next;
+        let next = self.next_of(number).unwrap_or(Next::Probe);
+        self.actors[number].next = next;
     }
 
     /// Executes a step, and returns the one after it. `None` begins again with the records.
     fn next_of(&mut self, number: usize) -> Option<Next> {
         let id = payment();
-        match self.shells[number].next.clone() {
-            Next::Look => self.look(number),
+        match self.actors[number].next.clone() {
+            Next::Probe => self.look(number),
             Next::Commit { intent, replaces } => {
                 let intent = reference(intent);
                 let _settled = self.commit(Command::SetIntent { payment: id, intent, replaces });
@@ -232,14 +232,14 @@ impl World {
                 None
             }
             Next::Refund { number: refund } => {
-                let mut key = self.shells[number].key(format!("refund {refund}"));
-                if self.faults.make(Fault::RefundWithoutLookUp) {
+                let mut key = self.actors[number].key(format!("refund {refund}"));
+                if self.seeded_bugs.has(SeededBug::RefundWithoutLookUp) {
                     key = format!("{key}-{}", self.rng.random::<u64>());
                 }
                 match self.call(Request::Refund { number: refund, key })? {
-                    Answer::Refunded(_) => Some(Next::SettleRefund { number: refund }),
-                    Answer::Failed | Answer::Intent { .. } => {
-                        self.shells[number].failures += 1;
+                    Response::Refunded(_) => Some(Next::SettleRefund { number: refund }),
+                    Response::Failed | Response::Intent { .. } => {
+                        self.actors[number].failures += 1;
                         None
                     }
                 }
@@ -255,7 +255,8 @@ impl World {
                     return Some(Next::PayAgain { cancelled: None });
                 };
                 let number = intent.parse().unwrap();
-                let Answer::Intent { state, .. } = self.call(Request::LookUp { intent: number })?
+                let Response::Intent { state, .. } =
+                    self.call(Request::LookUp { intent: number })?
                 else {
                     return None;
                 };
@@ -278,10 +279,10 @@ impl World {
                 };
                 let request = Request::Cancel { intent: intent.parse().unwrap() };
                 match self.call(request)? {
-                    Answer::Intent { state: Intent::Cancelled, .. } => {
+                    Response::Intent { state: Intent::Cancelled, .. } => {
                         Some(Next::WriteOff { intent: Some(intent) })
                     }
-                    Answer::Intent { .. } | Answer::Refunded(_) | Answer::Failed => None,
+                    Response::Intent { .. } | Response::Refunded(_) | Response::Failed => None,
                 }
             }
             Next::WriteOff { intent } => {
@@ -295,13 +296,13 @@ impl World {
     fn look(&mut self, number: usize) -> Option<Next> {
         let Some(payment) = self.open_payment() else {
             let refund = self.refunds().filter(|it| it.state == RefundState::Processing)?.number;
-            if self.faults.make(Fault::RefundWithoutLookUp) {
+            if self.seeded_bugs.has(SeededBug::RefundWithoutLookUp) {
                 return Some(Next::Refund { number: refund });
             }
             return match self.call(Request::LookUpRefund { number: refund })? {
-                Answer::Refunded(true) => Some(Next::SettleRefund { number: refund }),
-                Answer::Refunded(false) => Some(Next::Refund { number: refund }),
-                Answer::Intent { .. } | Answer::Failed => None,
+                Response::Refunded(true) => Some(Next::SettleRefund { number: refund }),
+                Response::Refunded(false) => Some(Next::Refund { number: refund }),
+                Response::Intent { .. } | Response::Failed => None,
             };
         };
         let Payment { attempt, state, intent, .. } = payment;
@@ -310,28 +311,28 @@ impl World {
         }
         let mut replaces = None;
         if let Some(known) = intent {
-            let answer = self.call(Request::LookUp { intent: known.parse().unwrap() })?;
-            match answer {
-                Answer::Intent { state: Intent::Cancelled, .. } => replaces = Some(known),
-                Answer::Intent { .. } | Answer::Refunded(_) | Answer::Failed => {
-                    return after(attempt, answer);
+            let response = self.call(Request::LookUp { intent: known.parse().unwrap() })?;
+            match response {
+                Response::Intent { state: Intent::Cancelled, .. } => replaces = Some(known),
+                Response::Intent { .. } | Response::Refunded(_) | Response::Failed => {
+                    return after(attempt, response);
                 }
             }
         }
-        let mut key = self.shells[number].key(format!("{attempt} {replaces:?}"));
-        let confirms_early = self.faults.make(Fault::ConfirmBeforeCommit);
+        let mut key = self.actors[number].key(format!("{attempt} {replaces:?}"));
+        let confirms_early = self.seeded_bugs.has(SeededBug::ConfirmBeforeCommit);
         if confirms_early {
             key = format!("{key}-{}", self.rng.random::<u64>());
         }
         match self.call(Request::Create { key })? {
-            Answer::Intent { number: intent, .. } => {
+            Response::Intent { number: intent, .. } => {
                 if confirms_early {
                     self.call(Request::Confirm { intent })?;
                 }
                 Some(Next::Commit { intent, replaces })
             }
-            Answer::Refunded(_) | Answer::Failed => {
-                self.shells[number].failures += 1;
+            Response::Refunded(_) | Response::Failed => {
+                self.actors[number].failures += 1;
                 None
             }
         }
@@ -340,9 +341,9 @@ impl World {
     /// Lets a new leader take some steps. Then it dies, and the service forgets its idempotency
     /// keys.
     fn lead_for(&mut self, steps: usize) {
-        self.shells = vec![Shell::new()];
+        self.actors = vec![PaymentActor::new()];
         (0..steps).for_each(|_| self.work(0));
-        self.service.answered.clear();
+        self.service.responded.clear();
     }
 
     fn check(&self) -> Result<(), String> {
@@ -367,7 +368,7 @@ impl World {
         for request in std::mem::take(&mut self.late) {
             self.service.serve(&request, true);
         }
-        self.shells = vec![Shell::new()];
+        self.actors = vec![PaymentActor::new()];
         for _ in 0..50 {
             self.work(0);
         }
@@ -389,9 +390,9 @@ impl World {
     }
 }
 
-/// Returns the step after an answer about the committed intent.
-fn after(attempt: u16, answer: Answer) -> Option<Next> {
-    let Answer::Intent { number: intent, state } = answer else { return None };
+/// Returns the step after a response about the committed intent.
+fn after(attempt: u16, response: Response) -> Option<Next> {
+    let Response::Intent { number: intent, state } = response else { return None };
     match state {
         Intent::Ready => Some(Next::Confirm { intent, attempt }),
         Intent::Charged => Some(Next::Settle(Charge::Paid)),
@@ -403,8 +404,8 @@ fn after(attempt: u16, answer: Answer) -> Option<Next> {
 }
 
 /// Runs one seed. Returns the numbers of charges and refunds. The error names the first violation.
-fn run(seed: u64, faults: Faults) -> Result<(usize, usize), String> {
-    let mut world = World::new(seed, faults);
+fn run(seed: u64, seeded_bugs: SeededBugs) -> Result<(usize, usize), String> {
+    let mut world = World::new(seed, seeded_bugs);
     for n in 0..400 {
         world.step();
         world.check().map_err(|violation| format!("seed {seed} step {n}: {violation}"))?;
@@ -415,8 +416,8 @@ fn run(seed: u64, faults: Faults) -> Result<(usize, usize), String> {
 
 /// Charges a payment and refunds a part of it. Each time, the first leader dies after this many
 /// steps, and another one continues. The error names the violation.
-fn run_with_deaths_after(steps: usize, faults: Faults) -> Result<(), String> {
-    let mut world = World::new(0, faults);
+fn run_with_deaths_after(steps: usize, seeded_bugs: SeededBugs) -> Result<(), String> {
+    let mut world = World::new(0, seeded_bugs);
     world.calm = true;
     world.lead_for(steps);
     world.lead_for(CHARGE_STEPS);
@@ -430,7 +431,7 @@ fn run_with_deaths_after(steps: usize, faults: Faults) -> Result<(), String> {
 #[test]
 fn a_leader_that_dies_after_any_step_causes_no_second_charge_or_refund() {
     for steps in 1..=CHARGE_STEPS {
-        assert_eq!(run_with_deaths_after(steps, Faults::default()), Ok(()), "{steps} steps");
+        assert_eq!(run_with_deaths_after(steps, SeededBugs::default()), Ok(()), "{steps} steps");
     }
 }
 
@@ -439,24 +440,24 @@ fn no_loss_and_no_leader_charges_or_refunds_twice() {
     let mut charges = 0;
     let mut refunds = 0;
     for seed in 0..1_000 {
-        let done = run(seed, Faults::default()).unwrap();
+        let done = run(seed, SeededBugs::default()).unwrap();
         charges += done.0;
         refunds += done.1;
     }
-    // A run in which nothing happens breaks no law either.
+    // A run in which nothing happens violates no invariant either.
     assert!(charges > 700 && refunds > 700, "{charges} charges, {refunds} refunds");
 }
 
-#[cfg(feature = "plant")]
+#[cfg(feature = "seeded-bugs")]
 #[test]
-fn mistakes_of_a_shell_are_found() {
-    for (name, law) in [("confirm-before-commit", "P1"), ("refund-without-look-up", "P4")] {
-        let faults = Faults::named(name).unwrap();
-        let by_chance = (0..200).find_map(|seed| run(seed, faults).err());
+fn seeded_bugs_of_an_actor_are_found() {
+    for (name, invariant) in [("confirm-before-commit", "P1"), ("refund-without-look-up", "P4")] {
+        let seeded_bugs = SeededBugs::named(name).unwrap();
+        let by_chance = (0..200).find_map(|seed| run(seed, seeded_bugs).err());
         let by_a_death =
-            (1..=CHARGE_STEPS).find_map(|steps| run_with_deaths_after(steps, faults).err());
+            (1..=CHARGE_STEPS).find_map(|steps| run_with_deaths_after(steps, seeded_bugs).err());
         for found in [by_a_death, by_chance] {
-            assert!(found.is_some_and(|violation| violation.contains(law)), "{name}");
+            assert!(found.is_some_and(|violation| violation.contains(invariant)), "{name}");
         }
     }
 }

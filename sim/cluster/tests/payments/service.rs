@@ -24,7 +24,7 @@ pub(crate) enum Intent {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     Intent {
         number: usize,
         state: Intent,
@@ -39,13 +39,13 @@ pub(crate) enum Answer {
 pub(crate) struct Service {
     pub(crate) intents: Vec<Intent>,
     pub(crate) refunds: Vec<u16>,
-    /// The first answer to each idempotency key.
-    pub(crate) answered: BTreeMap<String, Answer>,
+    /// The first response to each idempotency key.
+    pub(crate) responded: BTreeMap<String, Response>,
 }
 
 impl Service {
     /// Serves a request. `luck` decides whether it fails, or whether the card is declined.
-    pub(crate) fn serve(&mut self, request: &Request, luck: bool) -> Answer {
+    pub(crate) fn serve(&mut self, request: &Request, luck: bool) -> Response {
         let key = match request {
             Request::Create { key } | Request::Refund { key, .. } => Some(key),
             Request::SetCard { .. }
@@ -54,11 +54,11 @@ impl Service {
             | Request::Cancel { .. }
             | Request::LookUpRefund { .. } => None,
         };
-        if let Some(known) = key.and_then(|key| self.answered.get(key)) {
+        if let Some(known) = key.and_then(|key| self.responded.get(key)) {
             return *known;
         }
-        let answer = match *request {
-            Request::Create { .. } | Request::Refund { .. } if !luck => Answer::Failed,
+        let response = match *request {
+            Request::Create { .. } | Request::Refund { .. } if !luck => Response::Failed,
             Request::Create { .. } => {
                 self.intents.push(Intent::Ready);
                 self.about(self.intents.len() - 1)
@@ -84,18 +84,18 @@ impl Service {
             }
             Request::Refund { number, .. } => {
                 self.refunds.push(number);
-                Answer::Refunded(true)
+                Response::Refunded(true)
             }
-            Request::LookUpRefund { number } => Answer::Refunded(self.refunds.contains(&number)),
+            Request::LookUpRefund { number } => Response::Refunded(self.refunds.contains(&number)),
         };
         if let Some(key) = key {
-            self.answered.insert(key.clone(), answer);
+            self.responded.insert(key.clone(), response);
         }
-        answer
+        response
     }
 
-    fn about(&self, number: usize) -> Answer {
-        Answer::Intent { number, state: self.intents[number] }
+    fn about(&self, number: usize) -> Response {
+        Response::Intent { number, state: self.intents[number] }
     }
 
     pub(crate) fn charges(&self) -> usize {

@@ -1,5 +1,5 @@
 //! Keeps one connection under load. It sends requests until the measurement ends, with a fixed
-//! number of them unanswered, and records how long each answer took. A [`Talk`] implements the
+//! number of them in flight, and records how long each response took. A [`Protocol`] implements the
 //! protocol and the requests.
 
 use super::BenchError;
@@ -16,14 +16,14 @@ use tokio::net::TcpStream;
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// How long a connection sleeps if it must not send a request yet.
 const REST: Duration = Duration::from_millis(1);
-/// Handled answers are removed from the buffer when they have this many bytes.
+/// Handled responses are removed from the buffer when they have this many bytes.
 const CLEAR_AT: usize = 64 << 10;
 
-/// The requests and answers of a protocol.
-pub(super) trait Talk: Send + 'static {
+/// The requests and responses of a protocol.
+pub(super) trait Protocol: Send + 'static {
     /// Appends the next request. Returns false if there are no more.
-    fn ask(&mut self, to: &mut Vec<u8>) -> bool;
-    /// Handles the first answer in `heard`. Returns its length in bytes, and the number of things
+    fn request(&mut self, to: &mut Vec<u8>) -> bool;
+    /// Handles the first response in `heard`. Returns its length in bytes, and the number of things
     /// that it is about. `None` if it is incomplete. `counts` says whether it is part of the
     /// measurement.
     fn hear(&mut self, heard: &[u8], counts: bool) -> Result<Option<(usize, u32)>, BenchError>;
@@ -44,7 +44,7 @@ const COUNTING: u8 = 1;
 const OVER: u8 = 2;
 
 impl Phase {
-    /// Starts the measurement. From now on answers count.
+    /// Starts the measurement. From now on responses count.
     pub(super) fn count(&self, now_us: u64) {
         self.0.counted_from_us.store(now_us, Ordering::Relaxed);
         self.0.stage.store(COUNTING, Ordering::Release);
@@ -56,13 +56,13 @@ impl Phase {
     fn is(&self, stage: u8) -> bool {
         self.0.stage.load(Ordering::Acquire) == stage
     }
-    /// Creates the sample of an answer that arrives now. `None` if it does not count.
-    fn sample(&self, now_us: u64, asked_us: u64, count: u32) -> Option<Sample> {
+    /// Creates the sample of a response that arrives now. `None` if it does not count.
+    fn sample(&self, now_us: u64, sent_us: u64, count: u32) -> Option<Sample> {
         let from_us = self.0.counted_from_us.load(Ordering::Relaxed);
         let small = |time: u64| u32::try_from(time).unwrap_or(u32::MAX);
         self.is(COUNTING).then(|| Sample {
             at_ms: small(now_us.saturating_sub(from_us) / 1_000),
-            took_us: small(now_us.saturating_sub(asked_us)),
+            took_us: small(now_us.saturating_sub(sent_us)),
             count,
         })
     }
@@ -71,10 +71,10 @@ impl Phase {
 /// How a connection is used.
 #[derive(Debug, Clone)]
 pub(super) struct Manner {
-    /// The most unanswered requests.
+    /// The most requests in flight.
     pub(super) window: usize,
-    /// Requests a second. With `None`, the next one is sent as soon as an answer arrives. With a
-    /// rate, an answer's time counts from when its request was due. Otherwise a slow node would
+    /// Requests a second. With `None`, the next one is sent as soon as a response arrives. With a
+    /// rate, a response's time counts from when its request was due. Otherwise a slow node would
     /// slow down the requests unnoticed.
     pub(super) per_s: Option<f64>,
     /// Requests are written together when they have this many bytes.
@@ -83,15 +83,15 @@ pub(super) struct Manner {
 
 /// The results of a connection.
 pub(super) struct Conversation<T> {
-    pub(super) talk: T,
+    pub(super) protocol: T,
     pub(super) samples: Vec<Sample>,
 }
 
 /// Sends requests until there are no more, or until the measurement is over, and waits for all
-/// answers.
-pub(super) async fn converse<T: Talk>(
+/// responses.
+pub(super) async fn converse<T: Protocol>(
     mut stream: TcpStream,
-    mut talk: T,
+    mut protocol: T,
     manner: Manner,
     phase: Phase,
     clock: Arc<dyn Clock>,
@@ -100,14 +100,14 @@ pub(super) async fn converse<T: Talk>(
     let mut out = Vec::new();
     let mut heard = Vec::new();
     let mut from = 0;
-    let mut asked: VecDeque<u64> = VecDeque::new();
+    let mut requested: VecDeque<u64> = VecDeque::new();
     let mut samples = Vec::new();
     let mut any_left = true;
     let mut questions = 0u64;
     let began_us = clock.precise_us();
     loop {
         any_left &= !phase.is(OVER);
-        while any_left && asked.len() < manner.window && out.len() < manner.write_at {
+        while any_left && requested.len() < manner.window && out.len() < manner.write_at {
             let now_us = clock.precise_us();
             let due_us = manner.per_s.map_or(now_us, |per_s| {
                 began_us + crate::rounding::saturating_round(questions as f64 * 1e6 / per_s)
@@ -115,9 +115,9 @@ pub(super) async fn converse<T: Talk>(
             if due_us > now_us {
                 break;
             }
-            any_left = talk.ask(&mut out);
+            any_left = protocol.request(&mut out);
             if any_left {
-                asked.push_back(due_us);
+                requested.push_back(due_us);
                 questions += 1;
             }
         }
@@ -125,27 +125,27 @@ pub(super) async fn converse<T: Talk>(
             stream.write_all(&out).await.map_err(broken)?;
             out.clear();
         }
-        if asked.is_empty() {
+        if requested.is_empty() {
             if !any_left {
-                return Ok(Conversation { talk, samples });
+                return Ok(Conversation { protocol, samples });
             }
             tokio::time::sleep(REST).await;
             continue;
         }
         let read = tokio::time::timeout(SILENCE_MAX, stream.read_buf(&mut heard)).await;
         match read {
-            Ok(Ok(0)) => return Err(BenchError::Talk("the connection was closed".into())),
+            Ok(Ok(0)) => return Err(BenchError::Protocol("the connection was closed".into())),
             Ok(read) => read.map_err(broken)?,
-            Err(_) => return Err(BenchError::Talk(format!("no answer in {SILENCE_MAX:?}"))),
+            Err(_) => return Err(BenchError::Protocol(format!("no response in {SILENCE_MAX:?}"))),
         };
         let now_us = clock.precise_us();
         let counts = phase.is(COUNTING);
-        while !asked.is_empty()
-            && let Some((bytes, count)) = talk.hear(&heard[from..], counts)?
+        while !requested.is_empty()
+            && let Some((bytes, count)) = protocol.hear(&heard[from..], counts)?
         {
             from += bytes;
-            if let Some(asked_us) = asked.pop_front() {
-                samples.extend(phase.sample(now_us, asked_us, count));
+            if let Some(sent_us) = requested.pop_front() {
+                samples.extend(phase.sample(now_us, sent_us, count));
             }
         }
         if from == heard.len() || from > CLEAR_AT {
@@ -161,14 +161,14 @@ mod tests {
     use proto::{MonoMs, WallMs};
     use tokio::net::TcpListener;
 
-    /// A protocol whose requests are single bytes. The answer is the same byte.
+    /// A protocol whose requests are single bytes. The response is the same byte.
     struct Bytes {
         left: u8,
         heard: Vec<u8>,
     }
 
-    impl Talk for Bytes {
-        fn ask(&mut self, to: &mut Vec<u8>) -> bool {
+    impl Protocol for Bytes {
+        fn request(&mut self, to: &mut Vec<u8>) -> bool {
             if self.left == 0 {
                 return false;
             }
@@ -208,33 +208,33 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_question_gets_its_answer_in_order_and_is_timed() {
+    async fn every_request_gets_its_response_in_order_and_is_timed() {
         for (window, per_s) in [(1, None), (4, None), (64, None), (4, Some(100.0))] {
             let phase = Phase::default();
             let manner = Manner { window, per_s, write_at: 1_000 };
             phase.count(0);
-            let talk = Bytes { left: 20, heard: Vec::new() };
+            let protocol = Bytes { left: 20, heard: Vec::new() };
             let clock = Arc::new(Hasty::default());
-            let ended = converse(echo().await, talk, manner, phase, clock).await.unwrap();
-            assert_eq!(ended.talk.heard, (1..=20).rev().collect::<Vec<u8>>());
+            let ended = converse(echo().await, protocol, manner, phase, clock).await.unwrap();
+            assert_eq!(ended.protocol.heard, (1..=20).rev().collect::<Vec<u8>>());
             assert_eq!(ended.samples.len(), 20);
             assert!(ended.samples.iter().all(|one| one.count == 3 && one.took_us > 0));
         }
     }
 
     #[tokio::test]
-    async fn nothing_is_asked_when_it_is_over_and_nothing_counts_before_it_begins() {
+    async fn nothing_is_sent_when_it_is_over_and_nothing_counts_before_it_begins() {
         let clock = Arc::new(Hasty::default());
         for over in [false, true] {
             let phase = Phase::default();
             if over {
                 phase.end();
             }
-            let talk = Bytes { left: 5, heard: Vec::new() };
+            let protocol = Bytes { left: 5, heard: Vec::new() };
             let manner = Manner { window: 2, per_s: None, write_at: 1_000 };
             let clock = Arc::clone(&clock) as Arc<dyn Clock>;
-            let ended = converse(echo().await, talk, manner, phase, clock).await.unwrap();
-            assert_eq!(ended.talk.heard.len(), if over { 0 } else { 5 });
+            let ended = converse(echo().await, protocol, manner, phase, clock).await.unwrap();
+            assert_eq!(ended.protocol.heard.len(), if over { 0 } else { 5 });
             assert!(ended.samples.is_empty());
         }
     }
@@ -245,8 +245,8 @@ mod tests {
         let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         drop(listener.accept().await.unwrap());
         let manner = Manner { window: 2, per_s: None, write_at: 1_000 };
-        let talk = Bytes { left: 5, heard: Vec::new() };
+        let protocol = Bytes { left: 5, heard: Vec::new() };
         let clock = Arc::new(Hasty::default());
-        assert!(converse(stream, talk, manner, Phase::default(), clock).await.is_err());
+        assert!(converse(stream, protocol, manner, Phase::default(), clock).await.is_err());
     }
 }

@@ -1,5 +1,5 @@
-//! The protocol of edge gateways for benchmarks: the handshake, and the checks of answers. `proto`
-//! defines the frames.
+//! The protocol of edge gateways for benchmarks: the handshake, and the checks of responses.
+//! `proto` defines the frames.
 
 use super::BenchError;
 use proto::edge::{CONNECTION, Frame, Hello, Kind, Refused, VERSION, Welcome};
@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 /// Timeout for the WELCOME of a node.
 const WELCOME_WITHIN: Duration = Duration::from_secs(5);
 
-/// Opens a connection and does the handshake. Also returns how many frames may be unanswered.
+/// Opens a connection and does the handshake. Also returns how many frames may be in flight.
 pub(super) async fn open(at: SocketAddr) -> Result<(TcpStream, usize), BenchError> {
     let broken = |source| BenchError::System { what: format!("reach {at}"), source };
     let mut stream = TcpStream::connect(at).await.map_err(broken)?;
@@ -23,42 +23,45 @@ pub(super) async fn open(at: SocketAddr) -> Result<(TcpStream, usize), BenchErro
         let mut heard = Vec::new();
         loop {
             if stream.read_buf(&mut heard).await.map_err(broken)? == 0 {
-                return Err(BenchError::Talk(format!("{at} closed the connection")));
+                return Err(BenchError::Protocol(format!("{at} closed the connection")));
             }
             if let Some(frame) = first(&heard)? {
-                let (_, body) = answer(&frame, Kind::Welcome)?;
+                let (_, body) = read_response(&frame, Kind::Welcome)?;
                 let welcome = Welcome::get(body).map_err(senseless)?;
-                return Ok(usize::try_from(welcome.unanswered_max).unwrap_or(usize::MAX));
+                return Ok(usize::try_from(welcome.pending_max).unwrap_or(usize::MAX));
             }
         }
     };
     let welcomed = tokio::time::timeout(WELCOME_WITHIN, welcomed).await;
-    let unanswered = welcomed.map_err(|_| BenchError::Talk(format!("{at} sent no WELCOME")))??;
-    Ok((stream, unanswered))
+    let pending = welcomed.map_err(|_| BenchError::Protocol(format!("{at} sent no WELCOME")))??;
+    Ok((stream, pending))
 }
 
 /// Returns the first frame in `heard`. `None` if it is incomplete.
 pub(super) fn first(heard: &[u8]) -> Result<Option<Frame<'_>>, BenchError> {
-    Frame::first(heard).map_err(|error| BenchError::Talk(error.to_string()))
+    Frame::first(heard).map_err(|error| BenchError::Protocol(error.to_string()))
 }
 
-/// Returns the number and the body of an answer of the expected kind. Any other answer ends the
+/// Returns the number and the body of a response of the expected kind. Any other response ends the
 /// benchmark.
-pub(super) fn answer<'a>(frame: &Frame<'a>, kind: Kind) -> Result<(u32, &'a [u8]), BenchError> {
+pub(super) fn read_response<'a>(
+    frame: &Frame<'a>,
+    kind: Kind,
+) -> Result<(u32, &'a [u8]), BenchError> {
     let came = frame.kind().map_err(senseless)?;
     if came == kind {
         return Ok((frame.number, frame.body));
     }
     if came != Kind::Refused {
-        return Err(BenchError::Talk(format!("a frame of kind {came:?} instead of {kind:?}")));
+        return Err(BenchError::Protocol(format!("a frame of kind {came:?} instead of {kind:?}")));
     }
     let refused = Refused::get(frame.body).map_err(senseless)?;
     let about = if frame.number == CONNECTION { "the connection" } else { "a frame" };
-    Err(BenchError::Talk(format!("{about} was {refused}")))
+    Err(BenchError::Protocol(format!("{about} was {refused}")))
 }
 
 pub(super) fn senseless(error: impl std::fmt::Display) -> BenchError {
-    BenchError::Talk(error.to_string())
+    BenchError::Protocol(error.to_string())
 }
 
 #[cfg(test)]
@@ -71,23 +74,23 @@ mod tests {
     use tokio::net::TcpListener;
 
     /// Opens a connection to a node that sends these bytes.
-    async fn told(answer: Vec<u8>) -> Result<usize, BenchError> {
+    async fn told(response: Vec<u8>) -> Result<usize, BenchError> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
         let node = tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
-            stream.write_all(&answer).await.unwrap();
+            stream.write_all(&response).await.unwrap();
             stream
         });
-        let opened = open(at).await.map(|(_, unanswered)| unanswered);
+        let opened = open(at).await.map(|(_, pending)| pending);
         drop(node.await);
         opened
     }
 
     #[tokio::test]
-    async fn a_welcome_says_how_much_may_be_unanswered_and_a_refusal_why_not() {
+    async fn a_welcome_says_how_much_may_be_in_flight_and_a_refusal_why_not() {
         let mut welcome = Vec::new();
-        Welcome { node: NodeId(1), pings_max: 9, unanswered_max: 7 }.put(0, &mut welcome);
+        Welcome { node: NodeId(1), pings_max: 9, pending_max: 7 }.put(0, &mut welcome);
         assert_eq!(told(welcome).await.unwrap(), 7);
         let mut refused = Vec::new();
         let refusal = Refusal::new(Code::Overloaded, "no room");

@@ -42,14 +42,14 @@ impl Helper {
         let listening = async {
             while TcpStream::connect(at).await.is_err() {
                 if let Ok(Some(status)) = helper.child.try_wait() {
-                    return Err(BenchError::Talk(format!("{}: {status}", program.display())));
+                    return Err(BenchError::Protocol(format!("{}: {status}", program.display())));
                 }
                 tokio::time::sleep(LOOK_EVERY).await;
             }
             Ok(())
         };
         let waited = tokio::time::timeout(LISTENS_WITHIN, listening).await;
-        let late = || BenchError::Talk(format!("{} accepts no connections", program.display()));
+        let late = || BenchError::Protocol(format!("{} accepts no connections", program.display()));
         waited.map_err(|_| late())??;
         Ok(helper)
     }

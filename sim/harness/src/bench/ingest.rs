@@ -54,7 +54,7 @@ pub struct IngestArgs {
     /// Number of connections, spread over the nodes.
     #[arg(long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_024))]
     pub connections: u16,
-    /// Unanswered frames on each connection, if the node permits this many.
+    /// Frames in flight on each connection, if the node permits this many.
     #[arg(long, default_value_t = 32, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=4_096))]
     pub window: u16,
     /// Number of nodes.
@@ -67,14 +67,14 @@ pub struct IngestArgs {
     /// hot cell.
     #[arg(long, default_value_t = 3, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=600))]
     pub warm: u64,
-    /// Pings a second [default: as many as the nodes answer]
+    /// Pings a second [default: as many as the nodes handle]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub rate: Option<u32>,
     /// Add a second row in which this percentage of the traffic is in one cell of resolution 7.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..=100))]
     pub skew: Option<u8>,
     /// Kill the last node under --rate pings a second [default: 100000], and measure until its
-    /// cells answer again. Needs at least two nodes.
+    /// cells respond again. Needs at least two nodes.
     #[arg(long)]
     pub kill: bool,
     /// After each row of the last run, search for every driver at their last position.
@@ -252,10 +252,11 @@ impl Bench<'_> {
         let (talks, samples) = load.ended().await?;
         let applied_after = self.stage.applied().await;
         let mut fates = Fates::default();
-        talks.iter().for_each(|talk| fates.add(talk.fates));
-        self.at = talks.iter().map(|talk| talk.flock.at()).max().unwrap_or(self.at);
-        let cars =
-            || -> Vec<Car> { talks.iter().flat_map(|talk| talk.flock.cars()).copied().collect() };
+        talks.iter().for_each(|protocol| fates.add(protocol.fates));
+        self.at = talks.iter().map(|protocol| protocol.flock.at()).max().unwrap_or(self.at);
+        let cars = || -> Vec<Car> {
+            talks.iter().flat_map(|protocol| protocol.flock.cars()).copied().collect()
+        };
         let verified = match self.args.verify && last {
             true => Some(verify(&edges, cars(), self.clock).await?),
             false => None,
@@ -275,7 +276,7 @@ impl Bench<'_> {
     }
 
     /// Measures a server for comparison. `usage` reads its CPU time and memory.
-    async fn measured<T: super::converse::Talk>(
+    async fn measured<T: super::converse::Protocol>(
         &mut self,
         (what, plan): (String, Plan),
         load: Under<T>,

@@ -1,8 +1,8 @@
 //! Runs several connections under the same load, and measures their results and costs.
 
 use super::BenchError;
-use super::converse::{Conversation, Manner, Phase, Talk, converse};
-use super::edge::{answer, first, senseless};
+use super::converse::{Conversation, Manner, Phase, Protocol, converse};
+use super::edge::{first, read_response, senseless};
 use super::machine::Usage;
 use super::progress::wait;
 use super::series::Sample;
@@ -21,7 +21,7 @@ pub(super) const WRITE_AT: usize = 128 << 10;
 /// The running connections.
 pub(super) struct Under<T>(JoinSet<Result<Conversation<T>, BenchError>>);
 
-impl<T: Talk> Under<T> {
+impl<T: Protocol> Under<T> {
     /// Starts the connections.
     pub(super) fn load(
         talks: Vec<(TcpStream, T)>,
@@ -30,8 +30,8 @@ impl<T: Talk> Under<T> {
         clock: &Arc<dyn Clock>,
     ) -> Self {
         let mut all = JoinSet::new();
-        for (stream, talk) in talks {
-            all.spawn(converse(stream, talk, manner.clone(), phase.clone(), Arc::clone(clock)));
+        for (stream, protocol) in talks {
+            all.spawn(converse(stream, protocol, manner.clone(), phase.clone(), Arc::clone(clock)));
         }
         Self(all)
     }
@@ -42,8 +42,8 @@ impl<T: Talk> Under<T> {
         let mut talks = Vec::new();
         let mut samples = Vec::new();
         while let Some(done) = self.0.join_next().await {
-            let done = done.map_err(|error| BenchError::Talk(error.to_string())).flatten()?;
-            talks.push(done.talk);
+            let done = done.map_err(|error| BenchError::Protocol(error.to_string())).flatten()?;
+            talks.push(done.protocol);
             samples.extend(done.samples);
         }
         Ok((talks, samples))
@@ -129,8 +129,8 @@ impl Pinging {
     }
 }
 
-impl Talk for Pinging {
-    fn ask(&mut self, to: &mut Vec<u8>) -> bool {
+impl Protocol for Pinging {
+    fn request(&mut self, to: &mut Vec<u8>) -> bool {
         self.number = next(self.number);
         let now = self.clock.wall();
         put(Kind::Pings, self.number, to, |to| self.flock.put(self.batch, now, to));
@@ -138,11 +138,11 @@ impl Talk for Pinging {
     }
     fn hear(&mut self, heard: &[u8], counts: bool) -> Result<Option<(usize, u32)>, BenchError> {
         let Some(frame) = first(heard)? else { return Ok(None) };
-        let (number, body) = answer(&frame, Kind::Pinged)?;
+        let (number, body) = read_response(&frame, Kind::Pinged)?;
         self.expected = next(self.expected);
         if number != self.expected {
-            let problem = format!("frame {number} was answered before frame {}", self.expected);
-            return Err(BenchError::Talk(problem));
+            let problem = format!("frame {number} got its response before frame {}", self.expected);
+            return Err(BenchError::Protocol(problem));
         }
         let Pinged(fared) = Pinged::get(body).map_err(senseless)?;
         if counts {
@@ -177,20 +177,20 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_frame_of_pings_is_asked_and_its_counts_are_heard() {
+    fn a_frame_of_pings_is_sent_and_its_counts_are_heard() {
         let drivers: Vec<DriverId> = (0..10).map(DriverId::from_raw).collect();
         let flock = Flock::spread(&drivers, 1, 0, 1).remove(0);
-        let mut talk = Pinging::new(flock, 10, Arc::new(Still));
+        let mut protocol = Pinging::new(flock, 10, Arc::new(Still));
         let mut sent = Vec::new();
-        assert!(talk.ask(&mut sent));
+        assert!(protocol.request(&mut sent));
         let frame = first(&sent).unwrap().unwrap();
         assert_eq!((frame.number, frame.pings().unwrap().len()), (1, 10));
         let mut heard = Vec::new();
         Pinged(PingCounts { applied: 8, stale: 1, refused: 1, lost: 0 }).put(1, &mut heard);
-        assert_eq!(talk.hear(&heard[..20], true).unwrap(), None);
-        assert_eq!(talk.hear(&heard, true).unwrap(), Some((heard.len(), 8)));
-        assert_eq!(talk.fates, Fates { applied: 8, stale: 1, refused: 1, lost: 0 });
-        assert!(talk.hear(&heard, true).is_err(), "the same answer twice");
+        assert_eq!(protocol.hear(&heard[..20], true).unwrap(), None);
+        assert_eq!(protocol.hear(&heard, true).unwrap(), Some((heard.len(), 8)));
+        assert_eq!(protocol.fates, Fates { applied: 8, stale: 1, refused: 1, lost: 0 });
+        assert!(protocol.hear(&heard, true).is_err(), "the same response twice");
     }
 
     #[test]

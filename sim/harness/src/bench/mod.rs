@@ -3,13 +3,13 @@
 //! the description of the machine.
 //!
 //! The load generators are cheap on purpose, because they share the machine with the nodes. Bytes
-//! are written by hand (`edge` and `line`), one loop (`converse`) serves every protocol, and moving
-//! a car (`traffic`) only takes additions.
+//! are written by hand (`edge` and `raw_http`), one loop (`converse`) serves every protocol, and
+//! moving a car (`traffic`) only takes additions.
 //!
 //! * [`mod@ingest`], [`mod@nearby`], [`mod@rides`]: the benchmarks. [`output`]: their results.
 //! * `stage`: nodes with registered drivers. `load`, `converse`: connections under load.
-//! * `verify`: checks that every driver is found at their last position. `redis`, `line`, `helper`:
-//!   the servers for comparison.
+//! * `verify`: checks that every driver is found at their last position. `redis`, `raw_http`,
+//!   `helper`: the servers for comparison.
 //! * [`machine`], [`series`], `median`, `plot`, [`progress`]: figures and their output.
 
 mod converse;
@@ -52,9 +52,9 @@ pub enum BenchError {
     /// The nodes did not run.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// A node, or a server for comparison, gave an unexpected answer.
+    /// A node, or a server for comparison, gave an unexpected response.
     #[error("{0}")]
-    Talk(String),
+    Protocol(String),
     /// The report could not be converted for output.
     #[error("cannot show the report: {0}")]
     Shape(String),
@@ -81,7 +81,7 @@ pub async fn ingest(
     measured.show(&output, ingest::Report::table)
 }
 
-/// Measures how many searches a second nodes answer, and prints the result.
+/// Measures how many searches a second nodes serve, and prints the result.
 pub async fn nearby(
     args: nearby::NearbyArgs,
     output: output::Output,

@@ -1,13 +1,13 @@
-//! `hansom bench nearby`: how many searches a second nodes answer, first without other load, and
-//! then at a fixed rate while positions arrive. Also compares the answers with a search over all
+//! `hansom bench nearby`: how many searches a second nodes serve, first without other load, and
+//! then at a fixed rate while positions arrive. Also compares the responses with a search over all
 //! cars. On request, it measures searches and prices of rides as HTTP requests.
 
 mod calls;
 mod oracle;
 
 use super::BenchError;
-use super::converse::{Manner, Phase, Talk};
-use super::edge::{self, answer, first, senseless};
+use super::converse::{Manner, Phase, Protocol};
+use super::edge::{self, first, read_response, senseless};
 use super::load::{Pinging, Span, Under, WRITE_AT, next, span};
 use super::output::{Measured, table};
 use super::series::{Sample, Series, took_ms};
@@ -16,7 +16,7 @@ use super::traffic::{Area, CITY, Car, Flock};
 use super::verify::{Verified, near, verify};
 use crate::random::SeededRng;
 use crate::stats::Spread;
-use oracle::{Answered, wrong};
+use oracle::{SearchResponse, wrong};
 use proto::edge::{Found, Kind};
 use proto::units::Clock;
 use proto::{DriverId, Point};
@@ -39,7 +39,7 @@ pub struct NearbyArgs {
     /// Number of connections that search, spread over the nodes.
     #[arg(long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_024))]
     pub connections: u16,
-    /// Unanswered searches on each connection.
+    /// Searches in flight on each connection.
     #[arg(long, default_value_t = 16, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=4_096))]
     pub window: u16,
     /// The most drivers that a search returns.
@@ -69,7 +69,7 @@ pub struct NearbyArgs {
     pub node_flags: String,
 }
 
-/// Number of connections with pings, pings in a frame, and unanswered frames.
+/// Number of connections with pings, pings in a frame, and frames in flight.
 const PINGERS: usize = 4;
 const BATCH: usize = 64;
 const PING_WINDOW: usize = 32;
@@ -78,7 +78,7 @@ const PING_WINDOW: usize = 32;
 const PARKED_EVERY_S: f64 = 10.0;
 /// Warm-up before each measurement.
 const WARM: Duration = Duration::from_secs(2);
-/// Number of answers on each connection that are compared with a search over all cars.
+/// Number of responses on each connection that are compared with a search over all cars.
 const COMPARED: usize = 50;
 
 /// One measurement.
@@ -86,9 +86,9 @@ const COMPARED: usize = 50;
 pub struct Row {
     /// The kind of load.
     pub what: String,
-    /// Searches answered a second.
+    /// Searches served a second.
     pub per_s: f64,
-    /// Median time until a search was answered, in milliseconds.
+    /// Median time until a search got a response, in milliseconds.
     pub p50_ms: f64,
     /// The 95th percentile of the same.
     pub p95_ms: f64,
@@ -98,13 +98,13 @@ pub struct Row {
     pub pings_per_s: f64,
     /// CPU time of the nodes for each search, in microseconds. It contains the cost of the pings.
     pub cpu_us_server: f64,
-    /// Average number of drivers in an answer.
+    /// Average number of drivers in a response.
     pub found: f64,
-    /// Incomplete answers, because some owner did not answer.
+    /// Incomplete responses, because some owner did not respond.
     pub partial: u64,
-    /// Answers that were compared with a search over all cars.
+    /// Responses that were compared with a search over all cars.
     pub compared: usize,
-    /// Wrong answers among them.
+    /// Wrong responses among them.
     pub wrong: usize,
 }
 
@@ -169,22 +169,22 @@ impl Report {
 
 /// Searches at random points.
 struct Searching {
-    dice: SeededRng,
+    rng: SeededRng,
     area: Area,
     nearest: u16,
     radius_m: u32,
     number: u32,
-    /// The centres of the unanswered searches, in order.
+    /// The centres of the searches in flight, in order.
     centers: VecDeque<Point>,
     found: u64,
-    answers: u64,
+    responses: u64,
     partial: u64,
-    kept: Vec<Answered>,
+    kept: Vec<SearchResponse>,
 }
 
-impl Talk for Searching {
-    fn ask(&mut self, to: &mut Vec<u8>) -> bool {
-        let (lat, lng) = self.area.anywhere(&mut self.dice);
+impl Protocol for Searching {
+    fn request(&mut self, to: &mut Vec<u8>) -> bool {
+        let (lat, lng) = self.area.anywhere(&mut self.rng);
         let Ok(center) = Point::from_e7(lat, lng) else { return false };
         self.number = next(self.number);
         near(center, self.radius_m, self.nearest).put(self.number, to);
@@ -193,15 +193,15 @@ impl Talk for Searching {
     }
     fn hear(&mut self, heard: &[u8], counts: bool) -> Result<Option<(usize, u32)>, BenchError> {
         let Some(frame) = first(heard)? else { return Ok(None) };
-        let (_, body) = answer(&frame, Kind::Found)?;
+        let (_, body) = read_response(&frame, Kind::Found)?;
         let Found { partial, drivers } = Found::get(body).map_err(senseless)?;
         let center = self.centers.pop_front();
         if counts {
-            self.answers += 1;
+            self.responses += 1;
             self.found += drivers.len() as u64;
             self.partial += u64::from(partial);
             if let Some(center) = center.filter(|_| !partial && self.kept.len() < COMPARED) {
-                self.kept.push(Answered { center, drivers });
+                self.kept.push(SearchResponse { center, drivers });
             }
         }
         Ok(Some((frame.size(), 1)))
@@ -263,7 +263,7 @@ impl Bench<'_> {
         self.flocks.iter().flat_map(Flock::cars).copied().collect()
     }
 
-    /// Starts the pings of all cars: `pings_per_s` in total, or as many as the nodes answer.
+    /// Starts the pings of all cars: `pings_per_s` in total, or as many as the nodes handle.
     async fn pinging(
         &mut self,
         phase: &Phase,
@@ -288,8 +288,8 @@ impl Bench<'_> {
     /// Ends the pings. Returns how many of those that count were applied.
     async fn take_back(&mut self, load: Under<Pinging>) -> Result<u64, BenchError> {
         let (talks, _) = load.ended().await?;
-        let applied = talks.iter().map(|talk| talk.fates.applied).sum();
-        self.flocks = talks.into_iter().map(|talk| talk.flock).collect();
+        let applied = talks.iter().map(|protocol| protocol.fates.applied).sum();
+        self.flocks = talks.into_iter().map(|protocol| protocol.flock).collect();
         Ok(applied)
     }
 
@@ -325,24 +325,25 @@ impl Bench<'_> {
         self.series.push(Series::of(what.as_str(), &samples));
         let row = figures(what, &samples, span, applied, &talks);
         if searches_per_s.is_some() {
-            return Ok(row); // cars move while an answer is under way
+            return Ok(row); // cars move while a response is under way
         }
         let cars = self.cars();
-        let kept: Vec<Answered> = talks.into_iter().flat_map(|talk| talk.kept).collect();
+        let kept: Vec<SearchResponse> =
+            talks.into_iter().flat_map(|protocol| protocol.kept).collect();
         let wrong = wrong(&kept, &cars, args.radius_m, usize::from(args.nearest));
         Ok(Row { compared: kept.len(), wrong, ..row })
     }
 
     fn searching(&self, run: u32, number: usize) -> Searching {
         Searching {
-            dice: SeededRng::of(u64::from(run), &format!("searches {number}")),
+            rng: SeededRng::of(u64::from(run), &format!("searches {number}")),
             area: Area::city(),
             nearest: self.args.nearest,
             radius_m: self.args.radius_m,
             number: 0,
             centers: VecDeque::new(),
             found: 0,
-            answers: 0,
+            responses: 0,
             partial: 0,
             kept: Vec::new(),
         }
@@ -351,8 +352,8 @@ impl Bench<'_> {
 
 fn figures(what: String, samples: &[Sample], span: Span, applied: u64, talks: &[Searching]) -> Row {
     let a_second = |count: u64| count as f64 * 1e6 / span.lasted_us.max(1) as f64;
-    let answers: u64 = talks.iter().map(|talk| talk.answers).sum();
-    let found: u64 = talks.iter().map(|talk| talk.found).sum();
+    let responses: u64 = talks.iter().map(|protocol| protocol.responses).sum();
+    let found: u64 = talks.iter().map(|protocol| protocol.found).sum();
     let Spread { p50, p95, p99, .. } = took_ms(samples);
     Row {
         what,
@@ -362,8 +363,8 @@ fn figures(what: String, samples: &[Sample], span: Span, applied: u64, talks: &[
         p99_ms: p99,
         pings_per_s: a_second(applied),
         cpu_us_server: span.server_cpu_us as f64 / samples.len().max(1) as f64,
-        found: found as f64 / answers.max(1) as f64,
-        partial: talks.iter().map(|talk| talk.partial).sum(),
+        found: found as f64 / responses.max(1) as f64,
+        partial: talks.iter().map(|protocol| protocol.partial).sum(),
         compared: 0,
         wrong: 0,
     }

@@ -68,7 +68,7 @@ pub(crate) fn svg(title: &str, all: &[Series], marks: &[Mark]) -> String {
         legend_entry(&mut out, LEFT, foot + LEGEND_LINE * at as f64, colour(at), &series.label);
     }
     let y = foot + LEGEND_LINE * all.len() as f64;
-    let told = "above: answers a second; below: latency in ms, median and (dashed) 99th \
+    let told = "above: responses a second; below: latency in ms, median and (dashed) 99th \
                 percentile; across: seconds";
     let _infallible =
         writeln!(out, "<text x=\"{LEFT}\" y=\"{y}\" fill=\"#555\">{told}</text>\n</svg>");

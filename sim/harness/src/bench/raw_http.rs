@@ -1,44 +1,44 @@
 //! A minimal HTTP/1.1 client for load generators, written by hand. A request is bytes, and an
-//! answer is a status and a body of a given length. A client library would cost more CPU than the
+//! response is a status and a body of a given length. A client library would cost more CPU than the
 //! node that it measures.
 
 use super::BenchError;
-use super::converse::Talk;
+use super::converse::Protocol;
 use std::io;
 use std::net::SocketAddr;
 use std::ops::Range;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// The longest answer. The body of an error has a few hundred bytes.
-const ANSWER_MAX: usize = 64 << 10;
+/// The longest response. The body of an error has a few hundred bytes.
+const RESPONSE_MAX: usize = 64 << 10;
 
-/// The position of an answer in a buffer.
+/// The position of a response in a buffer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) status: u16,
     pub(super) body: Range<usize>,
 }
 
-/// Returns the first answer in `heard`. `None` if it is incomplete.
-pub(super) fn first(heard: &[u8]) -> io::Result<Option<Answer>> {
+/// Returns the first response in `heard`. `None` if it is incomplete.
+pub(super) fn first(heard: &[u8]) -> io::Result<Option<Response>> {
     let bad = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
     let Some(end) = heard.windows(4).position(|four| four == b"\r\n\r\n") else {
-        let endless = heard.len() > ANSWER_MAX;
+        let endless = heard.len() > RESPONSE_MAX;
         return if endless { Err(bad("the headers have no end")) } else { Ok(None) };
     };
     let head = std::str::from_utf8(&heard[..end]).map_err(|_| bad("the headers are not text"))?;
     let mut lines = head.split("\r\n");
     let status = lines.next().and_then(|line| line.split(' ').nth(1)?.parse().ok());
-    let status = status.ok_or_else(|| bad("the answer has no status"))?;
+    let status = status.ok_or_else(|| bad("the response has no status"))?;
     let length = lines.find_map(|line| {
         let (name, value) = line.split_once(':')?;
         name.eq_ignore_ascii_case("content-length").then(|| value.trim().parse::<usize>().ok())?
     });
-    let length = length.filter(|length| *length <= ANSWER_MAX);
-    let length = length.ok_or_else(|| bad("the answer has no length, or is too long"))?;
+    let length = length.filter(|length| *length <= RESPONSE_MAX);
+    let length = length.ok_or_else(|| bad("the response has no length, or is too long"))?;
     let body = end + 4..end + 4 + length;
-    Ok((heard.len() >= body.end).then_some(Answer { status, body }))
+    Ok((heard.len() >= body.end).then_some(Response { status, body }))
 }
 
 /// Appends a GET request.
@@ -77,15 +77,15 @@ impl Line {
         Ok(Self { stream, heard: Vec::new() })
     }
 
-    /// Sends a request, and returns the status and the body of the answer.
-    pub(super) async fn ask(&mut self, request: &[u8]) -> io::Result<(u16, &[u8])> {
+    /// Sends a request, and returns the status and the body of the response.
+    pub(super) async fn request(&mut self, request: &[u8]) -> io::Result<(u16, &[u8])> {
         self.stream.write_all(request).await?;
         self.heard.clear();
         loop {
             if self.stream.read_buf(&mut self.heard).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            if let Some(Answer { status, body }) = first(&self.heard)? {
+            if let Some(Response { status, body }) = first(&self.heard)? {
                 return Ok((status, &self.heard[body]));
             }
         }
@@ -97,22 +97,22 @@ impl Line {
     }
 }
 
-/// Returns the length and the body of the first answer, which must be a success. `None` if it is
+/// Returns the length and the body of the first response, which must be a success. `None` if it is
 /// incomplete.
 pub(super) fn success(heard: &[u8]) -> Result<Option<(usize, &[u8])>, BenchError> {
-    let broken = |source| BenchError::System { what: "read an answer".into(), source };
-    let Some(Answer { status, body }) = first(heard).map_err(broken)? else { return Ok(None) };
+    let broken = |source| BenchError::System { what: "read a response".into(), source };
+    let Some(Response { status, body }) = first(heard).map_err(broken)? else { return Ok(None) };
     let end = body.end;
     let body = &heard[body];
     if !(200..300).contains(&status) {
         let body = String::from_utf8_lossy(body);
-        return Err(BenchError::Talk(format!("{status} {body}")));
+        return Err(BenchError::Protocol(format!("{status} {body}")));
     }
     Ok(Some((end, body)))
 }
 
-/// Handles an answer, which must be a success. Returns its length, and whether the node applied one
-/// position.
+/// Handles a response, which must be a success. Returns its length, and whether the node applied
+/// one position.
 pub(super) fn applied(heard: &[u8]) -> Result<Option<(usize, bool)>, BenchError> {
     // This is cheaper than parsing. It is sufficient, because both servers write the field in this
     // way.
@@ -124,14 +124,14 @@ pub(super) fn applied(heard: &[u8]) -> Result<Option<(usize, bool)>, BenchError>
 pub(super) struct Requests<F> {
     /// Appends the next request.
     pub(super) next: F,
-    /// Of the answers that count: the number that report an applied position, and the number of
+    /// Of the responses that count: the number that report an applied position, and the number of
     /// others.
     pub(super) applied: u64,
     pub(super) other: u64,
 }
 
-impl<F: FnMut(&mut Vec<u8>) + Send + 'static> Talk for Requests<F> {
-    fn ask(&mut self, to: &mut Vec<u8>) -> bool {
+impl<F: FnMut(&mut Vec<u8>) + Send + 'static> Protocol for Requests<F> {
+    fn request(&mut self, to: &mut Vec<u8>) -> bool {
         (self.next)(to);
         true
     }
@@ -150,24 +150,24 @@ impl<F: FnMut(&mut Vec<u8>) + Send + 'static> Talk for Requests<F> {
 mod tests {
     use super::*;
 
-    const ANSWER: &[u8] =
+    const RESPONSE: &[u8] =
         b"HTTP/1.1 202 Accepted\r\nContent-Length: 13\r\nx: y\r\n\r\n{\"applied\":1}HTTP/1.1 503";
 
     #[test]
-    fn an_answer_is_found_when_it_is_all_there() {
-        let whole = ANSWER.len() - b"HTTP/1.1 503".len();
+    fn a_response_is_found_when_it_is_all_there() {
+        let whole = RESPONSE.len() - b"HTTP/1.1 503".len();
         for cut in 0..whole {
-            assert_eq!(first(&ANSWER[..cut]).unwrap(), None, "{cut}");
+            assert_eq!(first(&RESPONSE[..cut]).unwrap(), None, "{cut}");
         }
-        let answer = first(ANSWER).unwrap().unwrap();
-        assert_eq!((answer.status, &ANSWER[answer.body]), (202, &b"{\"applied\":1}"[..]));
-        assert_eq!(applied(ANSWER).unwrap(), Some((whole, true)));
+        let response = first(RESPONSE).unwrap().unwrap();
+        assert_eq!((response.status, &RESPONSE[response.body]), (202, &b"{\"applied\":1}"[..]));
+        assert_eq!(applied(RESPONSE).unwrap(), Some((whole, true)));
         let stale = b"HTTP/1.1 202 Accepted\r\ncontent-length: 13\r\n\r\n{\"applied\":0}";
         assert_eq!(applied(stale).unwrap(), Some((stale.len(), false)));
     }
 
     #[test]
-    fn what_is_no_answer_or_no_success_is_an_error() {
+    fn what_is_no_response_or_no_success_is_an_error() {
         let bad: [&[u8]; 4] = [
             b"HTTP/1.1 200 OK\r\n\r\n",
             b"HTTP/1.1 OK\r\ncontent-length: 0\r\n\r\n",
@@ -177,7 +177,7 @@ mod tests {
         for bytes in bad {
             assert!(first(bytes).is_err(), "{bytes:?}");
         }
-        assert!(first(&[b'x'; ANSWER_MAX + 1]).is_err());
+        assert!(first(&[b'x'; RESPONSE_MAX + 1]).is_err());
         let refused = b"HTTP/1.1 503 no\r\ncontent-length: 4\r\n\r\nBUSY";
         assert!(applied(refused).unwrap_err().to_string().contains("503 BUSY"));
     }

@@ -4,7 +4,7 @@
 //! protocol (RESP) is written by hand, as cheaply as that of the nodes.
 
 use super::BenchError;
-use super::converse::Talk;
+use super::converse::Protocol;
 use super::helper::Helper;
 use super::traffic::Flock;
 use proto::Point;
@@ -55,8 +55,8 @@ impl Commands {
     }
 }
 
-impl Talk for Commands {
-    fn ask(&mut self, to: &mut Vec<u8>) -> bool {
+impl Protocol for Commands {
+    fn request(&mut self, to: &mut Vec<u8>) -> bool {
         let now = self.clock.wall();
         for _ in 0..self.batch {
             let Some((before, car, at)) = self.flock.next_car(now) else { return false };
@@ -127,7 +127,7 @@ fn reply(heard: &[u8]) -> Result<Option<usize>, BenchError> {
 }
 
 fn odd(said: &str) -> BenchError {
-    BenchError::Talk(format!("unexpected reply of redis: {said}"))
+    BenchError::Protocol(format!("unexpected reply of redis: {said}"))
 }
 
 #[cfg(test)]
@@ -137,11 +137,11 @@ mod tests {
     use proto::DriverId;
 
     #[test]
-    fn a_ping_is_four_commands_and_their_replies_are_one_answer() {
+    fn a_ping_is_four_commands_and_their_replies_are_one_response() {
         let flock = Flock::spread(&[DriverId::from_raw(5)], 1, 0, 1).remove(0);
-        let mut talk = Commands::new(flock, 2, Arc::new(Still));
+        let mut protocol = Commands::new(flock, 2, Arc::new(Still));
         let mut sent = Vec::new();
-        assert!(talk.ask(&mut sent));
+        assert!(protocol.request(&mut sent));
         let text = String::from_utf8(sent).unwrap();
         assert!(
             text.starts_with("*3\r\n$4\r\nHGET\r\n$3\r\nd:5\r\n$4\r\ncell\r\n*3\r\n$4\r\nZREM\r\n")
@@ -150,11 +150,11 @@ mod tests {
         assert_eq!(text.matches("*10\r\n$4\r\nHSET\r\n").count(), 2);
         let heard = b"$-1\r\n:0\r\n:1\r\n:4\r\n$7\r\nc:41:-8\r\n:1\r\n:1\r\n:0\r\n$-1";
         for cut in [0, 7, 20, 30] {
-            assert_eq!(talk.hear(&heard[..cut], true).unwrap(), None);
+            assert_eq!(protocol.hear(&heard[..cut], true).unwrap(), None);
         }
         let whole = heard.len() - 3;
-        assert_eq!(talk.hear(heard, true).unwrap(), Some((whole, 2)));
-        assert_eq!(talk.hear(&heard[whole..], true).unwrap(), None);
+        assert_eq!(protocol.hear(heard, true).unwrap(), Some((whole, 2)));
+        assert_eq!(protocol.hear(&heard[whole..], true).unwrap(), None);
     }
 
     #[test]

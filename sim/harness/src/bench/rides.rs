@@ -27,7 +27,7 @@ use super::plot::Mark;
 use super::series::{self, Series};
 use crate::city::pace::CityMs;
 use crate::city::synthetic;
-use crate::city::travel::Ways;
+use crate::city::travel::Routes;
 use crate::city::{City, Request};
 use crate::clients::arrivals::{Arrivals, Rate};
 use crate::clients::context::Habits;
@@ -118,18 +118,18 @@ const TOP_SPEED_KMH: u32 = 5 * 150;
 /// The part of each ride in the invented town that is driven.
 const DRIVEN: f64 = 0.1;
 /// Number of different rides that riders request.
-const WISHES: usize = 20_000;
+const REQUESTS: usize = 20_000;
 /// Number of riders for each car. At twice the capacity for a minute, most of them wait.
 const RIDERS_PER_CAR: usize = 4;
 /// The nodes' `--replace-after-ms`. It is longer than the killed node is down.
 const REPLACE_AFTER_MS: u64 = 7_000;
 const HABITS: Habits = Habits {
-    speed: 1.0,
     patience_ms: 60_000,
     think_ms: (500, 2_000),
     acceptance: 1.0,
     boarding_ms: 1_000,
     ping_ms: 4_000,
+    ..Habits::usual(1.0)
 };
 
 /// The cost of a ride, measured under the constant load before the first disturbance.
@@ -268,11 +268,11 @@ fn over_time(seconds: &[Second]) -> Vec<Series> {
     };
     vec![
         series("bookings requested; below: duration of refusals", |one| {
-            (one.asked, one.refusal_ms, one.refusal_ms)
+            (one.requested, one.refusal_ms, one.refusal_ms)
         }),
         series(
             "rides assigned; below: from the creation of an offer to the phone, \
-             and (dashed) from the driver's accept to the answer",
+             and (dashed) from the driver's accept to the response",
             |one| (one.assigned, one.offer_way_ms, one.decision_ms),
         ),
     ]
@@ -281,7 +281,7 @@ fn over_time(seconds: &[Second]) -> Vec<Series> {
 /// The invented town, with rides that are a tenth as long.
 fn town(args: &RidesArgs) -> City {
     let fleet = usize::try_from(args.cars).unwrap_or(usize::MAX);
-    let plan = synthetic::Plan { seed: args.seed, fleet, bookings: WISHES, window: CityMs(0) };
+    let plan = synthetic::Plan { seed: args.seed, fleet, bookings: REQUESTS, window: CityMs(0) };
     let mut city = synthetic::town(plan);
     for Request { pickup, dropoff, .. } in &mut city.requests {
         let part = |from: f64, to: f64| from + (to - from) * DRIVEN;
@@ -291,7 +291,7 @@ fn town(args: &RidesArgs) -> City {
         );
         *dropoff = nearer.unwrap_or(*dropoff);
     }
-    city.roads = Ways::straight(SPEED_MPS, 1.0);
+    city.roads = Routes::straight(SPEED_MPS, 1.0);
     city
 }
 
@@ -316,7 +316,7 @@ async fn once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, BenchE
     let nemesis = Nemesis::new(Cluster::start(plan)?, Arc::clone(clock));
     let played = Box::pin(play(args, &nemesis, clock)).await;
     played.map_err(|failure| BenchError::Failed {
-        source: Box::new(BenchError::Talk(failure.to_string())),
+        source: Box::new(BenchError::Protocol(failure.to_string())),
         tails: nemesis.tails(),
     })
 }
@@ -326,15 +326,15 @@ async fn play(
     nemesis: &Nemesis,
     clock: &Arc<dyn Clock>,
 ) -> Result<Report, Failure> {
-    let tally = Arc::new(ClientCounters::new(args.nodes.into()));
+    let counters = Arc::new(ClientCounters::new(args.nodes.into()));
     let history = Arc::new(History::begin(Arc::clone(clock)));
     let rate = Arc::new(Rate::default());
     let city = town(args);
     let riders = city.fleet.len() * RIDERS_PER_CAR;
     let workload = Workload::new(
-        nemesis.doors(),
+        nemesis.addresses(),
         Arc::clone(&history),
-        Arc::clone(&tally),
+        Arc::clone(&counters),
         Arc::clone(clock),
         HABITS,
         args.seed,
@@ -348,7 +348,7 @@ async fn play(
     let watch = watch::Watch {
         nemesis,
         client: &client,
-        tally: &tally,
+        counters: &counters,
         history: &history,
         rate: &rate,
         seconds: parking_lot::Mutex::default(),

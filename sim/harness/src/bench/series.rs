@@ -1,10 +1,10 @@
-//! Computes figures for each second from single answers.
+//! Computes figures for each second from single responses.
 
 use crate::stats::Spread;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// One answer.
+/// One response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sample {
     /// When it arrived, in milliseconds since the measurement began.
@@ -20,9 +20,9 @@ pub struct Sample {
 pub struct Second {
     /// The number of the second, from 0.
     pub second: u32,
-    /// Number of things answered in it.
+    /// Number of things that got a response in it.
     pub done: u64,
-    /// Median time until an answer, in milliseconds.
+    /// Median time until a response, in milliseconds.
     pub p50_ms: f64,
     /// The 99th percentile of the same.
     pub p99_ms: f64,
@@ -58,7 +58,7 @@ impl Series {
     }
 }
 
-/// Returns the distribution of the times until an answer, in milliseconds.
+/// Returns the distribution of the times until a response, in milliseconds.
 pub(crate) fn took_ms(samples: &[Sample]) -> Spread {
     Spread::of(samples.iter().map(|sample| f64::from(sample.took_us) / 1_000.0).collect())
 }

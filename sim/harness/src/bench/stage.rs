@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 /// Number of registrations at the same time. Each waits for a disk sync that it shares with all
 /// others.
 const CLERKS: usize = 256;
-/// How often a request is repeated if the node asks for it, and the pause before.
+/// How often a request is repeated if the node says to retry, and the pause before.
 const TRIES_MAX: usize = 600;
 const PAUSE: Duration = Duration::from_millis(50);
 /// How long nodes may take to become ready, and the timeout of one check.
@@ -61,25 +61,25 @@ impl Stage {
         };
         let cluster = Cluster::start(plan)?;
         let patience = RetryPolicy::default();
-        let client = client_of(cluster.doors().clone(), patience, clock)
-            .map_err(|error| BenchError::Talk(error.to_string()))?;
+        let client = client_of(cluster.addresses().clone(), patience, clock)
+            .map_err(|error| BenchError::Protocol(error.to_string()))?;
         let stage = Self { cluster: Mutex::new(cluster), client, _directory: directory };
-        for seat in 0..nodes {
-            stage.ready(seat).await.map_err(|error| stage.with_logs(error))?;
+        for node_index in 0..nodes {
+            stage.ready(node_index).await.map_err(|error| stage.with_logs(error))?;
         }
         Ok(stage)
     }
 
-    async fn ready(&self, seat: usize) -> Result<(), BenchError> {
+    async fn ready(&self, node_index: usize) -> Result<(), BenchError> {
         let waiting = async {
-            while self.text_of(seat, "/readyz").await.is_none() {
+            while self.text_of(node_index, "/readyz").await.is_none() {
                 self.cluster.lock().ended()?;
                 tokio::time::sleep(PAUSE).await;
             }
             Ok::<_, ClusterError>(())
         };
         let waited = tokio::time::timeout(READY_WITHIN, waiting).await;
-        let late = || BenchError::Talk(format!("no node was ready in {READY_WITHIN:?}"));
+        let late = || BenchError::Protocol(format!("no node was ready in {READY_WITHIN:?}"));
         Ok(waited.map_err(|_| late())??)
     }
 
@@ -88,16 +88,17 @@ impl Stage {
         BenchError::Failed { source: Box::new(error), tails: self.cluster.lock().tails() }
     }
 
-    async fn text_of(&self, seat: usize, path: &str) -> Option<String> {
-        let door = self.cluster.lock().doors().at(seat).to_string();
-        let asked = tokio::time::timeout(LOOK_WITHIN, self.client.text_of(&door, path)).await;
-        asked.ok()?.ok().filter(|(status, _)| *status == 200).map(|(_, text)| text)
+    async fn text_of(&self, node_index: usize, path: &str) -> Option<String> {
+        let address = self.cluster.lock().addresses().at(node_index).to_string();
+        let requested =
+            tokio::time::timeout(LOOK_WITHIN, self.client.text_of(&address, path)).await;
+        requested.ok()?.ok().filter(|(status, _)| *status == 200).map(|(_, text)| text)
     }
 
     /// The addresses for phones.
-    pub(super) fn doors(&self) -> Vec<SocketAddr> {
-        let doors = self.cluster.lock().doors().clone();
-        (0..doors.seats()).map(|seat| doors.at(seat)).collect()
+    pub(super) fn addresses(&self) -> Vec<SocketAddr> {
+        let addresses = self.cluster.lock().addresses().clone();
+        (0..addresses.node_count()).map(|node_index| addresses.at(node_index)).collect()
     }
 
     /// The addresses for edge gateways.
@@ -113,8 +114,8 @@ impl Stage {
     /// Number of pings that the cells of each node have applied so far.
     pub(super) async fn applied(&self) -> Vec<f64> {
         let mut each = Vec::new();
-        for seat in 0..self.doors().len() {
-            let text = self.text_of(seat, "/metrics").await.unwrap_or_default();
+        for node_index in 0..self.addresses().len() {
+            let text = self.text_of(node_index, "/metrics").await.unwrap_or_default();
             let counters = Counters::parse(&text);
             each.push(counters.sum("hansom_pings_applied_total").unwrap_or_default());
         }
@@ -122,33 +123,36 @@ impl Stage {
     }
 
     /// Kills a node with SIGKILL.
-    pub(super) fn kill(&self, seat: usize) {
-        self.cluster.lock().kill(seat);
+    pub(super) fn kill(&self, node_index: usize) {
+        self.cluster.lock().kill(node_index);
     }
 
     /// Restarts a killed node, and waits until it serves.
-    pub(super) async fn revive(&self, seat: usize) -> Result<(), BenchError> {
-        self.cluster.lock().spawn(seat)?;
-        self.ready(seat).await
+    pub(super) async fn revive(&self, node_index: usize) -> Result<(), BenchError> {
+        self.cluster.lock().spawn(node_index)?;
+        self.ready(node_index).await
     }
 
     /// Returns the owner of the cell at a place.
     pub(super) async fn owner(&self, place: Point) -> Result<Option<NodeId>, BenchError> {
-        let asked = self.client.lookup(&format!("{},{}", place.lat(), place.lng())).ask().await;
-        asked.map(|lookup| lookup.owner).map_err(|error| BenchError::Talk(error.to_string()))
+        let requested =
+            self.client.lookup(&format!("{},{}", place.lat(), place.lng())).send().await;
+        requested
+            .map(|lookup| lookup.owner)
+            .map_err(|error| BenchError::Protocol(error.to_string()))
     }
 
     /// Registers this many drivers, and sets them online.
     pub(super) async fn register(&self, drivers: usize) -> Result<Vec<DriverId>, BenchError> {
         let steps = Steps::new(drivers as u64, "registering drivers");
-        let doors = self.doors();
+        let addresses = self.addresses();
         let mut clerks = JoinSet::new();
         for clerk in 0..CLERKS.min(drivers) {
-            let door = doors[clerk % doors.len()];
+            let address = addresses[clerk % addresses.len()];
             let steps = steps.clone();
             clerks.spawn(async move {
                 let broken = |source| BenchError::System { what: "register".into(), source };
-                let mut line = Line::open(door).await.map_err(broken)?;
+                let mut line = Line::open(address).await.map_err(broken)?;
                 for number in (clerk..drivers).step_by(CLERKS) {
                     register(&mut line, number).await?;
                     steps.up();
@@ -157,7 +161,7 @@ impl Stage {
             });
         }
         while let Some(done) = clerks.join_next().await {
-            let done = done.map_err(|error| BenchError::Talk(error.to_string()));
+            let done = done.map_err(|error| BenchError::Protocol(error.to_string()));
             done.flatten().map_err(|error| self.with_logs(error))?;
         }
         Ok((0..drivers).map(|number| DriverId::of_name(&name(number))).collect())
@@ -171,33 +175,35 @@ fn name(number: usize) -> String {
 async fn register(line: &mut Line, number: usize) -> Result<(), BenchError> {
     let name = name(number);
     let driver = DriverId::of_name(&name);
-    let mut dice = SeededRng::of(number as u64, "register");
+    let mut rng = SeededRng::of(number as u64, "register");
     let body = format!(
         "{{\"name\":\"{name}\",\"external_id\":\"{name}\",\"vehicle\":{{\"type\":\"SEDAN\",\"seats\":4}},\"kyc_verified\":true}}"
     );
-    settle(line, "/v1/drivers", &format!("idempotency-key: {}\r\n", dice.key()), &body).await?;
-    let headers = format!("idempotency-key: {}\r\nx-driver-id: {driver}\r\n", dice.key());
+    settle(line, "/v1/drivers", &format!("idempotency-key: {}\r\n", rng.key()), &body).await?;
+    let headers = format!("idempotency-key: {}\r\nx-driver-id: {driver}\r\n", rng.key());
     settle(line, &format!("/v1/drivers/{driver}/online"), &headers, "{}").await
 }
 
-/// Repeats a request until it gets a final answer.
+/// Repeats a request until it gets a final response.
 async fn settle(line: &mut Line, path: &str, headers: &str, body: &str) -> Result<(), BenchError> {
     let mut request = Vec::new();
     raw_http::put(path, headers, body, &mut request);
     let mut last = String::new();
     for _ in 0..TRIES_MAX {
-        let asked = line.ask(&request).await;
+        let requested = line.request(&request).await;
         let broken = |source| BenchError::System { what: format!("request {path}"), source };
-        let (status, body) = asked.map_err(broken)?;
+        let (status, body) = requested.map_err(broken)?;
         match status {
             200..300 => return Ok(()),
             429 | 503 => last = String::from_utf8_lossy(body).into_owned(),
             refused => {
                 let body = String::from_utf8_lossy(body);
-                return Err(BenchError::Talk(format!("{path}: {refused} {body}")));
+                return Err(BenchError::Protocol(format!("{path}: {refused} {body}")));
             }
         }
         tokio::time::sleep(PAUSE).await;
     }
-    Err(BenchError::Talk(format!("{path}: failed {TRIES_MAX} times, the last answer was {last}")))
+    Err(BenchError::Protocol(format!(
+        "{path}: failed {TRIES_MAX} times, the last response was {last}"
+    )))
 }

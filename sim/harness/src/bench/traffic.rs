@@ -67,11 +67,11 @@ impl Area {
     }
 
     /// Returns a random place in the area.
-    pub(super) fn anywhere(&self, dice: &mut SeededRng) -> (i32, i32) {
-        let between = |low: i32, high: i32, dice: &mut SeededRng| {
-            e7(dice.between(f64::from(low), f64::from(high)) / 1e7)
+    pub(super) fn anywhere(&self, rng: &mut SeededRng) -> (i32, i32) {
+        let between = |low: i32, high: i32, rng: &mut SeededRng| {
+            e7(rng.between(f64::from(low), f64::from(high)) / 1e7)
         };
-        (between(self.south, self.north, dice), between(self.west, self.east, dice))
+        (between(self.south, self.north, rng), between(self.west, self.east, rng))
     }
 }
 
@@ -133,14 +133,14 @@ impl Flock {
     /// Creates randomly placed cars, in as many flocks as there are connections. `hot_pct` percent
     /// of the cars stay in one cell of resolution 7.
     pub(super) fn spread(drivers: &[DriverId], flocks: usize, hot_pct: u8, seed: u64) -> Vec<Self> {
-        let mut dice = SeededRng::of(seed, "cars");
+        let mut rng = SeededRng::of(seed, "cars");
         let areas = [Area::city(), Area::hot()];
         let mut all =
             vec![Self { cars: Vec::new(), areas, next: 0, at: WallMs(0), moves: true }; flocks];
         for (driver, number) in drivers.iter().zip(0usize..) {
-            let hot = dice.chance(f64::from(hot_pct) / 100.0);
-            let (lat, lng) = areas[usize::from(hot)].anywhere(&mut dice);
-            let way = dice.between(0.0, std::f64::consts::TAU);
+            let hot = rng.chance(f64::from(hot_pct) / 100.0);
+            let (lat, lng) = areas[usize::from(hot)].anywhere(&mut rng);
+            let way = rng.between(0.0, std::f64::consts::TAU);
             let step = STEP_M / DEGREE_M;
             let narrow = CENTER.0.to_radians().cos();
             let step_lat = e7(step * way.cos());
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_parked_is_heard_of_where_he_was() {
+    fn a_parked_driver_reports_the_same_position() {
         let mut flock = Flock::spread(&drivers(3), 1, 0, 1).remove(0).parked();
         let before: Vec<Point> = flock.cars.iter().map(Car::point).collect();
         flock.put(6, WallMs(5), &mut Vec::new());

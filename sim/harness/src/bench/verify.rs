@@ -1,8 +1,8 @@
 //! Checks that every driver is found at their last position, with a search at that place.
 
 use super::BenchError;
-use super::converse::{Manner, Phase, Talk};
-use super::edge::{self, answer, first, senseless};
+use super::converse::{Manner, Phase, Protocol};
+use super::edge::{self, first, read_response, senseless};
 use super::load::{Under, WRITE_AT, next};
 use super::progress::Steps;
 use super::traffic::Car;
@@ -18,10 +18,10 @@ use std::time::Duration;
 /// The maximum age of positions in the search. All positions are younger.
 pub(super) const FRESH_MS: u32 = 60_000;
 /// Drivers who were not found are searched for again after this time. Their partition may just then
-/// have been asked for their availability.
+/// have been queried for their availability.
 const AGAIN_AFTER: Duration = Duration::from_secs(2);
 const TRIES: usize = 3;
-/// Number of connections, and unanswered searches on each.
+/// Number of connections, and searches in flight on each.
 const CONNECTIONS: usize = 4;
 const WINDOW: usize = 32;
 
@@ -50,24 +50,24 @@ pub(super) fn near(center: Point, radius_m: u32, max: u16) -> Near {
 
 struct Seeking {
     cars: Vec<Car>,
-    asked: usize,
+    requested: usize,
     heard: usize,
     number: u32,
     missing: Vec<Car>,
     steps: Steps,
 }
 
-impl Talk for Seeking {
-    fn ask(&mut self, to: &mut Vec<u8>) -> bool {
-        let Some(car) = self.cars.get(self.asked) else { return false };
-        self.asked += 1;
+impl Protocol for Seeking {
+    fn request(&mut self, to: &mut Vec<u8>) -> bool {
+        let Some(car) = self.cars.get(self.requested) else { return false };
+        self.requested += 1;
         self.number = next(self.number);
         near(car.point(), 1, 50).put(self.number, to);
         true
     }
     fn hear(&mut self, heard: &[u8], _: bool) -> Result<Option<(usize, u32)>, BenchError> {
         let Some(frame) = first(heard)? else { return Ok(None) };
-        let (_, body) = answer(&frame, Kind::Found)?;
+        let (_, body) = read_response(&frame, Kind::Found)?;
         let found = Found::get(body).map_err(senseless)?;
         if let Some(car) = self.cars.get(self.heard) {
             let there =
@@ -116,12 +116,13 @@ async fn seek(
         window = window.min(most);
         let missing = Vec::new();
         let steps = steps.clone();
-        let seeking = Seeking { cars: part.into(), asked: 0, heard: 0, number: 0, missing, steps };
+        let seeking =
+            Seeking { cars: part.into(), requested: 0, heard: 0, number: 0, missing, steps };
         talks.push((stream, seeking));
     }
     let manner = Manner { window, per_s: None, write_at: WRITE_AT };
     let (talks, _) = Under::load(talks, &manner, &Phase::default(), clock).ended().await?;
-    Ok(talks.into_iter().flat_map(|talk| talk.missing).collect())
+    Ok(talks.into_iter().flat_map(|protocol| protocol.missing).collect())
 }
 
 #[cfg(test)]
@@ -138,10 +139,10 @@ mod tests {
         let cars = Flock::spread(&drivers, 1, 0, 1).remove(0).cars().to_vec();
         let missing = Vec::new();
         let steps = Steps::new(3, "a test");
-        let mut talk =
-            Seeking { cars: cars.clone(), asked: 0, heard: 0, number: 0, missing, steps };
+        let mut protocol =
+            Seeking { cars: cars.clone(), requested: 0, heard: 0, number: 0, missing, steps };
         let mut out = Vec::new();
-        while talk.ask(&mut out) {}
+        while protocol.request(&mut out) {}
         let spotted = |driver, point| Spotted {
             driver,
             point,
@@ -158,9 +159,9 @@ mod tests {
         ] {
             let mut heard = Vec::new();
             Found { partial: false, drivers }.put(1, &mut heard);
-            assert_eq!(talk.hear(&heard, false).unwrap(), Some((heard.len(), 1)));
+            assert_eq!(protocol.hear(&heard, false).unwrap(), Some((heard.len(), 1)));
         }
-        let missing: Vec<DriverId> = talk.missing.iter().map(|car| car.driver).collect();
+        let missing: Vec<DriverId> = protocol.missing.iter().map(|car| car.driver).collect();
         assert_eq!(missing, [cars[1].driver, cars[2].driver]);
     }
 }

@@ -1,7 +1,7 @@
 //! The flags of `hansom chaos`, and the settings that they produce.
 
 use super::fault::{Kind, Needs};
-use super::notifications::NoticeServices;
+use super::notifications::NotificationServices;
 use crate::demo::DemoError;
 use crate::payments::ProviderServer;
 use crate::sos::centre::CentreServer;
@@ -20,9 +20,9 @@ use std::time::Duration;
 /// So all kinds but kill-majority and kill-all leave every partition a majority. Slow links and
 /// starved nodes overlap with other faults.
 ///
-/// The exit status is 0 only if the run is GREEN: no law was broken, every partition recovered from
-/// every fault, and each kind of fault occurred and hit a leader. It is 1 if not, and 2 if a flag
-/// is wrong.
+/// The exit status is 0 only if the run is GREEN: no invariant was violated, every partition
+/// recovered from every fault, and each kind of fault occurred and hit a leader. It is 1 if not,
+/// and 2 if a flag is wrong.
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = EXAMPLES)]
 pub struct Args {
@@ -36,7 +36,7 @@ pub struct Args {
     pub nodes: u16,
 
     /// Requests a second of all clients together. Positions on WebSockets do not count. The report
-    /// only counts requests that got a final answer.
+    /// only counts requests that got a final response.
     #[arg(long, default_value_t = 300, value_name = "N", value_parser = clap::value_parser!(u32).range(10..=20_000))]
     pub rate: u32,
 
@@ -49,7 +49,8 @@ pub struct Args {
     pub faults: Vec<Kind>,
 
     /// Cause no faults, to measure how fast the same city is served without them. The payment
-    /// service, the dispatch centre, the services for notices and the NATS server have none either.
+    /// service, the dispatch centre, the services for notifications and the NATS server have none
+    /// either.
     #[arg(long, conflicts_with = "faults")]
     pub no_faults: bool,
 
@@ -93,10 +94,10 @@ pub struct Args {
     #[arg(long, hide = true)]
     pub inside: bool,
 
-    /// Plant a known mistake in the nodes. The checks must detect it.
-    #[cfg(feature = "plant")]
+    /// Enable a seeded bug in the nodes. The checks must detect it.
+    #[cfg(feature = "seeded-bugs")]
     #[arg(long, value_name = "FAULT")]
-    pub plant: Option<String>,
+    pub seeded_bug: Option<String>,
 }
 
 /// How links are cut.
@@ -148,9 +149,9 @@ pub(super) struct Settings {
     /// The dispatch centre, once it runs.
     pub(super) centre: Option<Arc<CentreServer>>,
     /// The services for push and SMS, once they run.
-    pub(super) notices: Option<NoticeServices>,
+    pub(super) notifications: Option<NotificationServices>,
     pub(super) inside: bool,
-    pub(super) plant: Option<String>,
+    pub(super) seeded_bug: Option<String>,
 }
 
 impl Args {
@@ -208,12 +209,12 @@ impl Args {
             program,
             provider: None,
             centre: None,
-            notices: None,
+            notifications: None,
             inside: self.inside,
-            #[cfg(feature = "plant")]
-            plant: self.plant,
-            #[cfg(not(feature = "plant"))]
-            plant: None,
+            #[cfg(feature = "seeded-bugs")]
+            seeded_bug: self.seeded_bug,
+            #[cfg(not(feature = "seeded-bugs"))]
+            seeded_bug: None,
         })
     }
 }

@@ -16,11 +16,11 @@ const EVERY: Duration = Duration::from_secs(1);
 pub struct Second {
     /// Time of the reading, in milliseconds of the run.
     pub at_ms: u64,
-    /// Requests that got a final answer.
+    /// Requests that got a final response.
     pub settled: u64,
-    /// Retries, after RETRY or no answer.
+    /// Retries, after RETRY or no response.
     pub repeated: u64,
-    /// Requests without a final answer after eight tries or five seconds.
+    /// Requests without a final response after eight tries or five seconds.
     pub late: u64,
     /// Late requests that overlap with a period which is counted separately.
     pub late_apart: u64,
@@ -33,7 +33,7 @@ pub struct Second {
 /// Reads the counters.
 #[derive(Debug)]
 pub(super) struct CounterSeries {
-    tally: Arc<ClientCounters>,
+    counters: Arc<ClientCounters>,
     clock: Arc<dyn Clock>,
     began: MonoMs,
     // One a second: a day has 86,400 of 56 bytes.
@@ -41,14 +41,20 @@ pub(super) struct CounterSeries {
 }
 
 /// The running totals, from which [`Second`] has the differences.
-fn sums(tally: &ClientCounters) -> [u64; 5] {
-    let repeated = tally.retries.get() + tally.no_answer.get();
-    [tally.settled.get(), repeated, tally.late.get(), tally.late_apart.get(), tally.pings.get()]
+fn sums(counters: &ClientCounters) -> [u64; 5] {
+    let repeated = counters.retries.get() + counters.no_response.get();
+    [
+        counters.settled.get(),
+        repeated,
+        counters.late.get(),
+        counters.late_apart.get(),
+        counters.pings.get(),
+    ]
 }
 
 impl CounterSeries {
-    pub(super) fn new(tally: Arc<ClientCounters>, clock: Arc<dyn Clock>, began: MonoMs) -> Self {
-        Self { tally, clock, began, seconds: Mutex::default() }
+    pub(super) fn new(counters: Arc<ClientCounters>, clock: Arc<dyn Clock>, began: MonoMs) -> Self {
+        Self { counters, clock, began, seconds: Mutex::default() }
     }
 
     /// Returns all readings so far.
@@ -58,12 +64,12 @@ impl CounterSeries {
 
     /// Reads the counters without end.
     pub(super) async fn watch(&self) -> Infallible {
-        let mut before = sums(&self.tally);
+        let mut before = sums(&self.counters);
         loop {
             tokio::time::sleep(EVERY).await;
-            let now = sums(&self.tally);
+            let now = sums(&self.counters);
             let at_ms = self.clock.mono().since(self.began);
-            let apart = self.tally.met_apart(self.tally.era());
+            let apart = self.counters.met_apart(self.counters.era());
             let [settled, repeated, late, late_apart, pings] =
                 std::array::from_fn(|n| now[n] - before[n]);
             before = now;

@@ -51,8 +51,8 @@ fn bind(process: u32, cores: &str) -> io::Result<()> {
 #[derive(Debug)]
 pub(super) struct SmallDisk {
     path: PathBuf,
-    /// The seat of its node.
-    pub(super) seat: usize,
+    /// The node index of its node.
+    pub(super) node_index: usize,
 }
 
 /// More than a node needs in half a day. Unused space needs no memory.
@@ -60,11 +60,11 @@ const SIZE: &str = "4g";
 
 impl SmallDisk {
     /// Mounts the disk at this path. This process must be in its own mount namespace.
-    pub(super) fn mount(path: &Path, seat: usize) -> io::Result<Self> {
+    pub(super) fn mount(path: &Path, node_index: usize) -> io::Result<Self> {
         std::fs::create_dir_all(path)?;
         let at = path.display().to_string();
         run("mount", &["-t", "tmpfs", "-o", &format!("size={SIZE}"), "none", &at])?;
-        Ok(Self { path: path.into(), seat })
+        Ok(Self { path: path.into(), node_index })
     }
 
     pub(super) fn path(&self) -> &Path {

@@ -1,4 +1,4 @@
-//! Computes which links a network partition cuts, by seats.
+//! Computes which links a network partition cuts, by node indexes.
 
 use super::fault::Kind;
 use super::network::Link;
@@ -7,21 +7,27 @@ use crate::random::SeededRng;
 /// The links to cut.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CutLinks {
-    /// The links, by seats.
+    /// The links, by node indexes.
     pub(super) links: Vec<Link>,
-    /// The seats that lose contact. Other nodes must take over their partitions.
+    /// The node indexes that lose contact. Other nodes must take over their partitions.
     pub(super) met: Vec<usize>,
-    /// A description. Seats count from 1 in it.
+    /// A description. Node indexes count from 1 in it.
     pub(super) what: String,
 }
 
 /// Chooses the links for this kind of cut. `victim` gets the worst position.
-pub(super) fn shape(kind: Kind, seats: usize, victim: usize, dice: &mut SeededRng) -> CutLinks {
-    let mut others: Vec<usize> = (0..seats).filter(|seat| *seat != victim).collect();
-    shuffle(&mut others, dice);
+pub(super) fn shape(
+    kind: Kind,
+    node_indexes: usize,
+    victim: usize,
+    rng: &mut SeededRng,
+) -> CutLinks {
+    let mut others: Vec<usize> =
+        (0..node_indexes).filter(|node_index| *node_index != victim).collect();
+    shuffle(&mut others, rng);
     match kind {
         Kind::Split => {
-            let few = 1 + dice.below((seats - 1) / 2);
+            let few = 1 + rng.below((node_indexes - 1) / 2);
             let (with, against) = others.split_at(few - 1);
             let small: Vec<usize> = with.iter().copied().chain([victim]).collect();
             let what = format!("{} | {}", list(&small), list(against));
@@ -41,7 +47,7 @@ pub(super) fn shape(kind: Kind, seats: usize, victim: usize, dice: &mut SeededRn
             for (at, one) in circle.iter().enumerate() {
                 for (other_at, other) in circle.iter().enumerate() {
                     let apart = at.abs_diff(other_at);
-                    if apart > 1 && apart < seats - 1 {
+                    if apart > 1 && apart < node_indexes - 1 {
                         links.push((*one, *other));
                     }
                 }
@@ -49,7 +55,7 @@ pub(super) fn shape(kind: Kind, seats: usize, victim: usize, dice: &mut SeededRn
             CutLinks { links, what: list(&circle), met: circle }
         }
         Kind::OneWay => {
-            let (links, what): (Vec<Link>, String) = match dice.below(3) {
+            let (links, what): (Vec<Link>, String) = match rng.below(3) {
                 0 => (vec![(victim, others[0])], format!("to {}", list(&others[..1]))),
                 1 => (others.iter().map(|to| (victim, *to)).collect(), "to all".into()),
                 _from => (others.iter().map(|from| (*from, victim)).collect(), "from all".into()),
@@ -81,14 +87,15 @@ fn between(one: &[usize], other: &[usize]) -> Vec<Link> {
     one.iter().flat_map(|a| other.iter().flat_map(|b| [(*a, *b), (*b, *a)])).collect()
 }
 
-fn list(seats: &[usize]) -> String {
-    let names: Vec<String> = seats.iter().map(|seat| format!("seat {}", seat + 1)).collect();
+fn list(node_indexes: &[usize]) -> String {
+    let names: Vec<String> =
+        node_indexes.iter().map(|node_index| format!("node index {}", node_index + 1)).collect();
     names.join(" ")
 }
 
-fn shuffle(all: &mut [usize], dice: &mut SeededRng) {
+fn shuffle(all: &mut [usize], rng: &mut SeededRng) {
     for at in (1..all.len()).rev() {
-        all.swap(at, dice.below(at + 1));
+        all.swap(at, rng.below(at + 1));
     }
 }
 
@@ -97,11 +104,11 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    fn cut(kind: Kind, seats: usize, seed: u64) -> (BTreeSet<Link>, CutLinks) {
-        let shape = shape(kind, seats, 1, &mut SeededRng::of(seed, "shape"));
+    fn cut(kind: Kind, node_indexes: usize, seed: u64) -> (BTreeSet<Link>, CutLinks) {
+        let shape = shape(kind, node_indexes, 1, &mut SeededRng::of(seed, "shape"));
         let links: BTreeSet<Link> = shape.links.iter().copied().collect();
         assert_eq!(links.len(), shape.links.len(), "each once");
-        assert!(links.iter().all(|(a, b)| a != b && *a < seats && *b < seats));
+        assert!(links.iter().all(|(a, b)| a != b && *a < node_indexes && *b < node_indexes));
         assert!(shape.met.contains(&1));
         (links, shape)
     }
@@ -109,23 +116,23 @@ mod tests {
     #[test]
     fn every_partition_has_the_shape_of_its_name() {
         for seed in 0..50 {
-            for seats in 3..=7 {
-                let (isolated, _) = cut(Kind::Isolate, seats, seed);
-                assert_eq!(isolated.len(), 2 * (seats - 1));
-                let (split, shape) = cut(Kind::Split, seats, seed);
+            for node_indexes in 3..=7 {
+                let (isolated, _) = cut(Kind::Isolate, node_indexes, seed);
+                assert_eq!(isolated.len(), 2 * (node_indexes - 1));
+                let (split, shape) = cut(Kind::Split, node_indexes, seed);
                 let few = shape.met.len();
-                assert!(few <= (seats - 1) / 2, "a minority");
-                assert_eq!(split.len(), 2 * few * (seats - few));
-                let (bridged, shape) = cut(Kind::Bridge, seats, seed);
+                assert!(few <= (node_indexes - 1) / 2, "a minority");
+                assert_eq!(split.len(), 2 * few * (node_indexes - few));
+                let (bridged, shape) = cut(Kind::Bridge, node_indexes, seed);
                 let few = shape.met.len();
-                assert_eq!(bridged.len(), 2 * few * (seats - 1 - few));
-                let (one_way, _) = cut(Kind::OneWay, seats, seed);
+                assert_eq!(bridged.len(), 2 * few * (node_indexes - 1 - few));
+                let (one_way, _) = cut(Kind::OneWay, node_indexes, seed);
                 assert!(one_way.iter().all(|(a, b)| !one_way.contains(&(*b, *a))));
-                if seats > 3 {
-                    let (ring, _) = cut(Kind::Ring, seats, seed);
-                    for seat in 0..seats {
-                        let heard =
-                            (0..seats).filter(|a| *a != seat && !ring.contains(&(*a, seat)));
+                if node_indexes > 3 {
+                    let (ring, _) = cut(Kind::Ring, node_indexes, seed);
+                    for node_index in 0..node_indexes {
+                        let heard = (0..node_indexes)
+                            .filter(|a| *a != node_index && !ring.contains(&(*a, node_index)));
                         assert_eq!(heard.count(), 2, "two neighbours");
                     }
                 }

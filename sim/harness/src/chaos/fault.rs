@@ -1,5 +1,5 @@
-//! The faults of a run, as values: the kinds with their properties, and a deck that draws faults at
-//! random from the seed.
+//! The faults of a run, as values: the kinds with their properties, and a fault schedule that draws
+//! faults at random from the seed.
 
 use crate::random::SeededRng;
 use serde::Serialize;
@@ -209,12 +209,12 @@ pub(super) struct Fault {
     /// Whether it overlaps with another fault.
     pub(super) beside: bool,
     /// The generator for all other random choices.
-    pub(super) dice: SeededRng,
+    pub(super) rng: SeededRng,
 }
 
 /// Probability that a fault hits the node that leads the most partitions.
 const AT_LEADER: f64 = 0.5;
-/// Average pause between two faults of one deck, in seconds: of those that occur alone, and of
+/// Average pause between two faults of one schedule, in seconds: of those that occur alone, and of
 /// those that overlap.
 const REST_S: f64 = 1.0;
 const REST_BESIDE_S: f64 = 8.0;
@@ -224,21 +224,22 @@ const REST_MAX: f64 = 3.0;
 /// Draws faults: first one of each kind, then by weight. So a short run has all kinds, and a long
 /// one has them in proportion.
 #[derive(Debug)]
-pub(super) struct Deck {
+pub(super) struct FaultSchedule {
     kinds: Vec<Kind>,
     beside: bool,
     left: Vec<Kind>,
-    dice: SeededRng,
+    rng: SeededRng,
     rounds: usize,
 }
 
-impl Deck {
-    /// Creates a deck of the kinds that may occur alone, or of those that overlap with others. It
-    /// is empty if there are none.
-    pub(super) fn new(kinds: &[Kind], beside: bool, dice: SeededRng) -> Self {
-        let of_deck = |kind: &Kind| if beside { kind.may_be_beside() } else { kind.may_be_alone() };
-        let kinds = kinds.iter().copied().filter(of_deck).collect();
-        Self { kinds, beside, left: Vec::new(), dice, rounds: 0 }
+impl FaultSchedule {
+    /// Creates a fault schedule of the kinds that may occur alone, or of those that overlap with
+    /// others. It is empty if there are none.
+    pub(super) fn new(kinds: &[Kind], beside: bool, rng: SeededRng) -> Self {
+        let of_schedule =
+            |kind: &Kind| if beside { kind.may_be_beside() } else { kind.may_be_alone() };
+        let kinds = kinds.iter().copied().filter(of_schedule).collect();
+        Self { kinds, beside, left: Vec::new(), rng, rounds: 0 }
     }
 
     /// Whether each kind has been drawn.
@@ -257,23 +258,23 @@ impl Deck {
         if self.left.is_empty() {
             return None;
         }
-        let kind = self.left.swap_remove(self.dice.below(self.left.len()));
-        let mut dice = self.dice.fork();
+        let kind = self.left.swap_remove(self.rng.below(self.left.len()));
+        let mut rng = self.rng.fork();
         let rest_s = if self.beside { REST_BESIDE_S } else { REST_S };
-        let rest = (-dice.between(0.0, 1.0).max(f64::MIN_POSITIVE).ln()).min(REST_MAX) * rest_s;
+        let rest = (-rng.between(0.0, 1.0).max(f64::MIN_POSITIVE).ln()).min(REST_MAX) * rest_s;
         let (least, most) = kind.lasts_s();
         let lasts = if kind == Kind::Pause {
             // Most pauses are short, as with garbage collection or a busy host.
-            least * (most / least).powf(dice.between(0.0, 1.0))
+            least * (most / least).powf(rng.between(0.0, 1.0))
         } else {
-            dice.between(least, most)
+            rng.between(least, most)
         };
         let after = Duration::from_secs_f64(rest);
         let lasts = Duration::from_secs_f64(lasts);
         // The first fault of each kind must hit a leader. Otherwise a short run would prove
         // nothing.
-        let at_leader = self.rounds == 1 || dice.chance(AT_LEADER);
-        Some(Fault { kind, after, lasts, at_leader, beside: self.beside, dice })
+        let at_leader = self.rounds == 1 || rng.chance(AT_LEADER);
+        Some(Fault { kind, after, lasts, at_leader, beside: self.beside, rng })
     }
 }
 
@@ -284,12 +285,12 @@ mod tests {
 
     #[test]
     fn the_first_round_has_each_kind_once_and_later_ones_mostly_kills() {
-        let mut deck = Deck::new(&Kind::ALL, false, SeededRng::of(1, "deck"));
+        let mut schedule = FaultSchedule::new(&Kind::ALL, false, SeededRng::of(1, "deck"));
         let alone: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| kind.may_be_alone()).collect();
         let mut draw = |n: usize| {
             let mut counts: BTreeMap<Kind, usize> = BTreeMap::new();
             for _ in 0..n {
-                *counts.entry(deck.draw().unwrap().kind).or_default() += 1;
+                *counts.entry(schedule.draw().unwrap().kind).or_default() += 1;
             }
             counts
         };
@@ -298,9 +299,10 @@ mod tests {
         let round: usize = alone.iter().map(|kind| kind.weight()).sum();
         let second = draw(round);
         assert!(alone.iter().all(|kind| second[kind] == kind.weight()), "{second:?}");
-        let mut none = Deck::new(&[Kind::Kill], true, SeededRng::of(1, "deck"));
+        let mut none = FaultSchedule::new(&[Kind::Kill], true, SeededRng::of(1, "deck"));
         assert!(none.is_seen() && none.draw().is_none());
-        let mut two = Deck::new(&[Kind::Kill, Kind::Pause], false, SeededRng::of(1, "deck"));
+        let mut two =
+            FaultSchedule::new(&[Kind::Kill, Kind::Pause], false, SeededRng::of(1, "deck"));
         let mut drawn = || (two.draw().unwrap().at_leader, two.is_seen());
         assert_eq!([drawn(), drawn()], [(true, false), (true, true)]);
     }
@@ -308,10 +310,10 @@ mod tests {
     #[test]
     fn the_same_seed_draws_the_same_faults_within_their_bounds() {
         let drawn = |seed| {
-            let mut deck = Deck::new(&Kind::ALL, false, SeededRng::of(seed, "deck"));
-            let one = |deck: &mut Deck| deck.draw().unwrap();
+            let mut schedule = FaultSchedule::new(&Kind::ALL, false, SeededRng::of(seed, "deck"));
+            let one = |schedule: &mut FaultSchedule| schedule.draw().unwrap();
             (0..200)
-                .map(|_| one(&mut deck))
+                .map(|_| one(&mut schedule))
                 .map(|f| (f.kind, f.after, f.lasts, f.at_leader))
                 .collect::<Vec<_>>()
         };

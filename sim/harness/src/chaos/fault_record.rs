@@ -11,8 +11,8 @@ pub struct FaultRecord {
     pub kind: Kind,
     /// The names of the nodes that it hit.
     pub nodes: Vec<String>,
-    /// The seats of these nodes, for the timeline.
-    pub seats: Vec<usize>,
+    /// The node indexes of these nodes, for the timeline.
+    pub node_indexes: Vec<usize>,
     /// Details of the fault.
     pub what: String,
     /// When it began.
@@ -28,10 +28,10 @@ pub struct FaultRecord {
     /// led. If many nodes were killed at once: from the last restart, for all partitions.
     pub takeover: Vec<FirstSuccess>,
     /// Requests that clients began during the fault.
-    pub asked: u64,
+    pub requested: u64,
     /// Retries during the fault.
     pub repeated: u64,
-    /// Requests during the fault without a final answer after eight tries or five seconds.
+    /// Requests during the fault without a final response after eight tries or five seconds.
     pub late: u64,
     /// Whether it overlapped with other faults.
     pub beside: bool,
@@ -62,12 +62,12 @@ pub struct OfKind {
     pub hit_leader: usize,
     /// Takeover times, over all partitions.
     pub takeover_ms: Spread,
-    /// Partitions that did not answer within half a minute.
+    /// Partitions that did not respond within half a minute.
     pub never: usize,
     /// Time from the end until all replicas had caught up.
     pub whole_ms: Spread,
     /// Requests begun during these faults.
-    pub asked: u64,
+    pub requested: u64,
     /// Retries during these faults.
     pub repeated: u64,
     /// Late requests during these faults.
@@ -90,7 +90,7 @@ impl OfKind {
                 }
             }
             whole.extend(record.whole_after_ms.map(|ms| ms as f64));
-            of.asked += record.asked;
+            of.requested += record.requested;
             of.repeated += record.repeated;
             of.late += record.late;
         }

@@ -1,55 +1,55 @@
-//! The laws of a run besides those of [`crate::checker`]. The cluster recovers from every fault,
-//! gives no unexpected answers, sends no notice twice, and serves locations on both sides of every
-//! network partition. Also decides whether the run is valid. All are pure functions of the
-//! evidence.
+//! The invariants of a run besides those of [`crate::checker`]. The cluster recovers from every
+//! fault, gives no unexpected responses, sends no notification twice, and serves locations on both
+//! sides of every network partition. Also decides whether the run is valid. All are pure functions
+//! of the evidence.
 
 use super::fault::Kind;
 use super::fault_record::{FaultRecord, OfKind};
-use super::locate::{Look, Served};
+use super::locate::{Probe, Served};
 use super::notifications::{Journal, event_of};
 use proto::{Code, EventId};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A broken law.
+/// A violation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Broken {
-    /// The name of the law.
-    pub law: String,
+pub struct Violation {
+    /// The name of the invariant.
+    pub invariant: String,
     /// The evidence.
     pub what: String,
 }
 
-impl Broken {
-    pub(super) fn new(law: &str, what: impl Into<String>) -> Self {
-        Self { law: law.to_owned(), what: what.into() }
+impl Violation {
+    pub(super) fn new(invariant: &str, what: impl Into<String>) -> Self {
+        Self { invariant: invariant.to_owned(), what: what.into() }
     }
 }
 
 /// **The cluster recovers from every fault**: nodes become ready again, all replicas catch up, and
 /// each partition that lost its leader accepts writes from another node within half a minute.
-pub(super) fn recovers(records: &[FaultRecord]) -> Vec<Broken> {
-    let mut broken = Vec::new();
+pub(super) fn recovers(records: &[FaultRecord]) -> Vec<Violation> {
+    let mut violations = Vec::new();
     for FaultRecord { kind, nodes, at_ms, wrong, takeover, .. } in records {
         let whose = format!("{kind} of {} at {:.1} s", nodes.join(" "), *at_ms as f64 / 1000.0);
         for what in wrong {
-            broken.push(Broken::new("recovers", format!("{whose}: {what}")));
+            violations.push(Violation::new("recovers", format!("{whose}: {what}")));
         }
         for first in takeover.iter().filter(|first| first.after_ms.is_none()) {
-            let what = format!("{whose}: partition {} did not answer for 30 s", first.group);
-            broken.push(Broken::new("recovers", what));
+            let what = format!("{whose}: partition {} did not respond for 30 s", first.group);
+            violations.push(Violation::new("recovers", what));
         }
     }
-    broken
+    violations
 }
 
 /// The first number of codes about users, bookings and trips. A correct client may get such
 /// refusals.
 const REFUSALS_FROM: u16 = 3_000;
 
-/// **Clients only get OK, a final refusal, or RETRY.** A try without an answer counts as RETRY. The
-/// checker verifies the result.
-pub(super) fn answers(outcomes: &BTreeMap<String, u64>) -> Vec<Broken> {
+/// **Clients only get OK, a final refusal, or RETRY.** A try without a response counts as RETRY.
+/// The checker verifies the result.
+pub(super) fn responses(outcomes: &BTreeMap<String, u64>) -> Vec<Violation> {
     let is_expected = |outcome: &str| {
         let (status, code) = outcome.split_once(' ').unwrap_or((outcome, ""));
         let Ok(status) = status.parse::<u16>() else {
@@ -66,43 +66,47 @@ pub(super) fn answers(outcomes: &BTreeMap<String, u64>) -> Vec<Broken> {
     };
     let unexpected = outcomes.iter().filter(|(outcome, _)| !is_expected(outcome));
     unexpected
-        .map(|(outcome, n)| Broken::new("answers", format!("{n} times `{outcome}`")))
+        .map(|(outcome, n)| Violation::new("responses", format!("{n} times `{outcome}`")))
         .collect()
 }
 
-/// **No push or SMS is delivered twice**, whatever the services answer.
-pub(super) fn notices(journal: &Journal) -> Vec<Broken> {
+/// **No push or SMS is delivered twice**, whatever the services return.
+pub(super) fn notifications(journal: &Journal) -> Vec<Violation> {
     let repeated = journal.times.iter().filter(|(_, times)| **times > 1);
     repeated
-        .map(|(id, times)| Broken::new("notices", format!("{id} was delivered {times} times")))
+        .map(|(id, times)| {
+            Violation::new("notifications", format!("{id} was delivered {times} times"))
+        })
         .collect()
 }
 
-/// **Each notice to a rider tells of a change that a consumer of events has too.** `consumed` are
-/// its messages. The changes of drivers' records have no messages.
-pub(super) fn notices_are_true<'a>(
+/// **Each notification to a rider tells of a change that a consumer of events has too.** `consumed`
+/// are its messages. The changes of drivers' records have no messages.
+pub(super) fn notifications_are_true<'a>(
     journal: &Journal,
     consumed: impl Iterator<Item = &'a EventId>,
-) -> Vec<Broken> {
+) -> Vec<Violation> {
     let command = |event: EventId| (event.partition, event.index);
     let commands: BTreeSet<_> = consumed.copied().map(command).collect();
     let is_true = |id: &str| event_of(id).is_some_and(|event| commands.contains(&command(event)));
     let wrong = journal.arrived_ms.keys().filter(|id| id.contains("/rdr_") && !is_true(id));
     wrong
-        .map(|id| Broken::new("notices", format!("no message tells of the change of {id}")))
+        .map(|id| {
+            Violation::new("notifications", format!("no message tells of the change of {id}"))
+        })
         .collect()
 }
 
-/// After a cut, the two sides have this long to notice it.
-const NOTICE_MS: u64 = 2_000;
+/// After a network partition, the two sides have this long to detect it.
+const DETECTION_MS: u64 = 2_000;
 /// After a cut ends, positions must be found again within this time.
 const FRESH_MS: u64 = 20_000;
-/// With fewer checks of a seat, the result means nothing.
+/// With fewer checks of a node index, the result means nothing.
 const LOOKS_MIN: usize = 4;
 
 /// The part of a cut in which both sides must serve.
 fn split_time(record: &FaultRecord) -> std::ops::Range<u64> {
-    record.at_ms + NOTICE_MS..record.healed_ms
+    record.at_ms + DETECTION_MS..record.healed_ms
 }
 
 /// The cuts with two separate sides. In a bridge, a ring or a one-way cut, nodes still learn about
@@ -114,54 +118,64 @@ fn cuts(records: &[FaultRecord]) -> impl Iterator<Item = &FaultRecord> {
 }
 
 /// How locations were served during cuts with two sides.
-pub(super) fn served_in_cuts(records: &[FaultRecord], looks: &[Look]) -> Served {
+pub(super) fn served_in_cuts(records: &[FaultRecord], looks: &[Probe]) -> Served {
     let within =
-        |look: &&Look| cuts(records).any(|record| split_time(record).contains(&look.at_ms));
+        |look: &&Probe| cuts(records).any(|record| split_time(record).contains(&look.at_ms));
     Served::of(looks.iter().filter(within))
 }
 
 /// **Locations are served on both sides of every cut**, and found again after its end.
-pub(super) fn locations(records: &[FaultRecord], looks: &[Look], seats: usize) -> Vec<Broken> {
-    let mut broken = Vec::new();
+pub(super) fn locations(
+    records: &[FaultRecord],
+    looks: &[Probe],
+    node_indexes: usize,
+) -> Vec<Violation> {
+    let mut violations = Vec::new();
     for record in cuts(records) {
         let healed = record.healed_ms;
-        for seat in 0..seats {
-            let of_seat = |during: std::ops::Range<u64>| {
-                let within = move |look: &&Look| look.seat == seat && during.contains(&look.at_ms);
+        for node_index in 0..node_indexes {
+            let of_node = |during: std::ops::Range<u64>| {
+                let within = move |look: &&Probe| {
+                    look.node_index == node_index && during.contains(&look.at_ms)
+                };
                 Served::of(looks.iter().filter(within))
             };
             let whose = |what: &str| {
                 let FaultRecord { kind, at_ms, .. } = record;
-                format!("seat {} {what} of {kind} at {:.1} s", seat + 1, *at_ms as f64 / 1000.0)
+                format!(
+                    "node index {} {what} of {kind} at {:.1} s",
+                    node_index + 1,
+                    *at_ms as f64 / 1000.0
+                )
             };
-            let split = of_seat(split_time(record));
+            let split = of_node(split_time(record));
             if split.looks >= LOOKS_MIN && (split.wrote == 0 || split.read == 0) {
-                broken.push(Broken::new(
+                violations.push(Violation::new(
                     "locations",
                     whose(&format!("served nothing during the cut ({split:?})")),
                 ));
             }
-            let after = of_seat(healed..healed + FRESH_MS);
+            let after = of_node(healed..healed + FRESH_MS);
             if after.looks >= LOOKS_MIN && after.found == 0 {
-                broken.push(Broken::new(
+                violations.push(Violation::new(
                     "locations",
                     whose("did not find its driver within 20 s after the end"),
                 ));
             }
         }
     }
-    broken
+    violations
 }
 
-/// If a smaller share of the requests got a final answer, the run is invalid.
+/// If a smaller share of the requests got a final response, the run is invalid.
 const SETTLED_SHARE_MIN: f64 = 0.5;
 
-/// **The run is valid**: each kind of fault occurred and hit a leader, and clients got answers.
+/// **The run is valid**: each kind of fault occurred and hit a leader, and clients got responses.
 /// Returns the reasons if it is not.
 pub(super) fn void(
     kinds: &[Kind],
     by_kind: &BTreeMap<Kind, OfKind>,
-    (asked, settled): (u64, u64),
+    (requested, settled): (u64, u64),
     hopeless: bool,
 ) -> Vec<String> {
     let mut void = Vec::new();
@@ -173,8 +187,8 @@ pub(super) fn void(
             (_, _) => {}
         }
     }
-    if (settled as f64) < asked as f64 * SETTLED_SHARE_MIN {
-        void.push(format!("only {settled} of {asked} requests got a final answer"));
+    if (settled as f64) < requested as f64 * SETTLED_SHARE_MIN {
+        void.push(format!("only {settled} of {requested} requests got a final response"));
     }
     if hopeless {
         void.push("stopped, because the cluster did not recover from several faults".into());
@@ -188,27 +202,30 @@ mod tests {
     use crate::nodes::takeover::FirstSuccess;
 
     #[test]
-    fn a_notice_to_a_rider_needs_a_message_of_its_command() {
+    fn a_notification_to_a_rider_needs_a_message_of_its_command() {
         let ids = ["evt_1_5_0/rdr_A/sms/0", "evt_1_6_0/rdr_A/sms/0", "evt_2_9_0/drv_B/fcm/0"];
         let arrived_ms = ids.map(|id| (id.to_owned(), 0)).into();
         let journal = Journal { arrived_ms, ..Journal::default() };
         let consumed: [EventId; 1] = ["evt_1_5_1".parse().unwrap()];
         let what = format!("no message tells of the change of {}", ids[1]);
-        assert_eq!(notices_are_true(&journal, consumed.iter()), [Broken::new("notices", what)]);
+        assert_eq!(
+            notifications_are_true(&journal, consumed.iter()),
+            [Violation::new("notifications", what)]
+        );
     }
 
     fn record(kind: Kind, at_ms: u64, healed_ms: u64) -> FaultRecord {
         FaultRecord {
             kind,
             nodes: vec!["n1".into()],
-            seats: vec![0],
+            node_indexes: vec![0],
             what: String::new(),
             at_ms,
             healed_ms,
             whole_after_ms: Some(10),
             led: 3,
             takeover: vec![FirstSuccess { group: 7, after_ms: Some(900) }],
-            asked: 10,
+            requested: 10,
             repeated: 1,
             late: 0,
             beside: false,
@@ -223,9 +240,9 @@ mod tests {
         assert_eq!(recovers(std::slice::from_ref(&good)), []);
         let never = vec![FirstSuccess { group: 7, after_ms: None }];
         let bad = FaultRecord { takeover: never, wrong: vec!["lacking".into()], ..good };
-        let broken = recovers(&[bad]);
-        assert_eq!(broken.len(), 2);
-        assert!(broken[1].what.contains("partition 7"), "{broken:?}");
+        let violations = recovers(&[bad]);
+        assert_eq!(violations.len(), 2);
+        assert!(violations[1].what.contains("partition 7"), "{violations:?}");
     }
 
     #[test]
@@ -244,7 +261,7 @@ mod tests {
             "gave up",
         ];
         let outcomes = |all: &[&str]| all.iter().map(|one| ((*one).to_owned(), 1)).collect();
-        assert_eq!(answers(&outcomes(&good)), []);
+        assert_eq!(responses(&outcomes(&good)), []);
         let bad = [
             "500",
             "400 BAD_REQUEST",
@@ -254,14 +271,15 @@ mod tests {
             "unreadable frame",
             "409 MYSTERY",
         ];
-        assert_eq!(answers(&outcomes(&bad)).len(), bad.len());
+        assert_eq!(responses(&outcomes(&bad)).len(), bad.len());
     }
 
-    /// Checks of two seats, twice a second for a minute.
-    fn looks(change: impl Fn(&mut Look)) -> Vec<Look> {
+    /// Checks of two node indexes, twice a second for a minute.
+    fn looks(change: impl Fn(&mut Probe)) -> Vec<Probe> {
         let look = |n: u64| {
-            let seat = usize::from(n % 2 == 1);
-            let mut look = Look { at_ms: n / 2 * 500, seat, wrote: true, read: true, found: true };
+            let node_index = usize::from(n % 2 == 1);
+            let mut look =
+                Probe { at_ms: n / 2 * 500, node_index, wrote: true, read: true, found: true };
             change(&mut look);
             look
         };
@@ -272,18 +290,18 @@ mod tests {
     fn both_sides_serve_locations_and_find_them_again() {
         let cut = [record(Kind::Split, 10_000, 20_000)];
         assert_eq!(locations(&cut, &looks(|_| {}), 2), []);
-        let in_cut = |look: &Look| (10_000..20_000).contains(&look.at_ms);
-        let deaf = looks(|look| look.wrote = !(in_cut(look) && look.seat == 1));
-        let broken = locations(&cut, &deaf, 2);
+        let in_cut = |look: &Probe| (10_000..20_000).contains(&look.at_ms);
+        let deaf = looks(|look| look.wrote = !(in_cut(look) && look.node_index == 1));
+        let violations = locations(&cut, &deaf, 2);
         assert!(
-            broken.len() == 1 && broken[0].what.starts_with("seat 2 served nothing"),
-            "{broken:?}"
+            violations.len() == 1 && violations[0].what.starts_with("node index 2 served nothing"),
+            "{violations:?}"
         );
-        let stale = looks(|look| look.found = look.seat == 1 || look.at_ms < 20_000);
-        let broken = locations(&cut, &stale, 2);
+        let stale = looks(|look| look.found = look.node_index == 1 || look.at_ms < 20_000);
+        let violations = locations(&cut, &stale, 2);
         assert!(
-            broken.len() == 1 && broken[0].what.starts_with("seat 1 did not find"),
-            "{broken:?}"
+            violations.len() == 1 && violations[0].what.starts_with("node index 1 did not find"),
+            "{violations:?}"
         );
         assert_eq!(locations(&[record(Kind::Kill, 10_000, 20_000)], &deaf, 2), []);
         assert_eq!(served_in_cuts(&cut, &deaf).looks, 32);

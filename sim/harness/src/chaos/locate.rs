@@ -1,9 +1,9 @@
-//! Checks at every node, during the whole run, whether positions are accepted and found. Each seat
-//! has its own driver, whose position is sent to and searched at the node in this seat. Locations
-//! are served on both sides of every cut, so no node may refuse for long, whichever nodes it cannot
-//! reach.
+//! Checks at every node, during the whole run, whether positions are accepted and found. Each node
+//! index has its own driver, whose position is sent to and searched at the node at this node index.
+//! Locations are served on both sides of every cut, so no node may refuse for long, whichever nodes
+//! it cannot reach.
 
-use crate::clients::addresses::{Door, NodeAddresses};
+use crate::clients::addresses::{NodeAddresses, OneAddress};
 use crate::clients::client::{Client, client_of};
 use crate::clients::context::WorkloadError;
 use crate::clients::register::{must, sedan};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Interval of the checks of each seat.
+/// Interval of the checks of each node index.
 const EVERY: Duration = Duration::from_millis(500);
 /// The limits of each request. There are no retries, because failures are what is measured.
 const ONE_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 1_000, try_ms: 1_000 };
@@ -27,86 +27,87 @@ const ONE_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 1_000, try_ms: 1
 /// this.
 const RADIUS_M: u32 = 300;
 const LISTED: u16 = 200;
-/// The positions of the seats' drivers, in a row beyond the edge of the town. They are far enough
-/// apart to be in different cells.
+/// The positions of the drivers of the node indexes, in a row beyond the edge of the town. They are
+/// far enough apart to be in different cells.
 const FIRST: (f64, f64) = (13.06, 77.59);
 const APART_DEGREES: f64 = 0.05;
 
-/// The result of one check of one seat.
+/// The result of one check of one node index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub struct Look {
+pub struct Probe {
     /// When it began, in milliseconds of the run.
     pub at_ms: u64,
-    pub seat: usize,
+    pub node_index: usize,
     /// Whether the position was accepted.
     pub wrote: bool,
-    /// Whether the search was answered.
+    /// Whether the search got a response.
     pub read: bool,
-    /// Whether the answer contained the driver.
+    /// Whether the response contained the driver.
     pub found: bool,
 }
 
-/// Checks every seat whose node is up.
+/// Checks every node index whose node is up.
 #[derive(Debug)]
 pub(super) struct Locator {
-    seats: Vec<(api::client::Client, DriverId, Point)>,
+    node_indexes: Vec<(api::client::Client, DriverId, Point)>,
     clock: Arc<dyn Clock>,
     began: MonoMs,
-    // Two a second for each seat: an hour with five seats has 36,000 of 24 bytes.
-    looks: Mutex<Vec<Look>>,
-    /// For each seat, counts the changes between up and down. Odd while its node is down.
+    // Two a second for each node index: an hour with five nodes has 36,000 of 24 bytes.
+    looks: Mutex<Vec<Probe>>,
+    /// For each node index, counts the changes between up and down. Odd while its node is down.
     away: Vec<AtomicU64>,
 }
 
 impl Locator {
-    /// Registers a driver for each seat.
+    /// Registers a driver for each node index.
     pub(super) async fn place(
         client: &Client,
-        doors: &NodeAddresses,
+        addresses: &NodeAddresses,
         clock: Arc<dyn Clock>,
         began: MonoMs,
         seed: u64,
     ) -> Result<Self, WorkloadError> {
-        let mut seats = Vec::new();
-        for seat in 0..doors.seats() {
-            let name = format!("locator {seat}");
-            let mut dice = SeededRng::of(seed, &name);
+        let mut node_indexes = Vec::new();
+        for node_index in 0..addresses.node_count() {
+            let name = format!("locator {node_index}");
+            let mut rng = SeededRng::of(seed, &name);
             let call = client.api.register_driver(&sedan(&name));
-            let driver = must(client, call, &mut dice).await?.driver_id;
-            let _on_duty = must(client, client.api.go_online(driver), &mut dice).await?;
-            let api = client_of(Door(doors.clone(), seat), ONE_TRY, Arc::clone(&clock))?;
-            let lng = FIRST.1 + APART_DEGREES * seat as f64;
+            let driver = must(client, call, &mut rng).await?.driver_id;
+            let _on_duty = must(client, client.api.go_online(driver), &mut rng).await?;
+            let api =
+                client_of(OneAddress(addresses.clone(), node_index), ONE_TRY, Arc::clone(&clock))?;
+            let lng = FIRST.1 + APART_DEGREES * node_index as f64;
             let Ok(at) = Point::from_degrees(FIRST.0, lng) else { continue };
-            seats.push((api, driver, at));
+            node_indexes.push((api, driver, at));
         }
-        let away = seats.iter().map(|_| AtomicU64::new(0)).collect();
-        Ok(Self { seats, clock, began, looks: Mutex::default(), away })
+        let away = node_indexes.iter().map(|_| AtomicU64::new(0)).collect();
+        Ok(Self { node_indexes, clock, began, looks: Mutex::default(), away })
     }
 
     /// Sets whether a node is down, and so cannot be checked.
-    pub(super) fn set_away(&self, seat: usize, away: bool) {
-        let era = self.away[seat].load(Ordering::Relaxed);
+    pub(super) fn set_away(&self, node_index: usize, away: bool) {
+        let era = self.away[node_index].load(Ordering::Relaxed);
         if (era % 2 == 1) != away {
-            self.away[seat].store(era + 1, Ordering::Relaxed);
+            self.away[node_index].store(era + 1, Ordering::Relaxed);
         }
     }
 
-    /// Returns all results so far. Those of one seat are in order.
-    pub(super) fn looks(&self) -> Vec<Look> {
+    /// Returns all results so far. Those of one node index are in order.
+    pub(super) fn looks(&self) -> Vec<Probe> {
         self.looks.lock().clone()
     }
 
-    /// Checks all seats without end.
+    /// Checks all node indexes without end.
     pub(super) async fn watch(&self) -> Infallible {
-        let all = (0..self.seats.len()).map(|seat| self.watch_one(seat));
+        let all = (0..self.node_indexes.len()).map(|node_index| self.watch_one(node_index));
         futures_util::future::select_all(all.map(Box::pin)).await.0
     }
 
-    async fn watch_one(&self, seat: usize) -> Infallible {
-        let (api, driver, at) = &self.seats[seat];
+    async fn watch_one(&self, node_index: usize) -> Infallible {
+        let (api, driver, at) = &self.node_indexes[node_index];
         loop {
             tokio::time::sleep(EVERY).await;
-            let era = self.away[seat].load(Ordering::Relaxed);
+            let era = self.away[node_index].load(Ordering::Relaxed);
             if era % 2 == 1 {
                 continue;
             }
@@ -120,8 +121,8 @@ impl Locator {
             let found =
                 nearby.is_ok_and(|near| near.drivers.iter().any(|d| d.driver_id == *driver));
             // If the node went down during the check, the result means nothing.
-            if self.away[seat].load(Ordering::Relaxed) == era {
-                let look = Look { at_ms, seat, wrote, read, found };
+            if self.away[node_index].load(Ordering::Relaxed) == era {
+                let look = Probe { at_ms, node_index, wrote, read, found };
                 self.looks.lock().push(look);
             }
         }
@@ -135,7 +136,7 @@ pub struct Served {
     pub looks: usize,
     /// Positions accepted.
     pub wrote: usize,
-    /// Searches answered.
+    /// Searches that got a response.
     pub read: usize,
     /// Searches that contained the driver.
     pub found: usize,
@@ -143,7 +144,7 @@ pub struct Served {
 
 impl Served {
     /// Sums up these results.
-    pub(super) fn of<'a>(looks: impl Iterator<Item = &'a Look>) -> Self {
+    pub(super) fn of<'a>(looks: impl Iterator<Item = &'a Probe>) -> Self {
         looks.fold(Self::default(), |sum, look| Self {
             looks: sum.looks + 1,
             wrote: sum.wrote + usize::from(look.wrote),

@@ -12,10 +12,10 @@
 //! * `network`: links that can be cut and slowed down. `cpu_limit`: cores and disks that can be
 //!   filled.
 //! * [`operators`]: changes of prices, offers and ratings, and the checks of these.
-//! * [`notices`]: the services for push and SMS.
-//! * [`locate`], [`counter_series`]: measurements during the whole run. [`laws`]: what must hold
-//!   besides the laws of [`crate::checker`]. [`report`]: figures, page and table. `view`: the
-//!   progress bar. `run`: one complete run.
+//! * [`notifications`]: the services for push and SMS.
+//! * [`locate`], [`counter_series`]: measurements during the whole run. [`invariants`]: what must
+//!   hold besides the invariants of [`crate::checker`]. [`report`]: figures, page and table.
+//!   `view`: the progress bar. `run`: one complete run.
 //!
 //! # Not done
 //! * **Wall clocks are not changed**, because all processes share one. The deterministic simulation
@@ -58,7 +58,7 @@ use fault::{Kind, Needs};
 use network::Network;
 use network::namespaces::{self, Namespaces};
 use network::proxies::Proxies;
-use notifications::NoticeServices;
+use notifications::NotificationServices;
 use proto::units::Clock;
 use report::{ChaosReport, Verdict};
 use std::path::Path;
@@ -87,15 +87,15 @@ impl Settings {
         raise_file_limit();
         let mut home = Home::make("hansom-chaos-")?;
         let mut disk = None;
-        let dice = SeededRng::of(self.seed, "network");
+        let rng = SeededRng::of(self.seed, "network");
         let network = if net == Net::Namespaces {
-            let seat = SeededRng::of(self.seed, "small disk").below(self.nodes);
-            disk = self.small_disk(&home.path, seat);
-            let small = disk.as_ref().map(|disk| (seat, disk.path().to_path_buf()));
-            let made = Namespaces::new(small, dice).await;
+            let node_index = SeededRng::of(self.seed, "small disk").below(self.nodes);
+            disk = self.small_disk(&home.path, node_index);
+            let small = disk.as_ref().map(|disk| (node_index, disk.path().to_path_buf()));
+            let made = Namespaces::new(small, rng).await;
             Network::Namespaces(made.map_err(|source| system("create a network", source))?)
         } else {
-            let made = Proxies::new(Arc::clone(&clock), dice);
+            let made = Proxies::new(Arc::clone(&clock), rng);
             Network::Proxies(made.map_err(|source| system("create proxies", source))?)
         };
         let left_out = self.leave_out(|needs| needs != Needs::SmallDisk || disk.is_some());
@@ -133,13 +133,13 @@ impl Settings {
         }
     }
 
-    /// Mounts a small disk for the node in this seat, if the run needs one and the system permits
-    /// it.
-    fn small_disk(&self, home: &Path, seat: usize) -> Option<SmallDisk> {
+    /// Mounts a small disk for the node at this node index, if the run needs one and the system
+    /// permits it.
+    fn small_disk(&self, home: &Path, node_index: usize) -> Option<SmallDisk> {
         if !self.kinds.contains(&Kind::FullDisk) {
             return None;
         }
-        match SmallDisk::mount(&home.join("small"), seat) {
+        match SmallDisk::mount(&home.join("small"), node_index) {
             Ok(disk) => Some(disk),
             Err(error) => {
                 say(&format!("full-disk is left out: cannot mount a small disk ({error})"));
@@ -174,13 +174,13 @@ impl Settings {
         let centre = emergencies::start(network.hub(), &home.path, self.seed, clock).await?;
         self.centre = Some(centre);
         let at = network.local_service();
-        let services = NoticeServices::start(at, self.seed, Arc::clone(clock)).await;
+        let services = NotificationServices::start(at, self.seed, Arc::clone(clock)).await;
         let services =
-            services.map_err(|source| system("start the services for notices", source))?;
+            services.map_err(|source| system("start the services for notifications", source))?;
         let channels = home.path.join("channels.json");
         let written = services.write_settings(&channels);
         written.map_err(|source| system(&format!("write {}", channels.display()), source))?;
-        self.notices = Some(services);
+        self.notifications = Some(services);
         let mut plan = self.plan(&home.path);
         plan.flags.extend(["--channels".to_owned(), channels.display().to_string()]);
         plan.flags.extend(payments::flags(&home.path));
@@ -199,7 +199,7 @@ impl Settings {
                 None
             }
         };
-        let cluster = Cluster::start_on(plan, network.ground());
+        let cluster = Cluster::start_on(plan, network.sandbox());
         let cluster = cluster.map_err(|error| {
             home.keep();
             Failure::from(error).with_logs(&home.path, String::new())

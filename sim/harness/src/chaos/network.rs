@@ -11,7 +11,7 @@ pub(super) mod namespaces;
 pub(super) mod proxies;
 mod relay;
 
-use crate::nodes::process::Ground;
+use crate::nodes::process::Sandbox;
 use crate::random::SeededRng;
 use namespaces::Namespaces;
 use parking_lot::Mutex;
@@ -47,20 +47,20 @@ pub(super) struct Slowness {
 
 impl Slowness {
     /// Creates a bad link, as they still occur in use.
-    pub(super) fn bad(dice: &mut SeededRng) -> Self {
+    pub(super) fn bad(rng: &mut SeededRng) -> Self {
         Self {
-            delay_ms: dice.between(10.0, 80.0),
-            jitter_ms: dice.between(0.0, 40.0),
-            loss: dice.between(0.0, 0.03),
-            repeat: dice.between(0.0, 0.02),
+            delay_ms: rng.between(10.0, 80.0),
+            jitter_ms: rng.between(0.0, 40.0),
+            loss: rng.between(0.0, 0.03),
+            repeat: rng.between(0.0, 0.02),
         }
     }
 
     /// Creates a busy link: packets are late, but none is lost.
-    pub(super) fn busy(dice: &mut SeededRng) -> Self {
-        let delay_ms = dice.between(1.0, 15.0);
-        let jitter_ms = dice.between(0.0, 10.0);
-        Self { delay_ms, jitter_ms, loss: 0.0, repeat: dice.between(0.0, 0.01) }
+    pub(super) fn busy(rng: &mut SeededRng) -> Self {
+        let delay_ms = rng.between(1.0, 15.0);
+        let jitter_ms = rng.between(0.0, 10.0);
+        Self { delay_ms, jitter_ms, loss: 0.0, repeat: rng.between(0.0, 0.01) }
     }
 }
 
@@ -124,7 +124,7 @@ impl Network {
     }
 
     /// Where nodes run on this network.
-    pub(super) fn ground(&self) -> Box<dyn Ground> {
+    pub(super) fn sandbox(&self) -> Box<dyn Sandbox> {
         match self {
             Self::Namespaces(namespaces) => Box::new(namespaces.clone()),
             Self::Proxies(proxies) => Box::new(proxies.clone()),
@@ -145,7 +145,7 @@ impl Network {
     }
 
     /// Repairs cut links.
-    pub(super) async fn mend(&self, links: &[Link]) {
+    pub(super) async fn repair(&self, links: &[Link]) {
         self.states().change(links, |state| state.cut = None);
         self.apply(links).await;
     }

@@ -31,15 +31,15 @@ const TOKEN: &str = r#"{ "access_token": "test", "expires_in": 3600 }"#;
 
 /// The pushes and SMS of a run, as the services have counted them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct NoticeFigures {
+pub struct NotificationFigures {
     /// Delivered pushes.
     pub pushes: u64,
     /// Delivered SMS.
     pub sms: u64,
-    /// Requests with the answer 429 or 500. Some of the latter were delivered.
+    /// Requests with the response 429 or 500. Some of the latter were delivered.
     pub failed: u64,
-    /// Requests that got no answer in time. Some were delivered.
-    pub unanswered: u64,
+    /// Requests that got no response in time. Some were delivered.
+    pub pending: u64,
 }
 
 /// What the services have delivered.
@@ -50,13 +50,13 @@ pub(super) struct Journal {
     pub(super) times: BTreeMap<String, u32>,
     /// When the first request with each of these ids arrived, in milliseconds since 1970.
     pub(super) arrived_ms: BTreeMap<String, u64>,
-    pub(super) figures: NoticeFigures,
+    pub(super) figures: NotificationFigures,
 }
 
 impl Journal {
-    /// Returns the time from the events to the first requests for their notices, in milliseconds.
-    /// `times` has the time of each event, in milliseconds since 1970. Leaves out notices of other
-    /// events.
+    /// Returns the time from the events to the first requests for their notifications, in
+    /// milliseconds. `times` has the time of each event, in milliseconds since 1970. Leaves out
+    /// notifications of other events.
     pub(super) fn delays(&self, times: &BTreeMap<EventId, f64>) -> Spread {
         let delay = |(id, arrived_ms): (&String, &u64)| {
             Some(*arrived_ms as f64 - times.get(&event_of(id)?)?)
@@ -65,9 +65,9 @@ impl Journal {
     }
 }
 
-/// Returns the event of a notice. The id of a notice begins with the id of its event.
-pub(super) fn event_of(notice: &str) -> Option<EventId> {
-    notice.split('/').next()?.parse().ok()
+/// Returns the event of a notification. The id of a notification begins with the id of its event.
+pub(super) fn event_of(notification: &str) -> Option<EventId> {
+    notification.split('/').next()?.parse().ok()
 }
 
 /// The services without their clock.
@@ -79,24 +79,24 @@ struct State {
 
 impl State {
     fn handle(&mut self, request: &Request, now: WallMs) -> Reply {
-        let answer = |status, body: &str| {
+        let reply = |status, body: &str| {
             let body = body.to_owned();
-            Reply::Answer { status, body, replayed: false, after_ms: 0 }
+            Reply::Response { status, body, replayed: false, after_ms: 0 }
         };
         if request.path == TOKEN_PATH {
-            return answer(200, TOKEN);
+            return reply(200, TOKEN);
         }
         let Journal { times, arrived_ms, figures } = &mut self.journal;
         let delivered = match request.path.rsplit('/').next() {
             Some("messages:send") => &mut figures.pushes,
             Some("Messages.json") => &mut figures.sms,
-            Some(_) | None => return answer(404, ""),
+            Some(_) | None => return reply(404, ""),
         };
-        let Some(id) = &request.idempotency_key else { return answer(400, "") };
+        let Some(id) = &request.idempotency_key else { return reply(400, "") };
         arrived_ms.entry(id.clone()).or_insert(now.0);
         let fate = self.fates.next(now);
         let is_delivered = match fate {
-            Fate::Fine | Fate::Slow | Fate::AnswerLost { .. } => true,
+            Fate::Fine | Fate::Slow | Fate::ResponseLost { .. } => true,
             Fate::Error { executed } | Fate::Proxy { executed, .. } => executed,
             Fate::RequestLost { .. } | Fate::TooMany => false,
         };
@@ -105,26 +105,28 @@ impl State {
             *times.entry(id.clone()).or_default() += 1;
         }
         match fate {
-            Fate::Fine => answer(200, "{}"),
+            Fate::Fine => reply(200, "{}"),
             Fate::Error { .. } => {
                 figures.failed += 1;
-                answer(500, "")
+                reply(500, "")
             }
             Fate::Proxy { status, .. } => {
                 figures.failed += 1;
-                answer(status, "<html>No upstream</html>")
+                reply(status, "<html>No upstream</html>")
             }
             Fate::TooMany => {
                 figures.failed += 1;
-                answer(429, "")
+                reply(429, "")
             }
-            // No node waits for a slow answer.
-            Fate::Slow | Fate::RequestLost { silent: true } | Fate::AnswerLost { silent: true } => {
-                figures.unanswered += 1;
+            // No node waits for a slow response.
+            Fate::Slow
+            | Fate::RequestLost { silent: true }
+            | Fate::ResponseLost { silent: true } => {
+                figures.pending += 1;
                 Reply::Silence
             }
-            Fate::RequestLost { silent: false } | Fate::AnswerLost { silent: false } => {
-                figures.unanswered += 1;
+            Fate::RequestLost { silent: false } | Fate::ResponseLost { silent: false } => {
+                figures.pending += 1;
                 Reply::Closed
             }
         }
@@ -138,7 +140,7 @@ struct Shared {
 }
 
 impl Shared {
-    async fn answer(
+    async fn respond(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
     ) -> Result<Response<Body>, Lost> {
@@ -150,13 +152,13 @@ impl Shared {
 
 /// The services at a port, until they are dropped.
 #[derive(Debug)]
-pub(super) struct NoticeServices {
+pub(super) struct NotificationServices {
     shared: Arc<Shared>,
     port: u16,
     _task: JoinSet<()>,
 }
 
-impl NoticeServices {
+impl NotificationServices {
     /// Starts to serve at an address. Port 0 chooses a free one.
     pub(super) async fn start(
         at: SocketAddr,
@@ -169,13 +171,13 @@ impl NoticeServices {
         let state = Mutex::new(State { fates, journal: Journal::default() });
         let shared = Arc::new(Shared { state, clock });
         let mut task = JoinSet::new();
-        let answering = Arc::clone(&shared);
-        task.spawn(serve(listener, move |request| Arc::clone(&answering).answer(request)));
+        let responding = Arc::clone(&shared);
+        task.spawn(serve(listener, move |request| Arc::clone(&responding).respond(request)));
         Ok(Self { shared, port, _task: task })
     }
 
-    /// Writes the file for the nodes' flag `--channels`. Nodes send notices without encryption to
-    /// their own machine only, so each must find the port there.
+    /// Writes the file for the nodes' flag `--channels`. Nodes send notifications without
+    /// encryption to their own machine only, so each must find the port there.
     pub(super) fn write_settings(&self, file: &Path) -> io::Result<()> {
         let url = format!("http://127.0.0.1:{}", self.port);
         let mut account: Value = serde_json::from_str(ACCOUNT)?;
@@ -203,13 +205,15 @@ impl NoticeServices {
 mod tests {
     use super::*;
     use crate::chaos::invariants;
-    use connectors::notifications::{Channel as _, Channels, Delivered, Failed, Notice, Recipient};
+    use connectors::notifications::{
+        Channel as _, Channels, Delivered, Failed, Notification, Recipient,
+    };
     use node::clock::SystemClock;
     use proto::record::Phone;
     use proto::record::notifications::{Device, DeviceKind, Private};
 
     #[test]
-    fn the_delay_of_a_notice_begins_with_its_event() {
+    fn the_delay_of_a_notification_begins_with_its_event() {
         let arrived = [("evt_1_7_0/drv_1/fcm/0", 1_250_u64), ("evt_1_8_0/drv_1/sms/0", 9_000)];
         let arrived = arrived.map(|(id, at_ms)| (id.to_owned(), at_ms));
         let journal = Journal { arrived_ms: arrived.into(), ..Journal::default() };
@@ -220,36 +224,36 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_push_that_is_repeated_after_a_lost_answer_breaks_the_law() {
+    async fn a_push_that_is_repeated_after_a_lost_response_violates_the_invariant() {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
         let at = ([127, 0, 0, 1], 0).into();
-        let services = NoticeServices::start(at, 1, Arc::clone(&clock)).await.unwrap();
+        let services = NotificationServices::start(at, 1, Arc::clone(&clock)).await.unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         services.write_settings(file.path()).unwrap();
         let channels = Channels::open(Some(file.path()), Arc::clone(&clock)).unwrap();
         let valid_until = clock.wall().plus_ms(60_000);
-        let notice = |to| Notice::new(to, "en", "hello".into(), valid_until);
+        let notification = |to| Notification::new(to, "en", "hello".into(), valid_until);
         let [id, token] = ["phone", "token"].map(|text| Private(text.into()));
         let device = Device { id, kind: DeviceKind::Fcm, token, app: String::new() };
-        let push = notice(Recipient::Device(device));
-        let sms = notice(Recipient::Phone(Phone("+1 555 0100".into())));
-        for (key, notice) in [("push", &push), ("sms", &sms)] {
-            assert_eq!(channels.deliver(key, notice).await, Ok(Delivered::Sent));
+        let push = notification(Recipient::Device(device));
+        let sms = notification(Recipient::Phone(Phone("+1 555 0100".into())));
+        for (key, notification) in [("push", &push), ("sms", &sms)] {
+            assert_eq!(channels.deliver(key, notification).await, Ok(Delivered::Sent));
         }
         let journal = services.journal();
-        let expected = NoticeFigures { pushes: 1, sms: 1, ..NoticeFigures::default() };
-        assert_eq!((journal.figures, invariants::notices(&journal)), (expected, vec![]));
+        let expected = NotificationFigures { pushes: 1, sms: 1, ..NotificationFigures::default() };
+        assert_eq!((journal.figures, invariants::notifications(&journal)), (expected, vec![]));
 
         services.set_faults(Faults { request_lost: 1.0, ..Faults::default() });
         let lost = channels.deliver("sms", &sms).await;
-        assert!(matches!(lost, Err(Failed::Unanswered(_))), "{lost:?}");
-        services.set_faults(Faults { answer_lost: 1.0, ..Faults::default() });
+        assert!(matches!(lost, Err(Failed::NoResponse(_))), "{lost:?}");
+        services.set_faults(Faults { response_lost: 1.0, ..Faults::default() });
         let lost = channels.deliver("push", &push).await;
-        assert!(matches!(lost, Err(Failed::Unanswered(_))), "{lost:?}");
+        assert!(matches!(lost, Err(Failed::NoResponse(_))), "{lost:?}");
         let journal = services.journal();
-        let expected = NoticeFigures { pushes: 2, unanswered: 2, ..expected };
+        let expected = NotificationFigures { pushes: 2, pending: 2, ..expected };
         assert_eq!(journal.figures, expected);
-        let broken = invariants::notices(&journal);
-        assert!(broken.len() == 1 && broken[0].what.starts_with("push "), "{broken:?}");
+        let violations = invariants::notifications(&journal);
+        assert!(violations.len() == 1 && violations[0].what.starts_with("push "), "{violations:?}");
     }
 }

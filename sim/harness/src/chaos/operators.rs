@@ -3,7 +3,7 @@
 //! they check how soon changes apply on every node, and compare quotes. At the end, they check the
 //! history of the policy, the city of each ride, the lists, and where riders saw parked cars.
 
-use super::invariants::Broken;
+use super::invariants::Violation;
 use crate::checker::cars;
 use crate::checker::cities::{self, Ride};
 use crate::checker::documents::{self, AckedVersion, Version, VersionsPage};
@@ -11,13 +11,13 @@ use crate::checker::lists::{self, Checked, WholeList};
 use crate::checker::surge::{self, Line};
 use crate::city::City;
 use crate::city::synthetic::{middles, town_of};
-use crate::clients::addresses::Door;
+use crate::clients::addresses::OneAddress;
 use crate::clients::client::{Client, client_of};
 use crate::clients::context::WorkloadError;
 use crate::clients::register::{must, sedan};
 use crate::clients::workload::People;
 use crate::demo::cities::{policy, prices};
-use crate::history::{History, Seen, Step, What};
+use crate::history::{History, Observation, Operation, Step};
 use crate::random::SeededRng;
 use api::client::{Party, RetryPolicy};
 use api::{BookingList, Cars, DriverFix, Fix, ListedBooking, NewQuote};
@@ -46,7 +46,7 @@ const OPTIONAL_WITHIN_MS: u64 = 3_000;
 const CALM_CHANGES: usize = 5;
 /// A change applies on every node within this time, in milliseconds.
 const APPLIES_WITHIN_MS: u64 = 2_000;
-/// How often a node is asked whether it has a change.
+/// How often a node is polled to see whether it has a change.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Timeout of a read from one node, and how many nodes are tried, with a pause.
 const READ_WITHIN: Duration = Duration::from_secs(2);
@@ -92,8 +92,8 @@ pub struct Done {
 pub(super) struct Operators<'a> {
     client: &'a Client,
     history: &'a History,
-    /// For each seat, a client that uses only its node.
-    seats: Vec<api::client::Client>,
+    /// For each node index, a client that uses only its node.
+    node_indexes: Vec<api::client::Client>,
     /// The city of each driver.
     homes: BTreeMap<DriverId, u16>,
     clock: Arc<dyn Clock>,
@@ -101,9 +101,9 @@ pub(super) struct Operators<'a> {
     parked: Vec<(DriverId, Point)>,
     /// For each minute since 1970, all places at which nodes showed these cars.
     shown: BTreeMap<u64, BTreeSet<Point>>,
-    /// A ride whose price is asked.
+    /// A ride whose price is requested.
     ride: Option<NewQuote>,
-    dice: SeededRng,
+    rng: SeededRng,
     /// The version of the policy.
     version: u64,
     /// Number of changes that were tried.
@@ -117,7 +117,7 @@ pub(super) struct Operators<'a> {
     // At most one a second: an hour has 3,600, each with 16 bytes for every ride under way.
     lists: Vec<WholeList>,
     done: Done,
-    broken: Vec<Broken>,
+    violations: Vec<Violation>,
 }
 
 impl<'a> Operators<'a> {
@@ -129,9 +129,11 @@ impl<'a> Operators<'a> {
         clock: &Arc<dyn Clock>,
         seed: u64,
     ) -> Result<Self, WorkloadError> {
-        let doors = client.doors();
-        let api = |seat| client_of(Door(doors.clone(), seat), ONE_TRY, Arc::clone(clock));
-        let seats = (0..doors.seats()).map(api).collect::<Result<_, _>>()?;
+        let addresses = client.addresses();
+        let api = |node_index| {
+            client_of(OneAddress(addresses.clone(), node_index), ONE_TRY, Arc::clone(clock))
+        };
+        let node_indexes = (0..addresses.node_count()).map(api).collect::<Result<_, _>>()?;
         let homes = people.drivers.iter().zip(&city.fleet);
         let ride = city.requests.first().map(|request| NewQuote {
             pickup: request.pickup.into(),
@@ -142,13 +144,13 @@ impl<'a> Operators<'a> {
         Ok(Self {
             client,
             history,
-            seats,
+            node_indexes,
             homes: homes.map(|(driver, place)| (*driver, town_of(*place))).collect(),
             clock: Arc::clone(clock),
             parked: Vec::new(),
             shown: BTreeMap::new(),
             ride,
-            dice: SeededRng::of(seed, "operators"),
+            rng: SeededRng::of(seed, "operators"),
             version: 1,
             tried: 0,
             acked: Vec::new(),
@@ -157,7 +159,7 @@ impl<'a> Operators<'a> {
             trips: BTreeMap::new(),
             lists: Vec::new(),
             done: Done::default(),
-            broken: Vec::new(),
+            violations: Vec::new(),
         })
     }
 
@@ -170,8 +172,8 @@ impl<'a> Operators<'a> {
             let mut new = sedan(&format!("parked {number}"));
             new.vehicle.kind = PARKED;
             let call = client.api.register_driver(&new);
-            let driver = must(client, call, &mut self.dice).await?.driver_id;
-            let _on_duty = must(client, client.api.go_online(driver), &mut self.dice).await?;
+            let driver = must(client, call, &mut self.rng).await?.driver_id;
+            let _on_duty = must(client, client.api.go_online(driver), &mut self.rng).await?;
             self.parked.push((driver, at));
         }
         Ok(())
@@ -180,11 +182,11 @@ impl<'a> Operators<'a> {
     /// Works until all faults have ended.
     pub(super) async fn work(&mut self, over: &AtomicBool) {
         while !over.load(Ordering::Relaxed) {
-            let surge_min_bp = 11_000 + 1_000 * self.dice.below(4);
+            let surge_min_bp = 11_000 + 1_000 * self.rng.below(4);
             self.change_prices(surge_min_bp).await;
             self.read_list().await;
-            let seat = self.dice.below(self.seats.len());
-            self.look_at_cars(seat).await;
+            let node_index = self.rng.below(self.node_indexes.len());
+            self.look_at_cars(node_index).await;
             for _ in 0..ACTIONS {
                 self.offer().await;
                 self.rate().await;
@@ -193,7 +195,7 @@ impl<'a> Operators<'a> {
         }
     }
 
-    /// Sets the lowest surge. Returns the new version of the policy, or `None` without an answer.
+    /// Sets the lowest surge. Returns the new version of the policy, or `None` without a response.
     async fn change_prices(&mut self, surge_min_bp: usize) -> Option<u64> {
         self.tried += 1;
         let why = format!("change {}", self.tried);
@@ -203,7 +205,7 @@ impl<'a> Operators<'a> {
         let body = policy(rules);
         let client = self.client;
         let call = client.api.set_document(POLICY, self.version, &why, &body);
-        let Ok(set) = client.ask(call, &mut self.dice).await else {
+        let Ok(set) = client.send(call, &mut self.rng).await else {
             // It may have been stored all the same.
             let path = format!("/v1/documents/{POLICY}");
             let known: Option<Version> = self.read(&path).await;
@@ -219,16 +221,18 @@ impl<'a> Operators<'a> {
 
     /// Offers a waiting booking to some driver, who may be busy or of the other city.
     async fn offer(&mut self) {
-        let seat = self.dice.below(self.seats.len());
+        let node_index = self.rng.below(self.node_indexes.len());
         let path = "/v1/bookings?state=PENDING&limit=50";
-        let Some(BookingList { bookings, .. }) = self.read_at(seat, path).await else { return };
-        let booking = bookings.get(self.dice.below(bookings.len()));
-        let driver = self.homes.keys().nth(self.dice.below(self.homes.len()));
+        let Some(BookingList { bookings, .. }) = self.read_at(node_index, path).await else {
+            return;
+        };
+        let booking = bookings.get(self.rng.below(bookings.len()));
+        let driver = self.homes.keys().nth(self.rng.below(self.homes.len()));
         let Some((booking, driver)) = booking.zip(driver) else { return };
         let client = self.client;
         let call = client.api.offer_to(booking.booking_id, *driver).within_ms(OPTIONAL_WITHIN_MS);
         // It may be refused for many reasons. Then the search goes on without it.
-        self.done.offers += usize::from(client.ask(call, &mut self.dice).await.is_ok());
+        self.done.offers += usize::from(client.send(call, &mut self.rng).await.is_ok());
     }
 
     /// Lets each side of a trip that has just ended rate it twice, at the same time. One rating at
@@ -237,15 +241,15 @@ impl<'a> Operators<'a> {
         let Some((trip, sides)) = self.ended() else { return };
         for side in sides {
             let client = self.client;
-            let mut other = self.dice.fork();
+            let mut other = self.rng.fork();
             let call = |stars| client.api.rate(side, trip, stars).within_ms(OPTIONAL_WITHIN_MS);
-            let five = client.ask(call(5), &mut self.dice);
-            let four = client.ask(call(4), &mut other);
+            let five = client.send(call(5), &mut self.rng);
+            let four = client.send(call(4), &mut other);
             let (first, second) = tokio::join!(five, four);
             self.done.ratings += usize::from(first.is_ok() || second.is_ok());
             if first.is_ok() && second.is_ok() {
                 let what = format!("{side:?} rated trip {trip} twice");
-                self.broken.push(Broken::new("one rating", what));
+                self.violations.push(Violation::new("one rating", what));
             }
         }
     }
@@ -255,12 +259,12 @@ impl<'a> Operators<'a> {
         let news = self.history.after(self.known);
         self.known += news.len();
         let mut last = None;
-        for Seen { what, .. } in news {
-            if let What::BookingAcked { booking, rider, .. } = what {
+        for Observation { operation, .. } in news {
+            if let Operation::BookingAcked { booking, rider, .. } = operation {
                 self.riders.insert(booking, rider);
-            } else if let What::AcceptAcked { booking, trip, driver, .. } = what {
+            } else if let Operation::AcceptAcked { booking, trip, driver, .. } = operation {
                 self.trips.insert(trip, (booking, driver));
-            } else if let What::StepAcked { trip, step: Step::End, .. } = what {
+            } else if let Operation::StepAcked { trip, step: Step::End, .. } = operation {
                 last = Some(trip);
             }
         }
@@ -301,20 +305,20 @@ impl<'a> Operators<'a> {
     }
 
     /// Reports the positions of the parked cars to a node, and looks where it shows them to riders.
-    async fn look_at_cars(&mut self, seat: usize) {
+    async fn look_at_cars(&mut self, node_index: usize) {
         let now = self.clock.wall();
         let fix = |(driver_id, at): &(DriverId, Point)| DriverFix {
             driver_id: *driver_id,
             fix: Fix::at(*at, now),
         };
-        let fixes: Vec<DriverFix> = self.parked.iter().map(fix).collect();
+        let positions: Vec<DriverFix> = self.parked.iter().map(fix).collect();
         // If the node does not accept them, it may still know the last ones.
-        let _counts = self.seats[seat].pings(&fixes).await;
+        let _counts = self.node_indexes[node_index].pings(&positions).await;
         let (lat, lng) = middles()[0];
         let minute = self.minute();
         let path = format!("/v1/cars?lat={lat}&lng={lng}");
-        let Some(Cars { cars }) = self.read_at(seat, &path).await else { return };
-        // Otherwise it is unknown to which minute the answer belongs.
+        let Some(Cars { cars }) = self.read_at(node_index, &path).await else { return };
+        // Otherwise it is unknown to which minute the response belongs.
         if self.minute() == minute {
             let parked = cars.iter().filter(|car| car.vehicle_type == PARKED);
             let places: Vec<Point> = parked.filter_map(|car| car.at.point().ok()).collect();
@@ -331,22 +335,25 @@ impl<'a> Operators<'a> {
     /// fault may occur meanwhile.
     pub(super) async fn calm(&mut self) {
         self.read_list().await;
-        for seat in 0..self.seats.len() {
-            self.look_at_cars(seat).await;
+        for node_index in 0..self.node_indexes.len() {
+            self.look_at_cars(node_index).await;
         }
         // The last change sets the lowest surge to 1, so quotes then show the table.
         for tenths in (0..CALM_CHANGES).rev() {
             let Some(version) = self.change_prices(10_000 + 1_000 * tenths).await else {
                 let what = "the policy could not be changed after the last fault";
-                self.broken.push(Broken::new("documents", what));
+                self.violations.push(Violation::new("documents", what));
                 return;
             };
-            let answered = self.client.mono();
-            for seat in 0..self.seats.len() {
-                while !self.has(seat, version).await {
-                    if self.client.mono().since(answered) > APPLIES_WITHIN_MS {
-                        let what = format!("seat {} lacked version {version} after 2 s", seat + 1);
-                        self.broken.push(Broken::new("documents", what));
+            let responded = self.client.mono();
+            for node_index in 0..self.node_indexes.len() {
+                while !self.has(node_index, version).await {
+                    if self.client.mono().since(responded) > APPLIES_WITHIN_MS {
+                        let what = format!(
+                            "node index {} lacked version {version} after 2 s",
+                            node_index + 1
+                        );
+                        self.violations.push(Violation::new("documents", what));
                         break;
                     }
                     sleep(LOOK_EVERY).await;
@@ -363,17 +370,19 @@ impl<'a> Operators<'a> {
             sleep(PAUSE).await;
         }
         let minute = self.minute();
-        let lines = join_all((0..self.seats.len()).map(|seat| self.surge_line(seat))).await;
+        let lines =
+            join_all((0..self.node_indexes.len()).map(|node_index| self.surge_line(node_index)))
+                .await;
         let lines: Vec<Line> = lines.into_iter().flatten().collect();
         if self.minute() == minute {
             self.done.quoted = lines.len();
-            let wrong = surge::judge(&lines).into_iter();
-            self.broken.extend(wrong.map(|what| Broken::new("one surge", what)));
+            let wrong = surge::check(&lines).into_iter();
+            self.violations.extend(wrong.map(|what| Violation::new("one surge", what)));
         }
     }
 
-    /// Returns what a node quotes. `None` if it does not answer.
-    async fn surge_line(&self, seat: usize) -> Option<Line> {
+    /// Returns what a node quotes. `None` if it does not respond.
+    async fn surge_line(&self, node_index: usize) -> Option<Line> {
         let (middle, lng) = middles()[0];
         let rider = RiderId::of_name("operators");
         let mut ride = self.ride.clone()?;
@@ -381,15 +390,16 @@ impl<'a> Operators<'a> {
         let mut surges = Vec::new();
         for lat in surge::latitudes(middle - LINE_SOUTH) {
             ride.pickup = Point::from_degrees(lat, lng).ok()?.into();
-            let quotes = self.seats[seat].quote(rider, &ride).await.ok()?;
+            let quotes = self.node_indexes[node_index].quote(rider, &ride).await.ok()?;
             let sedan = quotes.rides.iter().find(|it| it.vehicle_type == VehicleType::Sedan)?;
             surges.push(sedan.surge);
         }
-        Some(Line { node: format!("seat {}", seat + 1), surges })
+        Some(Line { node: format!("node index {}", node_index + 1), surges })
     }
 
-    async fn has(&self, seat: usize, version: u64) -> bool {
-        let known: Option<Version> = self.read_at(seat, &format!("/v1/documents/{POLICY}")).await;
+    async fn has(&self, node_index: usize, version: u64) -> bool {
+        let known: Option<Version> =
+            self.read_at(node_index, &format!("/v1/documents/{POLICY}")).await;
         known.is_some_and(|known| known.version >= version)
     }
 
@@ -398,8 +408,8 @@ impl<'a> Operators<'a> {
         let client = self.client;
         for off in [true, false] {
             let call = client.api.set_document("off.surge", 0, "", &json!(off));
-            if client.ask(call, &mut self.dice).await.is_err() {
-                self.broken.push(Broken::new("documents", "surge could not be switched"));
+            if client.send(call, &mut self.rng).await.is_err() {
+                self.violations.push(Violation::new("documents", "surge could not be switched"));
                 return;
             }
             if off {
@@ -411,35 +421,36 @@ impl<'a> Operators<'a> {
 
     async fn surge_is_off(&mut self) {
         let Some(ride) = &self.ride else { return };
-        for (api, seat) in self.seats.iter().zip(1..) {
-            // A node that does not answer shows no price.
+        for (api, node_index) in self.node_indexes.iter().zip(1..) {
+            // A node that does not respond shows no price.
             let Ok(quotes) = api.quote(RiderId::of_name("operators"), ride).await else { continue };
             if let Some(shown) = quotes.rides.iter().find(|ride| ride.surge > 1.0) {
-                let what = format!("seat {seat} shows {} 2 s after it was off", shown.surge);
-                self.broken.push(Broken::new("surge ends", what));
+                let what =
+                    format!("node index {node_index} shows {} 2 s after it was off", shown.surge);
+                self.violations.push(Violation::new("surge ends", what));
             }
         }
     }
 
     /// Checks the history, the lists and the rides, after all clients have stopped.
-    pub(super) async fn audit(mut self) -> (Done, Vec<Broken>) {
+    pub(super) async fn audit(mut self) -> (Done, Vec<Violation>) {
         match self.versions().await {
             Some(history) => {
-                let wrong = documents::judge(&self.acked, &history).into_iter();
-                self.broken.extend(wrong.map(|what| Broken::new("documents", what)));
+                let wrong = documents::check(&self.acked, &history).into_iter();
+                self.violations.extend(wrong.map(|what| Violation::new("documents", what)));
             }
-            None => self.broken.push(Broken::new("documents", "no node shows the history")),
+            None => self.violations.push(Violation::new("documents", "no node shows the history")),
         }
-        let Checked { expected, wrong } = lists::judge(&self.history.read(), &self.lists);
+        let Checked { expected, wrong } = lists::check(&self.history.read(), &self.lists);
         self.done.lists = self.lists.len();
         self.done.listed = expected;
-        self.broken.extend(wrong.into_iter().map(|what| Broken::new("whole lists", what)));
-        let wrong = cars::judge(&self.shown, self.parked.len()).into_iter();
-        self.broken.extend(wrong.map(|what| Broken::new("cars stay", what)));
+        self.violations.extend(wrong.into_iter().map(|what| Violation::new("whole lists", what)));
+        let wrong = cars::check(&self.shown, self.parked.len()).into_iter();
+        self.violations.extend(wrong.map(|what| Violation::new("cars stay", what)));
         let rides = self.rides().await;
-        let wrong = cities::judge(&rides, &self.homes).into_iter();
-        self.broken.extend(wrong.map(|what| Broken::new("cities", what)));
-        (self.done, self.broken)
+        let wrong = cities::check(&rides, &self.homes).into_iter();
+        self.violations.extend(wrong.map(|what| Violation::new("cities", what)));
+        (self.done, self.violations)
     }
 
     async fn versions(&mut self) -> Option<Vec<Version>> {
@@ -475,8 +486,8 @@ impl<'a> Operators<'a> {
     /// Reads a path at some node, and at others if that fails.
     async fn read<T: DeserializeOwned>(&mut self, path: &str) -> Option<T> {
         for _ in 0..READS_MAX {
-            let seat = self.dice.below(self.seats.len());
-            if let Some(read) = self.read_at(seat, path).await {
+            let node_index = self.rng.below(self.node_indexes.len());
+            if let Some(read) = self.read_at(node_index, path).await {
                 return Some(read);
             }
             sleep(READ_AGAIN).await;
@@ -484,8 +495,8 @@ impl<'a> Operators<'a> {
         None
     }
 
-    async fn read_at<T: DeserializeOwned>(&self, seat: usize, path: &str) -> Option<T> {
-        let text = timeout(READ_WITHIN, self.client.text_of(seat, path)).await.ok()?.ok()?;
+    async fn read_at<T: DeserializeOwned>(&self, node_index: usize, path: &str) -> Option<T> {
+        let text = timeout(READ_WITHIN, self.client.text_of(node_index, path)).await.ok()?.ok()?;
         serde_json::from_str(&text).ok()
     }
 }

@@ -7,9 +7,9 @@ mod timeline;
 
 use super::fault::Kind;
 use super::fault_record::{FaultRecord, OfKind};
-use super::invariants::Broken;
-use super::locate::{Look, Served};
-use super::notifications::{Journal, NoticeFigures};
+use super::invariants::Violation;
+use super::locate::{Probe, Served};
+use super::notifications::{Journal, NotificationFigures};
 use super::operators::Done;
 use crate::bench::machine::Machine;
 use crate::chaos::counter_series::Second;
@@ -44,19 +44,19 @@ pub struct Setup {
     pub kinds: Vec<Kind>,
     /// The kinds that are not permitted here.
     pub left_out: Vec<Kind>,
-    /// The planted mistake.
-    pub planted: Option<String>,
+    /// The seeded bug.
+    pub seeded: Option<String>,
 }
 
 /// The overall result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Verdict {
-    /// No law was broken, and the run is valid.
+    /// No invariant was violated, and the run is valid.
     Green,
-    /// A law was broken.
+    /// An invariant was violated.
     Red,
-    /// No law was broken, but too little was tested.
+    /// No invariant was violated, but too little was tested.
     Invalid,
 }
 
@@ -79,18 +79,18 @@ pub struct Figures {
     /// Number of faults.
     pub faults: usize,
     /// Requests begun.
-    pub asked: u64,
-    /// Requests that got a final answer.
+    pub requested: u64,
+    /// Requests that got a final response.
     pub settled: u64,
-    /// Requests with a final answer each second, during the faults.
+    /// Requests with a final response each second, during the faults.
     pub settled_per_s: f64,
-    /// Requests without a final answer after eight tries or five seconds. Leaves out those that
+    /// Requests without a final response after eight tries or five seconds. Leaves out those that
     /// overlap with a time without a majority.
     pub late: u64,
     /// Share of the other requests, in percent.
     pub success_pct: f64,
     /// Requests that overlap with a time without a majority.
-    pub asked_apart: u64,
+    pub requested_apart: u64,
     /// Late requests among these.
     pub late_apart: u64,
     /// Share of the seconds without a late request, in percent. Leaves out times without a
@@ -116,11 +116,11 @@ pub struct Figures {
     /// What operators did.
     pub operated: Done,
     /// The pushes and SMS.
-    pub notices: NoticeFigures,
+    pub notifications: NotificationFigures,
     /// Time from an event to the first request for its push or SMS, in milliseconds.
-    pub notice_after_ms: Spread,
-    /// If no law is broken: an upper bound for the probability that one fault breaks a law, in
-    /// percent, at 95 % confidence (rule of three).
+    pub notification_after_ms: Spread,
+    /// If no invariant is violated: an upper bound for the probability that one fault violates an
+    /// invariant, in percent, at 95 % confidence (rule of three).
     pub bound_pct: f64,
 }
 
@@ -129,7 +129,7 @@ pub struct Figures {
 pub struct ChaosReport {
     /// The overall result.
     pub verdict: Verdict,
-    /// Why a law is broken, or why the run is invalid.
+    /// Why an invariant is violated, or why the run is invalid.
     pub why: Vec<String>,
     /// The settings of the run.
     pub setup: Setup,
@@ -137,10 +137,10 @@ pub struct ChaosReport {
     pub figures: Figures,
     /// The figures of each kind of fault.
     pub by_kind: BTreeMap<Kind, OfKind>,
-    /// The broken laws.
-    pub broken: Vec<Broken>,
+    /// The violations.
+    pub violations: Vec<Violation>,
     /// The first late requests, with all their tries.
-    pub late_stories: Vec<String>,
+    pub late_calls: Vec<String>,
     /// All faults.
     pub faults: Vec<FaultRecord>,
     /// The readings of each second.
@@ -154,66 +154,67 @@ pub(super) struct Sources<'a> {
     pub(super) setup: Setup,
     pub(super) records: Vec<FaultRecord>,
     pub(super) seconds: Vec<Second>,
-    pub(super) looks: Vec<Look>,
+    pub(super) looks: Vec<Probe>,
     pub(super) stall_ms: Spread,
     /// When the last fault had ended, in milliseconds of the run.
     pub(super) ended_ms: u64,
-    /// Requests begun until then, and those with a final answer.
-    pub(super) asked: u64,
+    /// Requests begun until then, and those with a final response.
+    pub(super) requested: u64,
     pub(super) settled: u64,
-    pub(super) tally: &'a ClientCounters,
+    pub(super) counters: &'a ClientCounters,
     pub(super) fallen: Vec<String>,
     pub(super) panics: Vec<String>,
     pub(super) hopeless: bool,
-    /// What operators did, and the broken laws that they found.
+    /// What operators did, and the violations that they found.
     pub(super) operated: Done,
-    pub(super) found: Vec<Broken>,
+    pub(super) found: Vec<Violation>,
     /// What the services for push and SMS have delivered.
     pub(super) journal: Journal,
-    /// Time from events to the requests for their notices.
-    pub(super) notice_after_ms: Spread,
+    /// Time from events to the requests for their notifications.
+    pub(super) notification_after_ms: Spread,
     pub(super) city: Report,
 }
 
 impl ChaosReport {
     /// Computes the figures and the verdict.
     pub(super) fn of(sources: Sources<'_>) -> Self {
-        let Sources { setup, records, seconds, looks, tally, city, .. } = sources;
+        let Sources { setup, records, seconds, looks, counters, city, .. } = sources;
         let done = || records.iter().filter(|record| record.skipped.is_none());
         let mut by_kind: BTreeMap<Kind, OfKind> = BTreeMap::new();
         for kind in &setup.kinds {
             by_kind.insert(*kind, OfKind::of(done().filter(|one| one.kind == *kind)));
         }
-        let mut broken: Vec<Broken> = Vec::new();
-        let judged = city.violations.iter();
-        broken.extend(judged.map(|one| Broken::new(one.law(), one.to_string())));
-        broken.extend(city.harm.wrongs().into_iter().map(|what| Broken::new("converges", what)));
+        let mut violations: Vec<Violation> = Vec::new();
+        let checked = city.violations.iter();
+        violations.extend(checked.map(|one| Violation::new(one.invariant(), one.to_string())));
+        violations
+            .extend(city.harm.wrongs().into_iter().map(|what| Violation::new("converges", what)));
         if city.ended.stuck_riders > 0 {
             let what = format!("{} riders still waited at the end", city.ended.stuck_riders);
-            broken.push(Broken::new("not ended", what));
+            violations.push(Violation::new("not ended", what));
         }
-        broken.extend(sources.found);
-        broken.extend(invariants::recovers(&records));
-        broken.extend(invariants::answers(&tally.outcomes()));
-        broken.extend(invariants::notices(&sources.journal));
-        broken.extend(invariants::locations(&records, &looks, setup.nodes));
-        broken.extend(sources.fallen.into_iter().map(|what| Broken::new("stands", what)));
-        broken.extend(sources.panics.into_iter().map(|what| Broken::new("no panic", what)));
-        let asked = (sources.asked, sources.settled);
-        let mut void = invariants::void(&setup.kinds, &by_kind, asked, sources.hopeless);
+        violations.extend(sources.found);
+        violations.extend(invariants::recovers(&records));
+        violations.extend(invariants::responses(&counters.outcomes()));
+        violations.extend(invariants::notifications(&sources.journal));
+        violations.extend(invariants::locations(&records, &looks, setup.nodes));
+        violations.extend(sources.fallen.into_iter().map(|what| Violation::new("stands", what)));
+        violations.extend(sources.panics.into_iter().map(|what| Violation::new("no panic", what)));
+        let requested = (sources.requested, sources.settled);
+        let mut void = invariants::void(&setup.kinds, &by_kind, requested, sources.hopeless);
         void.extend(city.void.clone());
-        let notices = sources.journal.figures;
-        if notices.pushes == 0 || notices.sms == 0 {
+        let notifications = sources.journal.figures;
+        if notifications.pushes == 0 || notifications.sms == 0 {
             void.push("no push or no SMS was delivered".into());
         }
-        let (verdict, why) = match (broken.len(), void.is_empty()) {
+        let (verdict, why) = match (violations.len(), void.is_empty()) {
             (0, true) => (Verdict::Green, Vec::new()),
             (0, false) => (Verdict::Invalid, void),
-            (n, _) => (Verdict::Red, [vec![format!("{n} laws broken")], void].concat()),
+            (n, _) => (Verdict::Red, [vec![format!("{n} violations")], void].concat()),
         };
         let spread = |kinds: &[Kind]| takeovers(done(), kinds);
-        let apart = tally.asked_apart.get().min(asked.0);
-        let late = tally.late.get();
+        let apart = counters.requested_apart.get().min(requested.0);
+        let late = counters.late.get();
         let faults = done().count();
         let wall_s = sources.ended_ms as f64 / 1000.0;
         let whole = done().filter(|one| !matches!(one.kind, Kind::Wipe | Kind::JoinDrain));
@@ -221,13 +222,13 @@ impl ChaosReport {
         let figures = Figures {
             wall_s,
             faults,
-            asked: asked.0,
-            settled: asked.1,
-            settled_per_s: asked.1 as f64 / wall_s.max(1.0),
+            requested: requested.0,
+            settled: requested.1,
+            settled_per_s: requested.1 as f64 / wall_s.max(1.0),
             late,
-            success_pct: 100.0 - percent(late, asked.0 - apart),
-            asked_apart: apart,
-            late_apart: tally.late_apart.get(),
+            success_pct: 100.0 - percent(late, requested.0 - apart),
+            requested_apart: apart,
+            late_apart: counters.late_apart.get(),
             available_pct: available_pct(&seconds),
             takeover_ms: spread(&[Kind::Kill]),
             takeover_other_ms: spread(&[Kind::Pause, Kind::Isolate]),
@@ -237,19 +238,19 @@ impl ChaosReport {
             located: Served::of(looks.iter()),
             located_in_cuts: invariants::served_in_cuts(&records, &looks),
             operated: sources.operated,
-            notices,
-            notice_after_ms: sources.notice_after_ms,
+            notifications,
+            notification_after_ms: sources.notification_after_ms,
             bound_pct: 300.0 / faults.max(1) as f64,
         };
-        let late_stories = tally.late_stories();
+        let late_calls = counters.late_calls();
         Self {
             verdict,
             why,
             setup,
             figures,
             by_kind,
-            broken,
-            late_stories,
+            violations,
+            late_calls,
             faults: records,
             seconds,
             city,
@@ -269,10 +270,10 @@ fn percent(part: u64, of: u64) -> f64 {
 }
 
 fn available_pct(seconds: &[Second]) -> f64 {
-    let judged = seconds.iter().filter(|second| !second.apart);
+    let checked = seconds.iter().filter(|second| !second.apart);
     let mut all = 0;
     let mut good = 0;
-    for second in judged {
+    for second in checked {
         all += 1;
         good += u64::from(second.late == 0);
     }

@@ -5,7 +5,7 @@ use super::args::Settings;
 use super::fault::Kind;
 use super::locate::Locator;
 use super::network::Network;
-use super::notifications::NoticeServices;
+use super::notifications::NotificationServices;
 use super::operators::Operators;
 use super::report::{ChaosReport, Setup, Sources};
 use super::stage::{Board, Stage};
@@ -15,8 +15,8 @@ use crate::chaos::counter_series::CounterSeries;
 use crate::chaos::cpu_limit::SmallDisk;
 use crate::chaos::invariants;
 use crate::checker;
-use crate::checker::incidents::judge_incidents;
-use crate::checker::payments::judge_payments;
+use crate::checker::incidents::check_incidents;
+use crate::checker::payments::check_payments;
 use crate::city::pace::CityMs;
 use crate::city::{City, synthetic};
 use crate::clients::client::Client;
@@ -55,7 +55,7 @@ use tokio::sync::watch;
 /// is right where an operator may only have unplugged a node.
 const REPLACE_AFTER_MS: u64 = 15_000;
 /// Number of requests that riders use in turn.
-const WISHES: usize = 20_000;
+const REQUESTS: usize = 20_000;
 /// How long the load continues after the last fault.
 const COOL_DOWN: Duration = Duration::from_secs(3);
 
@@ -68,7 +68,7 @@ impl Settings {
         let window = CityMs(saturating_round(self.lasts.as_secs_f64() * 1000.0 * self.speed));
         let seed = self.seed;
         let fleet = self.cars;
-        synthetic::two_towns(synthetic::Plan { seed, fleet, bookings: WISHES, window })
+        synthetic::two_towns(synthetic::Plan { seed, fleet, bookings: REQUESTS, window })
     }
 
     pub(super) fn plan(&self, directory: &Path) -> Plan {
@@ -77,8 +77,8 @@ impl Settings {
         let mut flag = |name: &str, value: String| flags.extend([name.to_owned(), value]);
         flag("--partitions", self.partitions.to_string());
         flag("--replace-after-ms", REPLACE_AFTER_MS.to_string());
-        if let Some(fault) = &self.plant {
-            flag("--plant", fault.clone());
+        if let Some(fault) = &self.seeded_bug {
+            flag("--seeded-bug", fault.clone());
         }
         // All clients are in the same namespace or on the same loopback.
         flags.push("--insecure-dev-auth".into());
@@ -120,7 +120,7 @@ impl Settings {
             minutes,
             kinds: self.kinds.clone(),
             left_out,
-            planted: self.plant.clone(),
+            seeded: self.seeded_bug.clone(),
         }
     }
 
@@ -137,13 +137,13 @@ impl Settings {
         let seed = self.seed;
         let habits = self.habits();
         let city = self.city();
-        let tally = Arc::new(ClientCounters::new(self.nodes));
+        let counters = Arc::new(ClientCounters::new(self.nodes));
         let history = Arc::new(History::begin(Arc::clone(clock)));
         let load = ConstantLoad { riders: self.riders, operations: self.rate };
         let workload = Workload::new(
-            nemesis.doors(),
+            nemesis.addresses(),
             Arc::clone(&history),
-            Arc::clone(&tally),
+            Arc::clone(&counters),
             Arc::clone(clock),
             habits,
             seed,
@@ -168,34 +168,34 @@ impl Settings {
             ping_period_ms: millis(habits.ping_period(self.cars)),
             assumption: city.roads.assumption(),
             split_cells: city.busy_cells().iter().map(ToString::to_string).collect(),
-            planted: self.plant.clone(),
+            seeded: self.seeded_bug.clone(),
         };
         let mut operators = Operators::new(&client, &history, (&city, &people), clock, seed)?;
         operators.park_cars().await?;
         let emergencies = self.emergencies(nemesis, &history, clock)?;
         let open = workload.open(city, &people).await?;
         let board = Board::new(Arc::clone(clock), self.lasts);
-        let doors = nemesis.doors();
+        let addresses = nemesis.addresses();
         let locator =
-            Locator::place(&client, &doors, Arc::clone(clock), board.began(), seed).await?;
-        let pulse = CounterSeries::new(Arc::clone(&tally), Arc::clone(clock), board.began());
+            Locator::place(&client, &addresses, Arc::clone(clock), board.began(), seed).await?;
+        let pulse = CounterSeries::new(Arc::clone(&counters), Arc::clone(clock), board.began());
         let stall = SchedulerDelay::watch(Arc::clone(clock));
         let view = View::new(board.ends_ms());
         let of_services = if self.kinds.is_empty() { Faults::default() } else { Faults::ALL };
         if let Some(provider) = &self.provider {
-            provider.notify(nemesis.doors(), seed);
+            provider.notify(nemesis.addresses(), seed);
             provider.set_faults(of_services);
-            provider.emulator().set_answer_ms(payments::ANSWER_MS);
+            provider.emulator().set_response_ms(payments::RESPONSE_MS);
         }
-        if let Some(notices) = &self.notices {
-            notices.set_faults(of_services);
+        if let Some(notifications) = &self.notifications {
+            notifications.set_faults(of_services);
         }
         say("riders start booking");
         let voice = view.voice();
         let stage = Stage {
             nemesis,
             client: &client,
-            tally: &tally,
+            counters: &counters,
             voice: &voice,
             probes: &probes,
             locator: &locator,
@@ -203,8 +203,8 @@ impl Settings {
             disk,
             board: &board,
         };
-        tally.set_stable(false);
-        let before = (tally.asked.get(), tally.settled.get());
+        counters.set_stable(false);
+        let before = (counters.requested.get(), counters.settled.get());
         let (close, closing) = watch::channel(false);
         let failing_broker = events.as_mut().filter(|_| !self.kinds.is_empty());
         let (ended, played): (Ended, Result<(u64, u64, u64), Failure>) = tokio::select! {
@@ -220,10 +220,10 @@ impl Settings {
                         if let Some(centre) = &self.centre {
                             centre.centre().set_faults(CentreFaults::default());
                         }
-                        if let Some(notices) = &self.notices {
-                            notices.set_faults(Faults::default());
+                        if let Some(notifications) = &self.notifications {
+                            notifications.set_faults(Faults::default());
                         }
-                        done.map(|()| (board.ms(), tally.asked.get(), tally.settled.get()))
+                        done.map(|()| (board.ms(), counters.requested.get(), counters.settled.get()))
                     };
                     let operated = async {
                         let (done, ()) = tokio::join!(faults, Box::pin(operators.work(&over)));
@@ -244,13 +244,13 @@ impl Settings {
                     done
                 })
             } => both,
-            never = view.show(&board, &tally) => match never {},
+            never = view.show(&board, &counters) => match never {},
             never = locator.watch() => match never {},
             never = pulse.watch() => match never {},
             never = stop_broker(failing_broker, seed) => match never {},
         };
         view.clear();
-        let (ended_ms, asked, settled) = played?;
+        let (ended_ms, requested, settled) = played?;
         say("all riders are done; reading all records back");
         if let Some(cards) = &cards {
             Box::pin(cards.finish(seed)).await;
@@ -260,34 +260,35 @@ impl Settings {
             crate::demo::whole_at_end(nemesis, &client),
             read_back(&client, &seen, seed)
         );
-        let mut violations = checker::judge(&seen, &at_end);
+        let mut violations = checker::check(&seen, &at_end);
         let mut sent = None;
         let mut event_times = BTreeMap::new();
         if let Some((server, bus)) = &mut events {
             if let Err(error) = server.calm().await {
                 say(&format!("the NATS server does not start again: {error}"));
             }
-            let (figures, broken) = bus.finish(&at_end).await;
+            let (figures, of_events) = bus.finish(&at_end).await;
             event_times = bus.times();
-            violations.extend(broken);
+            violations.extend(of_events);
             sent = Some(figures);
         }
         let mut paid = None;
         if let Some(cards) = &cards {
             let mut read = Box::pin(read_payments(cards, &people.drivers, &**clock, seed)).await;
             if let Some(provider) = &self.provider {
-                let node = nemesis.doors().at(0);
+                let node = nemesis.addresses().at(0);
                 read.differences = payments::reconcile(&self.program, provider, node).await;
             }
-            violations.extend(judge_payments(&history.read(), &read));
+            violations.extend(check_payments(&history.read(), &read));
             paid = Some(PaymentFigures::of(&read));
         }
         let mut called = None;
         if let Some(emergencies) = &emergencies {
-            let names = (0..self.nodes).map(|seat| nemesis.cluster().name(seat)).collect();
+            let names =
+                (0..self.nodes).map(|node_index| nemesis.cluster().name(node_index)).collect();
             let read = Box::pin(emergencies.records(names)).await;
             let seen = history.read();
-            violations.extend(judge_incidents(&seen, &read));
+            violations.extend(check_incidents(&seen, &read));
             let began_ms = history.ms(board.began());
             let faults = board.times();
             let disturbed = |at_ms: u64| {
@@ -296,26 +297,27 @@ impl Settings {
             called = Some(IncidentFigures::of(&seen, &read.alarms, disturbed));
         }
         let (operated, mut found) = Box::pin(operators.audit()).await;
-        let counters = nemesis.counters(&client, self.nodes).await;
+        let node_counters = nemesis.counters(&client, self.nodes).await;
         let run = Run { requests: usize::try_from(ended.rides).unwrap_or(usize::MAX), ..run };
         let city = Report::of(CitySources {
             run,
             ended,
             harm: Harm { whole: Some(in_the_end), ..Harm::default() },
             habits,
-            tally: &tally,
+            counters: &counters,
             seen: &seen,
             at_end: &at_end,
-            counters: &counters,
+            node_counters: &node_counters,
             references: Vec::new(),
             violations,
         });
         let phones = Some(PhoneFigures::of(&seen));
         let city = Report { payments: paid, incidents: called, events: sent, phones, ..city };
         let panics = panics(&nemesis.cluster().logs());
-        let journal = self.notices.as_ref().map(NoticeServices::journal).unwrap_or_default();
+        let journal =
+            self.notifications.as_ref().map(NotificationServices::journal).unwrap_or_default();
         if events.is_some() {
-            found.extend(invariants::notices_are_true(&journal, event_times.keys()));
+            found.extend(invariants::notifications_are_true(&journal, event_times.keys()));
         }
         let report = ChaosReport::of(Sources {
             setup: self.setup(network, left_out),
@@ -324,15 +326,15 @@ impl Settings {
             looks: locator.looks(),
             stall_ms: stall.so_far(),
             ended_ms,
-            asked: asked - before.0,
+            requested: requested - before.0,
             settled: settled - before.1,
-            tally: &tally,
+            counters: &counters,
             fallen: board.fallen(),
             panics,
             hopeless: board.is_hopeless(),
             operated,
             found,
-            notice_after_ms: journal.delays(&event_times),
+            notification_after_ms: journal.delays(&event_times),
             journal,
             city,
         });
@@ -350,7 +352,7 @@ impl Settings {
         if !self.kinds.is_empty() {
             centre.centre().set_faults(CentreFaults::ONE_IN_TEN);
         }
-        let addresses = (nemesis.doors(), nemesis.sos_doors());
+        let addresses = (nemesis.addresses(), nemesis.sos_addresses());
         let centre = Arc::clone(centre);
         Ok(Some(Emergencies::new(addresses, centre, history, clock, self.seed)?))
     }

@@ -1,12 +1,12 @@
-//! Executes the faults of both decks. Faults that take nodes away occur one after the other. The
-//! next one waits until every partition has all its replicas, and these have caught up. Faults that
-//! only slow nodes down overlap with them. So a partition only lacks a majority if that is the
-//! purpose of the fault.
+//! Executes the faults of both fault schedules. Faults that take nodes away occur one after the
+//! other. The next one waits until every partition has all its replicas, and these have caught up.
+//! Faults that only slow nodes down overlap with them. So a partition only lacks a majority if that
+//! is the purpose of the fault.
 
 mod links;
 mod nodes;
 
-use super::fault::{Deck, Fault, Kind};
+use super::fault::{Fault, FaultSchedule, Kind};
 use super::fault_record::FaultRecord;
 use super::locate::Locator;
 use super::network::Network;
@@ -40,14 +40,14 @@ const HOPELESS: usize = 3;
 /// How often to check for nodes that ended by themselves, and the pause before they are restarted.
 const MOURN_EVERY: Duration = Duration::from_millis(200);
 const MOURN: Duration = Duration::from_secs(1);
-/// No seat.
+/// No node index.
 const NONE: usize = usize::MAX;
 
 /// Everything that faults need.
 pub(super) struct Stage<'a> {
     pub(super) nemesis: &'a Nemesis,
     pub(super) client: &'a Client,
-    pub(super) tally: &'a ClientCounters,
+    pub(super) counters: &'a ClientCounters,
     pub(super) voice: &'a Voice,
     pub(super) probes: &'a Probes,
     pub(super) locator: &'a Locator,
@@ -67,7 +67,7 @@ pub(super) struct Board {
     now: Mutex<Vec<Kind>>,
     /// Nodes that ended by themselves.
     fallen: Mutex<Vec<String>>,
-    /// The seat whose node is allowed to end by itself.
+    /// The node index whose node is allowed to end by itself.
     may_end: AtomicUsize,
     hopeless: AtomicUsize,
 }
@@ -147,14 +147,17 @@ impl Stage<'_> {
     /// Executes faults of these kinds until the time is over and each kind has occurred. All faults
     /// have ended when this returns. Without kinds, it only waits.
     pub(super) async fn play(&self, kinds: &[Kind], seed: u64) -> Result<(), Failure> {
-        let deck = |beside, name| Deck::new(kinds, beside, SeededRng::of(seed, name));
+        let schedule = |beside, name| FaultSchedule::new(kinds, beside, SeededRng::of(seed, name));
         let both = async {
             tokio::time::sleep(WARM_UP).await;
             if kinds.is_empty() {
                 let left_ms = self.board.ends_ms().saturating_sub(self.board.ms());
                 tokio::time::sleep(Duration::from_millis(left_ms)).await;
             }
-            tokio::try_join!(self.work(deck(false, "chaos")), self.work(deck(true, "chaos beside")))
+            tokio::try_join!(
+                self.work(schedule(false, "chaos")),
+                self.work(schedule(true, "chaos beside"))
+            )
         };
         tokio::select! {
             done = both => done.map(|_| ()),
@@ -162,14 +165,14 @@ impl Stage<'_> {
         }
     }
 
-    async fn work(&self, mut deck: Deck) -> Result<(), Failure> {
-        let mut seen = deck.is_seen();
-        while let Some(fault) = deck.draw() {
+    async fn work(&self, mut schedule: FaultSchedule) -> Result<(), Failure> {
+        let mut seen = schedule.is_seen();
+        while let Some(fault) = schedule.draw() {
             tokio::time::sleep(fault.after).await;
             if self.board.is_over() && seen || self.board.is_hopeless() {
                 break;
             }
-            seen = deck.is_seen();
+            seen = schedule.is_seen();
             let kind = fault.kind;
             self.board.now.lock().push(kind);
             let record = self.inflict(fault).await;
@@ -189,18 +192,18 @@ impl Stage<'_> {
         let kind = fault.kind;
         let beside = fault.beside;
         let partitions = self.nemesis.partitions(self.client).await;
-        let [asked, repeated, late] = self.sums(kind.is_grave());
+        let [requested, repeated, late] = self.sums(kind.is_grave());
         let mut record = FaultRecord {
             kind,
             nodes: Vec::new(),
-            seats: Vec::new(),
+            node_indexes: Vec::new(),
             what: String::new(),
             at_ms: self.board.ms(),
             healed_ms: 0,
             whole_after_ms: None,
             led: 0,
             takeover: Vec::new(),
-            asked: 0,
+            requested: 0,
             repeated: 0,
             late: 0,
             beside,
@@ -208,7 +211,7 @@ impl Stage<'_> {
             skipped: None,
         };
         if kind.is_grave() {
-            self.tally.set_apart(true);
+            self.counters.set_apart(true);
         }
         let done = self.do_it(fault, &partitions, &mut record).await;
         if record.healed_ms == 0 {
@@ -218,11 +221,11 @@ impl Stage<'_> {
             self.converge(&mut record).await;
         }
         if kind.is_grave() {
-            self.tally.set_apart(false);
+            self.counters.set_apart(false);
         }
         done?;
-        let [asked_now, repeated_now, late_now] = self.sums(kind.is_grave());
-        record.asked = asked_now - asked;
+        let [requested_now, repeated_now, late_now] = self.sums(kind.is_grave());
+        record.requested = requested_now - requested;
         record.repeated = repeated_now - repeated;
         record.late = late_now - late;
         Ok(record)
@@ -260,9 +263,10 @@ impl Stage<'_> {
     }
 
     fn sums(&self, grave: bool) -> [u64; 3] {
-        let ClientCounters { asked, retries, no_answer, late, late_apart, .. } = self.tally;
+        let ClientCounters { requested, retries, no_response, late, late_apart, .. } =
+            self.counters;
         let late = if grave { late_apart } else { late };
-        [asked.get(), retries.get() + no_answer.get(), late.get()]
+        [requested.get(), retries.get() + no_response.get(), late.get()]
     }
 
     /// Waits until all replicas have caught up.
@@ -286,22 +290,30 @@ impl Stage<'_> {
         }
     }
 
-    /// Chooses the seat that a fault hits: the one that leads the most partitions, or a random one.
+    /// Chooses the node index that a fault hits: the one that leads the most partitions, or a
+    /// random one.
     fn victim(&self, partitions: &Partitions, fault: &mut Fault) -> usize {
-        let seats = 0..self.nemesis.seats();
+        let node_indexes = 0..self.nemesis.node_count();
         let cluster = self.nemesis.cluster();
-        let any = fault.dice.below(seats.end);
+        let any = fault.rng.below(node_indexes.end);
         if !fault.at_leader {
             return any;
         }
-        seats.max_by_key(|seat| partitions.led_by(&cluster.name(*seat)).len()).unwrap_or(any)
+        node_indexes
+            .max_by_key(|node_index| partitions.led_by(&cluster.name(*node_index)).len())
+            .unwrap_or(any)
     }
 
     /// Records the nodes that a fault hits. Returns the partitions that they led.
-    fn met(&self, seats: &[usize], partitions: &Partitions, record: &mut FaultRecord) -> Vec<u16> {
+    fn met(
+        &self,
+        node_indexes: &[usize],
+        partitions: &Partitions,
+        record: &mut FaultRecord,
+    ) -> Vec<u16> {
         let cluster = self.nemesis.cluster();
-        record.seats = seats.to_vec();
-        record.nodes = seats.iter().map(|seat| cluster.name(*seat)).collect();
+        record.node_indexes = node_indexes.to_vec();
+        record.nodes = node_indexes.iter().map(|node_index| cluster.name(*node_index)).collect();
         let mut led: Vec<u16> =
             record.nodes.iter().flat_map(|node| partitions.led_by(node)).collect();
         led.sort_unstable();
@@ -310,7 +322,7 @@ impl Stage<'_> {
     }
 
     fn others(&self, than: &[usize]) -> Vec<usize> {
-        (0..self.nemesis.seats()).filter(|seat| !than.contains(seat)).collect()
+        (0..self.nemesis.node_count()).filter(|node_index| !than.contains(node_index)).collect()
     }
 
     fn tell(&self, record: &FaultRecord) {
@@ -341,23 +353,26 @@ impl Stage<'_> {
             let ended = self.nemesis.cluster().reap();
             let mut again = Vec::new();
             for (name, status) in ended {
-                let seats = 0..self.nemesis.seats();
-                let seat =
-                    seats.into_iter().find(|seat| self.nemesis.cluster().name(*seat) == name);
-                if seat.is_some_and(|seat| seat == self.board.may_end.load(Ordering::Relaxed)) {
+                let node_indexes = 0..self.nemesis.node_count();
+                let node_index = node_indexes
+                    .into_iter()
+                    .find(|node_index| self.nemesis.cluster().name(*node_index) == name);
+                if node_index.is_some_and(|node_index| {
+                    node_index == self.board.may_end.load(Ordering::Relaxed)
+                }) {
                     continue;
                 }
                 let at_s = self.board.ms() as f64 / 1000.0;
                 let fallen = format!("{name} ended by itself ({status}) at {at_s:.1} s");
                 self.voice.say(&fallen);
                 self.board.fallen.lock().push(fallen);
-                again.extend(seat);
+                again.extend(node_index);
             }
             if !again.is_empty() {
                 tokio::time::sleep(MOURN).await;
             }
-            for seat in again {
-                let spawned: Result<(), ClusterError> = self.nemesis.cluster().spawn(seat);
+            for node_index in again {
+                let spawned: Result<(), ClusterError> = self.nemesis.cluster().spawn(node_index);
                 spawned?;
             }
         }

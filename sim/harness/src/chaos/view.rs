@@ -35,13 +35,13 @@ impl View {
     }
 
     /// Updates the display until it is dropped.
-    pub(super) async fn show(&self, board: &Board, tally: &ClientCounters) -> Infallible {
+    pub(super) async fn show(&self, board: &Board, counters: &ClientCounters) -> Infallible {
         let mut round = 0u32;
-        let mut before = tally.settled.get();
+        let mut before = counters.settled.get();
         loop {
             tokio::time::sleep(EVERY).await;
             round = round.wrapping_add(1);
-            let settled = tally.settled.get();
+            let settled = counters.settled.get();
             let per_s = (settled - before) as f64 / EVERY.as_secs_f64();
             before = settled;
             let message = format!(
@@ -49,9 +49,9 @@ impl View {
                  late {} | on trip {}, completed {}",
                 board.faults(),
                 board.now(),
-                tally.late.get(),
-                tally.on_trip.get(),
-                tally.completed.get(),
+                counters.late.get(),
+                counters.on_trip.get(),
+                counters.completed.get(),
             );
             self.0.set_position(board.ms().min(board.ends_ms()));
             self.0.set_message(message.clone());

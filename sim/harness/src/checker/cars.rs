@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// of each minute, and `parked` is the number of cars.
 ///
 /// A node that does not reach a part of the cluster shows fewer cars. That is not wrong.
-pub fn judge(shown: &BTreeMap<u64, BTreeSet<Point>>, parked: usize) -> Vec<String> {
+pub fn check(shown: &BTreeMap<u64, BTreeSet<Point>>, parked: usize) -> Vec<String> {
     let moved = shown.iter().filter(|(_, places)| places.len() > parked);
     moved
         .map(|(minute, places)| {
@@ -28,8 +28,8 @@ mod tests {
         let other_minute = (8, BTreeSet::from([beyond]));
         let shown = |places| BTreeMap::from([(7, places), other_minute.clone()]);
         let stays = shown(BTreeSet::from([here, there]));
-        assert_eq!(judge(&stays, 2), Vec::<String>::new());
-        let moves = judge(&shown(BTreeSet::from([here, there, beyond])), 2);
+        assert_eq!(check(&stays, 2), Vec::<String>::new());
+        let moves = check(&shown(BTreeSet::from([here, there, beyond])), 2);
         assert_eq!(moves.len(), 1, "{moves:?}");
         assert!(moves[0].contains("minute 7"), "{moves:?}");
     }

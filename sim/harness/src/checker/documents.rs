@@ -34,7 +34,7 @@ pub struct AckedVersion {
 }
 
 /// Returns what is wrong with a whole history, newest version first.
-pub fn judge(acked: &[AckedVersion], history: &[Version]) -> Vec<String> {
+pub fn check(acked: &[AckedVersion], history: &[Version]) -> Vec<String> {
     let mut wrong = Vec::new();
     let numbers: Vec<u64> = history.iter().map(|it| it.version).collect();
     let newest = numbers.first().copied().unwrap_or(0);
@@ -73,12 +73,12 @@ mod tests {
     #[test]
     fn a_version_that_is_missing_or_there_twice_is_named() {
         let acked = |version| AckedVersion { version, why: format!("change {version}") };
-        assert_eq!(judge(&[acked(1), acked(3)], &history(&[3, 2, 1])), Vec::<String>::new());
-        assert_eq!(judge(&[], &[]), Vec::<String>::new());
-        assert_eq!(judge(&[acked(2)], &history(&[3, 1])).len(), 2);
-        assert_eq!(judge(&[acked(2)], &history(&[2, 2, 1])).len(), 2);
+        assert_eq!(check(&[acked(1), acked(3)], &history(&[3, 2, 1])), Vec::<String>::new());
+        assert_eq!(check(&[], &[]), Vec::<String>::new());
+        assert_eq!(check(&[acked(2)], &history(&[3, 1])).len(), 2);
+        assert_eq!(check(&[acked(2)], &history(&[2, 2, 1])).len(), 2);
         let mut nameless = history(&[1]);
         nameless[0].by.clear();
-        assert!(judge(&[], &nameless)[0].contains("no author"));
+        assert!(check(&[], &nameless)[0].contains("no author"));
     }
 }

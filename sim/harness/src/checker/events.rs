@@ -1,5 +1,5 @@
-//! The laws of events. A consumer takes each step of each booking and trip once and in order. No
-//! message is missing, and a repeated one says the same.
+//! The invariants of events. A consumer takes each step of each booking and trip once and in order.
+//! No message is missing, and a repeated one says the same.
 
 use super::Violation;
 use crate::history::AtEnd;
@@ -28,7 +28,7 @@ fn steps(path: &[(TripStatus, u64)]) -> Vec<TripEvent> {
 }
 
 /// Compares what a consumer has taken with the records at the end.
-pub fn judge_events(received: &Received, at_end: &AtEnd) -> Vec<Violation> {
+pub fn check_events(received: &Received, at_end: &AtEnd) -> Vec<Violation> {
     let gaps = received.gaps.iter().map(|id| format!("messages before {id} are missing"));
     let changed = received.changed.iter();
     let changed = changed.map(|[first, repeat]| format!("{first:?} came again as {repeat:?}"));
@@ -97,7 +97,7 @@ mod tests {
             previous_event_id: id(0),
             event_type: topic.to_owned(),
             timestamp: String::new(),
-            booking_id: BookingId::mint(Slot(1), WallMs(1), 1),
+            booking_id: BookingId::generate(Slot(1), WallMs(1), 1),
             city_id: 1,
             content: BTreeMap::new(),
         }
@@ -112,9 +112,9 @@ mod tests {
             AtEnd { bookings: [(created.booking_id, Read::Is(record))].into(), ..AtEnd::default() };
         let mut received = Received::default();
         received.take(created, 0);
-        assert_eq!(judge_events(&received, &at_end).len(), 1);
+        assert_eq!(check_events(&received, &at_end).len(), 1);
         received.take(message(2, "booking.expired"), 0);
-        assert_eq!(judge_events(&received, &at_end), []);
+        assert_eq!(check_events(&received, &at_end), []);
     }
 
     #[test]
@@ -124,9 +124,9 @@ mod tests {
         received.take(first.clone(), 0);
         let previous_event_id = EventId { index: 3, ..first.event_id };
         received.take(Event { previous_event_id, ..first.clone() }, 0);
-        assert_eq!(judge_events(&received, &AtEnd::default()), []);
+        assert_eq!(check_events(&received, &AtEnd::default()), []);
         received.take(Event { city_id: 2, ..first }, 0);
-        assert_eq!(judge_events(&received, &AtEnd::default()).len(), 1);
+        assert_eq!(check_events(&received, &AtEnd::default()).len(), 1);
     }
 
     #[test]

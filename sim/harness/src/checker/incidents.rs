@@ -1,7 +1,7 @@
-//! The laws of emergencies. The evidence is what phones, agents and drivers saw, what the dispatch
-//! centre got, and what each node shows at the end.
+//! The invariants of emergencies. The evidence is what phones, agents and drivers saw, what the
+//! dispatch centre got, and what each node shows at the end.
 //!
-//! 1. **Accepted.** While some node serves, each tap gets an answer within 2 s.
+//! 1. **Accepted.** While some node serves, each tap gets a response within 2 s.
 //! 2. **Durable.** What two disks had when a phone broke is on all nodes at the end.
 //! 3. **Complete.** The trail of a phone that kept sending has no gap.
 //! 4. **Delivered.** 7 s after a tap, the dispatch centre has it, or agents see that they must
@@ -11,18 +11,18 @@
 //! 7. **Private.** Nothing that a driver gets mentions the emergency of their rider.
 
 use super::Violation;
-use crate::history::{IncidentSeen, Seen, What};
+use crate::history::{IncidentObservation, Observation, Operation};
 use crate::sos::records::{AlarmLine, IncidentAtEnd, IncidentsAtEnd};
 use api::IncidentState;
 use proto::IncidentId;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A law of emergencies.
+/// An invariant of emergencies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum IncidentLaw {
-    /// Each tap gets an answer.
+pub enum IncidentInvariant {
+    /// Each tap gets a response.
     Accepted,
     /// Two disks are enough.
     Durable,
@@ -38,7 +38,7 @@ pub enum IncidentLaw {
     Private,
 }
 
-impl IncidentLaw {
+impl IncidentInvariant {
     /// The name in reports.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -53,63 +53,63 @@ impl IncidentLaw {
     }
 }
 
-/// How long a tap may wait for an answer while some node serves.
+/// How long a tap may wait for a response while some node serves.
 const ACCEPTED_WITHIN_MS: u64 = 2_000;
 /// How long the dispatch centre may lack an emergency: 5 s until agents must call, and 2 s for the
 /// next member.
 const DELIVERED_WITHIN_MS: u64 = 7_000;
-/// How late a task is seen: the lists are read once a second, and an answer may take another one.
+/// How late a task is seen: the lists are read once a second, and a response may take another one.
 const LOOK_MS: u64 = 2_000;
 
 /// What clients saw of an incident.
 #[derive(Debug, Default)]
-struct Story {
+struct Timeline {
     /// When each tap was first sent, and whether it opened a closed incident, by the number of its
     /// entry.
     taps: BTreeMap<u32, (u64, bool)>,
-    /// When each tap was first answered.
-    answered: BTreeMap<u32, u64>,
+    /// When each tap got its first response.
+    responded: BTreeMap<u32, u64>,
     /// What two disks had when the phone broke.
     durable: Option<Vec<u32>>,
     /// The number of entries, if the phone has sent all of them.
     complete: Option<u32>,
     /// When agents saw that they must call.
     shown: Vec<u64>,
-    /// When an agent first asked to close it, by the number of taps.
-    close_asked: BTreeMap<u32, u64>,
-    /// When that was answered.
+    /// When an agent first sent a request to close it, by the number of taps.
+    close_requested: BTreeMap<u32, u64>,
+    /// When the response to that arrived.
     closed: BTreeMap<u32, u64>,
 }
 
-/// Collects broken laws.
+/// Collects violations.
 struct Found(Vec<Violation>);
 
 impl Found {
-    fn add(&mut self, rule: IncidentLaw, what: impl Into<String>) {
+    fn add(&mut self, rule: IncidentInvariant, what: impl Into<String>) {
         self.0.push(Violation::Incident { rule, what: what.into() });
     }
 }
 
 /// Checks the emergencies of a run. Returns the violations sorted, without duplicates.
-pub fn judge_incidents(seen: &[Seen], at_end: &IncidentsAtEnd) -> Vec<Violation> {
+pub fn check_incidents(observations: &[Observation], at_end: &IncidentsAtEnd) -> Vec<Violation> {
     let mut found = Found(Vec::new());
-    let stories = stories(seen, &mut found);
-    for (incident, story) in &stories {
-        taps_are_answered(*incident, story, at_end, &mut found);
-        the_centre_is_informed(*incident, story, at_end, &mut found);
-        if story.durable.is_none() && story.complete.is_none() {
+    let timelines = timelines(observations, &mut found);
+    for (incident, timeline) in &timelines {
+        taps_are_responded(*incident, timeline, at_end, &mut found);
+        the_centre_is_informed(*incident, timeline, at_end, &mut found);
+        if timeline.durable.is_none() && timeline.complete.is_none() {
             let what = format!("{incident}: its phone could not finish");
-            found.add(IncidentLaw::Complete, what);
+            found.add(IncidentInvariant::Complete, what);
         }
     }
-    nobody_is_informed_for_nothing(&stories, at_end, &mut found);
+    nobody_is_informed_for_nothing(&timelines, at_end, &mut found);
     for (node, read) in &at_end.nodes {
         let Some(shown) = read.is() else {
             found.0.push(Violation::Unreadable { record: format!("the emergencies of {node}") });
             continue;
         };
-        for (incident, story) in &stories {
-            a_node_has_all(node, (*incident, story), shown.get(incident), &mut found);
+        for (incident, timeline) in &timelines {
+            a_node_has_all(node, (*incident, timeline), shown.get(incident), &mut found);
         }
     }
     nodes_agree(at_end, &mut found);
@@ -119,59 +119,61 @@ pub fn judge_incidents(seen: &[Seen], at_end: &IncidentsAtEnd) -> Vec<Violation>
     found
 }
 
-type Stories = BTreeMap<IncidentId, Story>;
+type Timelines = BTreeMap<IncidentId, Timeline>;
 
-fn of<'a>(stories: &'a mut Stories, incident: &IncidentId) -> &'a mut Story {
-    stories.entry(*incident).or_default()
+fn of<'a>(timelines: &'a mut Timelines, incident: &IncidentId) -> &'a mut Timeline {
+    timelines.entry(*incident).or_default()
 }
 
-fn stories(seen: &[Seen], found: &mut Found) -> Stories {
-    let mut stories = Stories::new();
-    for Seen { at_ms, what } in seen {
-        let What::Incident(what) = what else { continue };
+fn timelines(observations: &[Observation], found: &mut Found) -> Timelines {
+    let mut timelines = Timelines::new();
+    for Observation { at_ms, operation } in observations {
+        let Operation::Incident(what) = operation else { continue };
         let at_ms = *at_ms;
         match what {
-            IncidentSeen::Tapped { incident, entry, reopens } => {
-                of(&mut stories, incident).taps.entry(*entry).or_insert((at_ms, *reopens));
+            IncidentObservation::Tapped { incident, entry, reopens } => {
+                of(&mut timelines, incident).taps.entry(*entry).or_insert((at_ms, *reopens));
             }
-            IncidentSeen::TapAcked { incident, entry } => {
-                of(&mut stories, incident).answered.entry(*entry).or_insert(at_ms);
+            IncidentObservation::TapAcked { incident, entry } => {
+                of(&mut timelines, incident).responded.entry(*entry).or_insert(at_ms);
             }
-            IncidentSeen::Broke { incident, entries } => {
-                of(&mut stories, incident).durable = Some(entries.clone());
+            IncidentObservation::Broke { incident, entries } => {
+                of(&mut timelines, incident).durable = Some(entries.clone());
             }
-            IncidentSeen::Forgot { incident, entries } => {
-                of(&mut stories, incident).complete = Some(*entries);
+            IncidentObservation::Forgot { incident, entries } => {
+                of(&mut timelines, incident).complete = Some(*entries);
             }
-            IncidentSeen::TaskShown { incident } => of(&mut stories, incident).shown.push(at_ms),
-            IncidentSeen::CloseAsked { incident, taps } => {
-                of(&mut stories, incident).close_asked.entry(*taps).or_insert(at_ms);
+            IncidentObservation::TaskShown { incident } => {
+                of(&mut timelines, incident).shown.push(at_ms)
             }
-            IncidentSeen::CloseAcked { incident, taps } => {
-                of(&mut stories, incident).closed.entry(*taps).or_insert(at_ms);
+            IncidentObservation::CloseRequested { incident, taps } => {
+                of(&mut timelines, incident).close_requested.entry(*taps).or_insert(at_ms);
             }
-            IncidentSeen::Leaked { what } => found.add(IncidentLaw::Private, what),
+            IncidentObservation::CloseAcked { incident, taps } => {
+                of(&mut timelines, incident).closed.entry(*taps).or_insert(at_ms);
+            }
+            IncidentObservation::Leaked { what } => found.add(IncidentInvariant::Private, what),
         }
     }
-    stories
+    timelines
 }
 
-fn taps_are_answered(
+fn taps_are_responded(
     incident: IncidentId,
-    story: &Story,
+    timeline: &Timeline,
     at_end: &IncidentsAtEnd,
     found: &mut Found,
 ) {
-    for (entry, (sent_ms, _)) in &story.taps {
+    for (entry, (sent_ms, _)) in &timeline.taps {
         let Some(due_ms) = at_end.reach.first_after(*sent_ms, ACCEPTED_WITHIN_MS) else { continue };
-        let answered_ms = story.answered.get(entry);
-        if answered_ms.is_none_or(|at| *at > due_ms) {
-            let answered = answered_ms.map_or("never".to_owned(), |at| format!("at {at} ms"));
+        let responded_ms = timeline.responded.get(entry);
+        if responded_ms.is_none_or(|at| *at > due_ms) {
+            let responded = responded_ms.map_or("never".to_owned(), |at| format!("at {at} ms"));
             let what = format!(
-                "{incident}: tap {entry} was sent at {sent_ms} ms and answered {answered}, although a \
+                "{incident}: tap {entry} was sent at {sent_ms} ms and acknowledged {responded}, although a \
                  node served until {due_ms} ms"
             );
-            found.add(IncidentLaw::Accepted, what);
+            found.add(IncidentInvariant::Accepted, what);
         }
     }
 }
@@ -179,18 +181,18 @@ fn taps_are_answered(
 /// Checks each tap that opened the incident: the first one, and those after a closing.
 fn the_centre_is_informed(
     incident: IncidentId,
-    story: &Story,
+    timeline: &Timeline,
     at_end: &IncidentsAtEnd,
     found: &mut Found,
 ) {
-    for (before, (sent_ms, reopens)) in (0u32..).zip(story.taps.values()) {
+    for (before, (sent_ms, reopens)) in (0u32..).zip(timeline.taps.values()) {
         if before > 0 && !reopens {
             continue;
         }
         let due_ms = at_end.reach.first_after(*sent_ms, DELIVERED_WITHIN_MS);
         let Some(due_ms) = due_ms else { continue };
         let ends_before = |(taps, at): (&u32, &u64)| *taps > before && *at < due_ms;
-        if story.close_asked.iter().any(ends_before) {
+        if timeline.close_requested.iter().any(ends_before) {
             continue;
         }
         let mut alarms = at_end.alarms.iter();
@@ -198,66 +200,71 @@ fn the_centre_is_informed(
             alarm.incident == incident && alarm.round == before && alarm.at_ms <= due_ms
         });
         let seen_by = *sent_ms..=due_ms + LOOK_MS;
-        if !informed && !story.shown.iter().any(|at| seen_by.contains(at)) {
+        if !informed && !timeline.shown.iter().any(|at| seen_by.contains(at)) {
             let what = format!(
                 "{incident}: after the tap at {sent_ms} ms, neither the dispatch centre nor agents \
                  had it at {due_ms} ms"
             );
-            found.add(IncidentLaw::Delivered, what);
+            found.add(IncidentInvariant::Delivered, what);
         }
     }
 }
 
 /// Checks that the dispatch centre gets an emergency again only after an agent has closed it.
-fn nobody_is_informed_for_nothing(stories: &Stories, at_end: &IncidentsAtEnd, found: &mut Found) {
+fn nobody_is_informed_for_nothing(
+    timelines: &Timelines,
+    at_end: &IncidentsAtEnd,
+    found: &mut Found,
+) {
     for AlarmLine { incident, round, at_ms } in &at_end.alarms {
-        let story = stories.get(incident);
-        let is_due = story.is_some_and(|it| *round == 0 || it.close_asked.contains_key(round));
+        let timeline = timelines.get(incident);
+        let is_due =
+            timeline.is_some_and(|it| *round == 0 || it.close_requested.contains_key(round));
         if !is_due {
             let what = format!(
                 "{incident}: the centre got it at {at_ms} ms for round {round}, which nobody began"
             );
-            found.add(IncidentLaw::Delivered, what);
+            found.add(IncidentInvariant::Delivered, what);
         }
     }
 }
 
 fn a_node_has_all(
     node: &str,
-    (incident, story): (IncidentId, &Story),
+    (incident, timeline): (IncidentId, &Timeline),
     shown: Option<&IncidentAtEnd>,
     found: &mut Found,
 ) {
     let Some(IncidentAtEnd { state, taps, trail, .. }) = shown else {
-        // Without an answer, nobody has promised to store it.
-        if !story.answered.is_empty() {
-            found.add(IncidentLaw::Merged, format!("{incident} is missing on {node}"));
+        // Without a response, nobody has promised to store it.
+        if !timeline.responded.is_empty() {
+            found.add(IncidentInvariant::Merged, format!("{incident} is missing on {node}"));
         }
         return;
     };
-    let durable: BTreeSet<u32> = story.durable.iter().flatten().copied().collect();
+    let durable: BTreeSet<u32> = timeline.durable.iter().flatten().copied().collect();
     if !durable.is_subset(trail) {
         let lost: Vec<&u32> = durable.difference(trail).collect();
         let what = format!("{incident}: {node} lacks the entries {lost:?}, which two disks had");
-        found.add(IncidentLaw::Durable, what);
+        found.add(IncidentInvariant::Durable, what);
     }
-    if let Some(entries) = story.complete
+    if let Some(entries) = timeline.complete
         && !trail.iter().copied().eq(0..entries)
     {
         let lost: Vec<u32> = (0..entries).filter(|n| !trail.contains(n)).collect();
         let what = format!("{incident}: of {entries} entries, {node} lacks {lost:?}");
-        found.add(IncidentLaw::Complete, what);
+        found.add(IncidentInvariant::Complete, what);
     }
     let is_closed = *state == IncidentState::Closed;
     let most = |closings: &BTreeMap<u32, u64>| closings.keys().next_back().copied().unwrap_or(0);
-    if is_closed && most(&story.close_asked) < *taps {
-        let known = most(&story.close_asked);
+    if is_closed && most(&timeline.close_requested) < *taps {
+        let known = most(&timeline.close_requested);
         let what = format!("{incident} is closed on {node} with {taps} taps; agents knew {known}");
-        found.add(IncidentLaw::ClosedByPeople, what);
+        found.add(IncidentInvariant::ClosedByPeople, what);
     }
-    if !is_closed && most(&story.closed) >= *taps {
+    if !is_closed && most(&timeline.closed) >= *taps {
         let what = format!("{incident} is {state:?} on {node}, although an agent closed it");
-        found.add(IncidentLaw::ClosedByPeople, what);
+        found.add(IncidentInvariant::ClosedByPeople, what);
     }
 }
 
@@ -272,7 +279,7 @@ fn nodes_agree(at_end: &IncidentsAtEnd, found: &mut Found) {
             if one != other {
                 let [one, other] = [one, other].map(summary);
                 let what = format!("{incident} is {one} on {first}, and {other} on {node}");
-                found.add(IncidentLaw::Merged, what);
+                found.add(IncidentInvariant::Merged, what);
             }
         }
     }

@@ -1,10 +1,10 @@
-//! The history, indexed for the laws.
+//! The history, indexed for the invariants.
 
-use crate::history::{Seen, Step, What};
+use crate::history::{Observation, Operation, Step};
 use proto::{BookingId, DriverId, RiderId, TripId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// An accept that was answered with a trip.
+/// An accept that got a trip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Accept {
     pub(super) at_ms: u64,
@@ -19,76 +19,76 @@ pub(super) struct Index {
     pub(super) drivers: BTreeSet<DriverId>,
     pub(super) bookings: BTreeMap<BookingId, RiderId>,
     pub(super) cancelled: BTreeSet<BookingId>,
-    pub(super) unanswered: BTreeSet<RiderId>,
+    pub(super) pending: BTreeSet<RiderId>,
     pub(super) accepts: Vec<Accept>,
     pub(super) steps: BTreeSet<(TripId, DriverId, Step)>,
-    end_asked: BTreeMap<TripId, u64>,
-    cancel_asked: BTreeMap<BookingId, u64>,
+    end_requested: BTreeMap<TripId, u64>,
+    cancel_requested: BTreeMap<BookingId, u64>,
     /// For each booking: the drivers who were shown an offer of it, with the time.
     offers_seen: BTreeMap<BookingId, Vec<(u64, DriverId)>>,
 }
 
 impl Index {
-    pub(super) fn of(seen: &[Seen]) -> Self {
+    pub(super) fn of(observations: &[Observation]) -> Self {
         let mut index = Self::default();
-        for Seen { at_ms, what } in seen {
-            index.add(*at_ms, what);
+        for Observation { at_ms, operation } in observations {
+            index.add(*at_ms, operation);
         }
         index
     }
 
-    fn add(&mut self, at_ms: u64, what: &What) {
+    fn add(&mut self, at_ms: u64, what: &Operation) {
         match what {
-            What::DriverAcked { driver } => {
+            Operation::DriverAcked { driver } => {
                 self.drivers.insert(*driver);
             }
-            What::BookingAcked { booking, rider, asked_ms: _ } => {
+            Operation::BookingAcked { booking, rider, sent_ms: _ } => {
                 self.bookings.insert(*booking, *rider);
             }
-            What::BookingUnsettled { rider } => {
-                self.unanswered.insert(*rider);
+            Operation::BookingUnsettled { rider } => {
+                self.pending.insert(*rider);
             }
-            What::CancelAsked { booking } => {
-                self.cancel_asked.entry(*booking).or_insert(at_ms);
+            Operation::CancelRequested { booking } => {
+                self.cancel_requested.entry(*booking).or_insert(at_ms);
             }
-            What::CancelAcked { booking } => {
+            Operation::CancelAcked { booking } => {
                 self.cancelled.insert(*booking);
             }
-            What::AcceptAcked { offer: _, booking, trip, driver } => {
+            Operation::AcceptAcked { offer: _, booking, trip, driver } => {
                 let booking = *booking;
                 let trip = *trip;
                 let driver = *driver;
                 self.accepts.push(Accept { at_ms, booking, trip, driver });
             }
-            What::StepAsked { trip, driver: _, step: Step::End } => {
-                self.end_asked.entry(*trip).or_insert(at_ms);
+            Operation::StepRequested { trip, driver: _, step: Step::End } => {
+                self.end_requested.entry(*trip).or_insert(at_ms);
             }
-            What::StepAcked { trip, driver, step } => {
+            Operation::StepAcked { trip, driver, step } => {
                 self.steps.insert((*trip, *driver, *step));
             }
-            What::OfferSeen { booking, driver, .. } => {
+            Operation::OfferSeen { booking, driver, .. } => {
                 self.offers_seen.entry(*booking).or_default().push((at_ms, *driver));
             }
-            What::StepAsked { step: Step::Arrive | Step::Start, .. }
-            | What::Shown(_)
-            | What::Payment(_)
-            | What::Incident(_)
-            | What::Phone(_)
-            | What::Refused { .. }
-            | What::Unsettled { .. }
-            | What::Priced { .. } => {}
+            Operation::StepRequested { step: Step::Arrive | Step::Start, .. }
+            | Operation::Shown(_)
+            | Operation::Payment(_)
+            | Operation::Incident(_)
+            | Operation::Phone(_)
+            | Operation::Refused { .. }
+            | Operation::Unsettled { .. }
+            | Operation::Priced { .. } => {}
         }
     }
 
-    /// The earliest time at which a trip may have been over: when a client first asked to end or
-    /// cancel it.
+    /// The earliest time at which a trip may have been over: when a client first sent a request to
+    /// end or cancel it.
     pub(super) fn over_from(&self, trip: TripId, booking: BookingId) -> u64 {
-        let asked = [self.end_asked.get(&trip), self.cancel_asked.get(&booking)];
-        asked.into_iter().flatten().copied().min().unwrap_or(u64::MAX)
+        let requested = [self.end_requested.get(&trip), self.cancel_requested.get(&booking)];
+        requested.into_iter().flatten().copied().min().unwrap_or(u64::MAX)
     }
 
     /// The earliest time at which the booking of a trip may have changed to a better driver: when
-    /// another driver was shown an offer after this one. The answer to this driver's accept may
+    /// another driver was shown an offer after this one. The response to this driver's accept may
     /// arrive later than that.
     pub(super) fn left_from(&self, accept: &Accept) -> u64 {
         let seen = || self.offers_seen.get(&accept.booking).into_iter().flatten();

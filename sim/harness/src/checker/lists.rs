@@ -2,10 +2,10 @@
 //! booking that was there all the time is in the list exactly once.
 //!
 //! The list is that of all bookings with a driver. By the clients, a booking certainly has a driver
-//! from the answer to the accept until a client first asks to end or cancel the ride.
+//! from the response to the accept until a client first sends a request to end or cancel the ride.
 
 use super::index::{Accept, Index};
-use crate::history::{Seen, Step};
+use crate::history::{Observation, Step};
 use proto::BookingId;
 use std::collections::BTreeMap;
 
@@ -30,8 +30,8 @@ pub struct Checked {
 }
 
 /// Compares lists with what was acknowledged to riders and drivers.
-pub fn judge(seen: &[Seen], lists: &[WholeList]) -> Checked {
-    let assigned = assigned(&Index::of(seen));
+pub fn check(observations: &[Observation], lists: &[WholeList]) -> Checked {
+    let assigned = assigned(&Index::of(observations));
     let mut checked = Checked::default();
     for WholeList { from_ms, to_ms, bookings } in lists {
         let list = format!("the list that was read from {from_ms} to {to_ms} ms");
@@ -73,25 +73,31 @@ fn assigned(index: &Index) -> BTreeMap<BookingId, (u64, u64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::What;
+    use crate::history::Operation;
     use proto::{DriverId, OfferId, Slot, TripId, WallMs};
 
     fn booking(n: u64) -> BookingId {
-        BookingId::mint(Slot(1), WallMs(1), n)
+        BookingId::generate(Slot(1), WallMs(1), n)
     }
 
     /// Booking `n` has a driver between these times.
-    fn ride(n: u64, from_ms: u64, to_ms: u64) -> [Seen; 3] {
+    fn ride(n: u64, from_ms: u64, to_ms: u64) -> [Observation; 3] {
         let booking = booking(n);
-        let trip = TripId::mint(Slot(1), WallMs(1), n);
+        let trip = TripId::generate(Slot(1), WallMs(1), n);
         let driver = DriverId::from_raw(n);
-        let offer = OfferId::mint(Slot(1), WallMs(1), n);
+        let offer = OfferId::generate(Slot(1), WallMs(1), n);
         let step = Step::End;
-        let accepted = What::AcceptAcked { offer, booking, trip, driver };
+        let accepted = Operation::AcceptAcked { offer, booking, trip, driver };
         [
-            Seen { at_ms: from_ms, what: accepted },
-            Seen { at_ms: to_ms, what: What::StepAsked { trip, driver, step } },
-            Seen { at_ms: to_ms + 5, what: What::StepAcked { trip, driver, step } },
+            Observation { at_ms: from_ms, operation: accepted },
+            Observation {
+                at_ms: to_ms,
+                operation: Operation::StepRequested { trip, driver, step },
+            },
+            Observation {
+                at_ms: to_ms + 5,
+                operation: Operation::StepAcked { trip, driver, step },
+            },
         ]
     }
 
@@ -100,7 +106,7 @@ mod tests {
     fn check(listed: &[u64]) -> Checked {
         let rides = [ride(1, 10, 100), ride(2, 19, 61), ride(3, 10, 50), ride(4, 30, 100)];
         let bookings = listed.iter().copied().map(booking).collect();
-        judge(&rides.concat(), &[WholeList { from_ms: 20, to_ms: 60, bookings }])
+        super::check(&rides.concat(), &[WholeList { from_ms: 20, to_ms: 60, bookings }])
     }
 
     #[test]
@@ -126,11 +132,14 @@ mod tests {
     }
 
     #[test]
-    fn a_booking_is_not_expected_once_its_rider_asked_to_cancel() {
+    fn a_booking_is_not_expected_once_its_rider_requested_to_cancel() {
         let mut seen = ride(1, 10, 100).to_vec();
         let list = WholeList { from_ms: 20, to_ms: 60, bookings: Vec::new() };
-        assert_eq!(judge(&seen, std::slice::from_ref(&list)).wrong.len(), 1);
-        seen.push(Seen { at_ms: 40, what: What::CancelAsked { booking: booking(1) } });
-        assert_eq!(judge(&seen, &[list]), Checked::default());
+        assert_eq!(super::check(&seen, std::slice::from_ref(&list)).wrong.len(), 1);
+        seen.push(Observation {
+            at_ms: 40,
+            operation: Operation::CancelRequested { booking: booking(1) },
+        });
+        assert_eq!(super::check(&seen, &[list]), Checked::default());
     }
 }

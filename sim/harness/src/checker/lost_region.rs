@@ -2,12 +2,12 @@
 //!
 //! Each observation before the clients moved comes from the lost region, and each later one from
 //! the next. A trip may be missing there if it was over, or if no phone had a copy. A booking may
-//! be missing if it had no such trip. What remains of the history must obey all other laws, as if
-//! there had been one region.
+//! be missing if it had no such trip. What remains of the history must obey all other invariants,
+//! as if there had been one region.
 
 use super::Violation;
-use super::phones::PhoneLaw;
-use crate::history::{AtEnd, PhoneSeen, Read, Seen, Step, TripAtEnd, What};
+use super::phones::PhoneInvariant;
+use crate::history::{AtEnd, Observation, Operation, PhoneObservation, Read, Step, TripAtEnd};
 use api::TripStatus;
 use proto::{RiderId, TripId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ pub struct LostRegion {
     /// The riders who booked in both regions.
     pub booked_again: BTreeSet<RiderId>,
     /// The history without what may be lost.
-    pub kept: Vec<Seen>,
+    pub kept: Vec<Observation>,
 }
 
 /// The newest copy of a trip.
@@ -41,49 +41,49 @@ struct Newest {
 
 /// What was known about trips in the lost region.
 #[derive(Debug, Default)]
-struct Known {
+struct KnownTrips {
     trips: BTreeSet<TripId>,
     ended: BTreeSet<TripId>,
     copies: BTreeMap<TripId, Newest>,
     riders: BTreeSet<RiderId>,
 }
 
-impl Known {
-    fn of(seen: &[Seen]) -> Self {
+impl KnownTrips {
+    fn of(observations: &[Observation]) -> Self {
         let mut known = Self::default();
-        for Seen { what, .. } in seen {
-            match what {
-                What::BookingAcked { rider, .. } => {
+        for Observation { operation, .. } in observations {
+            match operation {
+                Operation::BookingAcked { rider, .. } => {
                     known.riders.insert(*rider);
                 }
-                What::AcceptAcked { trip, .. } => {
+                Operation::AcceptAcked { trip, .. } => {
                     known.trips.insert(*trip);
                 }
-                What::StepAcked { trip, step, .. } => {
+                Operation::StepAcked { trip, step, .. } => {
                     known.trips.insert(*trip);
                     if *step == Step::End {
                         known.ended.insert(*trip);
                     }
                 }
-                What::Phone(PhoneSeen::Stored { trip, step, over, .. }) => {
+                Operation::Phone(PhoneObservation::Stored { trip, step, over, .. }) => {
                     known.trips.insert(*trip);
                     let copy = Newest { over: *over, step: *step };
                     let newest = known.copies.entry(*trip).or_insert(copy);
                     *newest = copy.max(*newest);
                 }
-                What::DriverAcked { .. }
-                | What::BookingUnsettled { .. }
-                | What::CancelAsked { .. }
-                | What::CancelAcked { .. }
-                | What::OfferSeen { .. }
-                | What::StepAsked { .. }
-                | What::Shown(_)
-                | What::Refused { .. }
-                | What::Unsettled { .. }
-                | What::Priced { .. }
-                | What::Payment(_)
-                | What::Incident(_)
-                | What::Phone(PhoneSeen::Moved { .. }) => {}
+                Operation::DriverAcked { .. }
+                | Operation::BookingUnsettled { .. }
+                | Operation::CancelRequested { .. }
+                | Operation::CancelAcked { .. }
+                | Operation::OfferSeen { .. }
+                | Operation::StepRequested { .. }
+                | Operation::Shown(_)
+                | Operation::Refused { .. }
+                | Operation::Unsettled { .. }
+                | Operation::Priced { .. }
+                | Operation::Payment(_)
+                | Operation::Incident(_)
+                | Operation::Phone(PhoneObservation::Moved { .. }) => {}
             }
         }
         known
@@ -92,11 +92,13 @@ impl Known {
 
 impl LostRegion {
     /// Compares a run in which clients moved to another region with the records there.
-    pub fn of(seen: &[Seen], at_end: &AtEnd) -> Self {
-        let moved = |one: &Seen| matches!(one.what, What::Phone(PhoneSeen::Moved { .. }));
-        let moved = seen.iter().position(moved).unwrap_or(seen.len());
-        let (before, after) = seen.split_at(moved);
-        let known = Known::of(before);
+    pub fn of(observations: &[Observation], at_end: &AtEnd) -> Self {
+        let moved = |one: &Observation| {
+            matches!(one.operation, Operation::Phone(PhoneObservation::Moved { .. }))
+        };
+        let moved = observations.iter().position(moved).unwrap_or(observations.len());
+        let (before, after) = observations.split_at(moved);
+        let known = KnownTrips::of(before);
         let is_over = |trip: &TripId| {
             known.ended.contains(trip) || known.copies.get(trip).is_some_and(|copy| copy.over)
         };
@@ -120,25 +122,26 @@ impl LostRegion {
                 lost.restored.insert(*trip);
             }
         }
-        lost.booked_again = Known::of(after).riders.intersection(&known.riders).copied().collect();
-        let kept = before.iter().filter(|one| must_be_kept(&one.what, at_end));
+        lost.booked_again =
+            KnownTrips::of(after).riders.intersection(&known.riders).copied().collect();
+        let kept = before.iter().filter(|one| must_be_kept(&one.operation, at_end));
         lost.kept = kept.chain(after).cloned().collect();
         lost
     }
 
-    /// Returns the broken laws of the loss. [`super::judge`] finds all others in the kept history.
-    pub fn judge(&self) -> Vec<Violation> {
+    /// Returns the violations of the loss. [`super::check`] finds all others in the kept history.
+    pub fn check(&self) -> Vec<Violation> {
         let mut found = Vec::new();
         if self.restored.len() * 10_000 < self.stored.len() * RESTORED_MIN_BP {
             let missing = self.stored.difference(&self.restored);
             found.extend(missing.map(|trip| {
                 let what = format!("trip {trip} was on a phone, but the next region lacks it");
-                PhoneLaw::Restored.broken(what)
+                PhoneInvariant::Restored.violations(what)
             }));
         }
         found.extend(self.came_back.iter().map(|trip| {
             let what = format!("trip {trip} was over on a phone, but the next region has it");
-            PhoneLaw::Over.broken(what)
+            PhoneInvariant::Over.violations(what)
         }));
         found
     }
@@ -150,67 +153,67 @@ fn is_alive(record: &TripAtEnd) -> bool {
 }
 
 /// Whether an observation in the lost region must agree with the records of the next one.
-fn must_be_kept(what: &What, at_end: &AtEnd) -> bool {
+fn must_be_kept(what: &Operation, at_end: &AtEnd) -> bool {
     let trip = |trip: &TripId| at_end.trips.get(trip).and_then(Read::is).is_some_and(is_alive);
     match what {
-        What::BookingAcked { booking, .. }
-        | What::CancelAsked { booking }
-        | What::CancelAcked { booking } => {
+        Operation::BookingAcked { booking, .. }
+        | Operation::CancelRequested { booking }
+        | Operation::CancelAcked { booking } => {
             at_end.bookings.get(booking).and_then(Read::is).is_some()
         }
-        What::AcceptAcked { trip: id, .. }
-        | What::StepAsked { trip: id, .. }
-        | What::StepAcked { trip: id, .. }
-        | What::Phone(PhoneSeen::Stored { trip: id, .. }) => trip(id),
+        Operation::AcceptAcked { trip: id, .. }
+        | Operation::StepRequested { trip: id, .. }
+        | Operation::StepAcked { trip: id, .. }
+        | Operation::Phone(PhoneObservation::Stored { trip: id, .. }) => trip(id),
         // The next region may lack the last steps until the driver repeats them.
-        What::Shown(_) => false,
-        What::DriverAcked { .. }
-        | What::BookingUnsettled { .. }
-        | What::OfferSeen { .. }
-        | What::Refused { .. }
-        | What::Unsettled { .. }
-        | What::Priced { .. }
-        | What::Payment(_)
-        | What::Incident(_)
-        | What::Phone(PhoneSeen::Moved { .. }) => true,
+        Operation::Shown(_) => false,
+        Operation::DriverAcked { .. }
+        | Operation::BookingUnsettled { .. }
+        | Operation::OfferSeen { .. }
+        | Operation::Refused { .. }
+        | Operation::Unsettled { .. }
+        | Operation::Priced { .. }
+        | Operation::Payment(_)
+        | Operation::Incident(_)
+        | Operation::Phone(PhoneObservation::Moved { .. }) => true,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checker::judge;
+    use crate::checker::check;
     use crate::history::{BookingAtEnd, DriverAtEnd};
     use api::BookingStatus;
     use proto::{BookingId, DriverId, OfferId, Slot, WallMs};
 
     fn booking(n: u64) -> BookingId {
-        BookingId::mint(Slot(1), WallMs(1), n)
+        BookingId::generate(Slot(1), WallMs(1), n)
     }
     fn trip(n: u64) -> TripId {
-        TripId::mint(Slot(1), WallMs(1), n)
+        TripId::generate(Slot(1), WallMs(1), n)
     }
 
     /// Four rides: one is over, one is under way without a copy, and two are under way on phones.
     /// The next region has the last two.
     struct Run {
-        seen: Vec<Seen>,
+        seen: Vec<Observation>,
         at_end: AtEnd,
     }
 
     impl Run {
-        fn see(&mut self, what: What) {
+        fn see(&mut self, operation: Operation) {
             let at_ms = self.seen.len() as u64 * 10;
-            self.seen.push(Seen { at_ms, what });
+            self.seen.push(Observation { at_ms, operation });
         }
 
         fn begin(&mut self, n: u64) {
             let driver = DriverId::from_raw(n);
             let rider = RiderId::from_raw(n);
-            self.see(What::DriverAcked { driver });
-            self.see(What::BookingAcked { booking: booking(n), rider, asked_ms: 0 });
-            let offer = OfferId::mint(Slot(1), WallMs(1), n);
-            self.see(What::AcceptAcked { offer, booking: booking(n), trip: trip(n), driver });
+            self.see(Operation::DriverAcked { driver });
+            self.see(Operation::BookingAcked { booking: booking(n), rider, sent_ms: 0 });
+            let offer = OfferId::generate(Slot(1), WallMs(1), n);
+            self.see(Operation::AcceptAcked { offer, booking: booking(n), trip: trip(n), driver });
             let record = DriverAtEnd { trip: None, booking: None, next: None };
             self.at_end.drivers.insert(driver, Read::Is(record));
             self.at_end.bookings.insert(booking(n), Read::Missing("421".into()));
@@ -220,16 +223,16 @@ mod tests {
         fn step(&mut self, n: u64, step: Step) {
             let trip = trip(n);
             let driver = DriverId::from_raw(n);
-            self.see(What::StepAsked { trip, driver, step });
-            self.see(What::StepAcked { trip, driver, step });
+            self.see(Operation::StepRequested { trip, driver, step });
+            self.see(Operation::StepAcked { trip, driver, step });
         }
 
         fn store(&mut self, n: u64, step: u32, over: bool) {
             let trip = trip(n);
             let driver = DriverId::from_raw(n);
             let stored =
-                PhoneSeen::Stored { trip, driver, step, over, bytes: 800, readable: false };
-            self.see(What::Phone(stored));
+                PhoneObservation::Stored { trip, driver, step, over, bytes: 800, readable: false };
+            self.see(Operation::Phone(stored));
         }
 
         /// The next region has the trip, with this many steps.
@@ -270,27 +273,27 @@ mod tests {
             run.store(4, 1, false);
             // This step is not on the phone, so the driver repeats it.
             run.step(4, Step::Arrive);
-            run.see(What::Phone(PhoneSeen::Moved { region: 2 }));
+            run.see(Operation::Phone(PhoneObservation::Moved { region: 2 }));
             let rider = RiderId::from_raw(2);
-            run.see(What::BookingAcked { booking: booking(5), rider, asked_ms: 0 });
+            run.see(Operation::BookingAcked { booking: booking(5), rider, sent_ms: 0 });
             run.keep(3, 4);
             run.keep(4, 4);
             run.keep(5, 4);
             run
         }
 
-        fn broken(&self) -> Vec<&'static str> {
+        fn violations(&self) -> Vec<&'static str> {
             let lost = LostRegion::of(&self.seen, &self.at_end);
-            let mut found = lost.judge();
-            found.extend(judge(&lost.kept, &self.at_end));
-            found.iter().map(Violation::law).collect()
+            let mut found = lost.check();
+            found.extend(check(&lost.kept, &self.at_end));
+            found.iter().map(Violation::invariant).collect()
         }
     }
 
     #[test]
     fn what_was_over_or_on_no_phone_may_be_lost() {
         let run = Run::new();
-        assert_eq!(run.broken(), Vec::<&str>::new());
+        assert_eq!(run.violations(), Vec::<&str>::new());
         let lost = LostRegion::of(&run.seen, &run.at_end);
         assert_eq!(lost.under_way, BTreeSet::from([trip(2), trip(3), trip(4)]));
         assert_eq!(lost.stored, BTreeSet::from([trip(3), trip(4)]));
@@ -303,22 +306,22 @@ mod tests {
         let mut run = Run::new();
         run.at_end.trips.insert(trip(3), Read::Missing("421".into()));
         run.at_end.bookings.insert(booking(3), Read::Missing("421".into()));
-        assert_eq!(run.broken(), ["not restored"]);
+        assert_eq!(run.violations(), ["not restored"]);
     }
 
     #[test]
     fn a_trip_that_was_over_must_not_come_back() {
         let mut run = Run::new();
         run.keep(1, 4);
-        assert_eq!(run.broken(), ["came back"]);
+        assert_eq!(run.violations(), ["came back"]);
     }
 
     #[test]
     fn a_restored_trip_has_all_steps_of_its_copy() {
         let mut run = Run::new();
         run.keep(3, 1);
-        let broken = run.broken();
-        assert!(broken.contains(&"behind the phone"), "{broken:?}");
-        assert!(broken.contains(&"not restored"), "{broken:?}");
+        let violations = run.violations();
+        assert!(violations.contains(&"behind the phone"), "{violations:?}");
+        assert!(violations.contains(&"not restored"), "{violations:?}");
     }
 }

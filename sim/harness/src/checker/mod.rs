@@ -1,17 +1,17 @@
 //! Checks a run. The input is what the clients observed ([`crate::history`]) and the records at the
 //! end ([`crate::clients::readback`]). The checker does not depend on how the cluster works, and is
-//! a pure function of these two. Its laws:
+//! a pure function of these two. Its invariants:
 //!
 //! 1. **Nothing acknowledged is missing.** Every driver, booking, assignment, arrival, start, end
 //!    and cancellation that was acknowledged to a client is in the final state.
 //! 2. **No driver has two trips at once.** By the clients: a driver certainly has a trip from the
-//!    201 answer until they *first ask* to end it, or its rider first asks to cancel it. By the
-//!    final state: from the first to the last transition of each trip.
+//!    201 response until they *first request* to end it, or its rider first requests to cancel it.
+//!    By the final state: from the first to the last transition of each trip.
 //! 3. **No booking has two drivers**, by accepts or by trips that were not cancelled. It may change
 //!    from a driver on the way to a better one, at the moment in which it gets that one.
-//! 4. **Every booking ends**, and every rider who booked got an answer.
-//! 5. **Answers never go back**: a request that is sent after an answer never shows an older state
-//!    (`linear.rs`).
+//! 4. **Every booking ends**, and every rider who booked got a response.
+//! 5. **Responses never go back**: a request that is sent after a response never shows an older
+//!    state (`linear.rs`).
 //! 6. **No driver stays committed**, neither to a trip that is over, nor to a next ride whose
 //!    booking is over.
 //! 7. **No booking has a higher surge** than its rider was shown.
@@ -20,11 +20,12 @@
 //! [`cities`] and [`documents`] check what operators configure, for runs in which they do.
 //! [`lists`] checks the lists that they read, [`cars`] the map of riders, and [`surge`] quotes.
 //!
-//! Payments ([`payments`]), emergencies ([`incidents`]) and events ([`events`]) have laws of their
-//! own.
+//! Payments ([`payments`]), emergencies ([`incidents`]) and events ([`events`]) have invariants of
+//! their own.
 //!
-//! The intervals of law 2 are the shortest that the evidence allows. So a slow answer of a correct
-//! cluster never counts as a violation. A real overlap lasts as long as a ride, and is still found.
+//! The intervals of invariant 2 are the shortest that the evidence allows. So a slow response of a
+//! correct cluster never counts as a violation. A real overlap lasts as long as a ride, and is
+//! still found.
 
 pub mod cars;
 pub mod cities;
@@ -42,13 +43,13 @@ pub mod surge;
 mod tests;
 
 use crate::clients::readback::{is_bound_to_an_end, is_stuck};
-use crate::history::{AtEnd, BookingAtEnd, Read, Seen, Step, TripAtEnd, What};
+use crate::history::{AtEnd, BookingAtEnd, Observation, Operation, Read, Step, TripAtEnd};
 use api::text::serialize as as_text;
 use api::{BookingStatus, TripStatus};
-use incidents::IncidentLaw;
+use incidents::IncidentInvariant;
 use index::Index;
-use payments::PaymentLaw;
-use phones::PhoneLaw;
+use payments::PaymentInvariant;
+use phones::PhoneInvariant;
 use proto::{BookingId, DriverId, RiderId, TripId};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -58,24 +59,24 @@ use std::fmt;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Evidence {
-    /// The answers to clients.
+    /// The responses to clients.
     Acks,
     /// The records at the end.
     Records,
 }
 
-/// A broken law, with the ids of all records concerned.
+/// A violation, with the ids of all records concerned.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(tag = "law", rename_all = "snake_case")]
+#[serde(tag = "invariant", rename_all = "snake_case")]
 pub enum Violation {
-    /// Law 1: something acknowledged is missing.
+    /// Invariant 1: something acknowledged is missing.
     Lost {
         /// What was acknowledged.
         acked: String,
         /// What the final state has instead.
         found: String,
     },
-    /// Law 2: a driver had two trips at once.
+    /// Invariant 2: a driver had two trips at once.
     TwoTrips {
         /// The driver.
         #[serde(serialize_with = "as_text")]
@@ -90,7 +91,7 @@ pub enum Violation {
         from_ms: u64,
         evidence: Evidence,
     },
-    /// Law 3: a booking had two drivers.
+    /// Invariant 3: a booking had two drivers.
     TwoDrivers {
         /// The booking.
         #[serde(serialize_with = "as_text")]
@@ -101,7 +102,7 @@ pub enum Violation {
         second: String,
         evidence: Evidence,
     },
-    /// Law 4: a booking did not end.
+    /// Invariant 4: a booking did not end.
     NotTerminal {
         /// The booking.
         #[serde(serialize_with = "as_text")]
@@ -109,25 +110,25 @@ pub enum Violation {
         /// Its status at the end.
         status: BookingStatus,
     },
-    /// Law 4: a rider got no answer to a booking request.
-    NeverAnswered {
+    /// Invariant 4: a rider got no response to a booking request.
+    NeverResponded {
         /// The rider.
         #[serde(serialize_with = "as_text")]
         rider: RiderId,
     },
-    /// Law 5: an answer showed an older state than an earlier answer.
+    /// Invariant 5: a response showed an older state than an earlier response.
     WentBack {
         record: String,
-        /// The state in the earlier answer.
+        /// The state in the earlier response.
         first: String,
-        /// When that answer arrived, in milliseconds of the run.
+        /// When that response arrived, in milliseconds of the run.
         first_ms: u64,
-        /// The state in the later answer.
+        /// The state in the later response.
         then: String,
         /// When the later request was sent.
-        asked_ms: u64,
+        sent_ms: u64,
     },
-    /// Law 6: a driver is still committed to a trip that is over.
+    /// Invariant 6: a driver is still committed to a trip that is over.
     LeftBehind {
         /// The driver.
         #[serde(serialize_with = "as_text")]
@@ -136,7 +137,7 @@ pub enum Violation {
         #[serde(serialize_with = "as_text")]
         trip: TripId,
     },
-    /// Law 6: a driver is still committed to a next ride whose booking is over.
+    /// Invariant 6: a driver is still committed to a next ride whose booking is over.
     LeftBound {
         /// The driver.
         #[serde(serialize_with = "as_text")]
@@ -145,8 +146,8 @@ pub enum Violation {
         #[serde(serialize_with = "as_text")]
         booking: BookingId,
     },
-    /// Law 3: a booking gave up its driver for a better one, but too late, or there is no better
-    /// one.
+    /// Invariant 3: a booking gave up its driver for a better one, but too late, or there is no
+    /// better one.
     LeftAlone {
         /// The booking.
         #[serde(serialize_with = "as_text")]
@@ -157,18 +158,18 @@ pub enum Violation {
     },
     /// The cluster could not show a record for a minute.
     Unreadable { record: String },
-    /// A law of payments.
+    /// An invariant of payments.
     Payment {
-        rule: PaymentLaw,
+        rule: PaymentInvariant,
         /// The evidence.
         what: String,
     },
-    /// A law of events.
+    /// An invariant of events.
     Event {
         /// The evidence.
         what: String,
     },
-    /// Law 7: a booking has a higher surge than its rider was shown.
+    /// Invariant 7: a booking has a higher surge than its rider was shown.
     Dearer {
         /// The booking.
         #[serde(serialize_with = "as_text")]
@@ -178,29 +179,29 @@ pub enum Violation {
         /// The surge of the booking, in basis points.
         surge_bp: u32,
     },
-    /// A law of emergencies.
+    /// An invariant of emergencies.
     Incident {
-        rule: IncidentLaw,
+        rule: IncidentInvariant,
         /// The evidence.
         what: String,
     },
-    /// A law of the copies on drivers' phones.
+    /// An invariant of the copies on drivers' phones.
     Phone {
-        rule: PhoneLaw,
+        rule: PhoneInvariant,
         /// The evidence.
         what: String,
     },
 }
 
 impl Violation {
-    /// Returns the name of the broken law.
-    pub const fn law(&self) -> &'static str {
+    /// Returns the name of the violated invariant.
+    pub const fn invariant(&self) -> &'static str {
         match self {
             Self::Lost { .. } => "lost",
             Self::TwoTrips { .. } => "two trips at once",
             Self::TwoDrivers { .. } => "two drivers",
             Self::NotTerminal { .. } => "not ended",
-            Self::NeverAnswered { .. } => "never answered",
+            Self::NeverResponded { .. } => "no response",
             Self::WentBack { .. } => "went back",
             Self::LeftBehind { .. } => "left behind",
             Self::LeftBound { .. } => "left bound",
@@ -221,7 +222,7 @@ impl fmt::Display for Violation {
             Self::Lost { acked, found } => write!(f, "{acked}, but {found}"),
             Self::TwoTrips { driver, first, second, from_ms, evidence } => {
                 let by = match evidence {
-                    Evidence::Acks => "answers to clients",
+                    Evidence::Acks => "responses to clients",
                     Evidence::Records => "the records at the end",
                 };
                 write!(
@@ -231,7 +232,7 @@ impl fmt::Display for Violation {
             }
             Self::TwoDrivers { booking, first, second, evidence } => {
                 let by = match evidence {
-                    Evidence::Acks => "answers to clients",
+                    Evidence::Acks => "responses to clients",
                     Evidence::Records => "the records at the end",
                 };
                 write!(f, "booking {booking} has {first} and {second}, by {by}")
@@ -239,12 +240,12 @@ impl fmt::Display for Violation {
             Self::NotTerminal { booking, status } => {
                 write!(f, "booking {booking} has status {status:?}")
             }
-            Self::NeverAnswered { rider } => {
-                write!(f, "rider {rider} got no answer to a booking request")
+            Self::NeverResponded { rider } => {
+                write!(f, "rider {rider} got no response to a booking request")
             }
-            Self::WentBack { record, first, first_ms, then, asked_ms } => write!(
+            Self::WentBack { record, first, first_ms, then, sent_ms } => write!(
                 f,
-                "{record} was {first} at {first_ms} ms, but {then} when asked at {asked_ms} ms"
+                "{record} was {first} at {first_ms} ms, but {then} when read at {sent_ms} ms"
             ),
             Self::LeftBehind { driver, trip } => {
                 write!(f, "driver {driver} is still committed to trip {trip}, which is over")
@@ -275,18 +276,18 @@ impl fmt::Display for Violation {
 const STAMP_SLACK_MS: u64 = 100;
 
 /// Checks a run. Returns the violations sorted, without duplicates.
-pub fn judge(seen: &[Seen], at_end: &AtEnd) -> Vec<Violation> {
-    let index = Index::of(seen);
+pub fn check(observations: &[Observation], at_end: &AtEnd) -> Vec<Violation> {
+    let index = Index::of(observations);
     let mut found = Vec::new();
     nothing_acked_is_missing(&index, at_end, &mut found);
     no_driver_has_two_trips(&index, at_end, &mut found);
     no_booking_has_two_drivers(&index, at_end, &mut found);
     nobody_is_left_for_nobody(at_end, &mut found);
     every_booking_ends(&index, at_end, &mut found);
-    linear::what_is_shown_never_goes_back(seen, &mut found);
+    linear::what_is_shown_never_goes_back(observations, &mut found);
     nobody_is_left_behind(at_end, &mut found);
-    nobody_pays_more_than_shown(seen, &mut found);
-    phones::no_trip_is_behind_its_copy(seen, at_end, &mut found);
+    nobody_pays_more_than_shown(observations, &mut found);
+    phones::no_trip_is_behind_its_copy(observations, at_end, &mut found);
     found.sort_unstable();
     found.dedup();
     found
@@ -304,7 +305,7 @@ fn there<'a, K: Ord + fmt::Display, T>(
         Some(Read::Missing(why)) => {
             found.push(Violation::Lost { acked: acked(), found: format!("{key} is gone ({why})") });
         }
-        Some(Read::NoAnswer) => found.push(Violation::Unreadable { record: key.to_string() }),
+        Some(Read::NoResponse) => found.push(Violation::Unreadable { record: key.to_string() }),
         None => found.push(Violation::Unreadable { record: format!("{key}, never read") }),
     }
     None
@@ -396,7 +397,7 @@ fn no_driver_has_two_trips(index: &Index, at_end: &AtEnd, found: &mut Vec<Violat
         if record.is_some_and(|record| record.reassigned) {
             to_ms = to_ms.min(index.left_from(accept));
         }
-        // If the trip was over before the driver got the answer, there is no certain interval.
+        // If the trip was over before the driver got the response, there is no certain interval.
         if to_ms > accept.at_ms {
             let span = Span { from_ms: accept.at_ms, to_ms, trip: accept.trip };
             by_acks.entry(accept.driver).or_default().push(span);
@@ -476,14 +477,14 @@ fn no_booking_has_two_drivers(index: &Index, at_end: &AtEnd, found: &mut Vec<Vio
 fn nobody_is_left_for_nobody(at_end: &AtEnd, found: &mut Vec<Violation>) {
     let trips = || at_end.trips.iter().filter_map(|(id, read)| Some((id, read.is()?)));
     for (trip, left) in trips().filter(|(_, record)| record.reassigned) {
-        let on_his_way = [TripStatus::DriverAssigned, TripStatus::Cancelled];
-        let went = left.path.iter().map(|(to, _)| *to).eq(on_his_way);
+        let on_the_way = [TripStatus::DriverAssigned, TripStatus::Cancelled];
+        let went = left.path.iter().map(|(to, _)| *to).eq(on_the_way);
         let ended = left.path.last().map(|(_, at)| *at);
         let next = trips().any(|(other, record)| {
             let began = record.path.first().map(|(_, at)| *at);
             other != trip && record.booking == left.booking && began == ended
         });
-        // A trip whose accept was not answered is unknown to all clients, and so was not read.
+        // A trip whose accept got no response is unknown to all clients, and so was not read.
         let known = trips().filter(|(_, record)| record.booking == left.booking).count();
         let booking = at_end.bookings.get(&left.booking).and_then(Read::is);
         let unread = booking.is_some_and(|booking| booking.changes >= known as u64);
@@ -503,12 +504,12 @@ fn every_booking_ends(index: &Index, at_end: &AtEnd, found: &mut Vec<Violation>)
                 let status = record.status;
                 found.push(Violation::NotTerminal { booking, status });
             }
-            // Missing and unreadable bookings are violations of law 1.
-            Read::Is(_) | Read::Missing(_) | Read::NoAnswer => {}
+            // Missing and unreadable bookings are violations of invariant 1.
+            Read::Is(_) | Read::Missing(_) | Read::NoResponse => {}
         }
     }
-    for rider in &index.unanswered {
-        found.push(Violation::NeverAnswered { rider: *rider });
+    for rider in &index.pending {
+        found.push(Violation::NeverResponded { rider: *rider });
     }
 }
 
@@ -527,9 +528,9 @@ fn nobody_is_left_behind(at_end: &AtEnd, found: &mut Vec<Violation>) {
     }
 }
 
-fn nobody_pays_more_than_shown(seen: &[Seen], found: &mut Vec<Violation>) {
-    for Seen { what, .. } in seen {
-        if let What::Priced { booking, shown_bp, surge_bp } = *what
+fn nobody_pays_more_than_shown(observations: &[Observation], found: &mut Vec<Violation>) {
+    for Observation { operation, .. } in observations {
+        if let Operation::Priced { booking, shown_bp, surge_bp } = *operation
             && surge_bp > shown_bp
         {
             found.push(Violation::Dearer { booking, shown_bp, surge_bp });

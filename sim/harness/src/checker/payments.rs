@@ -1,22 +1,22 @@
-//! The laws of payments. The evidence is what clients saw, the records at the end, and the
+//! The invariants of payments. The evidence is what clients saw, the records at the end, and the
 //! provider's statement.
 //!
 //! 1. **Once.** The provider has charged each payment at most once. The amount is the total in the
-//!    answer that ended the trip.
+//!    response that ended the trip.
 //! 2. **Owed.** Each charge belongs to a trip with a bill.
 //! 3. **Agreed.** At the end no payment is under way. A payment is paid exactly if the provider has
 //!    charged it or the driver got cash, and never both. `hansom payments reconcile` finds no
 //!    difference.
 //! 4. **Refunded.** The provider has made exactly the refunds that the cluster confirmed.
-//! 5. **Balanced.** The accounts of each partition sum to zero in every answer. At the end nothing
-//!    is on its way to a driver, and `provider` is what the provider says.
-//! 6. **Earned.** A driver's balance and held earnings are the sum of their parts of all trips, less the cash that
-//!    they got.
+//! 5. **Balanced.** The accounts of each partition sum to zero in every response. At the end
+//!    nothing is on its way to a driver, and `provider` is what the provider says.
+//! 6. **Earned.** A driver's balance and held earnings are the sum of their parts of all trips,
+//!    less the cash that they got.
 //! 7. **Blocked.** After a failed payment, the rider's next booking is refused until the card is
 //!    charged.
 
 use super::Violation;
-use crate::history::{PaymentSeen, Read, Seen, What};
+use crate::history::{Observation, Operation, PaymentObservation, Read};
 use crate::money::Money;
 use crate::payments::records::{Earnings, PaymentsAtEnd, RefundLine, total};
 use api::PaymentStatus;
@@ -24,10 +24,10 @@ use proto::{PaymentId, RiderId};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A law of payments.
+/// An invariant of payments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum PaymentLaw {
+pub enum PaymentInvariant {
     /// Each payment is charged at most once.
     Once,
     /// Each charge belongs to a bill.
@@ -44,7 +44,7 @@ pub enum PaymentLaw {
     Blocked,
 }
 
-impl PaymentLaw {
+impl PaymentInvariant {
     /// The name in reports.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -63,41 +63,45 @@ impl PaymentLaw {
 /// clock, but one of them is rounded.
 const SLACK_MS: u64 = 100;
 
-/// Collects broken laws.
+/// Collects violations.
 struct Found(Vec<Violation>);
 
 impl Found {
-    fn add(&mut self, rule: PaymentLaw, what: impl Into<String>) {
+    fn add(&mut self, rule: PaymentInvariant, what: impl Into<String>) {
         self.0.push(Violation::Payment { rule, what: what.into() });
     }
 }
 
 /// Checks the payments of a run. Returns the violations sorted, without duplicates.
-pub fn judge_payments(seen: &[Seen], at_end: &PaymentsAtEnd) -> Vec<Violation> {
+pub fn check_payments(observations: &[Observation], at_end: &PaymentsAtEnd) -> Vec<Violation> {
     let mut found = Found(Vec::new());
-    charges_are_owed_and_made_once(seen, at_end, &mut found);
-    cluster_and_provider_agree(seen, at_end, &mut found);
-    refunds_are_those_confirmed(seen, at_end, &mut found);
-    accounts_are_balanced(seen, at_end, &mut found);
+    charges_are_owed_and_made_once(observations, at_end, &mut found);
+    cluster_and_provider_agree(observations, at_end, &mut found);
+    refunds_are_those_confirmed(observations, at_end, &mut found);
+    accounts_are_balanced(observations, at_end, &mut found);
     drivers_have_what_they_earned(at_end, &mut found);
-    debtors_do_not_book(seen, at_end, &mut found);
+    debtors_do_not_book(observations, at_end, &mut found);
     let Found(mut found) = found;
     found.sort_unstable();
     found.dedup();
     found
 }
 
-fn payments(seen: &[Seen]) -> impl Iterator<Item = (u64, &PaymentSeen)> {
-    seen.iter().filter_map(|Seen { at_ms, what }| {
-        let What::Payment(what) = what else { return None };
-        Some((*at_ms, what))
+fn payments(observations: &[Observation]) -> impl Iterator<Item = (u64, &PaymentObservation)> {
+    observations.iter().filter_map(|Observation { at_ms, operation }| {
+        let Operation::Payment(operation) = operation else { return None };
+        Some((*at_ms, operation))
     })
 }
 
-fn charges_are_owed_and_made_once(seen: &[Seen], at_end: &PaymentsAtEnd, found: &mut Found) {
+fn charges_are_owed_and_made_once(
+    observations: &[Observation],
+    at_end: &PaymentsAtEnd,
+    found: &mut Found,
+) {
     let mut told: BTreeMap<PaymentId, &Money> = BTreeMap::new();
-    for (_, what) in payments(seen) {
-        if let PaymentSeen::Billed { trip, total } = what {
+    for (_, what) in payments(observations) {
+        if let PaymentObservation::Billed { trip, total } = what {
             told.insert(PaymentId::of(*trip), total);
         }
     }
@@ -105,59 +109,69 @@ fn charges_are_owed_and_made_once(seen: &[Seen], at_end: &PaymentsAtEnd, found: 
     for line in &at_end.statement.charges {
         let money = &line.money;
         let Some(payment) = line.payment else {
-            found.add(PaymentLaw::Owed, format!("{} over {money} names no payment", line.intent));
+            found.add(
+                PaymentInvariant::Owed,
+                format!("{} over {money} names no payment", line.intent),
+            );
             continue;
         };
         if !charged.insert(payment) {
-            found.add(PaymentLaw::Once, format!("{payment} was charged again by {}", line.intent));
+            found.add(
+                PaymentInvariant::Once,
+                format!("{payment} was charged again by {}", line.intent),
+            );
         }
         if let Some(told) = told.get(&payment)
             && *told != money
         {
             let what = format!("{payment} was charged {money}, but the trip ended with {told}");
-            found.add(PaymentLaw::Once, what);
+            found.add(PaymentInvariant::Once, what);
         }
         match at_end.bills.get(&payment.trip()) {
             Some(bill) if bill == money => {}
             Some(bill) => {
                 let what = format!("{payment} was charged {money}, but the bill is {bill}");
-                found.add(PaymentLaw::Owed, what);
+                found.add(PaymentInvariant::Owed, what);
             }
             None => {
                 let what = format!("{payment} was charged {money}, but its trip has no bill");
-                found.add(PaymentLaw::Owed, what);
+                found.add(PaymentInvariant::Owed, what);
             }
         }
     }
 }
 
-fn cluster_and_provider_agree(seen: &[Seen], at_end: &PaymentsAtEnd, found: &mut Found) {
+fn cluster_and_provider_agree(
+    observations: &[Observation],
+    at_end: &PaymentsAtEnd,
+    found: &mut Found,
+) {
     let charged: BTreeSet<PaymentId> =
         at_end.statement.charges.iter().filter_map(|line| line.payment).collect();
     let mut cash: BTreeSet<PaymentId> = BTreeSet::new();
-    for (_, what) in payments(seen) {
-        if let PaymentSeen::Cash { trip } = what {
+    for (_, what) in payments(observations) {
+        if let PaymentObservation::Cash { trip } = what {
             cash.insert(PaymentId::of(*trip));
         }
     }
     for id in charged.intersection(&cash) {
-        found.add(PaymentLaw::Once, format!("{id} was charged, but the driver got cash"));
+        found.add(PaymentInvariant::Once, format!("{id} was charged, but the driver got cash"));
     }
     for (id, read) in &at_end.payments {
         let payment = match read {
             Read::Is(payment) => payment,
             Read::Missing(why) => {
-                found.add(PaymentLaw::Agreed, format!("{id} is missing ({why})"));
+                found.add(PaymentInvariant::Agreed, format!("{id} is missing ({why})"));
                 continue;
             }
-            Read::NoAnswer => {
+            Read::NoResponse => {
                 found.0.push(Violation::Unreadable { record: id.to_string() });
                 continue;
             }
         };
         let paid = payment.status == PaymentStatus::Paid;
         if payment.status == PaymentStatus::Processing {
-            found.add(PaymentLaw::Agreed, format!("{id} is still under way"));
+            found.add(PaymentInvariant::Agreed, format!("{id} is still under way"));
         } else if paid != (charged.contains(id) || cash.contains(id)) {
             let why = match (paid, cash.contains(id)) {
                 (true, _) => "the card was not charged",
@@ -165,35 +179,42 @@ fn cluster_and_provider_agree(seen: &[Seen], at_end: &PaymentsAtEnd, found: &mut
                 (false, false) => "the card was charged",
             };
             let what = format!("{id} has status {:?}, but {why}", payment.status);
-            found.add(PaymentLaw::Agreed, what);
+            found.add(PaymentInvariant::Agreed, what);
         }
     }
     for difference in &at_end.differences {
-        found.add(PaymentLaw::Agreed, format!("reconcile: {difference}"));
+        found.add(PaymentInvariant::Agreed, format!("reconcile: {difference}"));
     }
 }
 
-fn refunds_are_those_confirmed(seen: &[Seen], at_end: &PaymentsAtEnd, found: &mut Found) {
+fn refunds_are_those_confirmed(
+    observations: &[Observation],
+    at_end: &PaymentsAtEnd,
+    found: &mut Found,
+) {
     let mut made: BTreeMap<(PaymentId, u16), &RefundLine> = BTreeMap::new();
     for line in &at_end.statement.refunds {
         let Some((payment, number)) = line.payment.zip(line.number) else {
             let what = format!("a refund of {} names no payment or no number", line.money);
-            found.add(PaymentLaw::Refunded, what);
+            found.add(PaymentInvariant::Refunded, what);
             continue;
         };
         if made.insert((payment, number), line).is_some() {
-            found.add(PaymentLaw::Refunded, format!("refund {number} of {payment} was made twice"));
+            found.add(
+                PaymentInvariant::Refunded,
+                format!("refund {number} of {payment} was made twice"),
+            );
         }
     }
-    // Without a final answer, the refund may have been made.
+    // Without a final response, the refund may have been made.
     let mut unknown: BTreeSet<PaymentId> = BTreeSet::new();
     let mut confirmed: BTreeSet<(PaymentId, u16)> = BTreeSet::new();
-    for (_, what) in payments(seen) {
+    for (_, what) in payments(observations) {
         match what {
-            PaymentSeen::RefundUnsettled { payment } => {
+            PaymentObservation::RefundUnsettled { payment } => {
                 unknown.insert(*payment);
             }
-            PaymentSeen::Refunded { payment, number, minor } => {
+            PaymentObservation::Refunded { payment, number, minor } => {
                 confirmed.insert((*payment, *number));
                 let is_it = |line: &&RefundLine| {
                     (line.payment, line.number) == (Some(*payment), Some(*number))
@@ -206,19 +227,19 @@ fn refunds_are_those_confirmed(seen: &[Seen], at_end: &PaymentsAtEnd, found: &mu
                     let what = format!(
                         "refund {number} of {payment} over {minor}: the provider has {has}"
                     );
-                    found.add(PaymentLaw::Refunded, what);
+                    found.add(PaymentInvariant::Refunded, what);
                 }
             }
-            PaymentSeen::Billed { .. }
-            | PaymentSeen::Cash { .. }
-            | PaymentSeen::Failed { .. }
-            | PaymentSeen::Unbalanced { .. } => {}
+            PaymentObservation::Billed { .. }
+            | PaymentObservation::Cash { .. }
+            | PaymentObservation::Failed { .. }
+            | PaymentObservation::Unbalanced { .. } => {}
         }
     }
     for (payment, number) in made.keys() {
         if !confirmed.contains(&(*payment, *number)) && !unknown.contains(payment) {
             let what = format!("refund {number} of {payment} was made, but never confirmed");
-            found.add(PaymentLaw::Refunded, what);
+            found.add(PaymentInvariant::Refunded, what);
         }
     }
     // What the cluster shows must be the sum of what was made.
@@ -230,31 +251,31 @@ fn refunds_are_those_confirmed(seen: &[Seen], at_end: &PaymentsAtEnd, found: &mu
         {
             let shown = payment.refunded_minor;
             let what = format!("{id} shows refunds of {shown}, but the provider made {made}");
-            found.add(PaymentLaw::Refunded, what);
+            found.add(PaymentInvariant::Refunded, what);
         }
     }
 }
 
-fn accounts_are_balanced(seen: &[Seen], at_end: &PaymentsAtEnd, found: &mut Found) {
-    for (at_ms, what) in payments(seen) {
-        if let PaymentSeen::Unbalanced { what } = what {
-            found.add(PaymentLaw::Balanced, format!("{what}, at {at_ms} ms"));
+fn accounts_are_balanced(observations: &[Observation], at_end: &PaymentsAtEnd, found: &mut Found) {
+    for (at_ms, what) in payments(observations) {
+        if let PaymentObservation::Unbalanced { what } = what {
+            found.add(PaymentInvariant::Balanced, format!("{what}, at {at_ms} ms"));
         }
     }
-    let Some(books) = &at_end.books else {
+    let Some(accounts) = &at_end.accounts else {
         found.0.push(Violation::Unreadable { record: "the accounts of all partitions".into() });
         return;
     };
-    let on_the_way = total(books, "transfers");
+    let on_the_way = total(accounts, "transfers");
     if !on_the_way.is_zero() {
         let what = format!("{on_the_way} have left the trips, but reached no driver");
-        found.add(PaymentLaw::Balanced, what);
+        found.add(PaymentInvariant::Balanced, what);
     }
     let expected = at_end.statement.balance();
-    let has = total(books, "provider");
+    let has = total(accounts, "provider");
     if has != expected {
         let what = format!("account `provider` has {has}, but the provider says {expected}");
-        found.add(PaymentLaw::Balanced, what);
+        found.add(PaymentInvariant::Balanced, what);
     }
 }
 
@@ -267,7 +288,7 @@ fn drivers_have_what_they_earned(at_end: &PaymentsAtEnd, found: &mut Found) {
         let Earnings { earned, balances } = money;
         if earned != balances {
             let what = format!("driver {driver} earned {earned}, but has {balances}");
-            found.add(PaymentLaw::Earned, what);
+            found.add(PaymentInvariant::Earned, what);
         }
     }
 }
@@ -279,26 +300,26 @@ struct Debt {
     until_ms: u64,
 }
 
-fn debtors_do_not_book(seen: &[Seen], at_end: &PaymentsAtEnd, found: &mut Found) {
+fn debtors_do_not_book(observations: &[Observation], at_end: &PaymentsAtEnd, found: &mut Found) {
     let mut charged: BTreeMap<PaymentId, u64> = BTreeMap::new();
     for line in &at_end.statement.charges {
         charged.extend(line.payment.map(|payment| (payment, line.at_ms)));
     }
     let mut debts: BTreeMap<RiderId, Vec<Debt>> = BTreeMap::new();
-    for (since_ms, what) in payments(seen) {
-        if let PaymentSeen::Failed { payment, rider } = *what {
+    for (since_ms, operation) in payments(observations) {
+        if let PaymentObservation::Failed { payment, rider } = *operation {
             let until_ms = charged.get(&payment).copied().unwrap_or(u64::MAX);
             debts.entry(rider).or_default().push(Debt { payment, since_ms, until_ms });
         }
     }
-    for Seen { at_ms, what } in seen {
-        let What::BookingAcked { booking, rider, asked_ms } = what else { continue };
+    for Observation { at_ms, operation } in observations {
+        let Operation::BookingAcked { booking, rider, sent_ms } = operation else { continue };
         let blocks = |debt: &&Debt| {
-            *asked_ms > debt.since_ms && at_ms.saturating_add(SLACK_MS) < debt.until_ms
+            *sent_ms > debt.since_ms && at_ms.saturating_add(SLACK_MS) < debt.until_ms
         };
         for Debt { payment, .. } in debts.get(rider).into_iter().flatten().filter(blocks) {
-            let what = format!("rider {rider} got booking {booking} while {payment} was due");
-            found.add(PaymentLaw::Blocked, what);
+            let operation = format!("rider {rider} got booking {booking} while {payment} was due");
+            found.add(PaymentInvariant::Blocked, operation);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The laws of the copies of trips on drivers' phones.
+//! The invariants of the copies of trips on drivers' phones.
 //!
 //! 1. **Current.** No trip has fewer steps than a copy, or is under way although a copy says that
 //!    it is over. A copy is evidence of what the cluster had acknowledged.
@@ -10,13 +10,13 @@
 //! 4. **Over.** It has none that were over there.
 
 use super::Violation;
-use crate::history::{AtEnd, PhoneSeen, Read, Seen, What};
+use crate::history::{AtEnd, Observation, Operation, PhoneObservation, Read};
 use serde::Serialize;
 
-/// A law of the copies on phones.
+/// An invariant of the copies on phones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum PhoneLaw {
+pub enum PhoneInvariant {
     /// No trip is behind its copy.
     Current,
     /// No copy is readable.
@@ -27,7 +27,7 @@ pub enum PhoneLaw {
     Over,
 }
 
-impl PhoneLaw {
+impl PhoneInvariant {
     /// The name in reports.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -38,34 +38,36 @@ impl PhoneLaw {
         }
     }
 
-    pub(super) fn broken(self, what: String) -> Violation {
+    pub(super) fn violations(self, what: String) -> Violation {
         Violation::Phone { rule: self, what }
     }
 }
 
-/// Checks the first two laws. Missing trips are violations of other laws.
+/// Checks the first two invariants. Missing trips are violations of other invariants.
 pub(super) fn no_trip_is_behind_its_copy(
-    seen: &[Seen],
+    observations: &[Observation],
     at_end: &AtEnd,
     found: &mut Vec<Violation>,
 ) {
-    for Seen { what, .. } in seen {
-        let What::Phone(PhoneSeen::Stored { trip, step, over, readable, .. }) = what else {
+    for Observation { operation, .. } in observations {
+        let Operation::Phone(PhoneObservation::Stored { trip, step, over, readable, .. }) =
+            operation
+        else {
             continue;
         };
         if *readable {
-            let what = format!("a copy of trip {trip} has the rider's name in plain text");
-            found.push(PhoneLaw::Sealed.broken(what));
+            let operation = format!("a copy of trip {trip} has the rider's name in plain text");
+            found.push(PhoneInvariant::Sealed.violations(operation));
         }
         let Some(record) = at_end.trips.get(trip).and_then(Read::is) else { continue };
         let steps = record.path.len() as u64;
         if steps < u64::from(*step) || *over && !record.status.is_over() {
             let copy = if *over { "is over" } else { "is under way" };
-            let what = format!(
+            let operation = format!(
                 "trip {trip} {copy} after {step} steps on a phone, but is {:?} after {steps}",
                 record.status
             );
-            found.push(PhoneLaw::Current.broken(what));
+            found.push(PhoneInvariant::Current.violations(operation));
         }
     }
 }

@@ -31,7 +31,7 @@ pub fn latitudes(south: f64) -> impl Iterator<Item = f64> {
 }
 
 /// Returns what is wrong with the lines of several nodes.
-pub fn judge(lines: &[Line]) -> Vec<String> {
+pub fn check(lines: &[Line]) -> Vec<String> {
     let mut wrong = Vec::new();
     let Some(first) = lines.first() else { return wrong };
     for Line { node, surges } in lines {
@@ -54,10 +54,10 @@ mod tests {
     fn a_node_with_another_surge_and_a_steep_border_are_named() {
         let line = |node: &str, surges: [f64; 3]| Line { node: node.into(), surges: surges.into() };
         let right = line("n1", [1.8, 1.4, 1.0]);
-        assert_eq!(judge(&[right.clone(), right.clone()]), Vec::<String>::new());
-        let other = judge(&[right, line("n2", [1.8, 1.5, 1.2])]);
+        assert_eq!(check(&[right.clone(), right.clone()]), Vec::<String>::new());
+        let other = check(&[right, line("n2", [1.8, 1.5, 1.2])]);
         assert!(other.len() == 1 && other[0].starts_with("n2 quotes [1.8, 1.5"), "{other:?}");
-        let steep = judge(&[line("n1", [1.5, 1.0, 1.0])]);
+        let steep = check(&[line("n1", [1.5, 1.0, 1.0])]);
         assert!(steep.len() == 1 && steep[0].contains("over 0.4"), "{steep:?}");
     }
 }

@@ -1,15 +1,15 @@
-//! Each law has a history that breaks only this law. One history breaks none. Slow answers must not
-//! count as violations.
+//! Each invariant has a history that violates only this invariant. One history violates none. Slow
+//! responses must not count as violations.
 
 use super::*;
-use crate::history::{DriverAtEnd, Shown, What};
+use crate::history::{DriverAtEnd, Operation, Shown};
 use proto::{OfferId, Slot, WallMs};
 
 fn booking(n: u64) -> BookingId {
-    BookingId::mint(Slot(1), WallMs(1), n)
+    BookingId::generate(Slot(1), WallMs(1), n)
 }
 fn trip(n: u64) -> TripId {
-    TripId::mint(Slot(1), WallMs(1), n)
+    TripId::generate(Slot(1), WallMs(1), n)
 }
 fn driver(n: u64) -> DriverId {
     DriverId::from_raw(n)
@@ -18,35 +18,35 @@ fn driver(n: u64) -> DriverId {
 /// The history and the final state of a test.
 #[derive(Default)]
 struct Run {
-    seen: Vec<Seen>,
+    seen: Vec<Observation>,
     at_end: AtEnd,
 }
 
 impl Run {
-    fn see(&mut self, at_ms: u64, what: What) {
-        self.seen.push(Seen { at_ms, what });
+    fn see(&mut self, at_ms: u64, operation: Operation) {
+        self.seen.push(Observation { at_ms, operation });
     }
 
     fn accept(&mut self, at_ms: u64, b: u64, t: u64, d: u64) {
-        let offer = OfferId::mint(Slot(1), WallMs(1), t);
+        let offer = OfferId::generate(Slot(1), WallMs(1), t);
         let booking = booking(b);
         let trip = trip(t);
         let driver = driver(d);
-        self.see(at_ms, What::AcceptAcked { offer, booking, trip, driver });
+        self.see(at_ms, Operation::AcceptAcked { offer, booking, trip, driver });
     }
 
-    fn step(&mut self, asked_ms: u64, acked_ms: u64, t: u64, d: u64, step: Step) {
+    fn step(&mut self, sent_ms: u64, acked_ms: u64, t: u64, d: u64, step: Step) {
         let trip = trip(t);
         let driver = driver(d);
-        self.see(asked_ms, What::StepAsked { trip, driver, step });
-        self.see(acked_ms, What::StepAcked { trip, driver, step });
+        self.see(sent_ms, Operation::StepRequested { trip, driver, step });
+        self.see(acked_ms, Operation::StepAcked { trip, driver, step });
     }
 
     /// Adds booking `b`, which driver `d` serves as trip `t` from `from_ms` to `to_ms`.
     fn ride(&mut self, b: u64, t: u64, d: u64, from_ms: u64, to_ms: u64) {
-        self.see(0, What::DriverAcked { driver: driver(d) });
+        self.see(0, Operation::DriverAcked { driver: driver(d) });
         let rider = RiderId::from_raw(b);
-        self.see(from_ms, What::BookingAcked { booking: booking(b), rider, asked_ms: from_ms });
+        self.see(from_ms, Operation::BookingAcked { booking: booking(b), rider, sent_ms: from_ms });
         self.accept(from_ms + 10, b, t, d);
         self.step(from_ms + 20, from_ms + 21, t, d, Step::Arrive);
         self.step(from_ms + 30, from_ms + 31, t, d, Step::Start);
@@ -90,8 +90,11 @@ impl Run {
     }
 
     fn verdict(&self) -> Vec<String> {
-        let violations = judge(&self.seen, &self.at_end);
-        violations.iter().map(|violation| format!("{}: {violation}", violation.law())).collect()
+        let violations = check(&self.seen, &self.at_end);
+        violations
+            .iter()
+            .map(|violation| format!("{}: {violation}", violation.invariant()))
+            .collect()
     }
 
     /// Checks that there is exactly one violation, and that its text contains all these parts.
@@ -120,14 +123,14 @@ fn a_clean_run_is_acquitted() {
 
 #[test]
 fn nothing_at_all_is_no_crime() {
-    assert_eq!(judge(&[], &AtEnd::default()), vec![]);
+    assert_eq!(check(&[], &AtEnd::default()), vec![]);
 }
 
 #[test]
 fn a_booking_that_was_acked_and_is_gone_is_lost() {
     let mut run = Run::default();
     let rider = RiderId::from_raw(1);
-    run.see(1, What::BookingAcked { booking: booking(1), rider, asked_ms: 0 });
+    run.see(1, Operation::BookingAcked { booking: booking(1), rider, sent_ms: 0 });
     run.at_end.bookings.insert(booking(1), Read::Missing("404 BOOKING_NOT_FOUND".into()));
     run.is_guilty_of(&["lost", &booking(1).to_string(), &rider.to_string(), "404"]);
 }
@@ -135,7 +138,7 @@ fn a_booking_that_was_acked_and_is_gone_is_lost() {
 #[test]
 fn a_driver_who_was_registered_and_is_gone_is_lost() {
     let mut run = Run::default();
-    run.see(1, What::DriverAcked { driver: driver(4) });
+    run.see(1, Operation::DriverAcked { driver: driver(4) });
     run.at_end.drivers.insert(driver(4), Read::Missing("404".into()));
     run.is_guilty_of(&["lost", &driver(4).to_string()]);
 }
@@ -202,9 +205,9 @@ fn an_end_that_was_acked_and_is_missing_is_lost_and_its_booking_has_not_ended() 
 fn a_cancellation_that_was_acked_and_undone_is_lost() {
     let mut run = clean();
     let rider = RiderId::from_raw(9);
-    run.see(1, What::BookingAcked { booking: booking(9), rider, asked_ms: 0 });
-    run.see(50, What::CancelAsked { booking: booking(9) });
-    run.see(60, What::CancelAcked { booking: booking(9) });
+    run.see(1, Operation::BookingAcked { booking: booking(9), rider, sent_ms: 0 });
+    run.see(50, Operation::CancelRequested { booking: booking(9) });
+    run.see(60, Operation::CancelAcked { booking: booking(9) });
     run.keep_booking(9, BookingStatus::RequestExpired, None);
     run.is_guilty_of(&["lost", &booking(9).to_string(), "cancelled", "RequestExpired"]);
 }
@@ -221,7 +224,7 @@ fn two_trips_of_one_driver_at_once_are_named_by_both_kinds_of_evidence() {
             assert!(v.contains(&id), "{v} should name {id}");
         }
     }
-    for kind in ["answers", "records"] {
+    for kind in ["responses", "records"] {
         assert!(verdict.iter().any(|v| v.contains(kind)), "{verdict:#?}");
     }
 }
@@ -239,21 +242,21 @@ fn a_trip_that_never_ends_overlaps_every_later_one() {
     let mut run = Run::default();
     run.accept(10, 1, 11, 1);
     run.accept(900_000, 2, 12, 1);
-    let spans = judge(&run.seen, &AtEnd::default());
+    let spans = check(&run.seen, &AtEnd::default());
     let two = spans.iter().filter(|v| matches!(v, Violation::TwoTrips { .. })).count();
     assert_eq!(two, 1, "{spans:#?}");
 }
 
 #[test]
-fn an_end_whose_answer_was_slow_is_no_overlap() {
+fn an_end_whose_response_was_slow_is_no_overlap() {
     let mut run = Run::default();
     run.ride(1, 11, 1, 0, 1000);
-    // The request to end trip 11 was sent at 990 and answered at 6000, after retries. The cluster
-    // had freed the driver at once, and the driver accepted the next offer in between.
+    // The request to end trip 11 was sent at 990 and got its response at 6000, after retries. The
+    // cluster had freed the driver at once, and the driver accepted the next offer in between.
     run.seen.retain(|seen| seen.at_ms != 1000);
     let trip_11 = trip(11);
     let driver_1 = driver(1);
-    run.see(6000, What::StepAcked { trip: trip_11, driver: driver_1, step: Step::End });
+    run.see(6000, Operation::StepAcked { trip: trip_11, driver: driver_1, step: Step::End });
     run.ride(2, 12, 1, 1000, 9000);
     assert_eq!(run.verdict(), Vec::<String>::new());
 }
@@ -298,12 +301,12 @@ fn a_booking_given_on_after_its_trip_was_called_off_has_one_driver() {
 }
 
 /// Driver 2 has booking 1 until it changes to driver 1, who is shown an offer of it at 900. Driver
-/// 2 then serves booking 2. Driver 2's own accept is answered at `told_ms`.
+/// 2 then serves booking 2. Driver 2's own accept gets its response at `told_ms`.
 fn reassigned(told_ms: u64, until_ms: u64) -> Run {
     let mut run = Run::default();
     run.accept(told_ms, 1, 10, 2);
-    let offer = OfferId::mint(Slot(1), WallMs(1), 11);
-    run.see(900, What::OfferSeen { offer, booking: booking(1), driver: driver(1) });
+    let offer = OfferId::generate(Slot(1), WallMs(1), 11);
+    run.see(900, Operation::OfferSeen { offer, booking: booking(1), driver: driver(1) });
     run.ride(1, 11, 1, 1000, 2000);
     run.ride(2, 12, 2, 1010, 3000);
     let path = vec![(TripStatus::DriverAssigned, 505), (TripStatus::Cancelled, until_ms)];
@@ -327,10 +330,10 @@ fn a_booking_may_leave_its_driver_in_the_moment_in_which_it_has_a_better_one() {
 }
 
 #[test]
-fn a_driver_whose_yes_is_answered_after_another_was_asked_may_be_on_his_next_trip() {
+fn a_driver_whose_accept_returns_after_an_offer_to_another_may_be_on_the_next_trip() {
     let mut run = reassigned(1200, 1005);
-    let offer = OfferId::mint(Slot(1), WallMs(1), 10);
-    run.see(490, What::OfferSeen { offer, booking: booking(1), driver: driver(2) });
+    let offer = OfferId::generate(Slot(1), WallMs(1), 10);
+    run.see(490, Operation::OfferSeen { offer, booking: booking(1), driver: driver(2) });
     assert_eq!(run.verdict(), Vec::<String>::new());
 }
 
@@ -340,7 +343,7 @@ fn a_driver_who_was_not_left_has_two_trips_all_the_same() {
     if let Some(Read::Is(record)) = run.at_end.trips.get_mut(&trip(10)) {
         record.reassigned = false;
     }
-    run.is_guilty_of(&["two trips", &driver(2).to_string(), "answers"]);
+    run.is_guilty_of(&["two trips", &driver(2).to_string(), "responses"]);
 }
 
 #[test]
@@ -353,10 +356,10 @@ fn a_booking_that_still_waits_has_not_ended() {
 }
 
 #[test]
-fn a_rider_who_got_no_answer_is_named() {
+fn a_rider_who_got_no_response_is_named() {
     let mut run = clean();
-    run.see(7, What::BookingUnsettled { rider: RiderId::from_raw(77) });
-    run.is_guilty_of(&["never answered", &RiderId::from_raw(77).to_string()]);
+    run.see(7, Operation::BookingUnsettled { rider: RiderId::from_raw(77) });
+    run.is_guilty_of(&["no response", &RiderId::from_raw(77).to_string()]);
 }
 
 #[test]
@@ -401,7 +404,7 @@ fn a_booking_may_wait_for_a_driver_in_vain_once_and_what_is_shown_goes_on_from_t
 #[test]
 fn a_record_that_nobody_shows_is_no_acquittal() {
     let mut run = clean();
-    run.at_end.trips.insert(trip(13), Read::NoAnswer);
+    run.at_end.trips.insert(trip(13), Read::NoResponse);
     run.is_guilty_of(&["unreadable", &trip(13).to_string()]);
     let mut run = clean();
     run.at_end.bookings.remove(&booking(3));
@@ -411,9 +414,9 @@ fn a_record_that_nobody_shows_is_no_acquittal() {
 #[test]
 fn a_booking_may_be_cheaper_than_shown_but_not_dearer() {
     let mut run = clean();
-    run.see(1, What::priced(booking(1), 1.5, 1.2));
-    run.see(1, What::priced(booking(2), 1.5, 1.5));
+    run.see(1, Operation::priced(booking(1), 1.5, 1.2));
+    run.see(1, Operation::priced(booking(2), 1.5, 1.5));
     assert_eq!(run.verdict(), Vec::<String>::new());
-    run.see(1, What::priced(booking(3), 1.2, 1.3));
+    run.see(1, Operation::priced(booking(3), 1.2, 1.3));
     run.is_guilty_of(&["dearer than shown", &booking(3).to_string(), "13000", "12000"]);
 }

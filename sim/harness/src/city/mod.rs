@@ -7,7 +7,7 @@ pub mod synthetic;
 pub mod travel;
 
 use crate::city::pace::CityMs;
-use crate::city::travel::Ways;
+use crate::city::travel::Routes;
 use crate::random::SeededRng;
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::units::Point;
@@ -40,7 +40,7 @@ pub struct City {
     /// The first position of each car.
     pub fleet: Vec<Point>,
     /// Routes and driving times.
-    pub roads: Ways,
+    pub roads: Routes,
     /// Published results of others for this demand. May be empty.
     pub references: Vec<Published>,
 }
@@ -103,7 +103,7 @@ mod tests {
             name: "t".into(),
             requests,
             fleet,
-            roads: Ways::straight(5.0, 1.3),
+            roads: Routes::straight(5.0, 1.3),
             references: vec![],
         }
     }

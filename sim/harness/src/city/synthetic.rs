@@ -4,7 +4,7 @@
 //! grid, or those of a map.
 
 use crate::city::pace::CityMs;
-use crate::city::travel::Ways;
+use crate::city::travel::Routes;
 use crate::city::{City, Request};
 use crate::random::SeededRng;
 use crate::rounding::{saturating_round, saturating_u32};
@@ -60,16 +60,16 @@ const LINK_MS_PER_M: u32 = 60;
 
 /// Creates the town of a plan, with straight roads.
 pub fn town(plan: Plan) -> City {
-    let mut dice = SeededRng::of(plan.seed, "town");
-    let fleet = (0..plan.fleet).map(|_| somewhere(&mut dice, (0.0, 0.0), RADIUS_M)).map(place);
+    let mut rng = SeededRng::of(plan.seed, "town");
+    let fleet = (0..plan.fleet).map(|_| somewhere(&mut rng, (0.0, 0.0), RADIUS_M)).map(place);
     let fleet = fleet.collect();
-    let mut requests: Vec<Request> = (0..plan.bookings).map(|_| request(&mut dice, plan)).collect();
+    let mut requests: Vec<Request> = (0..plan.bookings).map(|_| request(&mut rng, plan)).collect();
     requests.sort_by_key(|request| request.at);
     City {
         name: format!("synthetic town, seed {}", plan.seed),
         requests,
         fleet,
-        roads: Ways::straight(SPEED_MPS, DETOUR),
+        roads: Routes::straight(SPEED_MPS, DETOUR),
         references: Vec::new(),
     }
 }
@@ -91,7 +91,7 @@ pub fn two_towns(plan: Plan) -> City {
 
 /// Creates two towns side by side, each with a grid of streets.
 pub fn two_towns_with_streets(plan: Plan) -> Result<City, BuildError> {
-    let roads = Ways::streets(Roads::of_map(&two_grids(plan.seed), &Settings::default())?);
+    let roads = Routes::streets(Roads::of_map(&two_grids(plan.seed), &Settings::default())?);
     Ok(City { roads, ..two_towns(plan) })
 }
 
@@ -155,34 +155,34 @@ fn in_town(town: usize, place: Point) -> Point {
 
 /// Creates riders and cars on given streets, anywhere or in three busy places.
 pub fn on_streets(plan: Plan, roads: Roads) -> City {
-    let mut dice = SeededRng::of(plan.seed, "streets");
+    let mut rng = SeededRng::of(plan.seed, "streets");
     let mut places = Places::new(&roads, plan.seed);
     let fleet = (0..plan.fleet).map(|_| places.draw()).collect();
     let busy: Vec<Point> = (0..BUSY.len()).map(|_| places.draw()).collect();
-    let mut wish = |_| {
-        let at = CityMs(saturating_round(dice.between(0.0, plan.window.0 as f64)));
-        let crowd = dice.chance(2.0 / 3.0).then(|| busy[dice.below(busy.len())]);
+    let mut new_booking = |_| {
+        let at = CityMs(saturating_round(rng.between(0.0, plan.window.0 as f64)));
+        let crowd = rng.chance(2.0 / 3.0).then(|| busy[rng.below(busy.len())]);
         let pickup = crowd.and_then(|busy| places.near(busy, BUSY_M));
         let pickup = pickup.unwrap_or_else(|| places.draw());
         let dropoff = places.near(pickup, RIDE_M.1).unwrap_or_else(|| places.draw());
         Request { at, pickup, dropoff }
     };
-    let mut requests: Vec<Request> = (0..plan.bookings).map(&mut wish).collect();
+    let mut requests: Vec<Request> = (0..plan.bookings).map(&mut new_booking).collect();
     requests.sort_by_key(|request| request.at);
     let name = format!("invented riders on {}, seed {}", roads.source(), plan.seed);
-    City { name, requests, fleet, roads: Ways::streets(roads), references: Vec::new() }
+    City { name, requests, fleet, roads: Routes::streets(roads), references: Vec::new() }
 }
 
-fn request(dice: &mut SeededRng, plan: Plan) -> Request {
-    let at = CityMs(saturating_round(dice.between(0.0, plan.window.0 as f64)));
-    let from = if dice.chance(2.0 / 3.0) {
-        let busy = BUSY[dice.below(BUSY.len())];
-        somewhere(dice, busy, BUSY_M)
+fn request(rng: &mut SeededRng, plan: Plan) -> Request {
+    let at = CityMs(saturating_round(rng.between(0.0, plan.window.0 as f64)));
+    let from = if rng.chance(2.0 / 3.0) {
+        let busy = BUSY[rng.below(BUSY.len())];
+        somewhere(rng, busy, BUSY_M)
     } else {
-        somewhere(dice, (0.0, 0.0), RADIUS_M)
+        somewhere(rng, (0.0, 0.0), RADIUS_M)
     };
-    let length_m = dice.between(RIDE_M.0, RIDE_M.1);
-    let angle = dice.between(0.0, std::f64::consts::TAU);
+    let length_m = rng.between(RIDE_M.0, RIDE_M.1);
+    let angle = rng.between(0.0, std::f64::consts::TAU);
     // Rides that would leave the town go in the opposite direction instead.
     let onward = (from.0 + length_m * angle.sin(), from.1 + length_m * angle.cos());
     let back = (from.0 - length_m * angle.sin(), from.1 - length_m * angle.cos());
@@ -191,9 +191,9 @@ fn request(dice: &mut SeededRng, plan: Plan) -> Request {
 }
 
 /// Returns a random point of a disk, uniformly distributed, in metres north and east.
-fn somewhere(dice: &mut SeededRng, middle: (f64, f64), radius_m: f64) -> (f64, f64) {
-    let out_m = radius_m * dice.between(0.0, 1.0).sqrt();
-    let angle = dice.between(0.0, std::f64::consts::TAU);
+fn somewhere(rng: &mut SeededRng, middle: (f64, f64), radius_m: f64) -> (f64, f64) {
+    let out_m = radius_m * rng.between(0.0, 1.0).sqrt();
+    let angle = rng.between(0.0, std::f64::consts::TAU);
     (middle.0 + out_m * angle.sin(), middle.1 + out_m * angle.cos())
 }
 
@@ -262,7 +262,7 @@ mod tests {
         let [here, there] = middles().map(|(lat, lng)| Point::from_degrees(lat, lng).unwrap());
         let eta_s = roads.eta_ms(here, there).unwrap() / 1_000;
         assert!((600..2_400).contains(&eta_s), "{eta_s}");
-        let straight_mps = |ways: &Ways| {
+        let straight_mps = |ways: &Routes| {
             let assumed = ways.assumption();
             f64::from(assumed.speed_cms) / f64::from(assumed.detour_pct)
         };

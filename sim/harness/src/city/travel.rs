@@ -63,7 +63,7 @@ impl Assumption {
 
 /// The routes of a city.
 #[derive(Debug, Clone)]
-pub struct Ways {
+pub struct Routes {
     streets: Option<Arc<Roads>>,
     straight: Assumption,
 }
@@ -76,7 +76,7 @@ const MEAN_DRIVE_M: std::ops::Range<f64> = 200.0..2_000.0;
 /// Used if all streets are too short to measure: 20 km/h, and a detour of a third.
 const UNMEASURED: (f64, f64) = (5.6, 1.3);
 
-impl Ways {
+impl Routes {
     /// Creates straight routes at one speed, in metres a second along the road, with a detour
     /// factor.
     pub fn straight(speed_mps: f64, detour: f64) -> Self {
@@ -149,9 +149,9 @@ mod tests {
     }
 
     /// Streets 200 m apart with speeds of 12 to 30 km/h.
-    fn town() -> Ways {
+    fn town() -> Routes {
         let map = Map::invented(12, &mut ChaCha8Rng::seed_from_u64(7));
-        Ways::streets(Roads::of_map(&map, &Settings::default()).unwrap())
+        Routes::streets(Roads::of_map(&map, &Settings::default()).unwrap())
     }
 
     #[test]
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leg_begins_and_ends_where_it_was_asked_to_and_takes_what_the_roads_say() {
+    fn a_leg_begins_and_ends_where_it_was_told_to_and_takes_what_the_roads_say() {
         let ways = town();
         let from = point(0.0004, 0.0);
         let to = point(0.0141, 0.0162);
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_straight_drive_takes_distance_times_detour_over_speed() {
-        let ways = Ways::straight(10.0, 1.5);
+        let ways = Routes::straight(10.0, 1.5);
         let from = point(40.0, -73.0);
         let to = point(40.01, -73.0);
         assert_eq!(ways.leg(from, to).duration_ms(), 166_793);

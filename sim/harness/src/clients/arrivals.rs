@@ -1,6 +1,6 @@
 //! Riders who arrive at a given rate, whether or not earlier riders were served.
 //!
-//! A load that waits for answers slows down with the cluster, and so hides an overload
+//! A load that waits for responses slows down with the cluster, and so hides an overload
 //! ("coordinated omission").
 
 use crate::city::Request;
@@ -45,8 +45,8 @@ pub(crate) struct Arrivals {
 
 /// Creates riders at the given rate, each with the next request of the list, until it is dropped.
 pub(crate) async fn arrive(
-    world: &Arc<ClientContext>,
-    (people, wishes): (&[RiderId], &[Request]),
+    context: &Arc<ClientContext>,
+    (people, requests): (&[RiderId], &[Request]),
     rate: &Rate,
     seed: u64,
     riders: &mut JoinSet<()>,
@@ -56,26 +56,26 @@ pub(crate) async fn arrive(
         let _there_is_room = home.try_send(*rider);
     }
     let mut due_ms = 0.0;
-    let began = world.client.mono();
+    let began = context.client.mono();
     for number in 0usize.. {
         while rate.get() <= 0.0 {
             tokio::time::sleep(PAUSE).await;
-            due_ms = world.client.mono().since(began) as f64;
+            due_ms = context.client.mono().since(began) as f64;
         }
         due_ms += 1_000.0 / rate.get();
-        let early_ms = due_ms - world.client.mono().since(began) as f64;
+        let early_ms = due_ms - context.client.mono().since(began) as f64;
         if early_ms > 0.0 {
             tokio::time::sleep(Duration::from_secs_f64(early_ms / 1_000.0)).await;
         }
-        world.tally.rides.up();
+        context.counters.rides.up();
         // All riders are still busy with earlier rides, so this arrival is counted but not served.
         let Ok(rider) = at_home.try_recv() else { continue };
-        let dice = SeededRng::of(seed, &format!("ride {number}"));
-        let wish = wishes[number % wishes.len()];
-        let world = Arc::clone(world);
+        let rng = SeededRng::of(seed, &format!("ride {number}"));
+        let new_booking = requests[number % requests.len()];
+        let context = Arc::clone(context);
         let home = home.clone();
         riders.spawn(async move {
-            rider::ride(world, rider, wish, dice).await;
+            rider::ride(context, rider, new_booking, rng).await;
             let _there_is_room = home.try_send(rider);
         });
         while riders.try_join_next().is_some() {}

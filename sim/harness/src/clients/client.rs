@@ -1,11 +1,12 @@
 //! The HTTP client of all riders and drivers: the Rust client of `proto`, which here sends each
-//! request to another node. Every node must answer, so none is preferred. Calls with a natural end,
+//! request to another node. Every node must respond, so none is preferred. Calls with a natural end,
 //! such as an accept, have their own time limit. All others are tried for a minute, because the
 //! checker needs their result, also after the restart of a node.
 
 use crate::clients::addresses::NodeAddresses;
 use crate::clients::counters::ClientCounters;
-use crate::history::What;
+use crate::clients::network::{Network, Tcp};
+use crate::history::Operation;
 use crate::random::SeededRng;
 use api::client::{
     AttemptResult, BuildError, Call, CallAttempt, CallObserver, Config, Failure, Refused,
@@ -20,7 +21,7 @@ use std::sync::Arc;
 /// The retry limits of calls without an end of their own, such as the steps of a ride. A minute is
 /// several times as long as a killed node's partitions do not serve. Pauses of half a second and
 /// more leave no time for this many tries.
-const PATIENCE: RetryPolicy = RetryPolicy { tries: 200, within_ms: 60_000, try_ms: 2_500 };
+const RETRY_POLICY: RetryPolicy = RetryPolicy { tries: 200, within_ms: 60_000, try_ms: 2_500 };
 
 /// The status of a try that a node refused because of overload or a rate limit.
 const NOT_EXECUTED: u16 = 429;
@@ -30,25 +31,38 @@ const NOT_EXECUTED: u16 = 429;
 pub(crate) struct Client {
     /// The calls of the API.
     pub(crate) api: api::client::Client,
-    doors: NodeAddresses,
-    tally: Arc<ClientCounters>,
+    pub(crate) network: Arc<dyn Network>,
+    addresses: NodeAddresses,
+    counters: Arc<ClientCounters>,
     clock: Arc<dyn Clock>,
 }
 
 impl Client {
     /// Creates a client of these nodes.
     pub(crate) fn new(
-        doors: NodeAddresses,
-        tally: Arc<ClientCounters>,
+        addresses: NodeAddresses,
+        counters: Arc<ClientCounters>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, BuildError> {
-        let api = client_of(doors.clone(), PATIENCE, Arc::clone(&clock))?;
-        Ok(Self { api, doors, tally, clock })
+        Self::over(Arc::new(Tcp), RETRY_POLICY.try_ms, addresses, counters, clock)
+    }
+
+    /// The same on any network, with another timeout for each try.
+    pub(crate) fn over(
+        network: Arc<dyn Network>,
+        try_ms: u64,
+        addresses: NodeAddresses,
+        counters: Arc<ClientCounters>,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, BuildError> {
+        let retry_policy = RetryPolicy { try_ms, ..RETRY_POLICY };
+        let api = client_over(&network, addresses.clone(), retry_policy, Arc::clone(&clock))?;
+        Ok(Self { api, network, addresses, counters, clock })
     }
 
     /// The addresses of the nodes.
-    pub(crate) const fn doors(&self) -> &NodeAddresses {
-        &self.doors
+    pub(crate) const fn addresses(&self) -> &NodeAddresses {
+        &self.addresses
     }
 
     /// Returns the monotonic time of the process's clock.
@@ -56,50 +70,57 @@ impl Client {
         self.clock.mono()
     }
 
-    /// Sends a request until it gets a final answer, or until the call's time is over. The
+    /// Sends a request until it gets a final response, or until the call's time is over. The
     /// idempotency key comes from `dice`.
-    pub(crate) async fn ask<T: DeserializeOwned + Send>(
+    pub(crate) async fn send<T: DeserializeOwned + Send>(
         &self,
         call: Call<'_, T>,
-        dice: &mut SeededRng,
+        rng: &mut SeededRng,
     ) -> Result<T, Failure> {
-        self.ask_as_keyed(call.keyed(dice.key())).await
+        self.send_keyed(call.keyed(rng.key())).await
     }
 
     /// The same under the call's own key, to learn the outcome of an earlier call.
-    pub(crate) async fn ask_as_keyed<T: DeserializeOwned + Send>(
+    pub(crate) async fn send_keyed<T: DeserializeOwned + Send>(
         &self,
         call: Call<'_, T>,
     ) -> Result<T, Failure> {
-        self.tally.asked.up();
+        self.counters.requested.up();
         let name = call.name();
-        let seat = None;
-        let stable = self.tally.is_stable();
-        let era = self.tally.era();
+        let node_index = None;
+        let stable = self.counters.is_stable();
+        let era = self.counters.era();
         let left = self.mono();
-        let mut watch =
-            Eyes { client: self, name, seat, stable, left, era, failed: Some(Vec::new()) };
-        let answer = call.watched(&mut watch).await;
-        match &answer {
-            Err(failure) if is_overload(failure) => self.tally.outcome("refused to the end"),
-            Err(Failure::OutcomeUnknown(_)) => self.tally.outcome("gave up"),
-            Ok(_) | Err(Failure::Refused(_) | Failure::Unreadable(_)) => self.tally.settled.up(),
+        let mut watch = AttemptCounter {
+            client: self,
+            name,
+            node_index,
+            stable,
+            left,
+            era,
+            failed: Some(Vec::new()),
+        };
+        let response = call.watched(&mut watch).await;
+        match &response {
+            Err(failure) if is_overload(failure) => self.counters.outcome("refused to the end"),
+            Err(Failure::OutcomeUnknown(_)) => self.counters.outcome("gave up"),
+            Ok(_) | Err(Failure::Refused(_) | Failure::Unreadable(_)) => self.counters.settled.up(),
         }
-        if self.tally.met_apart(era) {
-            self.tally.asked_apart.up();
+        if self.counters.met_apart(era) {
+            self.counters.requested_apart.up();
         }
-        answer
+        response
     }
 
     /// Reads a text such as `/metrics` or `/readyz` from one node, without retries. The error has
-    /// the other answer, or the reason why there was none.
-    pub(crate) async fn text_of(&self, seat: usize, path: &str) -> Result<String, String> {
-        self.text_at(self.doors.at(seat), path).await
+    /// the other response, or the reason why there was none.
+    pub(crate) async fn text_of(&self, node_index: usize, path: &str) -> Result<String, String> {
+        self.text_at(self.addresses.at(node_index), path).await
     }
 
     /// The same for the node at an address.
-    pub(crate) async fn text_at(&self, door: SocketAddr, path: &str) -> Result<String, String> {
-        let read = self.api.text_of(&door.to_string(), path).await;
+    pub(crate) async fn text_at(&self, address: SocketAddr, path: &str) -> Result<String, String> {
+        let read = self.api.text_of(&address.to_string(), path).await;
         match read.map_err(|none| none.to_string())? {
             (200, text) => Ok(text),
             (status, text) => Err(format!("{status} {text}")),
@@ -110,21 +131,33 @@ impl Client {
 /// Creates the client that all parts of the simulation use. The addresses of nodes may change. All
 /// idempotency keys come from the run's seed.
 pub(crate) fn client_of(
-    doors: impl Seeds + 'static,
-    patience: RetryPolicy,
+    addresses: impl Seeds + 'static,
+    retry_policy: RetryPolicy,
     clock: Arc<dyn Clock>,
 ) -> Result<api::client::Client, BuildError> {
-    let config = Config { way: Routing::AnySeed, patience, ..Config::new(doors, 0) };
+    client_over(&(Arc::new(Tcp) as Arc<dyn Network>), addresses, retry_policy, clock)
+}
+
+/// The same on any network.
+pub(crate) fn client_over(
+    network: &Arc<dyn Network>,
+    addresses: impl Seeds + 'static,
+    retry_policy: RetryPolicy,
+    clock: Arc<dyn Clock>,
+) -> Result<api::client::Client, BuildError> {
+    let transport = Arc::clone(network).transport();
+    let config =
+        Config { way: Routing::AnySeed, retry_policy, transport, ..Config::new(addresses, 0) };
     api::client::Client::new(config, clock)
 }
 
 /// Counts the tries of one call.
-struct Eyes<'a> {
+struct AttemptCounter<'a> {
     client: &'a Client,
     name: String,
-    /// The seat of the node that the request went to, and whether the ring was stable when it was
+    /// The node index of the node that the request went to, and whether the ring was stable when it was
     /// sent.
-    seat: Option<usize>,
+    node_index: Option<usize>,
     stable: bool,
     /// When the last try was sent.
     left: MonoMs,
@@ -134,18 +167,18 @@ struct Eyes<'a> {
     failed: Option<Vec<String>>,
 }
 
-impl CallObserver for Eyes<'_> {
+impl CallObserver for AttemptCounter<'_> {
     fn leaves(&mut self, to: &str) {
-        self.seat = self.client.doors.seat_of(to);
-        self.stable = self.client.tally.is_stable();
+        self.node_index = self.client.addresses.index_of(to);
+        self.stable = self.client.counters.is_stable();
         self.left = self.client.mono();
     }
 
     fn tried(&mut self, tried: &CallAttempt<'_>) {
         let why = self.count(&tried.came);
         if let (Some(why), Some(failed)) = (why, &mut self.failed) {
-            let seat = self.seat.map_or(0, |seat| seat + 1);
-            failed.push(format!("{} ms seat {seat} {why}", tried.after_ms));
+            let node_index = self.node_index.map_or(0, |node_index| node_index + 1);
+            failed.push(format!("{} ms node {node_index} {why}", tried.after_ms));
         }
         // With its default settings, the client would give up here.
         let RetryPolicy { tries, within_ms, try_ms: _ } = RetryPolicy::default();
@@ -153,37 +186,38 @@ impl CallObserver for Eyes<'_> {
             |failed: &Vec<String>| failed.len() >= tries as usize || tried.after_ms > within_ms;
         if self.failed.as_ref().is_some_and(late) {
             let tries = self.failed.take().unwrap_or_default().join(", ");
-            self.client.tally.late(format!("{}: {tries}", self.name), self.era);
+            self.client.counters.late(format!("{}: {tries}", self.name), self.era);
         }
     }
 }
 
-impl Eyes<'_> {
+impl AttemptCounter<'_> {
     /// Counts the result of a try. Returns why it must be repeated, or `None`.
     fn count(&self, came: &AttemptResult<'_>) -> Option<String> {
-        let tally = &self.client.tally;
+        let counters = &self.client.counters;
         match came {
             AttemptResult::Nothing(none) => {
-                tally.no_answer.up();
-                tally.outcome(none.as_str());
+                counters.no_response.up();
+                counters.outcome(none.as_str());
                 Some(none.to_string())
             }
-            AttemptResult::Answer { status, code, detail, served_by, hops, settles } => {
-                if let Some(seat) = self.seat {
-                    tally.taken[seat].up();
+            AttemptResult::Response { status, code, detail, served_by, hops, settles } => {
+                if let Some(node_index) = self.node_index {
+                    counters.taken[node_index].up();
                 }
                 let outcome = format!("{status} {code}");
-                tally.outcome(outcome.trim_end());
+                counters.outcome(outcome.trim_end());
                 // The number of hops of a refusal means little: a node that cannot reach the owner
                 // has forwarded nothing.
                 if let (true, Some(hops), Some(by)) = (code.is_empty(), hops, served_by) {
-                    tally.way((*hops).into(), &by.to_string(), self.stable);
+                    counters.way((*hops).into(), &by.to_string(), self.stable);
                 }
                 if !settles {
                     let is_refusal = *status == NOT_EXECUTED;
-                    let took = if is_refusal { &tally.refusal_took } else { &tally.retry_took };
+                    let took =
+                        if is_refusal { &counters.refusal_took } else { &counters.retry_took };
                     took.add(self.client.mono().since(self.left));
-                    tally.retries.up();
+                    counters.retries.up();
                 }
                 (!settles).then(|| format!("{outcome} ({detail})"))
             }
@@ -192,19 +226,21 @@ impl Eyes<'_> {
 }
 
 /// The history entry of a failed call.
-pub(crate) fn seen(request: String, failure: &Failure) -> What {
+pub(crate) fn seen(request: String, failure: &Failure) -> Operation {
     match failure {
         Failure::Refused(Refused { code, detail, .. }) => {
-            What::Refused { request, code: code.to_string(), detail: detail.clone() }
+            Operation::Refused { request, code: code.to_string(), detail: detail.clone() }
         }
-        Failure::Unreadable(unreadable) => {
-            What::Refused { request, code: "UNREADABLE".into(), detail: unreadable.to_string() }
-        }
+        Failure::Unreadable(unreadable) => Operation::Refused {
+            request,
+            code: "UNREADABLE".into(),
+            detail: unreadable.to_string(),
+        },
         Failure::OutcomeUnknown(unknown) if is_overload(failure) => {
             let code = Code::Overloaded.to_string();
-            What::Refused { request, code, detail: unknown.to_string() }
+            Operation::Refused { request, code, detail: unknown.to_string() }
         }
-        Failure::OutcomeUnknown(_) => What::Unsettled { request },
+        Failure::OutcomeUnknown(_) => Operation::Unsettled { request },
     }
 }
 
@@ -219,50 +255,59 @@ pub(crate) fn is_overload(failure: &Failure) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use api::client::NoAnswer;
+    use api::client::NoResponse;
     use node::clock::SystemClock;
     use proto::NodeId;
 
     fn client() -> Client {
-        let doors =
+        let addresses =
             NodeAddresses::new(vec![([127, 0, 0, 1], 1).into(), ([127, 0, 0, 1], 2).into()]);
-        Client::new(doors, Arc::new(ClientCounters::new(2)), Arc::new(SystemClock::new())).unwrap()
+        Client::new(addresses, Arc::new(ClientCounters::new(2)), Arc::new(SystemClock::new()))
+            .unwrap()
     }
 
-    fn eyes(client: &Client) -> Eyes<'_> {
+    fn counter(client: &Client) -> AttemptCounter<'_> {
         let name = "GET /x".to_owned();
         let left = client.mono();
-        Eyes { client, name, seat: None, stable: true, left, era: 0, failed: Some(Vec::new()) }
+        AttemptCounter {
+            client,
+            name,
+            node_index: None,
+            stable: true,
+            left,
+            era: 0,
+            failed: Some(Vec::new()),
+        }
     }
 
     #[test]
     fn a_call_is_late_once_after_eight_failed_tries_or_five_seconds() {
         let client = client();
-        let tried = |eyes: &mut Eyes<'_>, after_ms| {
-            eyes.leaves("127.0.0.1:2");
-            let came = AttemptResult::Nothing(NoAnswer::Timeout);
-            eyes.tried(&CallAttempt { node: "127.0.0.1:2", after_ms, came });
-            client.tally.late.get()
+        let tried = |counter: &mut AttemptCounter<'_>, after_ms| {
+            counter.leaves("127.0.0.1:2");
+            let came = AttemptResult::Nothing(NoResponse::Timeout);
+            counter.tried(&CallAttempt { node: "127.0.0.1:2", after_ms, came });
+            client.counters.late.get()
         };
-        let mut many = eyes(&client);
+        let mut many = counter(&client);
         assert!((1..8).all(|_| tried(&mut many, 10) == 0));
         assert_eq!((tried(&mut many, 10), tried(&mut many, 9_000)), (1, 1));
-        let mut slow = eyes(&client);
+        let mut slow = counter(&client);
         assert_eq!((tried(&mut slow, 5_000), tried(&mut slow, 5_001)), (1, 2));
-        let stories = client.tally.late_stories();
-        assert!(stories[1].starts_with("GET /x: 5000 ms seat 2 timeout, "), "{stories:?}");
-        assert_eq!(client.tally.outcomes()["timeout"], 11);
+        let calls = client.counters.late_calls();
+        assert!(calls[1].starts_with("GET /x: 5000 ms node 2 timeout, "), "{calls:?}");
+        assert_eq!(client.counters.outcomes()["timeout"], 11);
     }
 
     #[test]
-    fn whoever_took_a_seat_counts_for_it() {
+    fn a_node_counts_for_the_index_that_it_has_taken_over() {
         let client = client();
-        client.doors.moved(1, ([127, 0, 0, 1], 3).into());
-        let mut eyes = eyes(&client);
-        eyes.leaves("127.0.0.1:3");
+        client.addresses.moved(1, ([127, 0, 0, 1], 3).into());
+        let mut counter = counter(&client);
+        counter.leaves("127.0.0.1:3");
         let served_by = Some(NodeId(9));
         let hops = Some(1);
-        let came = AttemptResult::Answer {
+        let came = AttemptResult::Response {
             status: 200,
             code: "",
             detail: "",
@@ -270,9 +315,9 @@ mod tests {
             hops,
             settles: true,
         };
-        eyes.tried(&CallAttempt { node: "127.0.0.1:3", after_ms: 1, came });
-        assert_eq!((client.tally.taken[0].get(), client.tally.taken[1].get()), (0, 1));
-        assert_eq!((client.tally.served()["n9"], client.tally.hops().0), (1, [0, 1, 0, 0]));
-        assert_eq!(client.tally.outcomes()["200"], 1);
+        counter.tried(&CallAttempt { node: "127.0.0.1:3", after_ms: 1, came });
+        assert_eq!((client.counters.taken[0].get(), client.counters.taken[1].get()), (0, 1));
+        assert_eq!((client.counters.served()["n9"], client.counters.hops().0), (1, [0, 1, 0, 0]));
+        assert_eq!(client.counters.outcomes()["200"], 1);
     }
 }

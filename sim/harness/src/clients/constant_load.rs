@@ -46,7 +46,7 @@ impl PollInterval {
         &self,
         last: Option<Duration>,
         pace: &Pace,
-        dice: &mut SeededRng,
+        rng: &mut SeededRng,
     ) -> Duration {
         match self {
             Self::Growing => match last {
@@ -56,7 +56,7 @@ impl PollInterval {
             // Random, so that riders who booked at the same time do not always poll at the same
             // time.
             Self::Paced(ms) => {
-                Duration::from_millis(ms.load(Ordering::Relaxed)).mul_f64(dice.between(0.7, 1.3))
+                Duration::from_millis(ms.load(Ordering::Relaxed)).mul_f64(rng.between(0.7, 1.3))
             }
         }
     }

@@ -1,7 +1,7 @@
 //! What all clients of a city share: addresses, clocks, habits, and counters.
 
 use crate::city::pace::Pace;
-use crate::city::travel::Ways;
+use crate::city::travel::Routes;
 use crate::clients::addresses::NodeAddresses;
 use crate::clients::client::Client;
 use crate::clients::constant_load::PollInterval;
@@ -10,9 +10,12 @@ use crate::clients::payments::Payments;
 use crate::clients::region::RegionInUse;
 use crate::history::History;
 use api::client::{BuildError, Failure};
+use parking_lot::Mutex;
+use proto::BookingId;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 /// The shortest ping interval. Even at 60 times the speed, more frequent positions add no
 /// information.
@@ -25,11 +28,11 @@ pub(crate) const PINGS_PER_SECOND_MAX: f64 = 3_000.0;
 #[derive(Debug)]
 pub(crate) struct ClientContext {
     pub(crate) client: Client,
-    pub(crate) doors: NodeAddresses,
+    pub(crate) addresses: NodeAddresses,
     pub(crate) history: Arc<History>,
-    pub(crate) tally: Arc<ClientCounters>,
+    pub(crate) counters: Arc<ClientCounters>,
     pub(crate) pace: Pace,
-    pub(crate) roads: Ways,
+    pub(crate) roads: Routes,
     pub(crate) habits: Habits,
     pub(crate) ping_period: Duration,
     pub(crate) looks: PollInterval,
@@ -40,6 +43,18 @@ pub(crate) struct ClientContext {
     /// One permit for each phone that may exchange copies of trips now. `None` if phones store
     /// none.
     pub(crate) exchanges: Option<Semaphore>,
+    /// The bookings that a driver has declined, if [`Habits::declines_once`] is set.
+    pub(crate) declined: Mutex<BTreeSet<BookingId>>,
+    /// True once drivers hurry and cancel no more.
+    pub(crate) winding_down: watch::Sender<bool>,
+}
+
+impl ClientContext {
+    /// Whether riders and drivers may cancel now. If a region is lost before the driver's phone knows
+    /// of a cancellation, the trip rightly goes on, and no invariant could be checked.
+    pub(crate) fn may_cancel(&self) -> bool {
+        self.exchanges.is_none() || self.region.has_changed()
+    }
 }
 
 /// How riders, drivers and cars behave. Times are in city time unless stated otherwise.
@@ -49,7 +64,7 @@ pub struct Habits {
     pub speed: f64,
     /// How long a rider waits for a driver to be found.
     pub patience_ms: u64,
-    /// How long a driver considers an offer before answering: minimum and maximum.
+    /// How long a driver considers an offer before responding: minimum and maximum.
     pub think_ms: (u64, u64),
     /// Probability that a driver accepts an offer.
     pub acceptance: f64,
@@ -57,11 +72,26 @@ pub struct Habits {
     pub boarding_ms: u64,
     /// Interval between the positions of a phone, if the wall clock allows.
     pub ping_ms: u64,
+    /// Whether each booking is declined once at most, so that none expires while there are drivers.
+    pub declines_once: bool,
+    /// Probability that a driver lets an offer expire.
+    pub ignoring: f64,
+    /// Probability that a driver cancels a trip, or gives up a next ride, that they have accepted.
+    pub driver_cancels: f64,
+    /// Probability that a rider cancels a booking within its first seconds, with or without a driver.
+    pub rider_cancels: f64,
+    /// The longest time that a rider looks at a price before booking, in wall time.
+    pub reads_price_ms: u64,
+    /// One card in this many is declined at first, one needs the cardholder's authentication, and one
+    /// payment in this many is refunded.
+    pub payment_trouble_one_in: usize,
+    /// After this wall time without a message, an app takes its WebSocket for broken.
+    pub silence_max: Duration,
 }
 
 impl Habits {
     /// The behaviour behind the published results, and an ordinary phone.
-    pub fn usual(speed: f64) -> Self {
+    pub const fn usual(speed: f64) -> Self {
         Self {
             speed,
             patience_ms: 300_000,
@@ -69,6 +99,13 @@ impl Habits {
             acceptance: 1.0,
             boarding_ms: 30_000,
             ping_ms: 4_000,
+            declines_once: false,
+            ignoring: 0.0,
+            driver_cancels: 0.0,
+            rider_cancels: 0.0,
+            reads_price_ms: 0,
+            payment_trouble_one_in: 20,
+            silence_max: Duration::MAX,
         }
     }
 
@@ -89,12 +126,12 @@ pub enum WorkloadError {
     /// The HTTP client could not be created.
     #[error(transparent)]
     Client(#[from] BuildError),
-    /// Before the first ride, a request was refused or got no answer.
+    /// Before the first ride, a request was refused or got no response.
     #[error("{request}: {failure}")]
     Failed {
         /// Method and path.
         request: String,
-        /// The refusal, or why there was no answer.
+        /// The refusal, or why there was no response.
         failure: Failure,
     },
     /// Hundreds of users were registered, but none belongs to this partition.

@@ -57,9 +57,9 @@ impl Samples {
     }
 }
 
-/// Counters by the content of answers.
+/// Counters by the content of responses.
 #[derive(Debug, Default)]
-struct Answers {
+struct Responses {
     /// By outcome, such as `201`, `409 DRIVER_BUSY` or `no connection`.
     outcomes: BTreeMap<String, u64>,
     /// By the name of the node that served the request.
@@ -92,6 +92,12 @@ pub struct ClientCounters {
     pub assigned: Count,
     /// Current trips, as their drivers observe them.
     pub on_trip: Count,
+    /// Riders who are booking or waiting for a driver.
+    pub searching: Count,
+    /// Riders whose booking has a driver and has not ended.
+    pub riding: Count,
+    /// Trips that their drivers had accepted during another one.
+    pub next_rides: Count,
     /// Trips that their driver ended.
     pub completed: Count,
     /// Offers received by drivers.
@@ -99,20 +105,20 @@ pub struct ClientCounters {
     /// Booking requests of riders.
     pub rides: Count,
     /// Requests begun. Retries do not count.
-    pub asked: Count,
-    /// Requests that got a final answer.
+    pub requested: Count,
+    /// Requests that got a final response.
     pub settled: Count,
-    /// Requests without a final answer after eight tries or five seconds.
+    /// Requests without a final response after eight tries or five seconds.
     pub late: Count,
     /// Requests begun that overlap with a period which is [counted
     /// separately](ClientCounters::set_apart).
-    pub asked_apart: Count,
+    pub requested_apart: Count,
     /// Late requests of such periods. They are not in `late`.
     pub late_apart: Count,
     /// Tries that were answered with a request to retry.
     pub retries: Count,
-    /// Tries without an answer: refused, reset, or timed out.
-    pub no_answer: Count,
+    /// Tries without a response: refused, reset, or timed out.
+    pub no_response: Count,
     /// Largest delay of a booking request behind the plan, in wall milliseconds. It shows how slow
     /// the load generator itself is.
     pub late_ms: Count,
@@ -122,7 +128,7 @@ pub struct ClientCounters {
     pub pings_to: Vec<Count>,
     /// Time from the creation of an offer until the driver's phone receives it.
     pub offer_way: Samples,
-    /// Time from a driver's accept to the answer with the trip.
+    /// Time from a driver's accept to the response with the trip.
     pub decision_took: Samples,
     /// Duration of tries that a node refused to execute, because of overload.
     pub refusal_took: Samples,
@@ -135,7 +141,7 @@ pub struct ClientCounters {
     era: AtomicU64,
     hops_stable: [Count; HOPS],
     hops_changing: [Count; HOPS],
-    answers: Mutex<Answers>,
+    responses: Mutex<Responses>,
 }
 
 impl ClientCounters {
@@ -152,16 +158,19 @@ impl ClientCounters {
             ended: Count::default(),
             assigned: Count::default(),
             on_trip: Count::default(),
+            searching: Count::default(),
+            riding: Count::default(),
+            next_rides: Count::default(),
             completed: Count::default(),
             offers: Count::default(),
             rides: Count::default(),
-            asked: Count::default(),
+            requested: Count::default(),
             settled: Count::default(),
             late: Count::default(),
-            asked_apart: Count::default(),
+            requested_apart: Count::default(),
             late_apart: Count::default(),
             retries: Count::default(),
-            no_answer: Count::default(),
+            no_response: Count::default(),
             late_ms: Count::default(),
             taken: per_node(),
             pings_to: per_node(),
@@ -173,15 +182,15 @@ impl ClientCounters {
             era: AtomicU64::new(0),
             hops_stable: Default::default(),
             hops_changing: Default::default(),
-            answers: Mutex::default(),
+            responses: Mutex::default(),
         }
     }
 
     /// Returns values that change whenever rides progress, or might progress. They distinguish a
     /// quiet city from a stuck one. Polls and pings do not count.
     pub fn signs_of_life(&self) -> [u64; 6] {
-        let Self { booked, ended, assigned, completed, retries, no_answer, .. } = self;
-        [booked, ended, assigned, completed, retries, no_answer].map(Count::get)
+        let Self { booked, ended, assigned, completed, retries, no_response, .. } = self;
+        [booked, ended, assigned, completed, retries, no_response].map(Count::get)
     }
 
     /// Sets whether the ring is stable. Forwards are counted separately while it changes.
@@ -212,59 +221,59 @@ impl ClientCounters {
         era % 2 == 1 || self.era() != era
     }
 
-    /// Counts the forwards of one answer. `stable` says whether the ring was stable when the
+    /// Counts the forwards of one response. `stable` says whether the ring was stable when the
     /// request was sent.
     pub fn way(&self, hops: usize, served: &str, stable: bool) {
         let hops = hops.min(HOPS - 1);
         let at_rest = stable && self.is_stable();
         let counts = if at_rest { &self.hops_stable } else { &self.hops_changing };
         counts[hops].up();
-        let mut answers = self.answers.lock();
-        match answers.served.get_mut(served) {
+        let mut responses = self.responses.lock();
+        match responses.served.get_mut(served) {
             Some(n) => *n += 1,
             None => {
-                answers.served.insert(served.into(), 1);
+                responses.served.insert(served.into(), 1);
             }
         }
     }
 
     /// Counts the outcome of one try.
     pub fn outcome(&self, outcome: &str) {
-        let mut answers = self.answers.lock();
-        match answers.outcomes.get_mut(outcome) {
+        let mut responses = self.responses.lock();
+        match responses.outcomes.get_mut(outcome) {
             Some(n) => *n += 1,
             None => {
-                answers.outcomes.insert(outcome.into(), 1);
+                responses.outcomes.insert(outcome.into(), 1);
             }
         }
     }
 
     /// Counts a late request that began in period `era`, and keeps a description of its tries.
-    pub fn late(&self, story: String, era: u64) {
+    pub fn late(&self, explanation: String, era: u64) {
         if self.met_apart(era) {
             self.late_apart.up();
             return;
         }
         self.late.up();
-        let mut answers = self.answers.lock();
-        if answers.late.len() < LATE_SHOWN {
-            answers.late.push(story);
+        let mut responses = self.responses.lock();
+        if responses.late.len() < LATE_SHOWN {
+            responses.late.push(explanation);
         }
     }
 
     /// Returns the descriptions of the first late requests.
-    pub fn late_stories(&self) -> Vec<String> {
-        self.answers.lock().late.clone()
+    pub fn late_calls(&self) -> Vec<String> {
+        self.responses.lock().late.clone()
     }
 
     /// Returns the number of tries by outcome.
     pub fn outcomes(&self) -> BTreeMap<String, u64> {
-        self.answers.lock().outcomes.clone()
+        self.responses.lock().outcomes.clone()
     }
 
     /// Returns the number of requests by the node that served them.
     pub fn served(&self) -> BTreeMap<String, u64> {
-        self.answers.lock().served.clone()
+        self.responses.lock().served.clone()
     }
 
     /// Returns the number of requests by forwards: while the ring was stable, and while it changed.
@@ -280,33 +289,33 @@ mod tests {
 
     #[test]
     fn a_request_that_meets_a_time_apart_counts_apart() {
-        let tally = ClientCounters::new(3);
-        let before = tally.era();
-        assert!(!tally.met_apart(before));
-        tally.set_apart(true);
-        tally.set_apart(true);
-        let within = tally.era();
-        assert!(tally.met_apart(before) && tally.met_apart(within));
-        tally.set_apart(false);
-        assert!(tally.met_apart(before) && tally.met_apart(within));
-        assert!(!tally.met_apart(tally.era()));
-        tally.late("after".into(), tally.era());
-        tally.late("within".into(), within);
-        assert_eq!((tally.late.get(), tally.late_apart.get()), (1, 1));
-        assert_eq!(tally.late_stories(), ["after"]);
+        let counters = ClientCounters::new(3);
+        let before = counters.era();
+        assert!(!counters.met_apart(before));
+        counters.set_apart(true);
+        counters.set_apart(true);
+        let within = counters.era();
+        assert!(counters.met_apart(before) && counters.met_apart(within));
+        counters.set_apart(false);
+        assert!(counters.met_apart(before) && counters.met_apart(within));
+        assert!(!counters.met_apart(counters.era()));
+        counters.late("after".into(), counters.era());
+        counters.late("within".into(), within);
+        assert_eq!((counters.late.get(), counters.late_apart.get()), (1, 1));
+        assert_eq!(counters.late_calls(), ["after"]);
     }
 
     #[test]
     fn hops_are_counted_apart_while_the_ring_changes() {
-        let tally = ClientCounters::new(3);
-        tally.way(0, "n1", true);
-        tally.way(1, "n2", true);
-        tally.set_stable(false);
-        tally.way(2, "n2", true);
-        tally.set_stable(true);
+        let counters = ClientCounters::new(3);
+        counters.way(0, "n1", true);
+        counters.way(1, "n2", true);
+        counters.set_stable(false);
+        counters.way(2, "n2", true);
+        counters.set_stable(true);
         // The request was sent while the ring changed.
-        tally.way(9, "n1", false);
-        assert_eq!(tally.hops(), ([1, 1, 0, 0], [0, 0, 1, 1]));
-        assert_eq!(tally.served().into_values().collect::<Vec<_>>(), [2, 2]);
+        counters.way(9, "n1", false);
+        assert_eq!(counters.hops(), ([1, 1, 0, 0], [0, 0, 1, 1]));
+        assert_eq!(counters.served().into_values().collect::<Vec<_>>(), [2, 2]);
     }
 }

@@ -1,4 +1,4 @@
-//! A simulated driver. Its phone sends positions and answers offers ([`phone`]), and stores copies
+//! A simulated driver. Its phone sends positions and responds to offers ([`phone`]), and stores copies
 //! of the trips ([`copies`]). Its car carries out the accepted trips ([`trips`]).
 //!
 //! The simulated driver never hides a mistake of the cluster. It accepts every offer, even with a
@@ -18,7 +18,7 @@ use api::Trip;
 use copies::Copies;
 use parking_lot::Mutex;
 use proto::units::Point;
-use proto::{DriverId, OfferId, TripId};
+use proto::{BookingId, DriverId, OfferId, TripId};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -27,9 +27,9 @@ use tokio::task::JoinSet;
 /// The most trips that wait for the car. A correct cluster gives one. The others are room for the
 /// mistakes of a broken one, so that they are driven and recorded.
 const TRIPS_MAX: usize = 8;
-/// The most offers that are answered at the same time, for the same reason.
-const ANSWERS_MAX: usize = 4;
-/// Number of remembered offers, so that a repeated one is not answered again. A driver's record in
+/// The most offers that are responded to at the same time, for the same reason.
+const RESPONSES_MAX: usize = 4;
+/// Number of remembered offers, so that a repeated one is not responded to again. A driver's record in
 /// the cluster remembers as many.
 const OFFERS_MAX: usize = 32;
 
@@ -42,7 +42,9 @@ pub(crate) struct Me {
     trips: Mutex<BTreeSet<TripId>>,
     /// The trip that the last message named, until it is looked at.
     named: Mutex<Option<TripId>>,
-    answering: Arc<Semaphore>,
+    /// The next ride that the driver has accepted during another one.
+    promised: Mutex<Option<(OfferId, BookingId)>>,
+    responding: Arc<Semaphore>,
     /// The trip that was cancelled last.
     called_off: watch::Sender<Option<TripId>>,
     /// The trip that the car is on.
@@ -67,7 +69,8 @@ impl Me {
             offers: Mutex::default(),
             trips: Mutex::default(),
             named: Mutex::default(),
-            answering: Arc::new(Semaphore::new(ANSWERS_MAX)),
+            promised: Mutex::default(),
+            responding: Arc::new(Semaphore::new(RESPONSES_MAX)),
             called_off: watch::Sender::new(None),
             current: Mutex::default(),
             copies: Copies::new(),
@@ -127,21 +130,25 @@ impl Me {
     }
 }
 
-/// Starts the tasks of a driver.
+/// Starts the tasks of a driver. With `polls`, their app has no WebSocket.
 pub(crate) fn start(
-    world: &Arc<ClientContext>,
+    context: &Arc<ClientContext>,
     me: &Arc<Me>,
-    mut dice: SeededRng,
+    polls: bool,
+    mut rng: SeededRng,
     tasks: &mut JoinSet<()>,
 ) {
     let (jobs, to_drive) = mpsc::channel::<Trip>(TRIPS_MAX);
-    let wheel_dice = dice.fork();
-    if world.exchanges.is_some() {
-        let dice = SeededRng::of(me.id.to_raw(), "copies");
-        tasks.spawn(copies::keep_current(Arc::clone(world), Arc::clone(me), dice));
+    let wheel_rng = rng.fork();
+    if context.exchanges.is_some() {
+        let rng = SeededRng::of(me.id.to_raw(), "copies");
+        tasks.spawn(copies::keep_current(Arc::clone(context), Arc::clone(me), rng));
     }
-    tasks.spawn(phone::carry(Arc::clone(world), Arc::clone(me), dice, jobs));
-    tasks.spawn(trips::hold(Arc::clone(world), Arc::clone(me), wheel_dice, to_drive));
+    match polls {
+        true => tasks.spawn(phone::poll(Arc::clone(context), Arc::clone(me), rng, jobs)),
+        false => tasks.spawn(phone::carry(Arc::clone(context), Arc::clone(me), rng, jobs)),
+    };
+    tasks.spawn(trips::hold(Arc::clone(context), Arc::clone(me), wheel_rng, to_drive));
 }
 
 #[cfg(test)]
@@ -150,9 +157,9 @@ mod tests {
     use proto::{Slot, WallMs};
 
     #[test]
-    fn an_offer_sent_again_is_not_answered_again() {
+    fn an_offer_sent_again_gets_no_second_response() {
         let me = Me::new(DriverId::from_raw(1), Point::from_degrees(0.0, 0.0).unwrap());
-        let offer = |n| OfferId::mint(Slot(1), WallMs(1), n);
+        let offer = |n| OfferId::generate(Slot(1), WallMs(1), n);
         assert!(me.is_news(offer(1)));
         assert!(!me.is_news(offer(1)));
         for n in 2..=u64::try_from(OFFERS_MAX).unwrap() + 1 {

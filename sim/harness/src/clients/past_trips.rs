@@ -5,13 +5,13 @@ use crate::random::SeededRng;
 use api::PastTrip;
 use proto::DriverId;
 
-/// Reads all past trips of a driver. They end where the cluster gives no answer for a minute.
+/// Reads all past trips of a driver. They end where the cluster gives no response for a minute.
 pub(crate) async fn past_trips(client: &Client, driver: DriverId, seed: u64) -> Vec<PastTrip> {
-    let mut dice = SeededRng::of(seed, &format!("past trips of {driver}"));
+    let mut rng = SeededRng::of(seed, &format!("past trips of {driver}"));
     let mut trips = Vec::new();
     let mut cursor: Option<String> = None;
     loop {
-        let page = client.ask(client.api.driven(driver, cursor.as_deref()), &mut dice).await;
+        let page = client.send(client.api.driven(driver, cursor.as_deref()), &mut rng).await;
         let Ok(page) = page else { return trips };
         trips.extend(page.bookings);
         cursor = page.next_cursor;

@@ -5,8 +5,10 @@ mod records;
 
 pub(crate) use records::read_payments;
 
-use crate::clients::client::{Client, client_of};
-use crate::history::{History, PaymentSeen, What};
+use crate::clients::client::{Client, client_over};
+use crate::clients::context::Habits;
+use crate::history::{History, Operation, PaymentObservation};
+use crate::payments::records::Statement;
 use crate::payments::{ProviderServer, TestCard};
 use crate::random::SeededRng;
 use api::client::{BuildError, Failure, RetryPolicy};
@@ -20,12 +22,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// One card in this many is declined at first, one needs the cardholder's authentication, and one
-/// payment in this many is refunded.
-const ONE_IN: usize = 20;
 /// The method of rides that are paid in cash.
 pub(crate) const CASH: &str = "CASH";
-/// One ride in this many is paid in cash. Of those, one in [`ONE_IN`] is not paid at first.
+/// One ride in this many is paid in cash. Of those, one in `one_in` is not paid at first.
 const CASH_ONE_IN: usize = 4;
 /// How often a driver sends the report about the cash. Each time takes up to a minute.
 const REPORTS_MAX: usize = 5;
@@ -39,12 +38,31 @@ const AT_END_MS: u64 = 30_000;
 /// How often the status of a payment is read.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// After so many reads without a result, the app asks the provider through a node. The bank may
-/// wait for the payer, and the answer that said so may be lost.
-const ASKED_EVERY: u32 = 4;
-/// The limits of requests that wait for the provider. A node answers them after 8 s at the latest.
-const PATIENCE: RetryPolicy = RetryPolicy { tries: 50, within_ms: 60_000, try_ms: 10_000 };
+/// wait for the payer, and the response that said so may be lost.
+const REQUESTED_EVERY: u32 = 4;
+/// The limits of requests that wait for the provider. A node responds them after 8 s at the latest.
+const RETRY_POLICY: RetryPolicy = RetryPolicy { tries: 50, within_ms: 60_000, try_ms: 10_000 };
 /// The most riders who pay at the same time at the end.
 const PAYERS: usize = 48;
+
+/// The payment provider, as apps and the checker see it.
+pub trait PaymentProvider: std::fmt::Debug + Send + Sync {
+    /// Posts a form, as the provider's SDK does in an app.
+    fn post(&self, path: &str, form: String);
+    /// Returns all charges and refunds. The provider's clock is `ahead_ms` ahead of the history's.
+    fn statement(&self, ahead_ms: u64) -> Statement;
+}
+
+impl PaymentProvider for ProviderServer {
+    fn post(&self, path: &str, form: String) {
+        self.request(path, form);
+    }
+    fn statement(&self, ahead_ms: u64) -> Statement {
+        let emulator = self.emulator();
+        let disturbed = |payment: &str| emulator.was_disturbed(payment);
+        Statement::of(emulator.account(), |at| at.0.saturating_sub(ahead_ms), disturbed)
+    }
+}
 
 /// The payments of all riders.
 #[derive(Debug)]
@@ -53,7 +71,9 @@ pub(crate) struct Payments {
     /// For requests that wait for the provider. They would count as late otherwise.
     slow: api::client::Client,
     history: Arc<History>,
-    provider: Arc<ProviderServer>,
+    provider: Arc<dyn PaymentProvider>,
+    /// See [`Habits::payment_trouble_one_in`].
+    one_in: usize,
     /// Payments that were not final when their rider last looked.
     open: Mutex<BTreeMap<PaymentId, RiderId>>,
 }
@@ -62,20 +82,28 @@ impl Payments {
     pub(crate) fn new(
         client: Client,
         history: Arc<History>,
-        provider: Arc<ProviderServer>,
+        provider: Arc<dyn PaymentProvider>,
         clock: Arc<dyn Clock>,
+        habits: Habits,
     ) -> Result<Self, BuildError> {
-        let slow = client_of(client.doors().clone(), PATIENCE, clock)?;
-        Ok(Self { client, slow, history, provider, open: Mutex::default() })
+        let slow = client_over(&client.network, client.addresses().clone(), RETRY_POLICY, clock)?;
+        Ok(Self {
+            client,
+            slow,
+            history,
+            provider,
+            one_in: habits.payment_trouble_one_in,
+            open: Mutex::default(),
+        })
     }
 
-    fn note(&self, what: PaymentSeen) {
-        self.history.note(What::Payment(what));
+    fn note(&self, what: PaymentObservation) {
+        self.history.note(Operation::Payment(what));
     }
 
     /// Gives a card to the provider, as its SDK does in the app.
-    pub(crate) fn save_card(&self, setup: &CardSetup, dice: &mut SeededRng) {
-        let card = match dice.below(ONE_IN) {
+    pub(crate) fn save_card(&self, setup: &CardSetup, rng: &mut SeededRng) {
+        let card = match rng.below(self.one_in) {
             0 => TestCard::DeclinedAtFirst,
             1 => TestCard::Authenticated,
             _ => TestCard::Pays,
@@ -83,53 +111,53 @@ impl Payments {
         let path = format!("/v1/setup_intents/{}/confirm", setup.setup);
         let secret = format!("client_secret={}", setup.client_secret);
         let number = card.number();
-        self.provider.ask(&path, format!("{secret}&payment_method_data[card][number]={number}"));
+        self.provider.post(&path, format!("{secret}&payment_method_data[card][number]={number}"));
         if card == TestCard::Authenticated {
             // The cardholder authenticates.
-            self.provider.ask(&path, secret);
+            self.provider.post(&path, secret);
         }
     }
 
     /// Chooses how a rider pays for the next ride. `None` means by card.
-    pub(crate) fn method(dice: &mut SeededRng) -> Option<String> {
-        (dice.below(CASH_ONE_IN) == 0).then(|| CASH.to_owned())
+    pub(crate) fn method(rng: &mut SeededRng) -> Option<String> {
+        (rng.below(CASH_ONE_IN) == 0).then(|| CASH.to_owned())
     }
 
     /// Lets a driver collect the fare of a trip that has ended, and report it. Without the report,
     /// the driver gets no other ride.
-    pub(crate) async fn collect(&self, driver: DriverId, trip: TripId, dice: &mut SeededRng) {
-        let paid = dice.below(ONE_IN) > 0;
+    pub(crate) async fn collect(&self, driver: DriverId, trip: TripId, rng: &mut SeededRng) {
+        let paid = rng.below(self.one_in) > 0;
         if paid {
-            self.note(PaymentSeen::Cash { trip });
+            self.note(PaymentObservation::Cash { trip });
         }
         for _ in 0..REPORTS_MAX {
             let report = self.client.api.report_cash(driver, trip, paid);
-            // If the answer to an earlier report is lost, this one is refused.
-            if !matches!(self.client.ask(report, dice).await, Err(Failure::OutcomeUnknown(_))) {
+            // If the response to an earlier report is lost, this one is refused.
+            if !matches!(self.client.send(report, rng).await, Err(Failure::OutcomeUnknown(_))) {
                 return;
             }
         }
     }
 
-    /// Follows the payment of a ride for a while. `next` is the rider's next wish: some riders try
+    /// Follows the payment of a ride for a while. `next` is the rider's next booking request: some riders try
     /// to book before they have paid.
     pub(crate) async fn after_ride(
         &self,
         rider: RiderId,
         trip: TripId,
         next: &NewBooking,
-        dice: &mut SeededRng,
+        rng: &mut SeededRng,
     ) {
         let payment = PaymentId::of(trip);
         self.open.lock().insert(payment, rider);
-        Box::pin(self.follow(payment, rider, FOLLOWED_MS, Some(next), dice)).await;
+        Box::pin(self.follow(payment, rider, FOLLOWED_MS, Some(next), rng)).await;
     }
 
     /// Pays everything that a rider still owes.
-    pub(crate) async fn pay_debts(&self, rider: RiderId, dice: &mut SeededRng) {
-        let known = self.client.ask(self.client.api.rider(rider), dice).await;
+    pub(crate) async fn pay_debts(&self, rider: RiderId, rng: &mut SeededRng) {
+        let known = self.client.send(self.client.api.rider(rider), rng).await;
         for payment in known.map(|rider| rider.unpaid_payment_ids).unwrap_or_default() {
-            Box::pin(self.follow(payment, rider, DEBT_MS, None, dice)).await;
+            Box::pin(self.follow(payment, rider, DEBT_MS, None, rng)).await;
         }
     }
 
@@ -137,8 +165,8 @@ impl Payments {
     pub(crate) async fn finish(&self, seed: u64) {
         let open = self.open.lock().clone();
         let pay = |(payment, rider): (PaymentId, RiderId)| async move {
-            let mut dice = SeededRng::of(seed, &format!("last look at {payment}"));
-            self.follow(payment, rider, AT_END_MS, None, &mut dice).await
+            let mut rng = SeededRng::of(seed, &format!("last look at {payment}"));
+            self.follow(payment, rider, AT_END_MS, None, &mut rng).await
         };
         let paid = stream::iter(open).map(pay).buffer_unordered(PAYERS).count();
         // Payments that wait behind others have no more time than these.
@@ -152,27 +180,27 @@ impl Payments {
         rider: RiderId,
         within_ms: u64,
         mut next: Option<&NewBooking>,
-        dice: &mut SeededRng,
+        rng: &mut SeededRng,
     ) -> bool {
         let began = self.client.mono();
         let mut looks = 0;
         loop {
-            let read = self.client.ask(self.client.api.payment(payment), dice).await;
+            let read = self.client.send(self.client.api.payment(payment), rng).await;
             match read.as_ref().map(|payment| payment.status) {
                 Ok(PaymentStatus::Failed) => {
-                    self.note(PaymentSeen::Failed { payment, rider });
+                    self.note(PaymentObservation::Failed { payment, rider });
                     if let Some(next) = next.take()
-                        && dice.chance(0.5)
+                        && rng.chance(0.5)
                     {
-                        self.book_in_debt(rider, next, dice).await;
+                        self.book_in_debt(rider, next, rng).await;
                     }
-                    self.pay(payment, rider, dice).await;
+                    self.pay(payment, rider, rng).await;
                 }
                 Ok(PaymentStatus::Processing) => {
                     looks += 1;
-                    if looks % ASKED_EVERY == 0 {
-                        let call = self.slow.look_up_payment(rider, payment).keyed(dice.key());
-                        self.authenticate(call.ask().await, rider, dice).await;
+                    if looks % REQUESTED_EVERY == 0 {
+                        let call = self.slow.look_up_payment(rider, payment).keyed(rng.key());
+                        self.authenticate(call.send().await, rider, rng).await;
                     }
                 }
                 Err(Failure::OutcomeUnknown(_)) => {}
@@ -187,9 +215,9 @@ impl Payments {
                     self.open.lock().remove(&payment);
                     if let Ok(paid) = &read
                         && paid.status == PaymentStatus::Paid
-                        && dice.below(ONE_IN) == 0
+                        && rng.below(self.one_in) == 0
                     {
-                        self.refund(paid, dice).await;
+                        self.refund(paid, rng).await;
                     }
                     return true;
                 }
@@ -203,60 +231,64 @@ impl Payments {
 
     /// Tries to book although the last ride is not paid. If the cluster accepts, the checker finds
     /// the booking.
-    async fn book_in_debt(&self, rider: RiderId, wish: &NewBooking, dice: &mut SeededRng) {
-        let asked_ms = self.history.now_ms();
-        let booked = self.client.ask(self.client.api.book(rider, wish), dice).await;
+    async fn book_in_debt(&self, rider: RiderId, new_booking: &NewBooking, rng: &mut SeededRng) {
+        let sent_ms = self.history.now_ms();
+        let booked = self.client.send(self.client.api.book(rider, new_booking), rng).await;
         let Ok(booked) = booked else { return };
         let booking = booked.booking_id;
-        self.history.note(What::BookingAcked { booking, rider, asked_ms });
+        self.history.note(Operation::BookingAcked { booking, rider, sent_ms });
         let cancel = self.client.api.cancel_booking(rider, booking, "only tried");
-        self.history.note(What::CancelAsked { booking });
-        let cancelled = self.client.ask(cancel, dice).await;
+        self.history.note(Operation::CancelRequested { booking });
+        let cancelled = self.client.send(cancel, rng).await;
         if cancelled.is_ok_and(|booking| booking.status == BookingStatus::Cancelled) {
-            self.history.note(What::CancelAcked { booking });
+            self.history.note(Operation::CancelAcked { booking });
         }
     }
 
     /// Pays again, and authenticates if the bank asks for it.
-    async fn pay(&self, payment: PaymentId, rider: RiderId, dice: &mut SeededRng) {
-        let call = self.slow.pay(rider, payment).keyed(dice.key());
-        self.authenticate(call.ask().await, rider, dice).await;
+    async fn pay(&self, payment: PaymentId, rider: RiderId, rng: &mut SeededRng) {
+        let call = self.slow.pay(rider, payment).keyed(rng.key());
+        self.authenticate(call.send().await, rider, rng).await;
     }
 
-    /// Authenticates if the answer says that the bank asks for it.
+    /// Authenticates if the response says that the bank asks for it.
     async fn authenticate(
         &self,
-        answer: Result<Payment, Failure>,
+        response: Result<Payment, Failure>,
         rider: RiderId,
-        dice: &mut SeededRng,
+        rng: &mut SeededRng,
     ) {
         let Ok(Payment { payment_id, client_secret: Some(secret), provider_reference, .. }) =
-            answer
+            response
         else {
             return;
         };
         let intent = provider_reference.unwrap_or_default();
         let path = format!("/v1/payment_intents/{intent}/authenticate");
-        self.provider.ask(&path, format!("client_secret={secret}"));
-        // The next read shows the result, whatever this answer is.
-        let look_up = self.slow.look_up_payment(rider, payment_id).keyed(dice.key());
-        let _shown_later = look_up.ask().await;
+        self.provider.post(&path, format!("client_secret={secret}"));
+        // The next read shows the result, whatever this response is.
+        let look_up = self.slow.look_up_payment(rider, payment_id).keyed(rng.key());
+        let _shown_later = look_up.send().await;
     }
 
     /// Refunds a payment, or half of it.
-    async fn refund(&self, paid: &Payment, dice: &mut SeededRng) {
+    async fn refund(&self, paid: &Payment, rng: &mut SeededRng) {
         let payment = paid.payment_id;
-        let half = dice.chance(0.5).then_some(paid.total_minor.div_ceil(2));
-        let wish = NewRefund { amount_minor: half, reason: "the car was late".into() };
-        let call = self.slow.refund(payment, &wish).keyed(dice.key());
-        match call.ask().await {
+        let half = rng.chance(0.5).then_some(paid.total_minor.div_ceil(2));
+        let new_booking = NewRefund { amount_minor: half, reason: "the car was late".into() };
+        let call = self.slow.refund(payment, &new_booking).keyed(rng.key());
+        match call.send().await {
             Ok(refund) if refund.status == RefundStatus::Refused => {}
             Ok(refund) => {
                 let number = refund.refund;
-                self.note(PaymentSeen::Refunded { payment, number, minor: refund.amount_minor });
+                self.note(PaymentObservation::Refunded {
+                    payment,
+                    number,
+                    minor: refund.amount_minor,
+                });
             }
             Err(Failure::OutcomeUnknown(_) | Failure::Unreadable(_)) => {
-                self.note(PaymentSeen::RefundUnsettled { payment });
+                self.note(PaymentObservation::RefundUnsettled { payment });
             }
             Err(Failure::Refused(_)) => {}
         }

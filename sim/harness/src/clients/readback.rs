@@ -2,7 +2,9 @@
 //! node. All clients have stopped by then, so the records no longer change.
 
 use crate::clients::client::Client;
-use crate::history::{AtEnd, BookingAtEnd, DriverAtEnd, PhoneSeen, Read, Seen, TripAtEnd, What};
+use crate::history::{
+    AtEnd, BookingAtEnd, DriverAtEnd, Observation, Operation, PhoneObservation, Read, TripAtEnd,
+};
 use crate::random::SeededRng;
 use api::Driver;
 use api::client::{Call, Failure};
@@ -20,8 +22,8 @@ const LOOKS_AGAIN: u32 = 20;
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(500);
 
 /// Reads all records that this history refers to.
-pub(crate) async fn read_back(client: &Client, seen: &[Seen], seed: u64) -> AtEnd {
-    let (booking_ids, mut trip_ids, driver_ids) = named(seen);
+pub(crate) async fn read_back(client: &Client, observations: &[Observation], seed: u64) -> AtEnd {
+    let (booking_ids, mut trip_ids, driver_ids) = named(observations);
     let booking = |id| client.api.booking(id);
     let trip = |id| client.api.trip(id);
     let driver = |id| client.api.driver(id);
@@ -79,44 +81,47 @@ fn driver_at_end(driver: Driver) -> DriverAtEnd {
 }
 
 /// Returns all ids in the history.
-fn named(seen: &[Seen]) -> (BTreeSet<BookingId>, BTreeSet<TripId>, BTreeSet<DriverId>) {
+fn named(
+    observations: &[Observation],
+) -> (BTreeSet<BookingId>, BTreeSet<TripId>, BTreeSet<DriverId>) {
     let mut bookings = BTreeSet::new();
     let mut trips = BTreeSet::new();
     let mut drivers = BTreeSet::new();
-    for Seen { what, .. } in seen {
-        match what {
-            What::DriverAcked { driver } => {
+    for Observation { operation, .. } in observations {
+        match operation {
+            Operation::DriverAcked { driver } => {
                 drivers.insert(*driver);
             }
-            What::BookingAcked { booking, .. }
-            | What::CancelAsked { booking }
-            | What::CancelAcked { booking } => {
+            Operation::BookingAcked { booking, .. }
+            | Operation::CancelRequested { booking }
+            | Operation::CancelAcked { booking } => {
                 bookings.insert(*booking);
             }
-            What::OfferSeen { booking, driver, .. } => {
+            Operation::OfferSeen { booking, driver, .. } => {
                 bookings.insert(*booking);
                 drivers.insert(*driver);
             }
-            What::AcceptAcked { booking, trip, driver, .. } => {
+            Operation::AcceptAcked { booking, trip, driver, .. } => {
                 bookings.insert(*booking);
                 trips.insert(*trip);
                 drivers.insert(*driver);
             }
-            What::StepAsked { trip, driver, .. } | What::StepAcked { trip, driver, .. } => {
+            Operation::StepRequested { trip, driver, .. }
+            | Operation::StepAcked { trip, driver, .. } => {
                 trips.insert(*trip);
                 drivers.insert(*driver);
             }
-            What::Phone(PhoneSeen::Stored { trip, .. }) => {
+            Operation::Phone(PhoneObservation::Stored { trip, .. }) => {
                 trips.insert(*trip);
             }
-            What::BookingUnsettled { .. }
-            | What::Phone(PhoneSeen::Moved { .. })
-            | What::Shown(_)
-            | What::Payment(_)
-            | What::Incident(_)
-            | What::Refused { .. }
-            | What::Unsettled { .. }
-            | What::Priced { .. } => {}
+            Operation::BookingUnsettled { .. }
+            | Operation::Phone(PhoneObservation::Moved { .. })
+            | Operation::Shown(_)
+            | Operation::Payment(_)
+            | Operation::Incident(_)
+            | Operation::Refused { .. }
+            | Operation::Unsettled { .. }
+            | Operation::Priced { .. } => {}
         }
     }
     (bookings, trips, drivers)
@@ -137,10 +142,10 @@ where
 {
     let read = |id: K| async move {
         let call = call(id);
-        let mut dice = SeededRng::of(seed, &call.name());
-        let read = match client.ask(call, &mut dice).await {
+        let mut rng = SeededRng::of(seed, &call.name());
+        let read = match client.send(call, &mut rng).await {
             Ok(record) => Read::Is(make(record)),
-            Err(Failure::OutcomeUnknown(_)) => Read::NoAnswer,
+            Err(Failure::OutcomeUnknown(_)) => Read::NoResponse,
             Err(failure) => Read::Missing(failure.to_string()),
         };
         (id, read)

@@ -1,11 +1,11 @@
-//! The region that all clients of a run use. When it has not answered for a while, one phone
+//! The region that all clients of a run use. When it has not responded to for a while, one phone
 //! chooses another region, and all others follow.
 //!
 //! Real phones choose one by one. Here they move together, so the next region gets all of them at
 //! once, which is the harder case.
 
 use crate::clients::addresses::NodeAddresses;
-use crate::history::{History, PhoneSeen, What};
+use crate::history::{History, Operation, PhoneObservation};
 use crate::rounding::saturating_round;
 use api::Regions;
 use api::client::{BuildError, Client, Config, RegionPolicy};
@@ -19,10 +19,10 @@ use tokio::sync::watch;
 
 /// The region in which a run begins.
 const FIRST: u16 = 1;
-/// A phone leaves a region after this time without an answer. Real ones wait 10 s.
+/// A phone leaves a region after this time without a response. Real ones wait 10 s.
 const LEAVE_AFTER_MS: u64 = 2_000;
 /// The pause between two requests of the phone that chooses.
-const ASK_EVERY: Duration = Duration::from_millis(50);
+const REQUEST_EVERY: Duration = Duration::from_millis(50);
 /// How long riders wait until their trip appears in the next region. Real ones wait 60 s.
 const APPEARS_WITHIN_MS: u64 = 12_000;
 /// Number of stages at which trips of a crowd wait.
@@ -71,15 +71,13 @@ impl RegionInUse {
     /// Moves all clients to the nodes of the next region.
     pub(crate) fn move_on(
         &self,
-        (doors, next): (&NodeAddresses, &NodeAddresses),
+        (addresses, next): (&NodeAddresses, &NodeAddresses),
         history: &History,
     ) {
         let region = self.number() + 1;
         // Every observation after this one comes from the next region.
-        history.note(What::Phone(PhoneSeen::Moved { region }));
-        for seat in 0..doors.seats() {
-            doors.moved(seat, next.at(seat));
-        }
+        history.note(Operation::Phone(PhoneObservation::Moved { region }));
+        addresses.set(next.all());
         self.number.send_replace(region);
     }
 
@@ -122,7 +120,7 @@ impl RegionInUse {
     }
 }
 
-/// Returns when the phone of a driver has left the region in use, because no node answers any more.
+/// Returns when the phone of a driver has left the region in use, because no node responds any more.
 /// `known` is the list of regions that the phone has stored.
 pub(crate) async fn left_by_phone(
     driver: DriverId,
@@ -135,8 +133,8 @@ pub(crate) async fn left_by_phone(
     // The phone only reads, so it needs no keys of its own.
     let phone = Client::new(Config::new(nodes, 0), clock)?.with_regions(policy);
     while phone.region().is_none_or(|region| region.get() == first) {
-        let _answer = phone.driver(driver).await;
-        tokio::time::sleep(ASK_EVERY).await;
+        let _response = phone.driver(driver).await;
+        tokio::time::sleep(REQUEST_EVERY).await;
     }
     Ok(())
 }
@@ -148,22 +146,28 @@ mod tests {
     use proto::{Slot, WallMs};
 
     #[tokio::test]
-    async fn all_clients_find_the_next_region_under_the_same_seats() {
+    async fn all_clients_find_the_next_region_under_the_same_indexes() {
         let address = |port| std::net::SocketAddr::from(([127, 0, 0, 1], port));
-        let doors = NodeAddresses::new(vec![address(1), address(2)]);
+        let addresses = NodeAddresses::new(vec![address(1), address(2)]);
         let next = NodeAddresses::new(vec![address(3), address(4)]);
         let history = History::begin(Arc::new(SystemClock::new()));
         let region = RegionInUse::new(0);
         assert!(!region.has_changed());
-        region.move_on((&doors, &next), &history);
+        region.move_on((&addresses, &next), &history);
         region.other_than(FIRST).await;
-        assert_eq!((region.number(), doors.at(0), doors.at(1)), (2, address(3), address(4)));
-        assert_eq!(history.read()[0].what, What::Phone(PhoneSeen::Moved { region: 2 }));
+        assert_eq!(
+            (region.number(), addresses.at(0), addresses.at(1)),
+            (2, address(3), address(4))
+        );
+        assert_eq!(
+            history.read()[0].operation,
+            Operation::Phone(PhoneObservation::Moved { region: 2 })
+        );
     }
 
     #[test]
     fn each_trip_of_a_crowd_waits_at_one_stage() {
-        let trips = (0..30).map(|n| TripId::mint(Slot(1), WallMs(1), n));
+        let trips = (0..30).map(|n| TripId::generate(Slot(1), WallMs(1), n));
         let crowd = RegionInUse::new(10_000);
         for trip in trips.clone() {
             assert_eq!((0..STAGES).filter(|stage| crowd.keeps(trip, *stage)).count(), 1);

@@ -20,11 +20,11 @@ pub(crate) async fn save_card(
     client: &Client,
     payments: &Payments,
     rider: RiderId,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
 ) -> Result<(), WorkloadError> {
-    let setup = must(client, client.api.set_up_card(rider), dice).await?;
-    payments.save_card(&setup, dice);
-    let _saved = must(client, client.api.use_card(rider, &setup.setup), dice).await?;
+    let setup = must(client, client.api.set_up_card(rider), rng).await?;
+    payments.save_card(&setup, rng);
+    let _saved = must(client, client.api.use_card(rider, &setup.setup), rng).await?;
     Ok(())
 }
 
@@ -32,10 +32,10 @@ pub(crate) async fn save_card(
 pub(crate) async fn register_device(
     client: &Client,
     of: Party,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
 ) -> Result<(), WorkloadError> {
     let device = NewDevice { kind: PushService::Fcm, token: of.to_string(), app: None };
-    let _registered = must(client, client.api.set_device(of, "phone", &device), dice).await?;
+    let _registered = must(client, client.api.set_device(of, "phone", &device), rng).await?;
     Ok(())
 }
 
@@ -43,9 +43,9 @@ pub(crate) async fn register_device(
 pub(crate) async fn must<T: serde::de::DeserializeOwned + Send>(
     client: &Client,
     call: Call<'_, T>,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
 ) -> Result<T, WorkloadError> {
     let request = call.name();
-    let answer = client.ask(call, dice).await;
-    answer.map_err(|failure| WorkloadError::Failed { request, failure })
+    let response = client.send(call, rng).await;
+    response.map_err(|failure| WorkloadError::Failed { request, failure })
 }

@@ -5,19 +5,21 @@ use crate::city::Request;
 use crate::clients::client::{is_overload, seen};
 use crate::clients::constant_load::PollInterval;
 use crate::clients::context::ClientContext;
+use crate::clients::counters::Count;
 use crate::clients::payments::{Payments, is_debt};
-use crate::history::{Shown, What};
+use crate::history::{Operation, Shown};
 use crate::random::SeededRng;
 use api::client::{Failure, RetryPolicy};
-use api::{BookingStatus, NewBooking, NewQuote, RideQuote};
+use api::{Booking, BookingStatus, NewBooking, NewQuote, RideQuote};
 use proto::record::VehicleType;
 use proto::units::MonoMs;
-use proto::{BookingId, Code, RiderId, TripId};
+use proto::{BookingId, Code, RiderId};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often a rider tries to book while operators change the price.
-const PRICES_MAX: usize = 5;
+/// How often a rider tries to book while operators change the price. Nodes with a wrong clock also
+/// refuse valid quotes.
+const PRICES_MAX: usize = 20;
 
 /// How long a rider's app asks for the outcome of a booking that the rider has given up. It is
 /// twice as long as nodes may take to restart, and on a full machine they take 20 s.
@@ -27,6 +29,9 @@ const OUTCOME_WITHIN_MS: u64 = 60_000;
 const BOOKINGS_MAX: usize = 200;
 /// The pause before that.
 const BOOK_AGAIN_AFTER: Duration = Duration::from_millis(500);
+
+/// When a rider who changes their mind cancels, in milliseconds after booking.
+const CANCELS_AFTER_MS: std::ops::Range<u64> = 100..3_500;
 
 /// How a booking went.
 enum Ride {
@@ -39,116 +44,151 @@ enum Ride {
 /// Runs one rider, from the booking request until the booking has ended. If a region is lost with
 /// the booking, the rider books again.
 pub(crate) async fn ride(
-    world: Arc<ClientContext>,
+    context: Arc<ClientContext>,
     rider: RiderId,
     request: Request,
-    mut dice: SeededRng,
+    mut rng: SeededRng,
 ) {
     for _ in 0..BOOKINGS_MAX {
-        match Box::pin(ride_once(&world, rider, request, &mut dice)).await {
+        match Box::pin(ride_once(&context, rider, request, &mut rng)).await {
             Ride::Ended => return,
             Ride::Lost => tokio::time::sleep(BOOK_AGAIN_AFTER).await,
         }
     }
-    world.history.note(What::BookingUnsettled { rider });
+    context.history.note(Operation::BookingUnsettled { rider });
+}
+
+/// Counts a rider for as long as it lives.
+struct Counted<'a>(&'a Count);
+
+impl<'a> Counted<'a> {
+    fn new(count: &'a Count) -> Self {
+        count.up();
+        Self(count)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.down();
+    }
 }
 
 async fn ride_once(
-    world: &ClientContext,
+    context: &ClientContext,
     rider: RiderId,
     request: Request,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
 ) -> Ride {
-    let asked = world.client.mono();
-    let patience = world.pace.wall_of(world.habits.patience_ms);
+    let ClientContext { client, counters, habits, history, looks, pace, region, .. } = context;
+    let mut counted = Counted::new(&counters.searching);
+    let began = client.mono();
+    let patience = pace.wall_of(habits.patience_ms);
     let gives_up_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
-    let wish = (request, gives_up_ms);
-    let booking = match book(world, rider, wish, asked, dice).await {
+    let mut booking = match book(context, rider, (request, gives_up_ms), began, rng).await {
         Ok(booking) => booking,
         Err(ride) => return ride,
     };
-    let region = world.region.number();
+    let booked_at = client.mono();
+    let mut cancels_after = rng.chance(habits.rider_cancels).then(|| rng.ms(CANCELS_AFTER_MS));
+    let booked_in = region.number();
     let mut missing_since = None;
-    let mut pause = world.looks.next(None, &world.pace, dice);
+    let mut pause = looks.next(None, pace, rng);
     let mut assigned = false;
     loop {
-        let left_ms = gives_up_ms.saturating_sub(world.client.mono().since(asked));
+        let left_ms = gives_up_ms.saturating_sub(client.mono().since(began));
         let left = Duration::from_millis(left_ms).max(Duration::from_millis(10));
         tokio::time::sleep(if assigned { pause } else { pause.min(left) }).await;
-        pause = world.looks.next(Some(pause), &world.pace, dice);
-        let (status, trip) = match look(world, booking, dice).await {
-            Look::Is(status, trip) => (status, trip),
-            Look::NoAnswer => continue,
+        pause = looks.next(Some(pause), pace, rng);
+        let now = match look(context, booking, rng).await {
+            Polled::Is(now) => now,
+            Polled::NoResponse => continue,
             // The region was lost. If the booking had a driver, their phone brings the ride back.
-            Look::Gone if world.region.number() != region => {
-                let now = world.client.mono();
+            Polled::Gone if region.number() != booked_in => {
+                let now = client.mono();
                 if missing_since.is_none() {
                     pause = PollInterval::soon(pause);
                 }
                 let waited_ms = now.since(*missing_since.get_or_insert(now));
-                if !world.region.has_driver(booking)
-                    || waited_ms >= world.region.appears_within_ms()
-                {
+                if !region.has_driver(booking) || waited_ms >= region.appears_within_ms() {
                     return Ride::Lost;
                 }
                 continue;
             }
             // The booking was acknowledged, but is missing. The checker reports this.
-            Look::Gone => return Ride::Ended,
+            Polled::Gone => return Ride::Ended,
         };
-        if status.is_terminal() {
-            world.tally.ended.up();
-            if let (Some(payments), Some(trip)) = (&world.payments, trip) {
+        if let Some(next) = now.replaced_by {
+            // The driver cancelled, and the cluster searches again for this rider.
+            booking = next;
+            history.note(Operation::BookingAcked {
+                booking,
+                rider,
+                sent_ms: history.ms(booked_at),
+            });
+            continue;
+        }
+        if now.status.is_terminal() {
+            drop(counted);
+            counters.ended.up();
+            if let (Some(payments), Some(trip)) = (&context.payments, now.trip_id) {
                 let next = NewBooking::sedan(request.pickup, request.dropoff);
-                payments.after_ride(rider, trip, &next, dice).await;
+                payments.after_ride(rider, trip, &next, rng).await;
             }
             return Ride::Ended;
         }
-        assigned = matches!(status, BookingStatus::Assigned | BookingStatus::Promised);
+        assigned = matches!(now.status, BookingStatus::Assigned | BookingStatus::Promised);
+        counted = Counted::new(if assigned { &counters.riding } else { &counters.searching });
         if assigned {
-            pause = world.looks.served(pause).max(world.region.poll_pause());
+            pause = looks.served(pause).max(region.poll_pause());
         }
-        if !assigned && world.client.mono().since(asked) >= gives_up_ms {
+        let waited = Duration::from_millis(client.mono().since(booked_at));
+        let cancels = cancels_after.take_if(|after| *after <= waited && context.may_cancel());
+        if cancels.is_some() || !assigned && client.mono().since(began) >= gives_up_ms {
             // The booking is cancelled, has ended before, or gets a driver at this moment. The next
             // poll shows which.
-            call_off(world, rider, booking, dice).await;
+            call_off(context, rider, booking, rng).await;
             pause = PollInterval::soon(pause);
         }
     }
 }
 
 async fn book(
-    world: &ClientContext,
+    context: &ClientContext,
     rider: RiderId,
     (request, gives_up_ms): (Request, u64),
-    asked: MonoMs,
-    dice: &mut SeededRng,
+    requested: MonoMs,
+    rng: &mut SeededRng,
 ) -> Result<BookingId, Ride> {
-    let region = world.region.number();
-    let mut wish = NewBooking::sedan(request.pickup, request.dropoff);
-    wish.payment_method = world.payments.as_ref().and_then(|_| Payments::method(dice));
+    let region = context.region.number();
+    let mut new_booking = NewBooking::sedan(request.pickup, request.dropoff);
+    new_booking.payment_method = context.payments.as_ref().and_then(|_| Payments::method(rng));
     let mut shown = None;
     for left in (0..PRICES_MAX).rev() {
-        let call = world.client.api.book(rider, &wish).within_ms(gives_up_ms);
+        let call = context.client.api.book(rider, &new_booking).within_ms(gives_up_ms);
         let name = call.name();
-        let mut answer = world.client.ask(call, dice).await;
-        if let Err(failure @ Failure::OutcomeUnknown(unknown)) = &answer
+        let mut response = context.client.send(call, rng).await;
+        if let Err(failure @ Failure::OutcomeUnknown(unknown)) = &response
             && !is_overload(failure)
-            && world.region.number() == region
+            && context.region.number() == region
         {
             // The rider's patience is over, but their app must learn whether there is a booking.
-            let again = world.client.api.book(rider, &wish).keyed(unknown.key);
+            let again = context.client.api.book(rider, &new_booking).keyed(unknown.key);
             let again = again.within_ms(OUTCOME_WITHIN_MS);
-            answer = world.client.ask_as_keyed(again).await;
+            response = context.client.send_keyed(again).await;
         }
-        let failure = match answer {
+        let failure = match response {
             Ok(booked) => {
-                world.tally.booked.up();
+                context.counters.booked.up();
                 let booking = booked.booking_id;
-                let asked_ms = world.history.ms(asked);
-                world.history.note(What::BookingAcked { booking, rider, asked_ms });
+                let sent_ms = context.history.ms(requested);
+                context.history.note(Operation::BookingAcked { booking, rider, sent_ms });
                 if let Some(shown) = shown {
-                    world.history.note(What::priced(booking, shown, booked.surge_multiplier));
+                    context.history.note(Operation::priced(
+                        booking,
+                        shown,
+                        booked.surge_multiplier,
+                    ));
                 }
                 return Ok(booking);
             }
@@ -156,81 +196,91 @@ async fn book(
         };
         if left > 0
             && is_debt(&failure)
-            && let Some(payments) = &world.payments
+            && let Some(payments) = &context.payments
         {
             // An earlier payment failed after the rider had stopped following it.
-            payments.pay_debts(rider, dice).await;
+            payments.pay_debts(rider, rng).await;
             continue;
         }
         if left > 0
             && failure.is(Code::PriceChanged)
             && let Some(RideQuote { quote, surge, .. }) =
-                price(world, rider, (request, gives_up_ms), dice).await
+                price(context, rider, (request, gives_up_ms), rng).await
         {
-            wish.quote = Some(quote);
+            new_booking.quote = Some(quote);
             shown = Some(surge);
             continue;
         }
         let unknown = matches!(failure, Failure::OutcomeUnknown(_));
-        let moved = unknown && world.region.number() != region;
+        let moved = unknown && context.region.number() != region;
         // After a move, the last ride may have come back in the meantime.
-        let is_back = failure.is(Code::RiderBusy) && world.region.has_changed();
+        let is_back = failure.is(Code::RiderBusy) && context.region.has_changed();
         if failure.is(Code::WrongRegion) || moved || is_back {
             return Err(Ride::Lost);
         }
-        world.history.note(seen(name, &failure));
+        context.history.note(seen(name, &failure));
         if is_debt(&failure) || is_overload(&failure) {
             return Err(Ride::Ended);
         }
         break;
     }
-    world.history.note(What::BookingUnsettled { rider });
+    context.history.note(Operation::BookingUnsettled { rider });
     Err(Ride::Ended)
 }
 
 /// Asks for the price of a ride, because it has surge. The rider then books at this price.
 async fn price(
-    world: &ClientContext,
+    context: &ClientContext,
     rider: RiderId,
     (request, gives_up_ms): (Request, u64),
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
 ) -> Option<RideQuote> {
     let pickup = request.pickup.into();
     let destination = request.dropoff.into();
     let ride = NewQuote { pickup, destination, seats: 1, capabilities: Vec::new() };
-    let call = world.client.api.quote(rider, &ride).within_ms(gives_up_ms);
-    let quotes = world.client.ask(call, dice).await.ok()?;
+    let call = context.client.api.quote(rider, &ride).within_ms(gives_up_ms);
+    let quotes = context.client.send(call, rng).await.ok()?;
+    tokio::time::sleep(rng.ms(0..context.habits.reads_price_ms + 1)).await;
     quotes.rides.into_iter().find(|ride| ride.vehicle_type == VehicleType::Sedan)
 }
 
 /// The result of polling a booking.
-enum Look {
-    Is(BookingStatus, Option<TripId>),
-    NoAnswer,
+enum Polled {
+    Is(Box<Booking>),
+    NoResponse,
     Gone,
 }
 
-async fn look(world: &ClientContext, booking: BookingId, dice: &mut SeededRng) -> Look {
-    let asked_ms = world.history.now_ms();
+async fn look(context: &ClientContext, booking: BookingId, rng: &mut SeededRng) -> Polled {
+    let sent_ms = context.history.now_ms();
     // The usual time limit is enough, because the rider polls again anyway.
-    let call = world.client.api.booking(booking).within_ms(RetryPolicy::default().within_ms);
-    match world.client.ask(call, dice).await {
+    let call = context.client.api.booking(booking).within_ms(RetryPolicy::default().within_ms);
+    match context.client.send(call, rng).await {
         Ok(now) => {
-            world.history.note(What::Shown(Shown::booking(asked_ms, booking, &(&now).into())));
-            Look::Is(now.status, now.trip_id)
+            context.history.note(Operation::Shown(Shown::booking(
+                sent_ms,
+                booking,
+                &(&now).into(),
+            )));
+            Polled::Is(Box::new(now))
         }
-        Err(Failure::Refused(_) | Failure::Unreadable(_)) => Look::Gone,
-        Err(Failure::OutcomeUnknown(_)) => Look::NoAnswer,
+        Err(Failure::Refused(_) | Failure::Unreadable(_)) => Polled::Gone,
+        Err(Failure::OutcomeUnknown(_)) => Polled::NoResponse,
     }
 }
 
-async fn call_off(world: &ClientContext, rider: RiderId, booking: BookingId, dice: &mut SeededRng) {
-    let call = world.client.api.cancel_booking(rider, booking, "no driver in time");
-    world.history.note(What::CancelAsked { booking });
-    let asked_ms = world.history.now_ms();
-    let Ok(now) = world.client.ask(call, dice).await else { return };
-    world.history.note(What::Shown(Shown::booking(asked_ms, booking, &(&now).into())));
+async fn call_off(
+    context: &ClientContext,
+    rider: RiderId,
+    booking: BookingId,
+    rng: &mut SeededRng,
+) {
+    let call = context.client.api.cancel_booking(rider, booking, "no driver in time");
+    context.history.note(Operation::CancelRequested { booking });
+    let sent_ms = context.history.now_ms();
+    let Ok(now) = context.client.send(call, rng).await else { return };
+    context.history.note(Operation::Shown(Shown::booking(sent_ms, booking, &(&now).into())));
     if now.status == BookingStatus::Cancelled {
-        world.history.note(What::CancelAcked { booking });
+        context.history.note(Operation::CancelAcked { booking });
     }
 }

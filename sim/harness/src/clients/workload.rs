@@ -18,7 +18,7 @@ use crate::clients::driver::Me;
 use crate::clients::payments::Payments;
 use crate::clients::region::RegionInUse;
 use crate::clients::register::{must, register_device, save_card, sedan};
-use crate::history::{History, What};
+use crate::history::{History, Operation};
 use crate::payments::ProviderServer;
 use crate::random::SeededRng;
 use api::client::Party;
@@ -53,7 +53,7 @@ const EXCHANGES_MAX: usize = 256;
 const SOCKETS_WITHIN_MS: u64 = 30_000;
 const SOCKET_MS: u64 = 10;
 /// The run counts as stuck if nothing happens for too long after the last request: no trip, no
-/// answer, not even a retry. The limit is the maximum wait of a rider, in city time, plus this, in
+/// response, not even a retry. The limit is the maximum wait of a rider, in city time, plus this, in
 /// wall time. This is three times as long as the partitions of a killed node do not serve.
 const QUIET_MS: u64 = 15_000;
 /// How often this is checked.
@@ -63,9 +63,9 @@ const QUIET_LOOK: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub struct Workload {
     client: Client,
-    doors: NodeAddresses,
+    addresses: NodeAddresses,
     history: Arc<History>,
-    tally: Arc<ClientCounters>,
+    counters: Arc<ClientCounters>,
     clock: Arc<dyn Clock>,
     habits: Habits,
     demand: Demand,
@@ -105,21 +105,21 @@ pub struct People {
 impl Workload {
     /// Creates a workload for a cluster with these addresses.
     pub fn new(
-        doors: NodeAddresses,
+        addresses: NodeAddresses,
         history: Arc<History>,
-        tally: Arc<ClientCounters>,
+        counters: Arc<ClientCounters>,
         clock: Arc<dyn Clock>,
         habits: Habits,
         seed: u64,
     ) -> Result<Self, WorkloadError> {
-        let client = Client::new(doors.clone(), Arc::clone(&tally), Arc::clone(&clock))?;
+        let client = Client::new(addresses.clone(), Arc::clone(&counters), Arc::clone(&clock))?;
         let demand = Demand::Once;
         let city_of: fn(Point) -> u16 = |_| 1;
         Ok(Self {
             client,
-            doors,
+            addresses,
             history,
-            tally,
+            counters,
             clock,
             habits,
             demand,
@@ -162,7 +162,8 @@ impl Workload {
         let Some(provider) = provider else { return Ok(self) };
         let client = self.client.clone();
         let history = Arc::clone(&self.history);
-        let payments = Payments::new(client, history, provider, Arc::clone(&self.clock))?;
+        let payments =
+            Payments::new(client, history, provider, Arc::clone(&self.clock), self.habits)?;
         Ok(Self { payments: Some(Arc::new(payments)), ..self })
     }
 
@@ -215,36 +216,36 @@ impl Workload {
 
     async fn register_driver(&self, number: usize, city: u16) -> Result<DriverId, WorkloadError> {
         let name = format!("driver {number}");
-        let mut dice = SeededRng::of(self.seed, &format!("register {name}"));
+        let mut rng = SeededRng::of(self.seed, &format!("register {name}"));
         let driver = NewDriver { city_id: city, ..sedan(&name) };
         let call = self.client.api.register_driver(&driver);
-        let id = must(&self.client, call, &mut dice).await?.driver_id;
+        let id = must(&self.client, call, &mut rng).await?.driver_id;
         if self.on_duty {
-            let _on_duty = must(&self.client, self.client.api.go_online(id), &mut dice).await?;
+            let _on_duty = must(&self.client, self.client.api.go_online(id), &mut rng).await?;
         }
         if self.is_notified {
-            register_device(&self.client, Party::Driver(id), &mut dice).await?;
+            register_device(&self.client, Party::Driver(id), &mut rng).await?;
         }
-        self.history.note(What::DriverAcked { driver: id });
-        self.tally.drivers.up();
+        self.history.note(Operation::DriverAcked { driver: id });
+        self.counters.drivers.up();
         Ok(id)
     }
 
     async fn register_rider(&self, number: usize) -> Result<RiderId, WorkloadError> {
         let name = format!("rider {number}");
-        let mut dice = SeededRng::of(self.seed, &format!("register {name}"));
+        let mut rng = SeededRng::of(self.seed, &format!("register {name}"));
         let phone = self.is_notified.then(|| format!("+1555{number:07}"));
         let external_id = Some(name.clone());
         let rider = NewRider { name, external_id, phone, ..NewRider::default() };
         let call = self.client.api.register_rider_with(&rider);
-        let id = must(&self.client, call, &mut dice).await?.rider_id;
+        let id = must(&self.client, call, &mut rng).await?.rider_id;
         if let Some(payments) = &self.payments {
-            save_card(&self.client, payments, id, &mut dice).await?;
+            save_card(&self.client, payments, id, &mut rng).await?;
         }
         if self.is_notified {
-            register_device(&self.client, Party::Rider(id), &mut dice).await?;
+            register_device(&self.client, Party::Rider(id), &mut rng).await?;
         }
-        self.tally.riders.up();
+        self.counters.riders.up();
         Ok(id)
     }
 
@@ -257,11 +258,11 @@ impl Workload {
             Demand::ConstantLoad(steady) => Some(*steady),
             Demand::Once | Demand::Arrivals(_) => None,
         };
-        let world = Arc::new(ClientContext {
+        let context = Arc::new(ClientContext {
             client: self.client,
-            doors: self.doors,
+            addresses: self.addresses,
             history: self.history,
-            tally: self.tally,
+            counters: self.counters,
             pace: Pace::start(Arc::clone(&self.clock), self.habits.speed),
             roads: city.roads,
             habits: self.habits,
@@ -270,18 +271,23 @@ impl Workload {
             payments: self.payments,
             region: self.region,
             exchanges: self.backs_up.then(|| Semaphore::new(EXCHANGES_MAX)),
+            declined: parking_lot::Mutex::default(),
+            winding_down: watch::Sender::new(false),
         });
         let mut fleet = JoinSet::new();
         for ((driver, stands_at), number) in people.drivers.iter().zip(&city.fleet).zip(0usize..) {
             let me = Arc::new(Me::new(*driver, *stands_at));
-            let dice = SeededRng::of(self.seed, &format!("driver {number}"));
-            driver::start(&world, &me, dice, &mut fleet);
+            let rng = SeededRng::of(self.seed, &format!("driver {number}"));
+            driver::start(&context, &me, false, rng, &mut fleet);
         }
         let began = self.clock.mono();
         let within_ms = SOCKETS_WITHIN_MS + SOCKET_MS * wanted as u64;
-        while world.tally.sockets.get() < wanted as u64 {
+        while context.counters.sockets.get() < wanted as u64 {
             if self.clock.mono().since(began) > within_ms {
-                return Err(WorkloadError::Sockets { open: world.tally.sockets.get(), wanted });
+                return Err(WorkloadError::Sockets {
+                    open: context.counters.sockets.get(),
+                    wanted,
+                });
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -291,14 +297,22 @@ impl Workload {
         let requests = city.requests;
         let riders = people.riders.clone();
         let demand = self.demand;
-        Ok(OpenCity { world, fleet, requests, riders, demand, clock: self.clock, seed: self.seed })
+        Ok(OpenCity {
+            context,
+            fleet,
+            requests,
+            riders,
+            demand,
+            clock: self.clock,
+            seed: self.seed,
+        })
     }
 }
 
 /// A city whose cars are online, ready for the first rider.
 #[derive(Debug)]
 pub struct OpenCity {
-    world: Arc<ClientContext>,
+    context: Arc<ClientContext>,
     fleet: JoinSet<()>,
     requests: Vec<Request>,
     riders: Vec<RiderId>,
@@ -330,39 +344,39 @@ impl OpenCity {
     /// so that the records no longer change.
     pub async fn run(mut self, closing: watch::Receiver<bool>) -> Ended {
         let begin = self.clock.mono();
-        let asked = self.world.tally.asked.get();
-        let pings = self.world.tally.pings.get();
+        let requested = self.context.counters.requested.get();
+        let pings = self.context.counters.pings.get();
         let mut riders = match self.demand.clone() {
             Demand::Once => self.each_once().await,
             Demand::ConstantLoad(steady) => self.again_and_again(steady, closing).await,
             Demand::Arrivals(arrivals) => self.at_a_rate(&arrivals, closing).await,
         };
         let open_ms = self.clock.mono().since(begin);
-        let operations = self.world.tally.asked.get() - asked;
-        let pings = self.world.tally.pings.get() - pings;
+        let operations = self.context.counters.requested.get() - requested;
+        let pings = self.context.counters.pings.get() - pings;
         let stuck_riders = self.last_home(&mut riders).await;
         riders.shutdown().await;
         self.last_cash().await;
         self.fleet.shutdown().await;
         let wall_ms = self.clock.mono().since(begin);
-        let rides = self.world.tally.rides.get();
+        let rides = self.context.counters.rides.get();
         Ended { wall_ms, stuck_riders, rides, open_ms, operations, pings }
     }
 
     /// Starts each rider at their planned time. Returns after the last start.
     async fn each_once(&self) -> JoinSet<()> {
         // The cars have been online since `open`, but the riders' time begins now.
-        let day = Pace::start(Arc::clone(&self.clock), self.world.habits.speed);
+        let day = Pace::start(Arc::clone(&self.clock), self.context.habits.speed);
         let mut riders = JoinSet::new();
-        let asks = self.requests.iter().zip(&self.riders);
-        for ((request, rider), number) in asks.zip(0usize..) {
+        let requests = self.requests.iter().zip(&self.riders);
+        for ((request, rider), number) in requests.zip(0usize..) {
             day.until(request.at).await;
             let late_city_ms = day.now().0.saturating_sub(request.at.0);
             let late = u64::try_from(day.wall_of(late_city_ms).as_millis()).unwrap_or(u64::MAX);
-            self.world.tally.late_ms.at_least(late);
-            self.world.tally.rides.up();
-            let dice = SeededRng::of(self.seed, &format!("rider {number}"));
-            riders.spawn(rider::ride(Arc::clone(&self.world), *rider, *request, dice));
+            self.context.counters.late_ms.at_least(late);
+            self.context.counters.rides.up();
+            let rng = SeededRng::of(self.seed, &format!("rider {number}"));
+            riders.spawn(rider::ride(Arc::clone(&self.context), *rider, *request, rng));
             // Removes finished tasks: thousands of riders have ended by the end of the hour.
             while riders.try_join_next().is_some() {}
         }
@@ -378,16 +392,16 @@ impl OpenCity {
         let pool: Arc<[Request]> = self.requests.clone().into();
         let mut riders = JoinSet::new();
         for (rider, number) in self.riders.iter().zip(0usize..) {
-            let dice = SeededRng::of(self.seed, &format!("rider {number}"));
-            let world = Arc::clone(&self.world);
+            let rng = SeededRng::of(self.seed, &format!("rider {number}"));
+            let context = Arc::clone(&self.context);
             let place = (number, self.riders.len());
-            let stay = stay(world, *rider, Arc::clone(&pool), place, closing.clone(), dice);
+            let stay = stay(context, *rider, Arc::clone(&pool), place, closing.clone(), rng);
             riders.spawn(stay);
         }
         tokio::select! {
             // An error means that the sender was dropped, which closes the city as well.
             _said = closing.wait_for(|closing| *closing) => riders,
-            never = regulate(&self.world, steady, &*self.clock) => match never {},
+            never = regulate(&self.context, steady, &*self.clock) => match never {},
         }
     }
 
@@ -399,7 +413,7 @@ impl OpenCity {
     ) -> JoinSet<()> {
         let mut riders = JoinSet::new();
         let people = (&self.riders[..], &self.requests[..]);
-        let arriving = arrive(&self.world, people, &arrivals.rate, self.seed, &mut riders);
+        let arriving = arrive(&self.context, people, &arrivals.rate, self.seed, &mut riders);
         tokio::select! {
             // An error means that the sender was dropped, which closes the city as well.
             _closed = closing.wait_for(|closing| *closing) => {}
@@ -411,26 +425,26 @@ impl OpenCity {
     /// Waits until the last drivers have reported their cash. Otherwise they would stay bound to
     /// their trips.
     async fn last_cash(&self) {
-        if self.world.payments.is_none() {
+        if self.context.payments.is_none() {
             return;
         }
         let began = self.clock.mono();
-        while self.world.tally.on_trip.get() > 0 && self.clock.mono().since(began) < QUIET_MS {
+        while self.context.counters.on_trip.get() > 0 && self.clock.mono().since(began) < QUIET_MS {
             tokio::time::sleep(QUIET_LOOK).await;
         }
     }
 
     /// Waits for the remaining riders. Returns how many still waited when the run counted as stuck.
     async fn last_home(&self, riders: &mut JoinSet<()>) -> usize {
-        let patience = self.world.pace.wall_of(self.world.habits.patience_ms);
+        let patience = self.context.pace.wall_of(self.context.habits.patience_ms);
         let quiet_ms = QUIET_MS + u64::try_from(patience.as_millis()).unwrap_or(u64::MAX / 2);
-        let mut signs = self.world.tally.signs_of_life();
+        let mut signs = self.context.counters.signs_of_life();
         let mut since = self.clock.mono();
         while !riders.is_empty() && self.clock.mono().since(since) < quiet_ms {
             // A timeout has the same effect as a finished rider: the next check.
             let _left = tokio::time::timeout(QUIET_LOOK, riders.join_next()).await;
-            let now = self.world.tally.signs_of_life();
-            if now != signs || self.world.tally.on_trip.get() > 0 {
+            let now = self.context.counters.signs_of_life();
+            if now != signs || self.context.counters.on_trip.get() > 0 {
                 (signs, since) = (now, self.clock.mono());
             }
         }
@@ -440,44 +454,45 @@ impl OpenCity {
 
 /// Runs one rider of a constant load, from their first booking until the city closes.
 pub(crate) async fn stay(
-    world: Arc<ClientContext>,
+    context: Arc<ClientContext>,
     rider: RiderId,
     pool: Arc<[Request]>,
     (number, riders): (usize, usize),
     mut closing: watch::Receiver<bool>,
-    mut dice: SeededRng,
+    mut rng: SeededRng,
 ) {
     let arrives = ARRIVE_WITHIN_S * number as f64 / riders.max(1) as f64;
     tokio::time::sleep(Duration::from_secs_f64(arrives)).await;
-    let wishes = (number..).step_by(riders.max(1)).map(|wish| pool[wish % pool.len()]);
-    for wish in wishes {
+    let requests =
+        (number..).step_by(riders.max(1)).map(|new_booking| pool[new_booking % pool.len()]);
+    for new_booking in requests {
         if *closing.borrow_and_update() {
             return;
         }
-        world.tally.rides.up();
-        rider::ride(Arc::clone(&world), rider, wish, dice.fork()).await;
+        context.counters.rides.up();
+        rider::ride(Arc::clone(&context), rider, new_booking, rng.fork()).await;
         tokio::time::sleep(REST).await;
     }
 }
 
 /// Keeps the load at the wanted value, without end.
 pub(crate) async fn regulate(
-    world: &ClientContext,
+    context: &ClientContext,
     steady: ConstantLoad,
     clock: &dyn Clock,
 ) -> Infallible {
-    let PollInterval::Paced(pause) = &world.looks else { return std::future::pending().await };
+    let PollInterval::Paced(pause) = &context.looks else { return std::future::pending().await };
     let mut exact_ms = pause.load(Ordering::Relaxed) as f64;
-    let mut asked = world.tally.asked.get();
+    let mut requested = context.counters.requested.get();
     let mut since = clock.mono();
     loop {
         tokio::time::sleep(CORRECT_EVERY).await;
-        let asked_now = world.tally.asked.get();
+        let requested_now = context.counters.requested.get();
         let now = clock.mono();
-        let measured = (asked_now - asked) as f64 * 1000.0 / now.since(since).max(1) as f64;
+        let measured = (requested_now - requested) as f64 * 1000.0 / now.since(since).max(1) as f64;
         exact_ms = corrected(exact_ms, measured, steady.operations);
         pause.store(crate::rounding::saturating_round(exact_ms), Ordering::Relaxed);
-        (asked, since) = (asked_now, now);
+        (requested, since) = (requested_now, now);
     }
 }
 

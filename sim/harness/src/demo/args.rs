@@ -7,7 +7,7 @@ use super::{DemoError, Open, Settings, machine};
 use crate::city::pace::CityMs;
 use crate::city::synthetic;
 use crate::city::synthetic::Plan;
-use crate::city::travel::Ways;
+use crate::city::travel::Routes;
 use crate::city::{City, Request};
 use crate::clients::constant_load::ConstantLoad;
 use crate::clients::context::Habits;
@@ -122,7 +122,7 @@ pub struct Args {
     pub kills: Option<u32>,
 
     /// At the end, kill all nodes at once, restart them, and measure the time until every partition
-    /// answers.
+    /// responds.
     #[arg(long, help_heading = "What is done to the nodes")]
     pub kill_all: bool,
 
@@ -177,8 +177,8 @@ pub struct Args {
     #[arg(long, value_name = "URL", conflicts_with = "policies")]
     pub sink: Option<String>,
 
-    /// Print all figures of the run instead of its summary: latencies, forwards between nodes, and the
-    /// counters of dispatch.
+    /// Print all figures of the run instead of its summary: latencies, forwards between nodes, and
+    /// the counters of dispatch.
     #[arg(long)]
     pub details: bool,
 
@@ -195,10 +195,10 @@ pub struct Args {
     #[arg(long, value_name = "PATH", hide = true)]
     pub hansom: Option<PathBuf>,
 
-    /// Plant a known mistake in the nodes. The checks must detect it.
-    #[cfg(feature = "plant")]
+    /// Enable a seeded bug in the nodes. The checks must detect it.
+    #[cfg(feature = "seeded-bugs")]
     #[arg(long, value_name = "FAULT")]
-    pub plant: Option<String>,
+    pub seeded_bug: Option<String>,
 }
 
 const LAYOUT: &str = "\
@@ -249,7 +249,7 @@ const STEADY_RIDERS: usize = 300;
 const STEADY_OPERATIONS: u32 = 500;
 /// Number of requests that the riders of a constant load use in turn. Most runs need fewer, and
 /// requests may be repeated.
-const STEADY_WISHES: usize = 20_000;
+const STEADY_REQUESTS: usize = 20_000;
 /// Number of junctions along each side of the invented streets, 200 m apart: a town of 6 km.
 const STREETS: u32 = 30;
 /// Straight-line driving for files without a network: the median of an afternoon in Manhattan.
@@ -317,7 +317,7 @@ impl Args {
         let mut habits = Habits::usual(self.speed());
         habits.patience_ms = self.patience_s * 1000;
         if self.under_way.is_some() {
-            habits.patience_ms = habits.patience_ms.max(crowd::PATIENCE_MS);
+            habits.patience_ms = habits.patience_ms.max(crowd::TIMEOUT_MS);
         }
         habits.acceptance = self.acceptance;
         let sink = self.sink.as_deref().map(|url| url.strip_prefix("nats://").ok_or(url));
@@ -343,10 +343,10 @@ impl Args {
             stays: self.stay,
             json: self.json,
             program,
-            #[cfg(feature = "plant")]
-            plant: self.plant,
-            #[cfg(not(feature = "plant"))]
-            plant: None,
+            #[cfg(feature = "seeded-bugs")]
+            seeded_bug: self.seeded_bug,
+            #[cfg(not(feature = "seeded-bugs"))]
+            seeded_bug: None,
             two_regions: has_two_regions,
             wrong_seal_key: self.wrong_seal_key,
             crowd: self.under_way.map_or(0, usize::from),
@@ -435,11 +435,11 @@ impl Args {
     fn plan(&self) -> Plan {
         let steady = self.steady();
         let usual = steady.map_or(TOWN_FLEET, |open| open.load.riders);
-        let wishes = if steady.is_some() { STEADY_WISHES } else { TOWN_BOOKINGS };
+        let requests = if steady.is_some() { STEADY_REQUESTS } else { TOWN_BOOKINGS };
         Plan {
             seed: self.seed,
             fleet: self.fleet_size.unwrap_or(usual),
-            bookings: self.bookings.unwrap_or(wishes),
+            bookings: self.bookings.unwrap_or(requests),
             window: self.seconds.map_or(TOWN_OPEN, |wall_s| CityMs(self.city_ms(wall_s))),
         }
     }
@@ -458,12 +458,12 @@ impl Args {
         };
         let network = self.network.clone().or_else(|| in_data("edges_16h_17h"));
         let roads = match (self.streets()?, network) {
-            (Some(roads), _) => Ways::streets(roads),
+            (Some(roads), _) => Routes::streets(roads),
             (None, Some(edges)) => {
                 let map = Map::read(&self.junctions(&edges), &edges, &ProgressBar::hidden())?;
-                Ways::streets(Roads::of_map(&map, &roads::Settings::default())?)
+                Routes::streets(Roads::of_map(&map, &roads::Settings::default())?)
             }
-            (None, None) => Ways::straight(STRAIGHT.0, STRAIGHT.1),
+            (None, None) => Routes::straight(STRAIGHT.0, STRAIGHT.1),
         };
         let all = (requests.len(), fleet.len());
         requests.retain(|it| is_near(&roads, it.pickup) && is_near(&roads, it.dropoff));
@@ -497,13 +497,13 @@ impl Args {
                     .into(),
             ));
         };
-        let mut dice = SeededRng::of(self.seed, "cars at pickups");
-        Ok((0..cars).map(|_| requests[dice.below(requests.len())].pickup).collect())
+        let mut rng = SeededRng::of(self.seed, "cars at pickups");
+        Ok((0..cars).map(|_| requests[rng.below(requests.len())].pickup).collect())
     }
 }
 
 /// Whether a place can be reached by car. The coordinates 0,0 stand for an unknown place.
-fn is_near(roads: &Ways, place: proto::Point) -> bool {
+fn is_near(roads: &Routes, place: proto::Point) -> bool {
     place.to_e7() != (0, 0) && roads.roads().is_none_or(|streets| streets.snap(place).is_ok())
 }
 

@@ -42,10 +42,10 @@ async fn compare_one(
     (trip, booking, driver): (TripId, BookingId, DriverId),
     seed: u64,
 ) -> Option<(bool, bool)> {
-    let mut dice = SeededRng::of(seed, &format!("bill of {trip}"));
-    let booking = client.ask(client.api.booking(booking), &mut dice).await.ok()?;
+    let mut rng = SeededRng::of(seed, &format!("bill of {trip}"));
+    let booking = client.send(client.api.booking(booking), &mut rng).await.ok()?;
     let receipt = client.api.receipt(Party::Driver(driver), trip);
-    let Receipt { total_minor, trip_summary, .. } = client.ask(receipt, &mut dice).await.ok()?;
+    let Receipt { total_minor, trip_summary, .. } = client.send(receipt, &mut rng).await.ok()?;
     let shown = booking.estimated_fare_minor;
     let within = total_minor.abs_diff(shown) * 100 <= shown * RANGE_PCT;
     let measured = trip_summary.is_some_and(|trip| trip.distance_by == DistanceSource::Trail);

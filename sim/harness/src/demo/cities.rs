@@ -21,7 +21,7 @@ use std::time::Duration;
 const REACH: f64 = 0.05;
 /// The most drivers whose trips are read at the same time.
 const READERS: usize = 48;
-/// How often a node is asked for its configuration.
+/// How often a node is queried for its configuration.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// A city and its prices, in minor units of the currency.
@@ -79,15 +79,15 @@ pub(crate) async fn open(
     client: &Client,
     seed: u64,
 ) -> Result<(), WorkloadError> {
-    let mut dice = SeededRng::of(seed, "cities");
+    let mut rng = SeededRng::of(seed, "cities");
     for (name, body) in documents() {
-        must(client, client.api.set_document(&name, 0, "", &body), &mut dice).await?;
+        must(client, client.api.set_document(&name, 0, "", &body), &mut rng).await?;
     }
     let (lat, lng) = middles()[1];
     let path = format!("/v1/policy/at?lat={lat}&lng={lng}");
     let began = nemesis.clock.mono();
-    for seat in 0..nemesis.seats() {
-        while !has_prices(client, seat, &path).await
+    for node_index in 0..nemesis.node_count() {
+        while !has_prices(client, node_index, &path).await
             && nemesis.clock.mono().since(began) < READY_WITHIN_S * 1000
         {
             tokio::time::sleep(LOOK_EVERY).await;
@@ -97,8 +97,8 @@ pub(crate) async fn open(
 }
 
 /// Whether a rule sets some value of the policy at this path.
-async fn has_prices(client: &Client, seat: usize, path: &str) -> bool {
-    let text = client.text_of(seat, path).await;
+async fn has_prices(client: &Client, node_index: usize, path: &str) -> bool {
+    let text = client.text_of(node_index, path).await;
     let policy = text.ok().and_then(|text| serde_json::from_str::<PolicyAt>(&text).ok());
     policy.is_some_and(|policy| policy.settings.iter().any(|setting| setting.rule.is_some()))
 }

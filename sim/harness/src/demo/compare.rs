@@ -97,7 +97,7 @@ fn table(all: &[Compared]) -> String {
     let order: Vec<&str> = order.into_iter().map(|it| it.policy).collect();
     format!(
         "{table}\nWaits are city seconds from the rider's POST to the car at the pickup; penalised counts the\n\
-         unserved with all their patience. A decision is real time, from when the rider had asked and\n\
+         unserved with all their patience. A decision is real time, from when the rider had booked and\n\
          that driver's last trip had ended until the offer is in the driver's hand.\n\
          By penalised wait, best first: {}\n",
         order.join(", ")

@@ -56,7 +56,7 @@ impl Calls {
         seed: u64,
     ) -> Result<Self, WorkloadError> {
         let Some(centre) = centre else { return Ok(Self(None)) };
-        let addresses = (nemesis.doors(), nemesis.sos_doors());
+        let addresses = (nemesis.addresses(), nemesis.sos_addresses());
         Ok(Self(Some(Emergencies::new(addresses, centre, history, clock, seed)?)))
     }
 
@@ -71,7 +71,9 @@ impl Calls {
     /// Reads everything back.
     pub(super) async fn records(&self, nemesis: &Nemesis) -> Option<IncidentsAtEnd> {
         let emergencies = self.0.as_ref()?;
-        let names = (0..nemesis.seats()).map(|seat| nemesis.cluster().name(seat)).collect();
+        let names = (0..nemesis.node_count())
+            .map(|node_index| nemesis.cluster().name(node_index))
+            .collect();
         Some(Box::pin(emergencies.records(names)).await)
     }
 }

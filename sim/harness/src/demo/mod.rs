@@ -2,8 +2,8 @@
 //! temporary directory, and runs two cities with different prices against them. Meanwhile it kills
 //! and restarts one node, and deletes the disk of another. Then it waits until every partition has
 //! all its replicas, reads all records back, checks them, and prints one table. The exit status is
-//! 0 only if no law is broken and no partition lacks a replica. A page shows the run in a browser.
-//! With `--regions 2`, it loses a whole region instead (`regions`).
+//! 0 only if no invariant is violated and no partition lacks a replica. A page shows the run in a
+//! browser. With `--regions 2`, it loses a whole region instead (`regions`).
 //!
 //! ```text
 //! args -> city, habits, orders -> page -> node processes -> users registered, WebSockets open
@@ -31,8 +31,8 @@ pub use error::{DemoError, Failure};
 pub use page::LocalCheck;
 
 use crate::checker;
-use crate::checker::incidents::judge_incidents;
-use crate::checker::payments::judge_payments;
+use crate::checker::incidents::check_incidents;
+use crate::checker::payments::check_payments;
 use crate::city::{City, synthetic};
 use crate::clients::client::Client;
 use crate::clients::constant_load::ConstantLoad;
@@ -150,7 +150,7 @@ pub(crate) struct Settings {
     /// Whether the nodes and the page stay after the report.
     pub(crate) stays: bool,
     pub(crate) program: PathBuf,
-    pub(crate) plant: Option<String>,
+    pub(crate) seeded_bug: Option<String>,
     /// Whether there is a second region, and the first one is lost.
     pub(crate) two_regions: bool,
     /// Whether the second region has another seal key until a drill has found it.
@@ -172,7 +172,7 @@ impl Finished {
     async fn stay(&self, clock: &Arc<dyn Clock>) -> Result<(), DemoError> {
         say("the nodes and the page stay until Ctrl-C, and some riders continue to book");
         let living = async {
-            let failed = self.town.clone().live(self.nemesis.doors(), clock).await;
+            let failed = self.town.clone().live(self.nemesis.addresses(), clock).await;
             say(&format!("the riders and drivers have stopped, the nodes stay: {failed}"));
             std::future::pending::<Infallible>().await
         };
@@ -243,7 +243,7 @@ impl Settings {
             ping_period_ms: millis(self.habits.ping_period(fleet)),
             assumption,
             split_cells: split.iter().map(ToString::to_string).collect(),
-            planted: self.plant.clone(),
+            seeded: self.seeded_bug.clone(),
         };
         let mut flags = match policy {
             None => flags::flags(&self.habits, assumption, &split),
@@ -281,8 +281,8 @@ impl Settings {
         if self.orders.wipe {
             flags.extend(["--replace-after-ms".to_owned(), REPLACE_AFTER_MS.to_string()]);
         }
-        if let Some(fault) = &self.plant {
-            flags.extend(["--plant".to_owned(), fault.clone()]);
+        if let Some(fault) = &self.seeded_bug {
+            flags.extend(["--seeded-bug".to_owned(), fault.clone()]);
         }
         let nodes = self.nodes;
         let directory = home.path.clone();
@@ -311,7 +311,7 @@ impl Settings {
         })?;
         let nemesis = Nemesis::new(cluster, Arc::clone(clock));
         if let Some(page) = page {
-            page.show(nemesis.doors());
+            page.show(nemesis.addresses());
         }
         let timeline = page
             .map_or_else(|| Timeline::new(Arc::clone(clock)), |page| Arc::clone(page.timeline()));
@@ -334,12 +334,12 @@ impl Settings {
         let backs_up = self.policies.is_empty();
         let Self { city, two_towns, provider, centre, habits, nodes, seed, orders, steady, .. } =
             self;
-        let tally = Arc::new(ClientCounters::new(nodes));
+        let counters = Arc::new(ClientCounters::new(nodes));
         let history = Arc::new(History::begin(Arc::clone(clock)));
         let workload = Workload::new(
-            nemesis.doors(),
+            nemesis.addresses(),
             Arc::clone(&history),
-            Arc::clone(&tally),
+            Arc::clone(&counters),
             Arc::clone(clock),
             habits,
             seed,
@@ -350,7 +350,8 @@ impl Settings {
         .paying(provider.clone())?;
         let cards = workload.payments();
         let client = workload.client().clone();
-        let names: Vec<String> = (0..nodes).map(|seat| nemesis.cluster().name(seat)).collect();
+        let names: Vec<String> =
+            (0..nodes).map(|node_index| nemesis.cluster().name(node_index)).collect();
         timeline.start(run.speed, &[names], &format!("{}, {} cars", run.city, run.fleet));
         nemesis.all_ready(&client).await?;
         say("nodes are ready; registering drivers and riders");
@@ -372,11 +373,11 @@ impl Settings {
         let town = Town { city: city.clone(), people: people.clone(), habits, seed };
         let open = workload.open(city, &people).await?;
         let riders = steady.is_none().then_some(run.requests as u64);
-        let mut progress = Progress::new(riders, Arc::clone(&tally), client.clone(), nodes);
+        let mut progress = Progress::new(riders, Arc::clone(&counters), client.clone(), nodes);
         if let Some(provider) = &provider {
-            provider.notify(nemesis.doors(), seed);
-            provider.set_faults(Faults::LOST_ANSWERS);
-            provider.emulator().set_answer_ms(payments::ANSWER_MS);
+            provider.notify(nemesis.addresses(), seed);
+            provider.set_faults(Faults::LOST_RESPONSES);
+            provider.emulator().set_response_ms(payments::RESPONSE_MS);
         }
         say("riders start booking");
         let calls = Calls::new(centre, nemesis, &history, clock, seed)?;
@@ -386,14 +387,14 @@ impl Settings {
         let stage = Stage {
             nemesis,
             client: &client,
-            tally: &tally,
+            counters: &counters,
             voice: &voice,
             timeline,
             probes: probes.as_ref(),
             demand,
             began,
-            dice: SeededRng::of(seed, "nemesis"),
-            ask_dice: SeededRng::of(seed, "partitions"),
+            rng: SeededRng::of(seed, "nemesis"),
+            request_rng: SeededRng::of(seed, "partitions"),
         };
         let (ended, harm) = tokio::select! {
             both = async {
@@ -414,10 +415,10 @@ impl Settings {
             } => (both.0, both.1?),
             died = nemesis.watch() => return Err(died.into()),
             never = progress.show() => match never {},
-            never = timeline.follow(&tally, riders) => match never {},
+            never = timeline.follow(&counters, riders) => match never {},
             never = show_events(bus, &voice) => match never {},
         };
-        timeline.progress(&tally, riders);
+        timeline.progress(&counters, riders);
         progress.clear();
         say("all riders are done; reading all records back");
         run.requests = usize::try_from(ended.rides).unwrap_or(usize::MAX);
@@ -435,7 +436,7 @@ impl Settings {
             } => all,
             died = nemesis.watch() => return Err(died.into()),
         };
-        let counters = nemesis.counters(&client, nodes).await;
+        let node_counters = nemesis.counters(&client, nodes).await;
         let cities = match two_towns {
             true => cities::rides(&client, &people.drivers, &fleet, seed).await,
             false => Vec::new(),
@@ -445,28 +446,28 @@ impl Settings {
             false => None,
         };
         let called = Box::pin(calls.records(nemesis)).await;
-        let mut violations = checker::judge(&seen, &at_end);
-        violations.extend(called.iter().flat_map(|read| judge_incidents(&history.read(), read)));
+        let mut violations = checker::check(&seen, &at_end);
+        violations.extend(called.iter().flat_map(|read| check_incidents(&history.read(), read)));
         let incidents = called.map(|read| {
             let disturbed = emergencies::disturbed(&harm, history.ms(began));
             IncidentFigures::of(&history.read(), &read.alarms, disturbed)
         });
         let mut events = None;
         if let Some(bus) = bus {
-            let (figures, broken) = bus.finish(&at_end).await;
-            violations.extend(broken);
+            let (figures, found) = bus.finish(&at_end).await;
+            violations.extend(found);
             events = Some(figures);
         }
-        violations.extend(paid.iter().flat_map(|paid| judge_payments(&history.read(), paid)));
+        violations.extend(paid.iter().flat_map(|paid| check_payments(&history.read(), paid)));
         let report = Report::of(Sources {
             run,
             ended,
             harm: Harm { whole: Some(whole), ..harm },
             habits,
-            tally: &tally,
+            counters: &counters,
             seen: &seen,
             at_end: &at_end,
-            counters: &counters,
+            node_counters: &node_counters,
             references,
             violations,
         });

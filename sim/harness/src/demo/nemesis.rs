@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 /// How often nodes are checked for readiness, and for having ended.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How often all nodes are asked for their replicas.
+/// How often all nodes are queried for their replicas.
 const PARTITIONS_EVERY: Duration = Duration::from_millis(250);
 /// Timeout of one check.
 const LOOK_WITHIN: Duration = Duration::from_secs(1);
@@ -41,17 +41,17 @@ impl Nemesis {
         self.cluster.lock()
     }
 
-    pub(crate) fn doors(&self) -> NodeAddresses {
-        self.cluster().doors().clone()
+    pub(crate) fn addresses(&self) -> NodeAddresses {
+        self.cluster().addresses().clone()
     }
 
     /// The addresses for emergencies.
-    pub(crate) fn sos_doors(&self) -> NodeAddresses {
-        self.cluster().sos_doors().clone()
+    pub(crate) fn sos_addresses(&self) -> NodeAddresses {
+        self.cluster().sos_addresses().clone()
     }
 
-    pub(crate) fn seats(&self) -> usize {
-        self.cluster().doors().seats()
+    pub(crate) fn node_count(&self) -> usize {
+        self.cluster().addresses().node_count()
     }
 
     pub(crate) fn tails(&self) -> String {
@@ -71,17 +71,17 @@ impl Nemesis {
     }
 
     /// Reads a node's counters before it is killed, because they start again from zero.
-    pub(crate) async fn remember(&self, seat: usize, client: &Client) {
-        if let Ok(Ok(text)) = timeout(LOOK_WITHIN, client.text_of(seat, "/metrics")).await {
+    pub(crate) async fn remember(&self, node_index: usize, client: &Client) {
+        if let Ok(Ok(text)) = timeout(LOOK_WITHIN, client.text_of(node_index, "/metrics")).await {
             let counters = Counters::parse(&text);
             self.before.lock().add(&counters);
         }
     }
 
     /// Kills a node with SIGKILL. Returns the time.
-    pub(crate) fn kill(&self, seat: usize) -> MonoMs {
+    pub(crate) fn kill(&self, node_index: usize) -> MonoMs {
         let now = self.clock.mono();
-        self.cluster().kill(seat);
+        self.cluster().kill(node_index);
         now
     }
 
@@ -89,30 +89,34 @@ impl Nemesis {
     /// took.
     pub(crate) async fn revive(
         &self,
-        seat: usize,
+        node_index: usize,
         client: &Client,
     ) -> Result<(MonoMs, u64), ClusterError> {
         let started = self.clock.mono();
-        self.cluster().spawn(seat)?;
-        self.ready(seat, client).await?;
+        self.cluster().spawn(node_index)?;
+        self.ready(node_index, client).await?;
         Ok((started, self.clock.mono().since(started)))
     }
 
     /// Waits until every node is ready.
     pub(crate) async fn all_ready(&self, client: &Client) -> Result<(), ClusterError> {
-        for seat in 0..self.seats() {
-            self.ready(seat, client).await?;
+        for node_index in 0..self.node_count() {
+            self.ready(node_index, client).await?;
         }
         Ok(())
     }
 
-    pub(crate) async fn ready(&self, seat: usize, client: &Client) -> Result<(), ClusterError> {
+    pub(crate) async fn ready(
+        &self,
+        node_index: usize,
+        client: &Client,
+    ) -> Result<(), ClusterError> {
         let began = self.clock.mono();
         loop {
             self.cluster().ended()?;
-            let Err(says) = self.says_ready(seat, client).await else { return Ok(()) };
+            let Err(says) = self.says_ready(node_index, client).await else { return Ok(()) };
             if self.clock.mono().since(began) > READY_WITHIN_S * 1000 {
-                let node = self.cluster().name(seat);
+                let node = self.cluster().name(node_index);
                 let within_s = READY_WITHIN_S;
                 return Err(ClusterError::NotReady { node, within_s, says });
             }
@@ -121,16 +125,16 @@ impl Nemesis {
     }
 
     /// Waits until a node is ready, but at most `within_ms`. Returns how long it took, or the
-    /// node's last answer.
+    /// node's last response.
     pub(crate) async fn ready_within(
         &self,
-        seat: usize,
+        node_index: usize,
         client: &Client,
         within_ms: u64,
     ) -> Result<u64, String> {
         let began = self.clock.mono();
         loop {
-            let said = self.says_ready(seat, client).await;
+            let said = self.says_ready(node_index, client).await;
             let took_ms = self.clock.mono().since(began);
             match said {
                 Ok(()) => return Ok(took_ms),
@@ -140,8 +144,8 @@ impl Nemesis {
         }
     }
 
-    async fn says_ready(&self, seat: usize, client: &Client) -> Result<(), String> {
-        match timeout(LOOK_WITHIN, client.text_of(seat, "/readyz")).await {
+    async fn says_ready(&self, node_index: usize, client: &Client) -> Result<(), String> {
+        match timeout(LOOK_WITHIN, client.text_of(node_index, "/readyz")).await {
             Ok(said) => said.map(drop),
             Err(_slow) => Err("nothing".into()),
         }
@@ -161,12 +165,13 @@ impl Nemesis {
     /// Waits until every node sees all members. The time is limited, because it only decides in
     /// which column requests are counted.
     pub(crate) async fn seen_by_all(&self, client: &Client) {
-        let nodes = self.seats();
+        let nodes = self.node_count();
         let began = self.clock.mono();
-        for seat in 0..nodes {
+        for node_index in 0..nodes {
             while self.clock.mono().since(began) < READY_WITHIN_S * 1000 {
-                let asked = timeout(LOOK_WITHIN, client.text_of(seat, "/v1/cluster")).await;
-                if let Ok(Ok(text)) = asked
+                let requested =
+                    timeout(LOOK_WITHIN, client.text_of(node_index, "/v1/cluster")).await;
+                if let Ok(Ok(text)) = requested
                     && let Ok(cluster) = serde_json::from_str::<Addresses>(&text)
                     && cluster.ready
                     && cluster.members.len() == nodes
@@ -180,8 +185,8 @@ impl Nemesis {
 
     /// Returns the replicas of all partitions, as the running nodes report them.
     pub(crate) async fn partitions(&self, client: &Client) -> Partitions {
-        let doors = self.cluster().reachable();
-        Partitions::ask(client, &doors).await
+        let addresses = self.cluster().reachable();
+        Partitions::request(client, &addresses).await
     }
 
     /// Waits until no partition lacks a replica, but at most `within_ms`. Returns what is still
@@ -195,7 +200,7 @@ impl Nemesis {
         loop {
             let partitions = self.partitions(client).await;
             let living: BTreeSet<String> = self.cluster().living().into_iter().collect();
-            let lacking = partitions.lacking(&living, REPLICAS.min(self.seats()));
+            let lacking = partitions.lacking(&living, REPLICAS.min(self.node_count()));
             if lacking.is_empty() || self.clock.mono().since(began) >= within_ms {
                 return (lacking, partitions);
             }

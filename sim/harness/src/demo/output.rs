@@ -72,8 +72,8 @@ pub(crate) fn write_history(path: &Path, history: &History) -> Result<(), DemoEr
         .map_err(|source| DemoError::System { what: format!("write {}", path.display()), source })
 }
 
-/// Prints the summary, or with `details` the table, to stdout, and writes the JSON to its file. If the JSON goes to stdout, the
-/// table goes to stderr.
+/// Prints the summary, or with `details` the table, to stdout, and writes the JSON to its file. If
+/// the JSON goes to stdout, the table goes to stderr.
 pub(crate) fn print(report: &Report, details: bool, json: Option<&Path>) -> Result<(), DemoError> {
     let text = if details { report.table() } else { report.summary() };
     print_both(&text, report, json)

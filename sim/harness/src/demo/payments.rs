@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::process::Command;
 
-/// How long the provider takes for an answer, while riders book.
-pub(crate) const ANSWER_MS: u64 = 100;
+/// How long the provider takes for a response, while riders book.
+pub(crate) const RESPONSE_MS: u64 = 100;
 
 fn file(home: &Path) -> PathBuf {
     home.join("payments.json")

@@ -31,7 +31,7 @@ use crate::clients::counters::ClientCounters;
 use crate::clients::readback::read_back;
 use crate::clients::region::RegionInUse;
 use crate::clients::workload::Workload;
-use crate::history::{History, Seen, What};
+use crate::history::{History, Observation, Operation};
 use crate::nodes::flags;
 use crate::nodes::process::{Cluster, ClusterError, Plan};
 use crate::report::progress::{Progress, say};
@@ -52,8 +52,8 @@ const PARTITIONS: u16 = 16;
 struct Regions {
     first: Nemesis,
     second: Nemesis,
-    /// The nodes of the region in use, by seat.
-    doors: NodeAddresses,
+    /// The nodes of the region in use, by node index.
+    addresses: NodeAddresses,
     keys: SealKeys,
 }
 
@@ -86,9 +86,11 @@ impl Regions {
         let second = Cluster::start(plan(2, &keys.second));
         let second = Nemesis::new(second.map_err(failed)?, Arc::clone(clock));
         ready(&second, home, clock).await?;
-        let doors = first.doors();
-        let doors = NodeAddresses::new((0..doors.seats()).map(|seat| doors.at(seat)).collect());
-        Ok(Self { first, second, doors, keys })
+        let addresses = first.addresses();
+        let addresses = NodeAddresses::new(
+            (0..addresses.node_count()).map(|node_index| addresses.at(node_index)).collect(),
+        );
+        Ok(Self { first, second, addresses, keys })
     }
 
     /// Returns when a node has ended without having been killed.
@@ -105,8 +107,8 @@ impl Regions {
 
     /// The names of the nodes of region 1 or 2, such as `2/n1`. Each region has its own `n1`.
     fn names(number: usize, region: &Nemesis) -> Vec<String> {
-        (0..region.seats())
-            .map(|seat| format!("{number}/{}", region.cluster().name(seat)))
+        (0..region.node_count())
+            .map(|node_index| format!("{number}/{}", region.cluster().name(node_index)))
             .collect()
     }
 }
@@ -123,8 +125,8 @@ async fn ready(region: &Nemesis, home: &Path, clock: &Arc<dyn Clock>) -> Result<
 
 /// Creates a client that only uses the nodes of this region. Nothing counts its requests.
 fn operator_of(region: &Nemesis, clock: &Arc<dyn Clock>) -> Result<Client, Failure> {
-    let tally = Arc::new(ClientCounters::new(region.seats()));
-    let client = Client::new(region.doors(), tally, Arc::clone(clock));
+    let counters = Arc::new(ClientCounters::new(region.node_count()));
+    let client = Client::new(region.addresses(), counters, Arc::clone(clock));
     client.map_err(|error| Failure::Workload(error.into()))
 }
 
@@ -142,8 +144,8 @@ pub(super) async fn run(
     let split = city.busy_cells();
     let mut flags = flags::flags(&settings.habits, city.roads.assumption(), &split);
     flags.extend(["--partitions".to_owned(), PARTITIONS.to_string()]);
-    if let Some(fault) = &settings.plant {
-        flags.extend(["--plant".to_owned(), fault.clone()]);
+    if let Some(fault) = &settings.seeded_bug {
+        flags.extend(["--seeded-bug".to_owned(), fault.clone()]);
     }
     say(&format!(
         "{}: {} requests, {} cars; starting two regions of {} nodes in {}",
@@ -156,7 +158,7 @@ pub(super) async fn run(
     let started = Box::pin(Regions::start(&settings, &flags, &home.path, clock)).await;
     let regions = started.inspect_err(|_| home.keep())?;
     if let Some(page) = page {
-        page.show(regions.doors.clone());
+        page.show(regions.addresses.clone());
     }
     let timeline =
         page.map_or_else(|| Timeline::new(Arc::clone(clock)), |page| Arc::clone(page.timeline()));
@@ -173,7 +175,7 @@ async fn play(
     clock: &Arc<dyn Clock>,
     timeline: &Timeline,
 ) -> Result<(Report, Arc<History>, Town), Failure> {
-    let Settings { city, habits, nodes, seed, crowd, plant, .. } = settings;
+    let Settings { city, habits, nodes, seed, crowd, seeded_bug, .. } = settings;
     let region = Arc::new(RegionInUse::new(crowd));
     let run = Run {
         city: city.name.clone(),
@@ -187,14 +189,14 @@ async fn play(
         ),
         assumption: city.roads.assumption(),
         split_cells: city.busy_cells().iter().map(ToString::to_string).collect(),
-        planted: plant,
+        seeded: seeded_bug,
     };
-    let tally = Arc::new(ClientCounters::new(nodes));
+    let counters = Arc::new(ClientCounters::new(nodes));
     let history = Arc::new(History::begin(Arc::clone(clock)));
     let workload = Workload::new(
-        regions.doors.clone(),
+        regions.addresses.clone(),
         Arc::clone(&history),
-        Arc::clone(&tally),
+        Arc::clone(&counters),
         Arc::clone(clock),
         habits,
         seed,
@@ -202,7 +204,7 @@ async fn play(
     .backing_up(true)
     .in_region(Arc::clone(&region));
     let elsewhere = Workload::new(
-        regions.second.doors(),
+        regions.second.addresses(),
         Arc::new(History::of_nothing(Arc::clone(clock))),
         Arc::new(ClientCounters::new(nodes)),
         Arc::clone(clock),
@@ -221,7 +223,7 @@ async fn play(
     let mut office = Office::new(seed)?;
     let (known, people) = tokio::select! {
         both = async {
-            let known = office.connect([&regions.doors, &regions.second.doors()]).await?;
+            let known = office.connect([&regions.addresses, &regions.second.addresses()]).await?;
             let people = workload.register(&city).await?;
             elsewhere.register(&city).await?;
             Ok::<_, Failure>((known, people))
@@ -233,7 +235,7 @@ async fn play(
     let town = Town { city: city.clone(), people: people.clone(), habits, seed };
     let open = workload.open(city, &people).await?;
     let riders = Some(run.requests as u64);
-    let mut progress = Progress::new(riders, Arc::clone(&tally), client.clone(), nodes);
+    let mut progress = Progress::new(riders, Arc::clone(&counters), client.clone(), nodes);
     say("riders start booking in region 1");
     let voice = progress.voice();
     let began = clock.mono();
@@ -241,7 +243,7 @@ async fn play(
         regions,
         region: &region,
         client: &client,
-        tally: &tally,
+        counters: &counters,
         history: &history,
         voice: &voice,
         timeline,
@@ -257,9 +259,9 @@ async fn play(
         }
         died = regions.watch() => return Err(died.into()),
         never = progress.show() => match never {},
-        never = timeline.follow(&tally, riders) => match never {},
+        never = timeline.follow(&counters, riders) => match never {},
     };
-    timeline.progress(&tally, riders);
+    timeline.progress(&counters, riders);
     progress.clear();
     say("all riders are done; reading all records back from region 2");
     let seen = history.read();
@@ -271,13 +273,13 @@ async fn play(
         } => both,
         died = regions.watch() => return Err(died.into()),
     };
-    let counters = regions.first.counters(&operator, nodes).await;
+    let node_counters = regions.first.counters(&operator, nodes).await;
     let lost = LostRegion::of(&seen, &at_end);
-    let mut violations = checker::judge(&lost.kept, &at_end);
-    violations.extend(lost.judge());
+    let mut violations = checker::check(&lost.kept, &at_end);
+    violations.extend(lost.check());
     let times = (loss.lost.since(began), history.ms(loss.taken));
     let figures = RegionFigures::of(&seen, &lost, &violations, times);
-    let unreadable = counters.labelled("hansom_drill_trips_total", "result", "unreadable");
+    let unreadable = node_counters.labelled("hansom_drill_trips_total", "result", "unreadable");
     let drill_unreadable = unreadable.unwrap_or_default();
     let figures = RegionFigures { drill: loss.drill, drill_unreadable, ..figures };
     let requests = lost.kept.iter().filter(|one| is_booking(one)).count();
@@ -286,10 +288,10 @@ async fn play(
         ended,
         harm: Harm { region_lost: true, whole: Some(whole), ..Harm::default() },
         habits,
-        tally: &tally,
+        counters: &counters,
         seen: &lost.kept,
         at_end: &at_end,
-        counters: &counters,
+        node_counters: &node_counters,
         references,
         violations,
     });
@@ -298,6 +300,6 @@ async fn play(
 }
 
 /// Whether a rider has booked, or tried in vain.
-fn is_booking(seen: &Seen) -> bool {
-    matches!(seen.what, What::BookingAcked { .. } | What::BookingUnsettled { .. })
+fn is_booking(seen: &Observation) -> bool {
+    matches!(seen.operation, Operation::BookingAcked { .. } | Operation::BookingUnsettled { .. })
 }

@@ -74,16 +74,16 @@ impl Orders {
 pub(super) struct Stage<'a> {
     pub(super) nemesis: &'a Nemesis,
     pub(super) client: &'a Client,
-    pub(super) tally: &'a ClientCounters,
+    pub(super) counters: &'a ClientCounters,
     pub(super) voice: &'a Voice,
     pub(super) timeline: &'a Timeline,
     pub(super) probes: Option<&'a Probes>,
     /// From the first planned request to the last.
     pub(super) demand: Duration,
     pub(super) began: MonoMs,
-    pub(super) dice: SeededRng,
+    pub(super) rng: SeededRng,
     /// For the requests after a kill, so that they do not change which node is next.
-    pub(super) ask_dice: SeededRng,
+    pub(super) request_rng: SeededRng,
 }
 
 impl Stage<'_> {
@@ -140,22 +140,22 @@ impl Stage<'_> {
         Some(after_ms)
     }
 
-    /// Asks the partitions that a node led until they answer. The node was lost at this time. The
-    /// page shows each answer at once.
+    /// Queries the partitions that a node led until they respond. The node was lost at this time.
+    /// The page shows each response at once.
     async fn failovers(
         &self,
         (victim, node): (usize, &str),
         led: &[u16],
         lost: MonoMs,
-        mut dice: SeededRng,
+        mut rng: SeededRng,
     ) -> Vec<FirstSuccess> {
         let Some(probes) = self.probes else { return Vec::new() };
         let led: Vec<u16> = led.iter().copied().filter(|group| probes.knows(*group)).collect();
-        let mut seats: Vec<usize> = (0..self.nemesis.seats()).collect();
-        // A single node answers when it is back.
-        seats.retain(|seat| *seat != victim || self.nemesis.seats() == 1);
+        let mut node_indexes: Vec<usize> = (0..self.nemesis.node_count()).collect();
+        // A single node responds when it is back.
+        node_indexes.retain(|node_index| *node_index != victim || self.nemesis.node_count() == 1);
         let seen = |first: &FirstSuccess| self.timeline.failover(node, first);
-        probes.each_success(&led, &seats, lost, &mut dice, &seen).await
+        probes.each_success(&led, &node_indexes, lost, &mut rng, &seen).await
     }
 
     /// Starts a killed node again, and waits until it is ready. Returns the time of the start, and
@@ -173,15 +173,15 @@ impl Stage<'_> {
     async fn kill_one(&mut self) -> Result<Kill, Failure> {
         let nemesis = self.nemesis;
         let client = self.client;
-        let victim = self.dice.below(nemesis.seats());
+        let victim = self.rng.below(nemesis.node_count());
         let node = nemesis.cluster().name(victim);
         let led = nemesis.partitions(client).await.led_by(&node);
         nemesis.remember(victim, client).await;
-        self.tally.set_stable(false);
-        let dice = self.ask_dice.fork();
+        self.counters.set_stable(false);
+        let rng = self.request_rng.fork();
         let killed = nemesis.kill(victim);
         self.tell(FaultKind::Killed, &node, &format!("{node} was killed"));
-        let failovers = self.failovers((victim, &node), &led, killed, dice);
+        let failovers = self.failovers((victim, &node), &led, killed, rng);
         let back = async {
             tokio::time::sleep(AWAY).await;
             self.revive(victim, &node).await
@@ -192,7 +192,7 @@ impl Stage<'_> {
         nemesis.seen_by_all(client).await;
         let whole_after_ms = self.whole_since(&node, killed).await;
         tokio::time::sleep(SETTLE).await;
-        self.tally.set_stable(true);
+        self.counters.set_stable(true);
         let at_ms = self.since_began(killed);
         let away_ms = started.since(killed);
         Ok(Kill { node, at_ms, away_ms, ready_after_ms, whole_after_ms, led })
@@ -208,19 +208,19 @@ impl Stage<'_> {
             harm.undone = Some(format!("no disk was deleted: partitions lack replicas: {first}"));
             return Ok(());
         }
-        let victim = self.dice.below(nemesis.seats());
+        let victim = self.rng.below(nemesis.node_count());
         nemesis.remember(victim, client).await;
         let node = nemesis.cluster().name(victim);
         let led = partitions.led_by(&node);
-        self.tally.set_stable(false);
-        let dice = self.ask_dice.fork();
+        self.counters.set_stable(false);
+        let rng = self.request_rng.fork();
         let lost = self.nemesis.clock.mono();
         nemesis.cluster().replace(victim)?;
         let successor = nemesis.cluster().name(victim);
         self.timeline.fault(FaultKind::DiskLost, &node, &format!("{node} lost its disk"));
         let text = format!("{node} lost its disk; {successor} was started in its place");
         self.tell(FaultKind::Replaced, &successor, &text);
-        let failovers = self.failovers((victim, &node), &led, lost, dice);
+        let failovers = self.failovers((victim, &node), &led, lost, rng);
         let ready = async {
             nemesis.ready(victim, client).await?;
             let ready_after_ms = self.since(lost);
@@ -235,7 +235,7 @@ impl Stage<'_> {
             self.voice.say(&format!("all partitions have all replicas {ms} ms after the loss"));
         }
         tokio::time::sleep(SETTLE).await;
-        self.tally.set_stable(true);
+        self.counters.set_stable(true);
         let at_ms = self.since_began(lost);
         harm.disk = Some(DiskLoss { node, successor, at_ms, ready_after_ms, whole_after_ms, led });
         Ok(())
@@ -245,9 +245,9 @@ impl Stage<'_> {
     async fn many(&mut self, wanted: u32, harm: &mut Harm) -> Result<(), Failure> {
         tokio::time::sleep(WARM_UP).await;
         let stall = SchedulerDelay::watch(Arc::clone(&self.nemesis.clock));
-        let asked = self.tally.asked.get();
-        let late = self.tally.late.get();
-        self.tally.set_stable(false);
+        let requested = self.counters.requested.get();
+        let late = self.counters.late.get();
+        self.counters.set_stable(false);
         let mut each = Vec::new();
         while each.len() < wanted as usize {
             let (lacking, partitions) = self.nemesis.whole(self.client, WHOLE_WITHIN_MS).await;
@@ -258,16 +258,16 @@ impl Stage<'_> {
                 ));
                 break;
             }
-            let victim = self.dice.below(self.nemesis.seats());
+            let victim = self.rng.below(self.nemesis.node_count());
             let led = partitions.led_by(&self.nemesis.cluster().name(victim));
             each.push(self.one_of_many(victim, &led).await?);
         }
         let mut kills = Kills::of(wanted, each, stall.so_far());
-        kills.asked = self.tally.asked.get() - asked;
-        kills.late = self.tally.late.get() - late;
-        kills.late_stories = self.tally.late_stories();
+        kills.requested = self.counters.requested.get() - requested;
+        kills.late = self.counters.late.get() - late;
+        kills.late_calls = self.counters.late_calls();
         harm.kills = Some(kills);
-        self.tally.set_stable(true);
+        self.counters.set_stable(true);
         Ok(())
     }
 
@@ -275,12 +275,12 @@ impl Stage<'_> {
         let nemesis = self.nemesis;
         let client = self.client;
         let node = nemesis.cluster().name(victim);
-        let away = Duration::from_secs_f64(self.dice.between(0.0, AWAY_MAX_MS) / 1000.0);
-        let dice = self.dice.fork();
+        let away = Duration::from_secs_f64(self.rng.between(0.0, AWAY_MAX_MS) / 1000.0);
+        let rng = self.rng.fork();
         nemesis.remember(victim, client).await;
         let killed = nemesis.kill(victim);
         self.timeline.fault(FaultKind::Killed, &node, &format!("{node} was killed"));
-        let failovers = self.failovers((victim, &node), led, killed, dice);
+        let failovers = self.failovers((victim, &node), led, killed, rng);
         let back = async {
             tokio::time::sleep(away).await;
             self.revive(victim, &node).await
@@ -306,29 +306,30 @@ impl Stage<'_> {
     async fn all_at_once(&mut self) -> Result<KillAll, Failure> {
         let nemesis = self.nemesis;
         let client = self.client;
-        let seats: Vec<usize> = (0..nemesis.seats()).collect();
-        let nodes: Vec<String> = seats.iter().map(|seat| nemesis.cluster().name(*seat)).collect();
+        let node_indexes: Vec<usize> = (0..nemesis.node_count()).collect();
+        let nodes: Vec<String> =
+            node_indexes.iter().map(|node_index| nemesis.cluster().name(*node_index)).collect();
         let partitions = nemesis.partitions(client).await;
         let led = nodes.iter().flat_map(|node| {
             partitions.led_by(node).into_iter().map(move |group| (group, node.as_str()))
         });
         let leaders: BTreeMap<u16, &str> = led.collect();
-        for seat in &seats {
-            nemesis.remember(*seat, client).await;
+        for node_index in &node_indexes {
+            nemesis.remember(*node_index, client).await;
         }
-        self.tally.set_stable(false);
+        self.counters.set_stable(false);
         let killed = nemesis.clock.mono();
         nemesis.cluster().kill_all();
         self.voice.say("all nodes were killed");
         for node in &nodes {
             self.timeline.fault(FaultKind::Killed, node, "all nodes were killed");
         }
-        for (seat, node) in seats.iter().zip(&nodes) {
-            nemesis.cluster().spawn(*seat)?;
+        for (node_index, node) in node_indexes.iter().zip(&nodes) {
+            nemesis.cluster().spawn(*node_index)?;
             self.timeline.fault(FaultKind::Restarted, node, "all nodes are started again");
         }
         let last_start = nemesis.clock.mono();
-        let mut dice = self.dice.fork();
+        let mut rng = self.rng.fork();
         let seen = |first: &FirstSuccess| {
             let node = leaders.get(&first.group).copied().unwrap_or_default();
             self.timeline.failover(node, first);
@@ -337,7 +338,7 @@ impl Stage<'_> {
             async {
                 let Some(probes) = self.probes else { return Vec::new() };
                 let groups = probes.groups();
-                probes.each_success(&groups, &seats, last_start, &mut dice, &seen).await
+                probes.each_success(&groups, &node_indexes, last_start, &mut rng, &seen).await
             },
             async {
                 nemesis.all_ready(client).await?;
@@ -354,7 +355,7 @@ impl Stage<'_> {
         let last = nodes.last().map_or("", String::as_str);
         let whole_after_ms = self.whole_since(last, last_start).await;
         tokio::time::sleep(SETTLE).await;
-        self.tally.set_stable(true);
+        self.counters.set_stable(true);
         let at_ms = self.since_began(killed);
         Ok(KillAll { at_ms, ready_after_ms, serving_ms, never, whole_after_ms })
     }

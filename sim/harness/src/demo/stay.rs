@@ -30,12 +30,12 @@ impl Town {
     /// Runs drivers and riders until the future is dropped. Returns only if they cannot start.
     pub(super) async fn live(
         mut self,
-        doors: NodeAddresses,
+        addresses: NodeAddresses,
         clock: &Arc<dyn Clock>,
     ) -> WorkloadError {
         self.people.riders.truncate(RIDERS);
         let (_open, closing) = watch::channel(false);
-        match self.open(doors, clock).await {
+        match self.open(addresses, clock).await {
             Ok(open) => {
                 let _never_closed = open.run(closing).await;
                 std::future::pending().await
@@ -46,14 +46,15 @@ impl Town {
 
     async fn open(
         self,
-        doors: NodeAddresses,
+        addresses: NodeAddresses,
         clock: &Arc<dyn Clock>,
     ) -> Result<OpenCity, WorkloadError> {
         let Self { city, people, habits, seed } = self;
         let history = Arc::new(History::of_nothing(Arc::clone(clock)));
-        let tally = Arc::new(ClientCounters::new(doors.seats()));
+        let counters = Arc::new(ClientCounters::new(addresses.node_count()));
         // The run has used the idempotency keys that come from its seed.
-        let workload = Workload::new(doors, history, tally, Arc::clone(clock), habits, !seed)?;
+        let workload =
+            Workload::new(addresses, history, counters, Arc::clone(clock), habits, !seed)?;
         let load = ConstantLoad { riders: RIDERS, operations: OPERATIONS };
         workload.steady(Some(load)).open(city, &people).await
     }

@@ -9,9 +9,9 @@ mod server;
 pub(crate) use server::NatsServer;
 
 use crate::checker::Violation;
-use crate::checker::events::judge_events;
+use crate::checker::events::check_events;
 use crate::history::AtEnd;
-use crate::history::events::{Received, Taken};
+use crate::history::events::{Consumed, Received};
 use crate::report::EventFigures;
 use crate::report::progress::Voice;
 use api::Event;
@@ -54,9 +54,9 @@ impl Bus {
     /// Creates the stream at a server, as in `127.0.0.1:4222`, and starts to read it.
     pub(crate) async fn open(address: &str, clock: &Arc<dyn Clock>) -> io::Result<Self> {
         let mut nats = Nats::connect(address).await?;
-        let _may_be_missing = nats.ask(&format!("STREAM.DELETE.{STREAM}"), &json!({})).await?;
+        let _may_be_missing = nats.request(&format!("STREAM.DELETE.{STREAM}"), &json!({})).await?;
         let stream = json!({ "name": STREAM, "subjects": ["hansom.>"], "storage": "file" });
-        let made = nats.ask(&format!("STREAM.CREATE.{STREAM}"), &stream).await?;
+        let made = nats.request(&format!("STREAM.CREATE.{STREAM}"), &stream).await?;
         if let Some(error) = made.get("error") {
             return Err(io::Error::other(format!("the server makes no stream: {error}")));
         }
@@ -84,7 +84,7 @@ impl Bus {
     /// Returns when each event happened that has arrived, in milliseconds since 1970.
     pub(crate) fn times(&self) -> BTreeMap<EventId, f64> {
         let received = self.received.lock();
-        let time = |taken: &Taken| (taken.event.event_id, taken.at_ms as f64 - taken.after_ms);
+        let time = |taken: &Consumed| (taken.event.event_id, taken.at_ms as f64 - taken.after_ms);
         received.taken.iter().map(time).collect()
     }
 
@@ -111,13 +111,13 @@ impl Bus {
     pub(crate) async fn finish(&self, at_end: &AtEnd) -> (EventFigures, Vec<Violation>) {
         let rounds = LAST_WITHIN.as_millis() / EVERY.as_millis();
         for _ in 0..rounds {
-            if judge_events(&self.received.lock(), at_end).is_empty() {
+            if check_events(&self.received.lock(), at_end).is_empty() {
                 break;
             }
             sleep(EVERY).await;
         }
         let received = self.received.lock();
-        (EventFigures::of(&received), judge_events(&received, at_end))
+        (EventFigures::of(&received), check_events(&received, at_end))
     }
 }
 

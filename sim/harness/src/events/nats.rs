@@ -16,8 +16,9 @@ struct Frame {
 /// A connection.
 pub(super) struct Nats {
     stream: BufReader<TcpStream>,
-    /// The subject of answers. Messages come under `{inbox}.messages`. Each connection has its own:
-    /// the server keeps the consumer of a lost one for a while, and would send its messages, too.
+    /// The subject of responses. Messages come under `{inbox}.messages`. Each connection has its
+    /// own: the server keeps the consumer of a lost one for a while, and would send its messages,
+    /// too.
     inbox: String,
 }
 
@@ -43,13 +44,13 @@ impl Nats {
         self.send(&format!("{head}\r\n{body}\r\n")).await
     }
 
-    /// Sends a request about streams, and returns the answer.
-    pub(super) async fn ask(&mut self, what: &str, body: &Value) -> io::Result<Value> {
+    /// Sends a request about streams, and returns the response.
+    pub(super) async fn request(&mut self, what: &str, body: &Value) -> io::Result<Value> {
         self.publish(what, body).await?;
         Ok(serde_json::from_slice(&self.frame().await?.body)?)
     }
 
-    /// Asks for the messages of a stream from a sequence number on.
+    /// Requests the messages of a stream from a sequence number on.
     pub(super) async fn consume(&mut self, stream: &str, from: u64) -> io::Result<()> {
         // A consumer in memory ends with its server.
         let config = json!({
@@ -69,8 +70,8 @@ impl Nats {
                 let sequence = reply.split('.').nth(5).and_then(|number| number.parse().ok());
                 return Ok((sequence.ok_or_else(|| broken(&reply))?, body));
             }
-            let answer: Value = serde_json::from_slice(&body)?;
-            if let Some(error) = answer.get("error") {
+            let response: Value = serde_json::from_slice(&body)?;
+            if let Some(error) = response.get("error") {
                 return Err(broken(&error.to_string()));
             }
         }

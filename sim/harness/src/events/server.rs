@@ -60,11 +60,11 @@ impl NatsServer {
 
     /// Kills and restarts the server at random times, until it is dropped.
     pub(crate) async fn fail(&mut self, seed: u64) -> Infallible {
-        let mut dice = SeededRng::of(seed, "nats-server");
+        let mut rng = SeededRng::of(seed, "nats-server");
         loop {
-            sleep(Duration::from_millis(5_000 + dice.below(15_000) as u64)).await;
+            sleep(Duration::from_millis(5_000 + rng.below(15_000) as u64)).await;
             let _it_may_be_gone = self.process.kill().await;
-            sleep(Duration::from_millis(500 + dice.below(3_000) as u64)).await;
+            sleep(Duration::from_millis(500 + rng.below(3_000) as u64)).await;
             if let Ok(process) = spawn(&self.directory, self.at) {
                 self.process = process;
             }

@@ -2,12 +2,12 @@
 
 use api::Event;
 use proto::EventId;
-use proto::consumer::{Verdict, judge};
+use proto::consumer::{Verdict, classify};
 use std::collections::BTreeMap;
 
 /// A message that was taken.
 #[derive(Debug, Clone)]
-pub struct Taken {
+pub struct Consumed {
     /// The message.
     pub event: Event,
     /// When it arrived, in milliseconds since 1970.
@@ -22,7 +22,7 @@ pub struct Received {
     /// The last message that was taken, by partition and topic.
     stored: BTreeMap<(u16, String), EventId>,
     /// The messages that were taken, in their order.
-    pub taken: Vec<Taken>,
+    pub taken: Vec<Consumed>,
     /// The index in `taken` of each message.
     index_of: BTreeMap<EventId, usize>,
     /// Messages that were dropped, because they had been taken before.
@@ -38,7 +38,7 @@ impl Received {
     pub fn take(&mut self, event: Event, now_ms: u64) {
         let key = (event.event_id.partition.0, event.event_type.clone());
         let stored = self.stored.get(&key).copied();
-        match judge(stored, event.event_id, event.previous_event_id) {
+        match classify(stored, event.event_id, event.previous_event_id) {
             Verdict::Repeat => {
                 self.repeats += 1;
                 self.compare(event);
@@ -51,7 +51,7 @@ impl Received {
         let at_ms = event.timestamp.parse().map_or(0, jiff::Timestamp::as_millisecond);
         let after_ms = now_ms as f64 - at_ms as f64;
         self.index_of.insert(event.event_id, self.taken.len());
-        self.taken.push(Taken { event, at_ms: now_ms, after_ms });
+        self.taken.push(Consumed { event, at_ms: now_ms, after_ms });
     }
 
     /// Notes a repeat that differs from the first message in more than `previous_event_id`.

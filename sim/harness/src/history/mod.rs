@@ -1,13 +1,13 @@
 //! What the clients observed, in order: the evidence for [`crate::checker`]. It has only what a
-//! client knows for certain: when it first sent a request, when the answer arrived, and the answer.
-//! Nothing comes from the logs or metrics of nodes.
+//! client knows for certain: when it first sent a request, when the response arrived, and the
+//! response. Nothing comes from the logs or metrics of nodes.
 
 pub mod events;
 
 use crate::money::Money;
 use crate::rounding::saturating_u32;
 use api::text::serialize as as_text;
-use api::{Actor, Booking, BookingStatus, OfferStatus, Trip, TripStatus};
+use api::{Booking, BookingStatus, Initiator, OfferStatus, Trip, TripStatus};
 use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs};
 use proto::{BookingId, DriverId, IncidentId, OfferId, PaymentId, RiderId, TripId};
@@ -43,12 +43,12 @@ const CHANGES_MAX: u64 = 8;
 /// The most times that a booking can wait for a driver on another ride, and not get that driver.
 const LAPSES_MAX: u64 = 1;
 
-/// An answer that showed the state of a record: to a read, or to a change.
+/// A response that showed the state of a record: to a read, or to a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Shown {
     pub record: String,
     /// When the request was first sent, in milliseconds of the run.
-    pub asked_ms: u64,
+    pub sent_ms: u64,
     /// Number of steps that the record had made. It never falls.
     pub step: u64,
     /// The state of the record, as text.
@@ -61,7 +61,7 @@ impl Shown {
     ///
     /// A completed booking may be shown as paid or not. The node adds that from another record, and
     /// leaves it out if it cannot read that one.
-    pub fn booking(asked_ms: u64, id: BookingId, booking: &BookingAtEnd) -> Self {
+    pub fn booking(sent_ms: u64, id: BookingId, booking: &BookingAtEnd) -> Self {
         let BookingAtEnd { status, driver, trip, changes, lapses } = booking;
         let is_paid = *status == BookingStatus::Paid;
         let status = if is_paid { BookingStatus::Completed } else { *status };
@@ -79,22 +79,22 @@ impl Shown {
             (Some(driver), Some(trip)) => format!(", driver {driver}, trip {trip}"),
             _ => String::new(),
         };
-        Self { record: format!("booking {id}"), asked_ms, step, state: format!("{status:?}{with}") }
+        Self { record: format!("booking {id}"), sent_ms, step, state: format!("{status:?}{with}") }
     }
 
     /// The state of a trip. Each transition is a step.
-    pub fn trip(asked_ms: u64, id: TripId, trip: &TripAtEnd) -> Self {
+    pub fn trip(sent_ms: u64, id: TripId, trip: &TripAtEnd) -> Self {
         let TripAtEnd { booking, driver, status, path, reassigned: _ } = trip;
         let step = u64::try_from(path.len()).unwrap_or(u64::MAX);
         let state = format!("{status:?}, booking {booking}, driver {driver}");
-        Self { record: format!("trip {id}"), asked_ms, step, state }
+        Self { record: format!("trip {id}"), sent_ms, step, state }
     }
 }
 
 /// One observation of one client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum What {
+pub enum Operation {
     /// A driver was registered.
     DriverAcked {
         /// The driver.
@@ -110,17 +110,17 @@ pub enum What {
         #[serde(serialize_with = "as_text")]
         rider: RiderId,
         /// When the rider first sent the request, in milliseconds of the run.
-        asked_ms: u64,
+        sent_ms: u64,
     },
-    /// A rider got no final answer to a booking request within the client's time limit. A refusal
-    /// because of overload is an answer.
+    /// A rider got no final response to a booking request within the client's time limit. A refusal
+    /// because of overload is a response.
     BookingUnsettled {
         /// The rider.
         #[serde(serialize_with = "as_text")]
         rider: RiderId,
     },
-    /// A rider asked to cancel a booking. From now on it may be over.
-    CancelAsked {
+    /// A rider sent a request to cancel a booking. From now on it may be over.
+    CancelRequested {
         /// The booking.
         #[serde(serialize_with = "as_text")]
         booking: BookingId,
@@ -143,7 +143,7 @@ pub enum What {
         #[serde(serialize_with = "as_text")]
         driver: DriverId,
     },
-    /// A driver's accept was answered with a trip.
+    /// A driver's accept got a trip.
     AcceptAcked {
         /// The offer.
         #[serde(serialize_with = "as_text")]
@@ -159,7 +159,7 @@ pub enum What {
         driver: DriverId,
     },
     /// A driver first requested a step of a trip. From now on the trip may have made it.
-    StepAsked {
+    StepRequested {
         /// The trip.
         #[serde(serialize_with = "as_text")]
         trip: TripId,
@@ -178,7 +178,7 @@ pub enum What {
         driver: DriverId,
         step: Step,
     },
-    /// An answer showed the state of a record.
+    /// A response showed the state of a record.
     Shown(Shown),
     /// A request was finally refused. This is no violation, but helps readers of the history.
     Refused {
@@ -189,7 +189,7 @@ pub enum What {
         /// The explanation.
         detail: String,
     },
-    /// A request got no final answer in time.
+    /// A request got no final response in time.
     Unsettled {
         /// Method and path.
         request: String,
@@ -204,18 +204,18 @@ pub enum What {
         /// The surge of the booking, in basis points.
         surge_bp: u32,
     },
-    Payment(PaymentSeen),
+    Payment(PaymentObservation),
     /// An emergency.
-    Incident(IncidentSeen),
+    Incident(IncidentObservation),
     /// A copy of a trip on a driver's phone.
-    Phone(PhoneSeen),
+    Phone(PhoneObservation),
 }
 
 /// An observation about payments.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum PaymentSeen {
-    /// The answer that ended a trip had a bill.
+pub enum PaymentObservation {
+    /// The response that ended a trip had a bill.
     Billed {
         /// The trip.
         #[serde(serialize_with = "as_text")]
@@ -248,13 +248,13 @@ pub enum PaymentSeen {
         /// The amount, in minor units.
         minor: u64,
     },
-    /// An operator got no final answer to a refund.
+    /// An operator got no final response to a refund.
     RefundUnsettled {
         /// The payment.
         #[serde(serialize_with = "as_text")]
         payment: PaymentId,
     },
-    /// The accounts in an answer did not sum to zero.
+    /// The accounts in a response did not sum to zero.
     Unbalanced {
         /// The accounts and their sum.
         what: String,
@@ -264,7 +264,7 @@ pub enum PaymentSeen {
 /// An observation about an emergency.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum IncidentSeen {
+pub enum IncidentObservation {
     /// A phone first sent a tap.
     Tapped {
         /// The incident.
@@ -272,11 +272,11 @@ pub enum IncidentSeen {
         incident: IncidentId,
         /// The number of the tap's entry.
         entry: u32,
-        /// Whether the phone's last answer said that support has closed the incident, and came from
-        /// a node that reaches another one.
+        /// Whether the phone's last response said that support has closed the incident, and came
+        /// from a node that reaches another one.
         reopens: bool,
     },
-    /// A request with a tap got its first answer.
+    /// A request with a tap got its first response.
     TapAcked {
         /// The incident.
         #[serde(serialize_with = "as_text")]
@@ -284,7 +284,7 @@ pub enum IncidentSeen {
         /// The number of the tap's entry.
         entry: u32,
     },
-    /// A phone broke for good. By its last answer, two disks have these entries.
+    /// A phone broke for good. By its last response, two disks have these entries.
     Broke {
         /// The incident.
         #[serde(serialize_with = "as_text")]
@@ -292,7 +292,7 @@ pub enum IncidentSeen {
         /// The numbers of the entries.
         entries: Vec<u32>,
     },
-    /// A phone forgot a closed incident. By its answers, two disks have all entries.
+    /// A phone forgot a closed incident. By its responses, two disks have all entries.
     Forgot {
         /// The incident.
         #[serde(serialize_with = "as_text")]
@@ -306,8 +306,8 @@ pub enum IncidentSeen {
         #[serde(serialize_with = "as_text")]
         incident: IncidentId,
     },
-    /// An agent asked to close an incident.
-    CloseAsked {
+    /// An agent sent a request to close an incident.
+    CloseRequested {
         /// The incident.
         #[serde(serialize_with = "as_text")]
         incident: IncidentId,
@@ -322,7 +322,7 @@ pub enum IncidentSeen {
         /// The number of taps that the agent had seen.
         taps: u32,
     },
-    /// A message or an answer to a driver mentioned an emergency of their rider.
+    /// A message or a response to a driver mentioned an emergency of their rider.
     Leaked {
         /// Where it was.
         what: String,
@@ -332,7 +332,7 @@ pub enum IncidentSeen {
 /// An observation about the copies of trips on drivers' phones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum PhoneSeen {
+pub enum PhoneObservation {
     /// A phone has stored a copy.
     Stored {
         /// The trip.
@@ -350,14 +350,14 @@ pub enum PhoneSeen {
         /// Whether the rider's name is readable in it.
         readable: bool,
     },
-    /// No node of a region has answered for a while, so all clients use the next one from now on.
+    /// No node of a region has responded for a while, so all clients use the next one from now on.
     Moved {
         /// The number of that region.
         region: u16,
     },
 }
 
-impl What {
+impl Operation {
     /// Records a booking with the surge that its rider was shown, and its own, as factors.
     pub fn priced(booking: BookingId, shown: f64, surge: f64) -> Self {
         let [shown_bp, surge_bp] = [shown, surge].map(|factor| saturating_u32(factor * 10_000.0));
@@ -367,12 +367,12 @@ impl What {
 
 /// An observation with its time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Seen {
+pub struct Observation {
     /// Milliseconds since the run began. All clients use one clock.
     pub at_ms: u64,
     /// The observation.
     #[serde(flatten)]
-    pub what: What,
+    pub operation: Operation,
 }
 
 /// The history of all clients. It is shared, so that its order is the order of the observations.
@@ -384,7 +384,7 @@ pub struct History {
     keeps: bool,
     // Grows with the run: about eight entries of 100 bytes for each booking, 13 MB for the whole
     // hour.
-    seen: Mutex<Vec<Seen>>,
+    seen: Mutex<Vec<Observation>>,
 }
 
 impl History {
@@ -410,23 +410,26 @@ impl History {
     }
 
     /// Records an observation with the current time.
-    pub fn note(&self, what: What) {
+    pub fn note(&self, operation: Operation) {
         if !self.keeps {
             return;
+        }
+        if !matches!(operation, Operation::Shown(_)) {
+            tracing::info!(?operation, "observed");
         }
         let mut seen = self.seen.lock();
         // Read under the lock, so that times never fall.
         let at_ms = self.now_ms();
-        seen.push(Seen { at_ms, what });
+        seen.push(Observation { at_ms, operation });
     }
 
     /// Returns all observations so far.
-    pub fn read(&self) -> Vec<Seen> {
+    pub fn read(&self) -> Vec<Observation> {
         self.after(0)
     }
 
     /// Returns the observations after the first `known` ones.
-    pub fn after(&self, known: usize) -> Vec<Seen> {
+    pub fn after(&self, known: usize) -> Vec<Observation> {
         let seen = self.seen.lock();
         seen.get(known..).unwrap_or_default().to_vec()
     }
@@ -437,10 +440,10 @@ impl History {
 pub enum Read<T> {
     /// The record exists.
     Is(T),
-    /// The cluster answered that there is no such record, with this code.
+    /// The cluster responded that there is no such record, with this code.
     Missing(String),
-    /// The cluster gave no answer for a minute.
-    NoAnswer,
+    /// The cluster gave no response for a minute.
+    NoResponse,
 }
 
 impl<T> Read<T> {
@@ -448,7 +451,7 @@ impl<T> Read<T> {
     pub fn is(&self) -> Option<&T> {
         match self {
             Self::Is(record) => Some(record),
-            Self::Missing(_) | Self::NoAnswer => None,
+            Self::Missing(_) | Self::NoResponse => None,
         }
     }
 }
@@ -528,6 +531,6 @@ pub struct DriverAtEnd {
 }
 
 /// Whether a trip that ended in this way was given up for a better driver.
-pub fn is_reassigned(by: Actor, reason: &str) -> bool {
-    by == Actor::System && reason == "REASSIGNED"
+pub fn is_reassigned(by: Initiator, reason: &str) -> bool {
+    by == Initiator::System && reason == "REASSIGNED"
 }

@@ -10,13 +10,13 @@ use crate::rounding::saturating_u32;
 use h3o::CellIndex;
 use std::collections::BTreeMap;
 
-/// How long a driver has to answer, in city milliseconds.
+/// How long a driver has to respond, in city milliseconds.
 const OFFER_TTL_MS: u64 = 15_000;
 /// How long the driver's phone shows the offer, in city milliseconds.
 const OFFER_SHOWN_MS: u64 = 10_000;
 /// Additional lifetime of an offer at any speed, in wall milliseconds. In a fast city drivers
-/// answer faster, but networks, disks and queues do not. Without it, offers expire on a busy
-/// machine while their answers are under way.
+/// respond faster, but networks, disks and queues do not. Without it, offers expire on a busy
+/// machine while their responses are under way.
 const OFFER_WAY_MS: u32 = 3_000;
 /// How long one search radius is tried, in city milliseconds.
 const ATTEMPT_MS: u64 = 20_000;
@@ -52,7 +52,7 @@ pub enum Policy {
     Ours,
 }
 
-/// How long a booking searches under [`Policy::Nearest`]: as long as a driver has to answer.
+/// How long a booking searches under [`Policy::Nearest`]: as long as a driver has to respond.
 const AT_ONCE_MS: u64 = OFFER_TTL_MS;
 /// How many drivers it chooses from: as many as a search returns at most. So it searches as far as
 /// a car can drive before the rider gives up.

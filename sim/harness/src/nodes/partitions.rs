@@ -1,6 +1,6 @@
 //! The replicas of partitions, as nodes report them (`GET /v1/cluster/partitions`), and what is
-//! missing. For each group the report of its leader counts. If several nodes claim to lead, the one
-//! with the highest term counts, because a deposed leader may not have noticed yet.
+//! missing. For each partition the report of its leader counts. If several nodes claim to lead, the
+//! one with the highest term counts, because a deposed leader may not have noticed yet.
 
 mod equal;
 
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// Timeout for a node's report.
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const RESPONSE_WITHIN: Duration = Duration::from_secs(1);
 /// A voter that lacks at most this many of its leader's entries counts as caught up. The two
 /// reports are not made at the same time, and the load continues.
 const LAG_MAX: u64 = 128;
@@ -38,7 +38,7 @@ pub(crate) struct Partition {
 }
 
 #[derive(Debug, Deserialize)]
-struct Answer {
+struct Response {
     partitions: Vec<Partition>,
 }
 
@@ -78,7 +78,7 @@ pub struct Lacking {
 
 impl fmt::Display for Lacking {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "group {}: ", self.group)?;
+        write!(f, "partition {}: ", self.group)?;
         match &self.why {
             Why::NoLeader => f.write_str("it has no leader"),
             Why::Members { voters, wanted } => {
@@ -86,7 +86,7 @@ impl fmt::Display for Lacking {
             }
             Why::Few { wanted } => write!(f, "only {wanted} voters are planned"),
             Why::Dead(node) => write!(f, "voter {node} is not running"),
-            Why::Silent(node) => write!(f, "voter {node} does not report the group"),
+            Why::Silent(node) => write!(f, "voter {node} does not report the partition"),
             Why::Lags(node) => write!(f, "voter {node} has not caught up"),
         }
     }
@@ -95,19 +95,19 @@ impl fmt::Display for Lacking {
 /// The state of all partitions, from the reports of all nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Partitions {
-    /// The reports, by node and group.
+    /// The reports, by node and partition.
     said: BTreeMap<String, BTreeMap<u16, Partition>>,
 }
 
 impl Partitions {
     /// Requests the reports of these nodes at the same time.
-    pub(crate) async fn ask(client: &Client, nodes: &[(SocketAddr, String)]) -> Self {
-        let asked = stream::iter(nodes).map(|(door, name)| async move {
-            let text = timeout(ANSWER_WITHIN, client.text_at(*door, "/v1/cluster/partitions"));
-            let answer: Answer = serde_json::from_str(&text.await.ok()?.ok()?).ok()?;
-            Some((name.clone(), answer.partitions))
+    pub(crate) async fn request(client: &Client, nodes: &[(SocketAddr, String)]) -> Self {
+        let requested = stream::iter(nodes).map(|(address, name)| async move {
+            let text = timeout(RESPONSE_WITHIN, client.text_at(*address, "/v1/cluster/partitions"));
+            let response: Response = serde_json::from_str(&text.await.ok()?.ok()?).ok()?;
+            Some((name.clone(), response.partitions))
         });
-        let said: Vec<_> = asked.buffer_unordered(nodes.len().max(1)).collect().await;
+        let said: Vec<_> = requested.buffer_unordered(nodes.len().max(1)).collect().await;
         Self::of(said.into_iter().flatten())
     }
 
@@ -119,12 +119,12 @@ impl Partitions {
         Self { said: said.collect() }
     }
 
-    /// Returns all groups that any node reported.
+    /// Returns all partitions that any node reported.
     pub(crate) fn groups(&self) -> BTreeSet<u16> {
         self.said.values().flat_map(|partitions| partitions.keys().copied()).collect()
     }
 
-    /// Returns the leader of a group, and its report.
+    /// Returns the leader of a partition, and its report.
     fn leader(&self, group: u16) -> Option<(&str, &Partition)> {
         let claims = self.said.iter().filter_map(|(name, partitions)| {
             let word = partitions.get(&group)?;
@@ -133,14 +133,14 @@ impl Partitions {
         claims.max_by_key(|(_, word)| word.term)
     }
 
-    /// Returns the groups that a node leads. Group 0 is left out, because it serves no client
+    /// Returns the partitions that a node leads. Group 0 is left out, because it serves no client
     /// requests.
     pub(crate) fn led_by(&self, node: &str) -> Vec<u16> {
         let groups = self.groups().into_iter().filter(|group| *group != 0);
         groups.filter(|g| self.leader(*g).is_some_and(|(name, _)| name == node)).collect()
     }
 
-    /// Whether a node votes in any group, or should, by the reports of the leaders.
+    /// Whether a node votes in any partition, or should, by the reports of the leaders.
     pub(crate) fn holds(&self, node: &str) -> bool {
         let is_it = |other: &String| other == node;
         self.groups().into_iter().filter_map(|group| self.leader(group)).any(|(_, word)| {
@@ -191,7 +191,7 @@ mod tests {
         nodes.iter().map(|node| (*node).to_owned()).collect()
     }
 
-    /// A replica's report of group 7.
+    /// A replica's report of partition 7.
     fn says(leader: &str, term: u64, voters: &[&str], applied: u64) -> Vec<Partition> {
         vec![Partition {
             group: 7,
@@ -206,7 +206,7 @@ mod tests {
 
     const ALL: [&str; 3] = ["n1", "n2", "n3"];
 
-    fn judged(said: [(&str, Vec<Partition>); 3], living: &[&str]) -> Vec<Why> {
+    fn checked(said: [(&str, Vec<Partition>); 3], living: &[&str]) -> Vec<Why> {
         let said = Partitions::of(said.map(|(name, partitions)| (name.to_owned(), partitions)));
         let living = names(living).into_iter().collect();
         said.lacking(&living, 3).into_iter().map(|lacking| lacking.why).collect()
@@ -218,24 +218,24 @@ mod tests {
 
     #[test]
     fn three_living_voters_who_agree_are_whole() {
-        assert_eq!(judged(healthy(), &ALL), []);
+        assert_eq!(checked(healthy(), &ALL), []);
     }
 
     #[test]
     fn each_lack_is_named() {
-        assert_eq!(judged(healthy(), &["n1", "n2"]), [Why::Dead("n3".into())]);
+        assert_eq!(checked(healthy(), &["n1", "n2"]), [Why::Dead("n3".into())]);
         let mut lagging = healthy();
         lagging[2].1 = says("n2", 5, &ALL, 900 - LAG_MAX - 1);
-        assert_eq!(judged(lagging, &ALL), [Why::Lags("n3".into())]);
+        assert_eq!(checked(lagging, &ALL), [Why::Lags("n3".into())]);
         let mut silent = healthy();
         silent[0].1.clear();
-        assert_eq!(judged(silent, &ALL), [Why::Silent("n1".into())]);
+        assert_eq!(checked(silent, &ALL), [Why::Silent("n1".into())]);
         let two = ALL.map(|node| (node, says("n2", 5, &ALL[..2], 900)));
-        assert!(matches!(judged(two, &ALL)[..], [Why::Members { .. }]));
+        assert!(matches!(checked(two, &ALL)[..], [Why::Members { .. }]));
         let unled = ALL.map(|node| (node, says("n4", 5, &ALL, 900)));
-        assert_eq!(judged(unled, &ALL), [Why::NoLeader]);
+        assert_eq!(checked(unled, &ALL), [Why::NoLeader]);
         let nothing = ALL.map(|node| (node, vec![]));
-        assert_eq!(judged(nothing, &ALL), [Why::NoLeader], "no report means no leader");
+        assert_eq!(checked(nothing, &ALL), [Why::NoLeader], "no report means no leader");
     }
 
     #[test]
@@ -251,7 +251,7 @@ mod tests {
     fn a_deposed_leader_is_not_believed() {
         let mut said = healthy();
         said[0].1 = says("n1", 4, &ALL, 900);
-        assert_eq!(judged(said.clone(), &ALL), [Why::Lags("n1".into())]);
+        assert_eq!(checked(said.clone(), &ALL), [Why::Lags("n1".into())]);
         let said = Partitions::of(said.map(|(name, partitions)| (name.to_owned(), partitions)));
         assert_eq!((said.led_by("n2"), said.led_by("n1")), (vec![7], vec![]));
     }
@@ -261,8 +261,8 @@ mod tests {
         let text = r#"{"node":"n1","partitions":[
             {"group":1,"leader":"n2","term":5,"wanted":["n2"],"voters":["n2"],"learners":[]},
             {"group":2,"leader":null,"wanted":["n2"],"term":null,"voters":null,"learners":null}]}"#;
-        let answer: Answer = serde_json::from_str(text).unwrap();
-        assert_eq!(answer.partitions[0].voters, Some(names(&["n2"])));
-        assert_eq!((answer.partitions[1].term, answer.partitions[1].applied), (None, None));
+        let response: Response = serde_json::from_str(text).unwrap();
+        assert_eq!(response.partitions[0].voters, Some(names(&["n2"])));
+        assert_eq!((response.partitions[1].term, response.partitions[1].applied), (None, None));
     }
 }

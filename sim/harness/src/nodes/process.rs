@@ -1,5 +1,5 @@
 //! Real node processes. They can be started, stopped, killed with SIGKILL, and restarted on the
-//! same disk. If a disk is lost, a new node replaces the old one. A `Ground` decides where nodes
+//! same disk. If a disk is lost, a new node replaces the old one. A `Sandbox` decides where nodes
 //! run, by default on loopback. Dropping a cluster kills all its processes.
 
 mod kill_on_drop;
@@ -8,8 +8,8 @@ pub(crate) mod sandbox;
 
 pub use kill_on_drop::KillOnDrop;
 pub use node::Node;
-pub(crate) use sandbox::Ground;
 pub use sandbox::Place;
+pub(crate) use sandbox::Sandbox;
 
 use crate::clients::addresses::NodeAddresses;
 use rustix::process::Signal;
@@ -66,13 +66,13 @@ pub enum ClusterError {
         status: ExitStatus,
     },
     /// A node runs, but did not become ready.
-    #[error("node {node} was not ready within {within_s} s; its last answer: {says}")]
+    #[error("node {node} was not ready within {within_s} s; its last response: {says}")]
     NotReady {
         /// Name of the node.
         node: String,
         /// The timeout, in seconds.
         within_s: u64,
-        /// The last answer of its `/readyz`, or why there was none.
+        /// The last response of its `/readyz`, or why there was none.
         says: String,
     },
 }
@@ -81,12 +81,12 @@ pub enum ClusterError {
 #[derive(Debug)]
 pub struct Cluster {
     plan: Plan,
-    ground: Box<dyn Ground>,
+    sandbox: Box<dyn Sandbox>,
     nodes: Vec<Node>,
-    /// A node that has joined and does not have a seat yet.
+    /// A node that has joined and does not have a node index yet.
     guest: Option<Node>,
-    doors: NodeAddresses,
-    sos_doors: NodeAddresses,
+    addresses: NodeAddresses,
+    sos_addresses: NodeAddresses,
     /// A cluster numbers its first nodes in the order of the seed list, and later ones in the order
     /// of their joins. So the ids are known here, as long as nodes join one at a time.
     last_id: usize,
@@ -109,60 +109,63 @@ impl Cluster {
         Self::start_on(plan, Box::new(Loopback::default()))
     }
 
-    /// Starts all nodes on another ground.
-    pub(crate) fn start_on(plan: Plan, mut ground: Box<dyn Ground>) -> Result<Self, ClusterError> {
+    /// Starts all nodes in another sandbox.
+    pub(crate) fn start_on(
+        plan: Plan,
+        mut sandbox: Box<dyn Sandbox>,
+    ) -> Result<Self, ClusterError> {
         let mut nodes = Vec::new();
-        for seat in 0..plan.nodes {
-            nodes.push(Node::new((seat + 1, seat), &plan.directory, &mut *ground)?);
+        for node_index in 0..plan.nodes {
+            nodes.push(Node::new((node_index + 1, node_index), &plan.directory, &mut *sandbox)?);
         }
         let seeds = seed_flag(&nodes);
         nodes.iter_mut().for_each(|node| node.own_flags.clone_from(&seeds));
         let last_id = nodes.len();
-        let doors = NodeAddresses::new(nodes.iter().map(|node| node.place.http).collect());
-        let sos_doors = NodeAddresses::new(nodes.iter().map(|node| node.place.sos).collect());
+        let addresses = NodeAddresses::new(nodes.iter().map(|node| node.place.http).collect());
+        let sos_addresses = NodeAddresses::new(nodes.iter().map(|node| node.place.sos).collect());
         let guest = None;
-        let mut cluster = Self { plan, ground, nodes, guest, doors, sos_doors, last_id };
-        for seat in 0..cluster.nodes.len() {
-            cluster.spawn(seat)?;
+        let mut cluster = Self { plan, sandbox, nodes, guest, addresses, sos_addresses, last_id };
+        for node_index in 0..cluster.nodes.len() {
+            cluster.spawn(node_index)?;
         }
         Ok(cluster)
     }
 
     /// The addresses for clients.
-    pub const fn doors(&self) -> &NodeAddresses {
-        &self.doors
+    pub const fn addresses(&self) -> &NodeAddresses {
+        &self.addresses
     }
 
     /// The addresses for emergencies.
-    pub const fn sos_doors(&self) -> &NodeAddresses {
-        &self.sos_doors
+    pub const fn sos_addresses(&self) -> &NodeAddresses {
+        &self.sos_addresses
     }
 
-    /// Gives a seat to another node.
-    fn seat(&mut self, seat: usize, node: Node) {
-        self.doors.moved(seat, node.place.http);
-        self.sos_doors.moved(seat, node.place.sos);
-        self.nodes[seat] = node;
+    /// Gives a node index to another node.
+    fn node_index(&mut self, node_index: usize, node: Node) {
+        self.addresses.moved(node_index, node.place.http);
+        self.sos_addresses.moved(node_index, node.place.sos);
+        self.nodes[node_index] = node;
     }
 
-    /// The addresses for edge gateways, by seat.
+    /// The addresses for edge gateways, by node index.
     pub fn edges(&self) -> Vec<SocketAddr> {
         self.nodes.iter().map(|node| node.place.edge).collect()
     }
 
-    /// The process ids of the running nodes, by seat.
+    /// The process ids of the running nodes, by node index.
     pub fn processes(&self) -> Vec<u32> {
-        (0..self.nodes.len()).filter_map(|seat| self.process(seat)).collect()
+        (0..self.nodes.len()).filter_map(|node_index| self.process(node_index)).collect()
     }
 
-    /// The name of the node in a seat.
-    pub fn name(&self, seat: usize) -> String {
-        self.nodes[seat].name()
+    /// The name of the node at a node index.
+    pub fn name(&self, node_index: usize) -> String {
+        self.nodes[node_index].name()
     }
 
-    /// The number of the node in a seat.
-    pub(crate) fn id(&self, seat: usize) -> usize {
-        self.nodes[seat].id
+    /// The number of the node at a node index.
+    pub(crate) fn id(&self, node_index: usize) -> usize {
+        self.nodes[node_index].id
     }
 
     fn all(&self) -> impl Iterator<Item = &Node> {
@@ -174,42 +177,42 @@ impl Cluster {
         self.all().filter(|node| node.child.is_some()).map(Node::name).collect()
     }
 
-    /// The same nodes with their client addresses, with the one that has no seat yet.
+    /// The same nodes with their client addresses, with the one that has no node index yet.
     pub(crate) fn reachable(&self) -> Vec<(SocketAddr, String)> {
         let living = self.all().filter(|node| node.child.is_some());
         living.map(|node| (node.place.http, node.name())).collect()
     }
 
-    /// Kills a node, deletes its disk, and starts a new node in its seat. The new node has its
-    /// own addresses, and gets a new id.
-    pub fn replace(&mut self, seat: usize) -> Result<(), ClusterError> {
-        self.kill(seat);
-        self.discard(seat)?;
-        let new = self.newcomer(seat)?;
-        self.seat(seat, new);
-        self.spawn(seat)
+    /// Kills a node, deletes its disk, and starts a new node at its node index. The new node has
+    /// its own addresses, and gets a new id.
+    pub fn replace(&mut self, node_index: usize) -> Result<(), ClusterError> {
+        self.kill(node_index);
+        self.discard(node_index)?;
+        let new = self.newcomer(node_index)?;
+        self.node_index(node_index, new);
+        self.spawn(node_index)
     }
 
-    /// Starts an additional node, which will get this seat later. Returns its name.
-    pub(crate) fn welcome(&mut self, seat: usize) -> Result<String, ClusterError> {
-        let mut guest = self.newcomer(seat)?;
-        guest.launch(&self.plan, &*self.ground)?;
+    /// Starts an additional node, which will get this node index later. Returns its name.
+    pub(crate) fn welcome(&mut self, node_index: usize) -> Result<String, ClusterError> {
+        let mut guest = self.newcomer(node_index)?;
+        guest.launch(&self.plan, &*self.sandbox)?;
         let name = guest.name();
         self.guest = Some(guest);
         Ok(name)
     }
 
-    /// The client address of the node that has no seat yet.
+    /// The client address of the node that has no node index yet.
     pub(crate) fn guest(&self) -> Option<SocketAddr> {
         self.guest.as_ref().map(|guest| guest.place.http)
     }
 
-    /// Gives the seat to the additional node. Kills the old node, and deletes its disk.
-    pub(crate) fn seat_guest(&mut self, seat: usize) -> Result<(), ClusterError> {
-        self.kill(seat);
-        self.discard(seat)?;
+    /// Gives the node index to the additional node. Kills the old node, and deletes its disk.
+    pub(crate) fn promote_guest(&mut self, node_index: usize) -> Result<(), ClusterError> {
+        self.kill(node_index);
+        self.discard(node_index)?;
         if let Some(guest) = self.guest.take() {
-            self.seat(seat, guest);
+            self.node_index(node_index, guest);
         }
         Ok(())
     }
@@ -219,61 +222,61 @@ impl Cluster {
         if let Some(mut guest) = self.guest.take() {
             guest.end();
             let _gone = std::fs::remove_dir_all(&guest.data);
-            self.ground.leave(guest.id);
+            self.sandbox.leave(guest.id);
         }
     }
 
-    fn newcomer(&mut self, seat: usize) -> Result<Node, ClusterError> {
+    fn newcomer(&mut self, node_index: usize) -> Result<Node, ClusterError> {
         self.last_id += 1;
-        let node = Node::new((self.last_id, seat), &self.plan.directory, &mut *self.ground)?;
+        let node = Node::new((self.last_id, node_index), &self.plan.directory, &mut *self.sandbox)?;
         Ok(Node { own_flags: seed_flag(&self.nodes), ..node })
     }
 
-    /// Deletes the disk of the node in a seat.
-    fn discard(&mut self, seat: usize) -> Result<(), ClusterError> {
-        let Node { id, data, .. } = &self.nodes[seat];
+    /// Deletes the disk of the node at a node index.
+    fn discard(&mut self, node_index: usize) -> Result<(), ClusterError> {
+        let Node { id, data, .. } = &self.nodes[node_index];
         std::fs::remove_dir_all(data).map_err(|source| {
             let what = format!("delete {}", data.display());
             ClusterError::Prepare { what, source }
         })?;
-        self.ground.leave(*id);
+        self.sandbox.leave(*id);
         Ok(())
     }
 
     /// Starts a node, on its old disk if it has one. Does nothing if it runs.
-    pub fn spawn(&mut self, seat: usize) -> Result<(), ClusterError> {
-        let node = &mut self.nodes[seat];
+    pub fn spawn(&mut self, node_index: usize) -> Result<(), ClusterError> {
+        let node = &mut self.nodes[node_index];
         if node.child.is_some() {
             return Ok(());
         }
-        node.launch(&self.plan, &*self.ground)
+        node.launch(&self.plan, &*self.sandbox)
     }
 
     /// Sends a signal to a node. Returns false if it does not run, or did not get the signal.
-    pub(crate) fn signal(&self, seat: usize, signal: Signal) -> bool {
-        self.nodes[seat].child.as_ref().is_some_and(|child| child.signal(signal))
+    pub(crate) fn signal(&self, node_index: usize, signal: Signal) -> bool {
+        self.nodes[node_index].child.as_ref().is_some_and(|child| child.signal(signal))
     }
 
     /// The process id of a node, if it runs.
-    pub(crate) fn process(&self, seat: usize) -> Option<u32> {
-        self.nodes[seat].child.as_ref().map(|child| child.id())
+    pub(crate) fn process(&self, node_index: usize) -> Option<u32> {
+        self.nodes[node_index].child.as_ref().map(|child| child.id())
     }
 
     /// Kills a node with SIGKILL, so that it cannot send anything more.
-    pub fn kill(&mut self, seat: usize) {
-        self.nodes[seat].end();
+    pub fn kill(&mut self, node_index: usize) {
+        self.nodes[node_index].end();
     }
 
     /// Kills several nodes at once, so that none can react to the death of another.
-    pub(crate) fn kill_these(&mut self, seats: &[usize]) {
-        for seat in seats {
-            if let Some(child) = &mut self.nodes[*seat].child {
+    pub(crate) fn kill_these(&mut self, node_indexes: &[usize]) {
+        for node_index in node_indexes {
+            if let Some(child) = &mut self.nodes[*node_index].child {
                 // This fails only if the process has already ended.
                 let _gone = child.kill();
             }
         }
-        for seat in seats {
-            self.kill(*seat);
+        for node_index in node_indexes {
+            self.kill(*node_index);
         }
     }
 
@@ -288,7 +291,7 @@ impl Cluster {
     /// Kills all nodes at once, and deletes their disks.
     pub(crate) fn lose_all(&mut self) -> Result<(), ClusterError> {
         self.kill_all();
-        (0..self.nodes.len()).try_for_each(|seat| self.discard(seat))
+        (0..self.nodes.len()).try_for_each(|node_index| self.discard(node_index))
     }
 
     /// Fails if a node ended without having been killed.

@@ -1,8 +1,8 @@
 //! Measures how long the partitions of a killed node do not serve clients. Each partition has one
 //! registered user. Requests for this user are repeated through the surviving nodes until one
-//! succeeds. Only a leader with a majority can answer them.
+//! succeeds. Only a leader with a majority can respond to them.
 
-use crate::clients::addresses::Door;
+use crate::clients::addresses::OneAddress;
 use crate::clients::client::{Client, client_of};
 use crate::clients::context::WorkloadError;
 use crate::clients::register::{must, sedan};
@@ -22,9 +22,9 @@ const PAUSE: Duration = Duration::from_millis(25);
 /// The limits of one try. It is not repeated by the client, because the repetition is what is
 /// measured.
 const ONE_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 300, try_ms: 300 };
-/// A partition that has not answered for this long gets longer and fewer tries.
+/// A partition that has not responded for this long gets longer and fewer tries.
 const QUICK_FOR_MS: u64 = 2_000;
-/// The limits of one of the later tries. A busy cluster answers, but needs longer than a quick try
+/// The limits of one of the later tries. A busy cluster responds, but needs longer than a quick try
 /// waits.
 const LATER_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 1_000, try_ms: 1_000 };
 /// The pause between later tries. Quick tries of twenty partitions are 60 requests per second, as
@@ -40,11 +40,11 @@ const BUILDERS: usize = 64;
 /// By chance, this happens once in e^40 cases.
 const TRIES_PER_GROUP: usize = 40;
 
-/// When a partition first answered again.
+/// When a partition first responded again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 pub struct FirstSuccess {
     pub group: u16,
-    /// Time until the answer, in milliseconds. `None` if there was none within half a minute.
+    /// Time until the response, in milliseconds. `None` if there was none within half a minute.
     pub after_ms: Option<u64>,
 }
 
@@ -67,7 +67,7 @@ enum Who {
 /// How requests to a partition are repeated.
 #[derive(Debug)]
 struct Tries {
-    /// For each seat, a client that uses only its node.
+    /// For each node index, a client that uses only its node.
     apis: Vec<api::client::Client>,
     pause: Duration,
 }
@@ -128,10 +128,12 @@ impl Probes {
     ) -> Result<Self, WorkloadError> {
         // These clients have their own connections, so that waiting for a connection does not count
         // as time of the cluster.
-        let doors = client.doors().clone();
+        let addresses = client.addresses().clone();
         let tries = |limits: RetryPolicy, pause: Duration| -> Result<Tries, BuildError> {
-            let api = |seat| client_of(Door(doors.clone(), seat), limits, Arc::clone(&clock));
-            let apis = (0..doors.seats()).map(api).collect::<Result<_, _>>()?;
+            let api = |node_index| {
+                client_of(OneAddress(addresses.clone(), node_index), limits, Arc::clone(&clock))
+            };
+            let apis = (0..addresses.node_count()).map(api).collect::<Result<_, _>>()?;
             Ok(Tries { apis, pause })
         };
         let quick = tries(ONE_TRY, PAUSE)?;
@@ -149,33 +151,33 @@ impl Probes {
         self.people.keys().copied().collect()
     }
 
-    /// Repeats requests to each of these partitions through these seats until one succeeds. Returns
-    /// how long after `since` that was.
+    /// Repeats requests to each of these partitions through these node indexes until one succeeds.
+    /// Returns how long after `since` that was.
     pub(crate) async fn first_successes(
         &self,
         groups: &[u16],
-        seats: &[usize],
+        node_indexes: &[usize],
         since: MonoMs,
-        dice: &mut SeededRng,
+        rng: &mut SeededRng,
     ) -> Vec<FirstSuccess> {
-        self.each_success(groups, seats, since, dice, &|_| {}).await
+        self.each_success(groups, node_indexes, since, rng, &|_| {}).await
     }
 
     /// The same. Also calls `seen` with each result at once.
     pub(crate) async fn each_success(
         &self,
         groups: &[u16],
-        seats: &[usize],
+        node_indexes: &[usize],
         since: MonoMs,
-        dice: &mut SeededRng,
+        rng: &mut SeededRng,
         seen: &(dyn Fn(&FirstSuccess) + Sync),
     ) -> Vec<FirstSuccess> {
         let room = Semaphore::new(TRIES_MAX);
-        let asked = groups.iter().map(|group| {
-            let dice = dice.fork();
-            self.first_success(*group, seats, since, dice, &room)
+        let requested = groups.iter().map(|group| {
+            let rng = rng.fork();
+            self.first_success(*group, node_indexes, since, rng, &room)
         });
-        stream::iter(asked.collect::<Vec<_>>())
+        stream::iter(requested.collect::<Vec<_>>())
             .buffer_unordered(groups.len().max(1))
             .inspect(seen)
             .collect()
@@ -185,9 +187,9 @@ impl Probes {
     async fn first_success(
         &self,
         group: u16,
-        seats: &[usize],
+        node_indexes: &[usize],
         since: MonoMs,
-        mut dice: SeededRng,
+        mut rng: SeededRng,
         room: &Semaphore,
     ) -> FirstSuccess {
         let elapsed = || self.clock.mono().since(since);
@@ -197,13 +199,13 @@ impl Probes {
         while elapsed() < GIVE_UP_MS {
             // The semaphore is never closed.
             let turn = room.acquire().await;
-            let seat = seats[dice.below(seats.len())];
-            let key = dice.key();
+            let node_index = node_indexes[rng.below(node_indexes.len())];
+            let key = rng.key();
             let tries = if elapsed() < QUICK_FOR_MS { &self.quick } else { &self.later };
-            let api = &tries.apis[seat];
+            let api = &tries.apis[node_index];
             let served = match who {
-                Who::Rider(rider) => api.rider(*rider).keyed(key).ask().await.is_ok(),
-                Who::Driver(driver) => api.go_online(*driver).keyed(key).ask().await.is_ok(),
+                Who::Rider(rider) => api.rider(*rider).keyed(key).send().await.is_ok(),
+                Who::Driver(driver) => api.go_online(*driver).keyed(key).send().await.is_ok(),
             };
             drop(turn);
             if served {
@@ -224,19 +226,19 @@ async fn register(
     seed: u64,
 ) -> Result<(u16, Who), WorkloadError> {
     let name = format!("probe {number}");
-    let mut dice = SeededRng::of(seed, &name);
+    let mut rng = SeededRng::of(seed, &name);
     let (who, id) = match by {
         By::Reads => {
-            let rider = must(client, client.api.register_rider(&name), &mut dice).await?.rider_id;
+            let rider = must(client, client.api.register_rider(&name), &mut rng).await?.rider_id;
             (Who::Rider(rider), rider.to_string())
         }
         By::Writes => {
-            let driver = must(client, client.api.register_driver(&sedan(&name)), &mut dice).await?;
+            let driver = must(client, client.api.register_driver(&sedan(&name)), &mut rng).await?;
             (Who::Driver(driver.driver_id), driver.driver_id.to_string())
         }
     };
     let lookup = client.api.lookup(&id);
-    let group = must(client, lookup, &mut dice).await?.group;
+    let group = must(client, lookup, &mut rng).await?.group;
     // A node that serves requests can name the partition, so the default is not used.
     Ok((group.unwrap_or_default(), who))
 }
@@ -252,27 +254,27 @@ mod tests {
     use std::net::Ipv4Addr;
     use tokio::net::TcpListener;
 
-    /// The riders of a busy city got their answers after a second. All tries ended earlier, so the
-    /// report said that the partitions did not answer.
+    /// The riders of a busy city got their responses after a second. All tries ended earlier, so
+    /// the report said that the partitions did not respond.
     #[tokio::test]
-    async fn a_partition_that_answers_slowly_has_answered() {
+    async fn a_partition_that_responds_slowly_has_responded() {
         let rider = RiderId::of_name("ada");
         let slow = move || async move {
             tokio::time::sleep(Duration::from_millis(500)).await;
             Json(json!({ "rider_id": rider.to_string(), "name": "ada" }))
         };
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        let doors = NodeAddresses::new(vec![listener.local_addr().unwrap()]);
+        let addresses = NodeAddresses::new(vec![listener.local_addr().unwrap()]);
         let router = Router::new().fallback(slow);
         tokio::spawn(async move { axum::serve(listener, router).await });
 
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
-        let tally = Arc::new(ClientCounters::new(1));
-        let client = Client::new(doors, tally, Arc::clone(&clock)).unwrap();
+        let counters = Arc::new(ClientCounters::new(1));
+        let client = Client::new(addresses, counters, Arc::clone(&clock)).unwrap();
         let people = BTreeMap::from([(1, Who::Rider(rider))]);
         let probes = Probes::of(&client, people, Arc::clone(&clock)).unwrap();
-        let mut dice = SeededRng::of(1, "probes");
-        let first = probes.first_successes(&[1], &[0], clock.mono(), &mut dice).await;
+        let mut rng = SeededRng::of(1, "probes");
+        let first = probes.first_successes(&[1], &[0], clock.mono(), &mut rng).await;
         let after_ms = first[0].after_ms;
         assert!(after_ms.is_some_and(|ms| (QUICK_FOR_MS..10_000).contains(&ms)), "{after_ms:?}");
     }

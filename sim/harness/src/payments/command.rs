@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// Run an emulator of the payment provider, and print the matching --payments file.
 ///
-/// It answers as Stripe does, and charges nobody. It forgets everything when it ends. So save all
+/// It responds as Stripe does, and charges nobody. It forgets everything when it ends. So save all
 /// cards again after a restart.
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = HELP)]
@@ -29,12 +29,13 @@ pub struct EmulateArgs {
     )]
     pub node: Vec<String>,
 
-    /// How long an answer takes, in milliseconds.
+    /// How long a response takes, in milliseconds.
     #[arg(long, default_value_t = 100, value_name = "MS", value_parser = clap::value_parser!(u64).range(0..=60_000))]
-    pub answer_ms: u64,
+    pub response_ms: u64,
 
-    /// Lose requests, answers and webhooks, fail, let a proxy answer, forget idempotency keys, and stop answering for
-    /// half a minute now and then. Nodes must charge each payment once all the same.
+    /// Lose requests, responses and webhooks, fail, let a proxy respond, forget idempotency keys,
+    /// and stop responding for half a minute now and then. Nodes must charge each payment once all
+    /// the same.
     #[arg(long)]
     pub faults: bool,
 
@@ -86,15 +87,15 @@ pub enum EmulateError {
 
 /// Runs the emulator until the process ends.
 pub async fn emulate(args: EmulateArgs, clock: Arc<dyn Clock>) -> Result<Infallible, EmulateError> {
-    let EmulateArgs { listen, node, answer_ms, faults, seed } = args;
+    let EmulateArgs { listen, node, response_ms, faults, seed } = args;
     let mut emulator = Emulator::new(seed, clock.wall());
-    emulator.set_answer_ms(answer_ms);
+    emulator.set_response_ms(response_ms);
     let server = ProviderServer::start(emulator, listen, clock).await?;
     server.notify(node, seed);
     if faults {
         server.set_faults(Faults::ALL);
     }
     roads::print(&server.settings())?;
-    roads::talk(format_args!("the emulator answers at {}", server.url()));
+    roads::print_message(format_args!("the emulator listens at {}", server.url()));
     std::future::pending().await
 }

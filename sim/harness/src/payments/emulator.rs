@@ -1,4 +1,4 @@
-//! The emulator as a plain value: it turns a request into an answer and webhooks. Time and chance
+//! The emulator as a plain value: it turns a request into a response and webhooks. Time and chance
 //! are given, so a seed repeats everything.
 
 use super::account::{Account, REFUND_FAILS_AFTER_MS};
@@ -12,11 +12,11 @@ use proto::units::WallMs;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// How long answers are kept for their idempotency keys, without and with the fault.
+/// How long responses are kept for their idempotency keys, without and with the fault.
 const KEPT_MS: u64 = 24 * 60 * 60 * 1_000;
 const FORGOTTEN_MS: u64 = 30_000;
-/// The most answers that are kept, about 200 MB. The oldest are forgotten first.
-const ANSWERS_MAX: usize = 200_000;
+/// The most responses that are kept, about 200 MB. The oldest are forgotten first.
+const RESPONSES_MAX: usize = 200_000;
 
 /// The secrets of the merchant's account.
 #[derive(Clone, PartialEq, Eq)]
@@ -32,11 +32,11 @@ pub struct Keys {
 impl Keys {
     /// Creates the keys of a run.
     pub fn of(seed: u64) -> Self {
-        let mut dice = SeededRng::of(seed, "keys of the provider");
+        let mut rng = SeededRng::of(seed, "keys of the provider");
         Self {
-            secret: format!("sk_test_{}", dice.key()),
-            publishable: format!("pk_test_{}", dice.key()),
-            webhook: format!("whsec_{}", dice.key()),
+            secret: format!("sk_test_{}", rng.key()),
+            publishable: format!("pk_test_{}", rng.key()),
+            webhook: format!("whsec_{}", rng.key()),
         }
     }
 }
@@ -50,20 +50,20 @@ impl std::fmt::Debug for Keys {
 /// What the caller of a request gets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
-    /// An answer.
-    Answer {
+    /// A response.
+    Response {
         /// The HTTP status.
         status: u16,
         /// The JSON.
         body: String,
-        /// Whether it repeats the answer to an earlier request with the same idempotency key.
+        /// Whether it repeats the response to an earlier request with the same idempotency key.
         replayed: bool,
         /// When it is sent, in milliseconds from now.
         after_ms: u64,
     },
-    /// The connection closes without an answer.
+    /// The connection closes without a response.
     Closed,
-    /// The connection stays open without an answer.
+    /// The connection stays open without a response.
     Silence,
 }
 
@@ -76,7 +76,7 @@ pub struct Handled {
     pub webhooks: Vec<Webhook>,
 }
 
-/// An answer that is kept for its idempotency key.
+/// A response that is kept for its idempotency key.
 #[derive(Debug, Clone)]
 struct Kept {
     /// The hash of path and parameters.
@@ -91,8 +91,8 @@ pub struct Emulator {
     keys: Keys,
     account: Account,
     fates: Fates,
-    /// How long an answer takes without a fault.
-    answer_ms: u64,
+    /// How long a response takes without a fault.
+    response_ms: u64,
     kept: BTreeMap<String, Kept>,
     /// The keys in `kept`, oldest first.
     order: VecDeque<(WallMs, String)>,
@@ -102,7 +102,7 @@ pub struct Emulator {
 }
 
 impl Emulator {
-    /// Creates an emulator that has no faults and answers at once.
+    /// Creates an emulator that has no faults and responds at once.
     pub fn new(seed: u64, began: WallMs) -> Self {
         let tag = frozen_hash(&[seed.to_be_bytes(), began.0.to_be_bytes()].concat());
         let [a, b, c, d, ..] = tag.to_be_bytes();
@@ -110,7 +110,7 @@ impl Emulator {
             keys: Keys::of(seed),
             account: Account::new(u32::from_be_bytes([a, b, c, d])),
             fates: Fates::new(SeededRng::of(seed, "provider")),
-            answer_ms: 0,
+            response_ms: 0,
             kept: BTreeMap::new(),
             order: VecDeque::new(),
             events: 0,
@@ -133,9 +133,9 @@ impl Emulator {
         self.fates.set(faults, now);
     }
 
-    /// Sets how long an answer takes from now on, in milliseconds.
-    pub const fn set_answer_ms(&mut self, answer_ms: u64) {
-        self.answer_ms = answer_ms;
+    /// Sets how long a response takes from now on, in milliseconds.
+    pub const fn set_response_ms(&mut self, response_ms: u64) {
+        self.response_ms = response_ms;
     }
 
     /// Whether some request for this payment met a fault.
@@ -153,7 +153,7 @@ impl Emulator {
         self.advance(now);
         if is_for_apps(request) && request.api_key.is_none() {
             let (status, body, webhooks) = self.run(request, now);
-            let reply = Reply::Answer { status, body, replayed: false, after_ms: 0 };
+            let reply = Reply::Response { status, body, replayed: false, after_ms: 0 };
             return Handled { reply, webhooks };
         }
         if request.api_key.as_ref() != Some(&self.keys.secret) {
@@ -166,7 +166,7 @@ impl Emulator {
         match fate {
             Fate::TooMany => self.refuse(&Refusal::TooMany),
             Fate::RequestLost { silent } => lost(silent, Vec::new()),
-            Fate::AnswerLost { silent } => {
+            Fate::ResponseLost { silent } => {
                 let (.., webhooks) = self.once(request, now);
                 lost(silent, webhooks)
             }
@@ -175,13 +175,13 @@ impl Emulator {
                 let webhooks = if executed { self.once(request, now).3 } else { Vec::new() };
                 let body = format!("<html><body><h1>{status}</h1></body></html>");
                 let reply =
-                    Reply::Answer { status, body, replayed: false, after_ms: self.answer_ms };
+                    Reply::Response { status, body, replayed: false, after_ms: self.response_ms };
                 Handled { reply, webhooks }
             }
             Fate::Fine | Fate::Slow => {
                 let (status, body, replayed, webhooks) = self.once(request, now);
-                let after_ms = if fate == Fate::Slow { SLOW_MS } else { self.answer_ms };
-                Handled { reply: Reply::Answer { status, body, replayed, after_ms }, webhooks }
+                let after_ms = if fate == Fate::Slow { SLOW_MS } else { self.response_ms };
+                Handled { reply: Reply::Response { status, body, replayed, after_ms }, webhooks }
             }
         }
     }
@@ -189,12 +189,12 @@ impl Emulator {
     fn refuse(&self, refusal: &Refusal) -> Handled {
         let status = refusal.status();
         let body = of_refusal(&self.account, refusal).to_string();
-        let after_ms = self.answer_ms;
-        let reply = Reply::Answer { status, body, replayed: false, after_ms };
+        let after_ms = self.response_ms;
+        let reply = Reply::Response { status, body, replayed: false, after_ms };
         Handled { reply, webhooks: Vec::new() }
     }
 
-    /// Answers with a 500, also to the next requests with the same idempotency key.
+    /// Responds with a 500, also to the next requests with the same idempotency key.
     fn fail(&mut self, request: &Request, executed: bool, now: WallMs) -> Handled {
         let key = request.idempotency_key.as_ref();
         if key.is_some_and(|key| self.kept.contains_key(key)) {
@@ -202,13 +202,13 @@ impl Emulator {
         }
         let webhooks = if executed { self.run(request, now).2 } else { Vec::new() };
         let failed = self.refuse(&Refusal::Internal);
-        if let Reply::Answer { status, body, .. } = &failed.reply {
+        if let Reply::Response { status, body, .. } = &failed.reply {
             self.keep(request, *status, body, now);
         }
         Handled { webhooks, ..failed }
     }
 
-    /// Executes a request once for each idempotency key. Returns status, body, whether the answer
+    /// Executes a request once for each idempotency key. Returns status, body, whether the response
     /// is a repetition, and the webhooks.
     fn once(&mut self, request: &Request, now: WallMs) -> (u16, String, bool, Vec<Webhook>) {
         self.forget(now);
@@ -244,7 +244,7 @@ impl Emulator {
     fn forget(&mut self, now: WallMs) {
         let kept_ms = if self.fates.faults().forgets_keys { FORGOTTEN_MS } else { KEPT_MS };
         while let Some((at, key)) = self.order.front()
-            && (now.since(*at) > kept_ms || self.order.len() > ANSWERS_MAX)
+            && (now.since(*at) > kept_ms || self.order.len() > RESPONSES_MAX)
         {
             self.kept.remove(key);
             self.order.pop_front();
@@ -274,7 +274,7 @@ impl Emulator {
     fn report(&mut self, kind: &str, object: &Value, now: WallMs) -> Vec<Webhook> {
         self.events += 1;
         let faults = *self.fates.faults();
-        deliveries((self.events, kind, object), &faults, self.fates.dice(), now)
+        deliveries((self.events, kind, object), &faults, self.fates.rng(), now)
     }
 
     /// Returns the event that a test card lets follow another, and after how many milliseconds.

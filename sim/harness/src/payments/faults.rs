@@ -4,7 +4,7 @@ use crate::random::SeededRng;
 use proto::units::WallMs;
 use std::ops::Range;
 
-/// How long a slow answer takes. No client waits for it.
+/// How long a slow response takes. No client waits for it.
 pub(super) const SLOW_MS: u64 = 20_000;
 /// How long an outage lasts, and the time from the end of one to the next.
 const OUTAGE_MS: u64 = 30_000;
@@ -18,31 +18,31 @@ const FIRST_OUTAGE_MS: Range<f64> = 20_000.0..60_000.0;
 pub struct Faults {
     /// Probability that a request is lost before it has an effect.
     pub request_lost: f64,
-    /// Probability that an answer is lost after the request had its effect.
-    pub answer_lost: f64,
+    /// Probability that a response is lost after the request had its effect.
+    pub response_lost: f64,
     /// Probability of a 500. In half of these cases, the request had its effect.
     pub error: f64,
-    /// Probability that a proxy answers with a web page and status 404, 408, 502 or 504. In half of
-    /// these cases, the request had its effect.
+    /// Probability that a proxy responds with a web page and status 404, 408, 502 or 504. In half
+    /// of these cases, the request had its effect.
     pub proxy: f64,
-    /// Probability that an answer takes 20 s.
+    /// Probability that a response takes 20 s.
     pub slow: f64,
-    /// Share of lost requests and answers after which the connection stays open without an answer.
-    /// After the others, it closes at once.
+    /// Share of lost requests and responses after which the connection stays open without a
+    /// response. After the others, it closes at once.
     pub silent: f64,
     /// Whether webhooks are lost, repeated, up to 60 s late, reordered or badly signed.
     pub webhooks: bool,
     /// Whether idempotency keys are forgotten after 30 s.
     pub forgets_keys: bool,
-    /// Whether there are times of 30 s without any answer, or with status 429 only.
+    /// Whether there are times of 30 s without any response, or with status 429 only.
     pub outages: bool,
 }
 
 impl Faults {
-    /// Every tenth answer is lost.
-    pub const LOST_ANSWERS: Self = Self {
+    /// Every tenth response is lost.
+    pub const LOST_RESPONSES: Self = Self {
         request_lost: 0.0,
-        answer_lost: 0.1,
+        response_lost: 0.1,
         error: 0.0,
         proxy: 0.0,
         slow: 0.0,
@@ -55,7 +55,7 @@ impl Faults {
     /// All faults.
     pub const ALL: Self = Self {
         request_lost: 0.04,
-        answer_lost: 0.06,
+        response_lost: 0.06,
         error: 0.05,
         proxy: 0.04,
         slow: 0.01,
@@ -69,17 +69,17 @@ impl Faults {
 /// What happens to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// It is executed and answered.
+    /// It is executed and gets a response.
     Fine,
-    /// It has no effect and no answer.
+    /// It has no effect and no response.
     RequestLost { silent: bool },
-    /// It is executed, and not answered.
-    AnswerLost { silent: bool },
-    /// It is answered with a 500.
+    /// It is executed, and gets no response.
+    ResponseLost { silent: bool },
+    /// It gets a 500.
     Error { executed: bool },
-    /// A proxy answers in the provider's place.
+    /// A proxy responds in the provider's place.
     Proxy { status: u16, executed: bool },
-    /// It is executed, and answered after 20 s.
+    /// It is executed, and gets its response after 20 s.
     Slow,
     /// It is refused with a 429.
     TooMany,
@@ -89,7 +89,7 @@ pub(crate) enum Fate {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Outage {
     from: WallMs,
-    /// Whether requests are refused. Otherwise they get no answer.
+    /// Whether requests are refused. Otherwise they get no response.
     refuses: bool,
 }
 
@@ -97,21 +97,21 @@ struct Outage {
 #[derive(Debug)]
 pub(crate) struct Fates {
     faults: Faults,
-    dice: SeededRng,
+    rng: SeededRng,
     outage: Option<Outage>,
 }
 
 impl Fates {
-    pub(crate) fn new(dice: SeededRng) -> Self {
-        Self { faults: Faults::default(), dice, outage: None }
+    pub(crate) fn new(rng: SeededRng) -> Self {
+        Self { faults: Faults::default(), rng, outage: None }
     }
 
     pub(super) const fn faults(&self) -> &Faults {
         &self.faults
     }
 
-    pub(super) const fn dice(&mut self) -> &mut SeededRng {
-        &mut self.dice
+    pub(super) const fn rng(&mut self) -> &mut SeededRng {
+        &mut self.rng
     }
 
     /// Changes the faults from now on.
@@ -121,9 +121,9 @@ impl Fates {
     }
 
     fn next_outage(&mut self, after: WallMs, within_ms: Range<f64>) -> Outage {
-        let pause_ms = self.dice.between(within_ms.start, within_ms.end);
+        let pause_ms = self.rng.between(within_ms.start, within_ms.end);
         let from = after.plus_ms(crate::rounding::saturating_round(pause_ms));
-        Outage { from, refuses: self.dice.chance(0.5) }
+        Outage { from, refuses: self.rng.chance(0.5) }
     }
 
     pub(crate) fn next(&mut self, now: WallMs) -> Fate {
@@ -136,22 +136,22 @@ impl Fates {
             }
             self.outage = Some(self.next_outage(to, BETWEEN_OUTAGES_MS));
         }
-        let Faults { request_lost, answer_lost, error, proxy, slow, silent, .. } = self.faults;
-        let mut drawn = self.dice.between(0.0, 1.0);
+        let Faults { request_lost, response_lost, error, proxy, slow, silent, .. } = self.faults;
+        let mut drawn = self.rng.between(0.0, 1.0);
         let mut is = |probability: f64| {
             drawn -= probability;
             drawn < 0.0
         };
         if is(request_lost) {
-            Fate::RequestLost { silent: self.dice.chance(silent) }
-        } else if is(answer_lost) {
-            Fate::AnswerLost { silent: self.dice.chance(silent) }
+            Fate::RequestLost { silent: self.rng.chance(silent) }
+        } else if is(response_lost) {
+            Fate::ResponseLost { silent: self.rng.chance(silent) }
         } else if is(error) {
-            Fate::Error { executed: self.dice.chance(0.5) }
+            Fate::Error { executed: self.rng.chance(0.5) }
         } else if is(proxy) {
-            let statuses = if self.dice.chance(0.5) { [404, 408] } else { [502, 504] };
-            let status = statuses[usize::from(self.dice.chance(0.5))];
-            Fate::Proxy { status, executed: self.dice.chance(0.5) }
+            let statuses = if self.rng.chance(0.5) { [404, 408] } else { [502, 504] };
+            let status = statuses[usize::from(self.rng.chance(0.5))];
+            Fate::Proxy { status, executed: self.rng.chance(0.5) }
         } else if is(slow) {
             Fate::Slow
         } else {
@@ -178,11 +178,12 @@ mod tests {
 
     #[test]
     fn faults_are_as_frequent_as_set() {
-        let mut fates = fates(Faults::LOST_ANSWERS);
+        let mut fates = fates(Faults::LOST_RESPONSES);
         let drawn: Vec<Fate> = (0..2_000).map(|n| fates.next(WallMs(n))).collect();
-        let lost = drawn.iter().filter(|fate| **fate == Fate::AnswerLost { silent: false }).count();
+        let lost =
+            drawn.iter().filter(|fate| **fate == Fate::ResponseLost { silent: false }).count();
         assert!((150..250).contains(&lost), "{lost}");
-        assert!(drawn.iter().all(|fate| matches!(fate, Fate::Fine | Fate::AnswerLost { .. })));
+        assert!(drawn.iter().all(|fate| matches!(fate, Fate::Fine | Fate::ResponseLost { .. })));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! An emulator of a payment provider, with Stripe's requests and objects. It has the faults of real
 //! networks and providers, and its account shows what was really charged.
 //!
-//! * [`Emulator`]: a plain value that turns a request into an answer and webhooks. Time and chance
+//! * [`Emulator`]: a plain value that turns a request into a response and webhooks. Time and chance
 //!   are given.
 //! * [`Account`]: what it stores, and its two rules. A payment intent succeeds at most once, and
 //!   refunds never exceed the charge.
@@ -9,7 +9,7 @@
 //! * [`ProviderServer`]: a small HTTP server around it.
 //!
 //! # Not done
-//! * A webhook is sent once. Real providers repeat it for days if the merchant does not answer.
+//! * A webhook is sent once. Real providers repeat it for days if the merchant does not respond.
 //! * Disputes, fees, partial captures and payment methods other than cards.
 
 mod account;

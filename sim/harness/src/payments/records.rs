@@ -1,10 +1,10 @@
 //! What the cluster and the provider have about payments at the end of a run: the evidence for the
-//! laws of [`crate::checker::payments`].
+//! invariants of [`crate::checker::payments`].
 
 use crate::history::Read;
 use crate::money::{Money, Sums};
 use crate::payments::{Account, DisputeStatus};
-use api::{Books, PartitionBooks, Payment};
+use api::{Accounts, PartitionAccounts, Payment};
 use proto::units::WallMs;
 use proto::{DriverId, PaymentId, TripId};
 use std::collections::BTreeMap;
@@ -133,7 +133,7 @@ pub struct PaymentsAtEnd {
     /// The money of each driver.
     pub drivers: BTreeMap<DriverId, Read<Earnings>>,
     /// The accounts of all partitions. `None` if no node could show all of them.
-    pub books: Option<Books>,
+    pub accounts: Option<Accounts>,
     /// What the provider has charged and refunded.
     pub statement: Statement,
     /// What `hansom payments reconcile` has found, if it ran.
@@ -141,22 +141,22 @@ pub struct PaymentsAtEnd {
 }
 
 /// Returns the partitions whose accounts do not sum to zero, with the sum.
-pub fn unbalanced(books: &Books) -> Vec<String> {
-    let sums_of = |partition: &PartitionBooks| {
+pub fn unbalanced(accounts: &Accounts) -> Vec<String> {
+    let sums_of = |partition: &PartitionAccounts| {
         let mut sums = Sums::default();
         partition.sums.iter().for_each(|sum| sums.add(&sum.currency, sum.sum_minor));
         sums
     };
-    let all = books.partitions.iter().map(|partition| (partition.partition, sums_of(partition)));
+    let all = accounts.partitions.iter().map(|partition| (partition.partition, sums_of(partition)));
     let odd = all.filter(|(_, sums)| !sums.is_zero());
     odd.map(|(partition, sums)| format!("the accounts of partition {partition} sum to {sums}"))
         .collect()
 }
 
 /// Returns the sum of an account over all partitions.
-pub fn total(books: &Books, account: &str) -> Sums {
+pub fn total(accounts: &Accounts, account: &str) -> Sums {
     let mut sums = Sums::default();
-    let all = books.partitions.iter().flat_map(|partition| &partition.sums);
+    let all = accounts.partitions.iter().flat_map(|partition| &partition.sums);
     all.filter(|sum| sum.account == account).for_each(|sum| sums.add(&sum.currency, sum.sum_minor));
     sums
 }

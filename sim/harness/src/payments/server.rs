@@ -80,7 +80,7 @@ impl ProviderServer {
         });
         let mut task = JoinSet::new();
         let shared = Arc::clone(&provider);
-        task.spawn(serve(listener, move |request| Arc::clone(&shared).answer(request)));
+        task.spawn(serve(listener, move |request| Arc::clone(&shared).respond(request)));
         Ok(Self { provider, address, _task: task })
     }
 
@@ -111,18 +111,18 @@ impl ProviderServer {
     }
 
     /// Handles a request of an app in this process. Such requests are never lost.
-    pub fn ask(&self, path: &str, form: String) -> (u16, String) {
+    pub fn request(&self, path: &str, form: String) -> (u16, String) {
         let request =
             Request { method: "POST".into(), path: path.into(), form, ..Request::default() };
         match self.provider.handle(&request) {
-            Reply::Answer { status, body, .. } => (status, body),
+            Reply::Response { status, body, .. } => (status, body),
             Reply::Closed | Reply::Silence => (0, String::new()),
         }
     }
 }
 
 impl Shared {
-    async fn answer(
+    async fn respond(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
     ) -> Result<Response<Body>, Lost> {
@@ -148,9 +148,9 @@ impl Shared {
     /// A random node.
     fn node(&self) -> Option<String> {
         let mut nodes = self.nodes.lock();
-        let (nodes, dice) = nodes.as_mut()?;
+        let (nodes, rng) = nodes.as_mut()?;
         let mut addresses = nodes.addresses();
-        let chosen = dice.below(addresses.len());
+        let chosen = rng.below(addresses.len());
         (chosen < addresses.len()).then(|| addresses.swap_remove(chosen))
     }
 
@@ -192,7 +192,7 @@ pub(crate) async fn read(request: hyper::Request<Incoming>) -> Result<Request, L
 /// Gives the caller a reply, when its time has come.
 pub(crate) async fn respond(reply: Reply) -> Result<Response<Body>, Lost> {
     let (status, body, replayed, after_ms) = match reply {
-        Reply::Answer { status, body, replayed, after_ms } => (status, body, replayed, after_ms),
+        Reply::Response { status, body, replayed, after_ms } => (status, body, replayed, after_ms),
         Reply::Closed => return Err(Lost),
         Reply::Silence => {
             tokio::time::sleep(SILENCE).await;
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_is_read_and_answered() {
+    async fn a_request_is_read_and_gets_a_response() {
         let server = server(Faults::default()).await;
         let first = create(&server).await.unwrap();
         assert_eq!(first.status(), 200);
@@ -244,8 +244,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lost_answer_closes_the_connection() {
-        let server = server(Faults { answer_lost: 1.0, ..Faults::default() }).await;
+    async fn a_lost_response_closes_the_connection() {
+        let server = server(Faults { response_lost: 1.0, ..Faults::default() }).await;
         let error = create(&server).await.unwrap_err();
         assert!(!error.is_connect() && !error.is_timeout(), "{error:?}");
         assert_eq!(server.emulator().account().intents().count(), 1);

@@ -57,7 +57,7 @@ fn signature(secret: &str, at_s: u64, body: &str) -> String {
 pub(super) fn deliveries(
     (number, kind, object): (u64, &str, &Value),
     faults: &Faults,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
     now: WallMs,
 ) -> Vec<Webhook> {
     let event = json!({
@@ -68,16 +68,16 @@ pub(super) fn deliveries(
     if !faults.webhooks {
         return vec![Webhook { after_ms: AFTER_MS, body, forged: false }];
     }
-    if dice.chance(LOST) {
+    if rng.chance(LOST) {
         return Vec::new();
     }
-    let copies = if dice.chance(REPEATED) { 2 } else { 1 };
+    let copies = if rng.chance(REPEATED) { 2 } else { 1 };
     let delivery = |_| {
-        let after_ms = match dice.chance(VERY_LATE) {
+        let after_ms = match rng.chance(VERY_LATE) {
             true => VERY_LATE_MS,
-            false => saturating_round(dice.between(0.0, LATE_MS)),
+            false => saturating_round(rng.between(0.0, LATE_MS)),
         };
-        Webhook { after_ms, body: body.clone(), forged: dice.chance(FORGED) }
+        Webhook { after_ms, body: body.clone(), forged: rng.chance(FORGED) }
     };
     (0..copies).map(delivery).collect()
 }
@@ -99,11 +99,11 @@ mod tests {
 
     #[test]
     fn webhooks_are_lost_repeated_late_and_forged() {
-        let mut dice = SeededRng::of(1, "webhooks");
+        let mut rng = SeededRng::of(1, "webhooks");
         let object = json!({});
         let mut sent = |faults: &Faults| -> Vec<Vec<Webhook>> {
             let event = (1, "refund.created", &object);
-            (0..500).map(|_| deliveries(event, faults, &mut dice, WallMs(1))).collect()
+            (0..500).map(|_| deliveries(event, faults, &mut rng, WallMs(1))).collect()
         };
         assert!(sent(&Faults::default()).iter().all(|sent| sent.len() == 1));
         let all = sent(&Faults::ALL);

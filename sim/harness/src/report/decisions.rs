@@ -2,7 +2,7 @@
 //! city. This separates the time that a booking waits for its offers from the time that it waits
 //! for cars.
 
-use crate::history::{Seen, Step, What};
+use crate::history::{Observation, Operation, Step};
 use crate::stats::Spread;
 use proto::{BookingId, DriverId};
 use serde::Serialize;
@@ -19,36 +19,36 @@ pub struct Decisions {
     /// ended. This is the time that the cluster itself needs.
     pub both_there: Spread,
     /// From one offer of a booking received by a driver to the next, received by another. It
-    /// contains the first driver's time to answer, and one decision.
+    /// contains the first driver's time to respond, and one decision.
     pub next_offer: Spread,
 }
 
 impl Decisions {
-    pub(super) fn of(seen: &[Seen]) -> Self {
-        let mut asked: BTreeMap<BookingId, u64> = BTreeMap::new();
+    pub(super) fn of(observations: &[Observation]) -> Self {
+        let mut requested: BTreeMap<BookingId, u64> = BTreeMap::new();
         let mut offered: BTreeMap<BookingId, u64> = BTreeMap::new();
         let mut free: BTreeMap<DriverId, u64> = BTreeMap::new();
         let mut first = Vec::new();
         let mut both = Vec::new();
         let mut next = Vec::new();
-        // An offer can arrive before the rider's own answer does. So the times of all bookings are
-        // collected first.
-        for Seen { what, .. } in seen {
-            if let What::BookingAcked { booking, asked_ms, .. } = what {
-                asked.insert(*booking, *asked_ms);
+        // An offer can arrive before the rider's own response does. So the times of all bookings
+        // are collected first.
+        for Observation { operation, .. } in observations {
+            if let Operation::BookingAcked { booking, sent_ms, .. } = operation {
+                requested.insert(*booking, *sent_ms);
             }
         }
-        for Seen { at_ms, what } in seen {
-            if let What::StepAcked { driver, step: Step::End, .. } = what {
+        for Observation { at_ms, operation } in observations {
+            if let Operation::StepAcked { driver, step: Step::End, .. } = operation {
                 free.insert(*driver, *at_ms);
             }
-            let What::OfferSeen { booking, driver, .. } = what else { continue };
-            let Some(asked_ms) = asked.get(booking) else { continue };
+            let Operation::OfferSeen { booking, driver, .. } = operation else { continue };
+            let Some(sent_ms) = requested.get(booking) else { continue };
             match offered.entry(*booking) {
                 Entry::Vacant(entry) => {
                     entry.insert(*at_ms);
-                    let there_ms = free.get(driver).map_or(*asked_ms, |at| *asked_ms.max(at));
-                    first.push(at_ms.saturating_sub(*asked_ms) as f64);
+                    let there_ms = free.get(driver).map_or(*sent_ms, |at| *sent_ms.max(at));
+                    first.push(at_ms.saturating_sub(*sent_ms) as f64);
                     both.push(at_ms.saturating_sub(there_ms) as f64);
                 }
                 Entry::Occupied(mut entry) => {
@@ -81,15 +81,21 @@ mod tests {
     #[test]
     fn waiting_for_a_car_is_not_the_clusters_time() {
         let driver = DriverId::from_raw(1);
-        let booking = BookingId::mint(Slot(1), WallMs(1), 1);
-        let offer = |n| OfferId::mint(Slot(1), WallMs(1), n);
-        let trip = TripId::mint(Slot(1), WallMs(1), 1);
-        let seen = |at_ms, what| Seen { at_ms, what };
+        let booking = BookingId::generate(Slot(1), WallMs(1), 1);
+        let offer = |n| OfferId::generate(Slot(1), WallMs(1), n);
+        let trip = TripId::generate(Slot(1), WallMs(1), 1);
+        let seen = |at_ms, operation| Observation { at_ms, operation };
         let history = [
-            seen(120, What::BookingAcked { booking, rider: RiderId::from_raw(1), asked_ms: 100 }),
-            seen(900, What::StepAcked { trip, driver, step: Step::End }),
-            seen(950, What::OfferSeen { offer: offer(1), booking, driver }),
-            seen(980, What::OfferSeen { offer: offer(2), booking, driver: DriverId::from_raw(2) }),
+            seen(
+                120,
+                Operation::BookingAcked { booking, rider: RiderId::from_raw(1), sent_ms: 100 },
+            ),
+            seen(900, Operation::StepAcked { trip, driver, step: Step::End }),
+            seen(950, Operation::OfferSeen { offer: offer(1), booking, driver }),
+            seen(
+                980,
+                Operation::OfferSeen { offer: offer(2), booking, driver: DriverId::from_raw(2) },
+            ),
         ];
         let Decisions { first_offer, both_there, next_offer } = Decisions::of(&history);
         assert_eq!((first_offer.p50, both_there.p50, next_offer.p50), (850.0, 50.0, 30.0));

@@ -36,7 +36,7 @@ pub struct Kill {
     pub ready_after_ms: u64,
     /// Time from the kill until every partition had all its replicas. `None` if that took too long.
     pub whole_after_ms: Option<u64>,
-    /// The partitions that the node led, with the time until they answered again.
+    /// The partitions that the node led, with the time until they responded again.
     pub led: Vec<FirstSuccess>,
 }
 
@@ -53,7 +53,7 @@ pub struct DiskLoss {
     pub ready_after_ms: u64,
     /// Time from the loss until every partition had all its replicas. `None` if that took too long.
     pub whole_after_ms: Option<u64>,
-    /// The partitions that the lost node led, with the time until they answered again.
+    /// The partitions that the lost node led, with the time until they responded again.
     pub led: Vec<FirstSuccess>,
 }
 
@@ -66,18 +66,18 @@ pub struct Kills {
     pub each: Vec<Kill>,
     /// Time from the kill to the first successful read, over all partitions that a killed node led.
     pub takeover_ms: Spread,
-    /// Partitions that did not answer within half a minute. `takeover_ms` does not contain them.
+    /// Partitions that did not respond within half a minute. `takeover_ms` does not contain them.
     pub never: usize,
     /// Time from the kill until every partition had all its replicas.
     pub whole_ms: Spread,
     /// How much too late ready tasks ran during the kills.
     pub stall_ms: Spread,
     /// Requests that clients made during the kills.
-    pub asked: u64,
-    /// Requests without a final answer after eight tries or five seconds.
+    pub requested: u64,
+    /// Requests without a final response after eight tries or five seconds.
     pub late: u64,
     /// The tries of the first of these requests.
-    pub late_stories: Vec<String>,
+    pub late_calls: Vec<String>,
 }
 
 /// A kill of all nodes at once.
@@ -89,7 +89,7 @@ pub struct KillAll {
     pub ready_after_ms: u64,
     /// Time from the last restart to each partition's first successful read.
     pub serving_ms: Spread,
-    /// Partitions that did not answer within half a minute. `serving_ms` does not contain them.
+    /// Partitions that did not respond within half a minute. `serving_ms` does not contain them.
     pub never: usize,
     /// Time from the last restart until every partition had all its replicas.
     pub whole_after_ms: Option<u64>,
@@ -108,7 +108,7 @@ pub struct Whole {
     pub differing: Vec<String>,
 }
 
-/// Returns the times of the partitions that answered, and the number of the others.
+/// Returns the times of the partitions that responded, and the number of the others.
 pub(crate) fn times<'a>(all: impl IntoIterator<Item = &'a FirstSuccess>) -> (Spread, usize) {
     let mut times = Vec::new();
     let mut never = 0;
@@ -121,7 +121,7 @@ pub(crate) fn times<'a>(all: impl IntoIterator<Item = &'a FirstSuccess>) -> (Spr
     (Spread::of(times), never)
 }
 
-/// Adds the row with the times until the partitions of a lost node answered again.
+/// Adds the row with the times until the partitions of a lost node responded again.
 fn led_row(led: &[FirstSuccess], row: &mut impl FnMut(&str, String)) {
     if led.is_empty() {
         return;
@@ -129,7 +129,7 @@ fn led_row(led: &[FirstSuccess], row: &mut impl FnMut(&str, String)) {
     let (Spread { n, p50, max, .. }, never) = times(led);
     let never = if never > 0 { format!(", {never} NEVER") } else { String::new() };
     row(
-        "its partitions answered again after",
+        "its partitions responded again after",
         format!("p50 {p50:.0} ms, max {max:.0} ms; {n} partitions{never}"),
     );
 }
@@ -145,7 +145,7 @@ impl Kills {
 
     /// Late requests as a share of all, in percent.
     pub fn late_pct(&self) -> f64 {
-        self.late as f64 * 100.0 / self.asked.max(1) as f64
+        self.late as f64 * 100.0 / self.requested.max(1) as f64
     }
 
     fn rows(&self, row: &mut impl FnMut(&str, String)) {
@@ -173,8 +173,8 @@ impl Kills {
             format!("p50 {:.1} s, max {:.1} s", p50 / 1000.0, max / 1000.0),
         );
         row(
-            "no final answer after 8 tries or 5 s",
-            format!("{:.3} % ({} of {} requests)", self.late_pct(), self.late, self.asked),
+            "no final response after 8 tries or 5 s",
+            format!("{:.3} % ({} of {} requests)", self.late_pct(), self.late, self.requested),
         );
     }
 }
@@ -264,7 +264,7 @@ impl Harm {
             + self.kills.as_ref().map_or(0, |kills| kills.never)
             + self.all.as_ref().map_or(0, |all| all.never);
         if never > 0 {
-            wrongs.push(format!("{never} partitions did not answer for half a minute"));
+            wrongs.push(format!("{never} partitions did not respond for half a minute"));
         }
         if let Some(Whole { lacking, .. }) = &self.whole
             && !lacking.is_empty()
@@ -300,11 +300,11 @@ mod tests {
         );
         assert_eq!((kills.never, kills.whole_ms.max), (1, 9_000.0));
         let harm = Harm { kills: Some(kills), ..Harm::default() };
-        assert_eq!(harm.wrongs(), ["1 partitions did not answer for half a minute"]);
+        assert_eq!(harm.wrongs(), ["1 partitions did not respond for half a minute"]);
     }
 
     #[test]
-    fn a_partition_that_never_answers_after_the_only_kill_is_wrong() {
+    fn a_partition_that_never_responds_after_the_only_kill_is_wrong() {
         let harm = |led: &[Option<u64>]| {
             let harm = Harm { kill: Some(killed(Some(9_000), led)), ..Harm::default() };
             let mut text = String::new();
@@ -330,13 +330,13 @@ mod tests {
 
     #[test]
     fn a_partition_that_lacks_a_replica_or_differs_in_the_end_is_wrong() {
-        let lacking = vec!["group 7: it has no leader".to_owned()];
-        let differing = vec!["group 7 at 6: n2 and n1 differ".to_owned()];
+        let lacking = vec!["partition 7: it has no leader".to_owned()];
+        let differing = vec!["partition 7 at 6: n2 and n1 differ".to_owned()];
         let whole = Whole { waited_ms: 30_000, lacking, compared: 64, differing };
         let harm = Harm { whole: Some(whole), ..Harm::default() };
         assert_eq!(
             harm.wrongs(),
-            ["1 partitions are under-replicated", "group 7 at 6: n2 and n1 differ"]
+            ["1 partitions are under-replicated", "partition 7 at 6: n2 and n1 differ"]
         );
         assert!(Harm { whole: Some(Whole::default()), ..Harm::default() }.wrongs().is_empty());
     }

@@ -1,6 +1,6 @@
-//! How emergencies were answered and reported.
+//! How emergencies got their responses and were reported.
 
-use crate::history::{IncidentSeen, Seen, What};
+use crate::history::{IncidentObservation, Observation, Operation};
 use crate::sos::records::AlarmLine;
 use crate::stats::Spread;
 use proto::IncidentId;
@@ -18,10 +18,10 @@ pub struct IncidentFigures {
     pub called: usize,
     /// How many were closed by an agent.
     pub closed: usize,
-    /// Time from a tap to its first answer, in milliseconds, for taps while no fault was active.
-    pub answer_ms: Spread,
+    /// Time from a tap to its first response, in milliseconds, for taps while no fault was active.
+    pub response_ms: Spread,
     /// The same for all other taps.
-    pub answer_in_faults_ms: Spread,
+    pub response_in_faults_ms: Spread,
     /// Time from the first tap to the request at the dispatch centre, in milliseconds, while no
     /// fault was active.
     pub report_ms: Spread,
@@ -30,33 +30,37 @@ pub struct IncidentFigures {
 impl IncidentFigures {
     /// Computes the figures. `disturbed` says whether a fault was active at a time, in milliseconds
     /// of the run.
-    pub fn of(seen: &[Seen], alarms: &[AlarmLine], disturbed: impl Fn(u64) -> bool) -> Self {
+    pub fn of(
+        observations: &[Observation],
+        alarms: &[AlarmLine],
+        disturbed: impl Fn(u64) -> bool,
+    ) -> Self {
         let mut taps: BTreeMap<(IncidentId, u32), u64> = BTreeMap::new();
         let mut called = BTreeSet::new();
         let mut closed = BTreeSet::new();
-        let mut answers = [Vec::new(), Vec::new()];
-        for Seen { at_ms, what } in seen {
-            let What::Incident(what) = what else { continue };
-            match what {
-                IncidentSeen::Tapped { incident, entry, .. } => {
+        let mut responses = [Vec::new(), Vec::new()];
+        for Observation { at_ms, operation } in observations {
+            let Operation::Incident(operation) = operation else { continue };
+            match operation {
+                IncidentObservation::Tapped { incident, entry, .. } => {
                     taps.insert((*incident, *entry), *at_ms);
                 }
-                IncidentSeen::TapAcked { incident, entry } => {
+                IncidentObservation::TapAcked { incident, entry } => {
                     if let Some(sent_ms) = taps.get(&(*incident, *entry)) {
                         let took_ms = at_ms.saturating_sub(*sent_ms) as f64;
-                        answers[usize::from(disturbed(*sent_ms))].push(took_ms);
+                        responses[usize::from(disturbed(*sent_ms))].push(took_ms);
                     }
                 }
-                IncidentSeen::TaskShown { incident } => {
+                IncidentObservation::TaskShown { incident } => {
                     called.insert(*incident);
                 }
-                IncidentSeen::CloseAcked { incident, .. } => {
+                IncidentObservation::CloseAcked { incident, .. } => {
                     closed.insert(*incident);
                 }
-                IncidentSeen::Broke { .. }
-                | IncidentSeen::Forgot { .. }
-                | IncidentSeen::CloseAsked { .. }
-                | IncidentSeen::Leaked { .. } => {}
+                IncidentObservation::Broke { .. }
+                | IncidentObservation::Forgot { .. }
+                | IncidentObservation::CloseRequested { .. }
+                | IncidentObservation::Leaked { .. } => {}
             }
         }
         let raised: BTreeSet<IncidentId> = taps.keys().map(|(incident, _)| *incident).collect();
@@ -66,14 +70,14 @@ impl IncidentFigures {
             (!disturbed(sent_ms)).then(|| at_ms.saturating_sub(sent_ms) as f64)
         });
         let report_ms = Spread::of(reports.collect());
-        let [answer_ms, answer_in_faults_ms] = answers.map(Spread::of);
+        let [response_ms, response_in_faults_ms] = responses.map(Spread::of);
         Self {
             raised: raised.len(),
             reported: first.count(),
             called: called.len(),
             closed: closed.len(),
-            answer_ms,
-            answer_in_faults_ms,
+            response_ms,
+            response_in_faults_ms,
             report_ms,
         }
     }
@@ -89,8 +93,8 @@ impl IncidentFigures {
             format!("{raised}, {reported} at the dispatch centre, {called} calls, {closed} closed"),
         ]];
         for (name, times) in [
-            ("tap to answer, no fault", &self.answer_ms),
-            ("tap to answer, with faults", &self.answer_in_faults_ms),
+            ("tap to response, no fault", &self.response_ms),
+            ("tap to response, with faults", &self.response_in_faults_ms),
             ("tap to dispatch centre, no fault", &self.report_ms),
         ] {
             if times.n > 0 {
@@ -108,19 +112,20 @@ mod tests {
     #[test]
     fn taps_during_faults_have_their_own_times() {
         let id = IncidentId::from_raw;
-        let seen = |at_ms, what| Seen { at_ms, what: What::Incident(what) };
-        let tapped = |incident| IncidentSeen::Tapped { incident, entry: 0, reopens: false };
+        let seen =
+            |at_ms, operation| Observation { at_ms, operation: Operation::Incident(operation) };
+        let tapped = |incident| IncidentObservation::Tapped { incident, entry: 0, reopens: false };
         let history = [
             seen(100, tapped(id(1))),
-            seen(130, IncidentSeen::TapAcked { incident: id(1), entry: 0 }),
+            seen(130, IncidentObservation::TapAcked { incident: id(1), entry: 0 }),
             seen(1_000, tapped(id(2))),
-            seen(1_400, IncidentSeen::TapAcked { incident: id(2), entry: 0 }),
-            seen(6_000, IncidentSeen::TaskShown { incident: id(2) }),
-            seen(9_000, IncidentSeen::CloseAcked { incident: id(1), taps: 1 }),
+            seen(1_400, IncidentObservation::TapAcked { incident: id(2), entry: 0 }),
+            seen(6_000, IncidentObservation::TaskShown { incident: id(2) }),
+            seen(9_000, IncidentObservation::CloseAcked { incident: id(1), taps: 1 }),
         ];
         let alarms = [AlarmLine { incident: id(1), round: 0, at_ms: 160 }];
         let figures = IncidentFigures::of(&history, &alarms, |at_ms| at_ms >= 500);
-        assert_eq!((figures.answer_ms.max, figures.answer_in_faults_ms.max), (30.0, 400.0));
+        assert_eq!((figures.response_ms.max, figures.response_in_faults_ms.max), (30.0, 400.0));
         assert_eq!((figures.report_ms.n, figures.report_ms.max), (1, 60.0));
         let rows = figures.rows();
         assert_eq!(rows[0][1], "2, 1 at the dispatch centre, 1 calls, 1 closed");

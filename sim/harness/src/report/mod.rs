@@ -1,5 +1,6 @@
 //! The results of a run: as values ([`Report`], the JSON) and as a table ([`Report::table`]), and
-//! as a summary for newcomers ([`Report::summary`]). Every figure says what it counts, and the verdict is last.
+//! as a summary for newcomers ([`Report::summary`]). Every figure says what it counts, and the
+//! verdict is last.
 
 mod decisions;
 mod events;
@@ -25,7 +26,7 @@ use crate::city::travel::Assumption;
 use crate::clients::context::Habits;
 use crate::clients::counters::{ClientCounters, Count, HOPS};
 use crate::clients::workload::Ended;
-use crate::history::{AtEnd, Read, Seen, Step, What};
+use crate::history::{AtEnd, Observation, Operation, Read, Step};
 use crate::nodes::metrics::Counters;
 use crate::stats::Spread;
 use proto::{BookingId, TripId};
@@ -57,8 +58,8 @@ pub struct Run {
     pub assumption: Assumption,
     /// The cells that were split, as text.
     pub split_cells: Vec<String>,
-    /// The planted fault.
-    pub planted: Option<String>,
+    /// The seeded bug.
+    pub seeded: Option<String>,
 }
 
 /// Decision latency, waiting times, and the share of riders served.
@@ -89,10 +90,10 @@ pub struct Service {
 pub struct Traffic {
     /// Tries by outcome.
     pub outcomes: BTreeMap<String, u64>,
-    /// Tries that were answered with a request to retry (503, 429).
+    /// Tries that were told to retry (503, 429).
     pub retries: u64,
-    /// Tries without an answer.
-    pub no_answer: u64,
+    /// Tries without a response.
+    pub no_response: u64,
     /// Requests by number of forwards (0, 1, 2, more), while the ring was stable.
     pub hops_stable: [u64; HOPS],
     /// The same while the ring changed: from a kill until the node was back.
@@ -146,7 +147,7 @@ pub struct Nodes {
     pub claims_lost: Option<f64>,
     /// Claims on a driver who was not free.
     pub claims_busy: Option<f64>,
-    /// Searches in which some owner did not answer in time.
+    /// Searches in which some owner did not respond in time.
     pub searches_partial: Option<f64>,
     /// Requests forwarded to another node.
     pub forwards: Option<f64>,
@@ -212,11 +213,11 @@ pub struct Report {
     /// Whether a browser showed the page of the run. This changes the figures, because the browser
     /// needs CPU as well. `None` if there was no page.
     pub page_opened: Option<bool>,
-    /// The broken laws.
+    /// The violations.
     pub violations: Vec<Violation>,
     /// Why the run is no evidence. `None` if it is valid.
     pub void: Option<String>,
-    /// Whether the run is valid, no law is broken, and all nodes recovered.
+    /// Whether the run is valid, no invariant is violated, and all nodes recovered.
     pub green: bool,
 }
 
@@ -231,25 +232,26 @@ pub struct Sources<'a> {
     pub harm: Harm,
     /// How riders and drivers behaved.
     pub habits: Habits,
-    pub tally: &'a ClientCounters,
+    pub counters: &'a ClientCounters,
     /// What the clients observed.
-    pub seen: &'a [Seen],
+    pub seen: &'a [Observation],
     /// The records at the end.
     pub at_end: &'a AtEnd,
     /// The nodes' counters.
-    pub counters: &'a Counters,
+    pub node_counters: &'a Counters,
     /// Published results of others.
     pub references: Vec<Published>,
-    /// The broken laws.
+    /// The violations.
     pub violations: Vec<Violation>,
 }
 
 impl Report {
     /// Computes the figures.
     pub fn of(sources: Sources<'_>) -> Self {
-        let Sources { run, ended, harm, habits, tally, seen, at_end, counters, .. } = sources;
+        let Sources { run, ended, harm, habits, counters, seen, at_end, node_counters, .. } =
+            sources;
         let service = service(run.requests, &habits, seen, at_end);
-        let nodes = Nodes::of(counters);
+        let nodes = Nodes::of(node_counters);
         let violations = sources.violations;
         let void = if run.requests == 0 || service.served_share == 0.0 {
             Some("no ride was completed, so there was nothing to check".into())
@@ -267,7 +269,7 @@ impl Report {
             phones: None,
             regions: None,
             bills: None,
-            traffic: traffic(tally),
+            traffic: traffic(counters),
             refused_holds_per_assignment: nodes.refused_per_assignment(),
             nodes,
             references: beside(sources.references, run.fleet),
@@ -289,46 +291,51 @@ fn beside(references: Vec<Published>, fleet: usize) -> Vec<Published> {
     references.into_iter().filter(|reference| Some(apart(reference)) == nearest).collect()
 }
 
-fn service(requests: usize, habits: &Habits, seen: &[Seen], at_end: &AtEnd) -> Service {
-    let mut asked: BTreeMap<BookingId, u64> = BTreeMap::new();
+fn service(
+    requests: usize,
+    habits: &Habits,
+    observations: &[Observation],
+    at_end: &AtEnd,
+) -> Service {
+    let mut requested: BTreeMap<BookingId, u64> = BTreeMap::new();
     let mut offered: BTreeMap<BookingId, u64> = BTreeMap::new();
     let mut trips: BTreeMap<TripId, BookingId> = BTreeMap::new();
     let mut reached: BTreeMap<BookingId, u64> = BTreeMap::new();
-    for Seen { at_ms, what } in seen {
-        match what {
-            What::BookingAcked { booking, asked_ms, .. } => {
-                asked.insert(*booking, *asked_ms);
+    for Observation { at_ms, operation } in observations {
+        match operation {
+            Operation::BookingAcked { booking, sent_ms, .. } => {
+                requested.insert(*booking, *sent_ms);
             }
-            What::OfferSeen { booking, .. } => {
+            Operation::OfferSeen { booking, .. } => {
                 offered.entry(*booking).or_insert(*at_ms);
             }
-            What::AcceptAcked { booking, trip, .. } => {
+            Operation::AcceptAcked { booking, trip, .. } => {
                 trips.insert(*trip, *booking);
             }
             // A rider's wait ends when the driver first reports the arrival. The time that the
             // cluster takes to store it does not count.
-            What::StepAsked { trip, step: Step::Arrive, .. } => {
+            Operation::StepRequested { trip, step: Step::Arrive, .. } => {
                 if let Some(booking) = trips.get(trip) {
                     reached.entry(*booking).or_insert(*at_ms);
                 }
             }
-            What::DriverAcked { .. }
-            | What::BookingUnsettled { .. }
-            | What::Shown(_)
-            | What::Payment(_)
-            | What::Incident(_)
-            | What::Phone(_)
-            | What::CancelAsked { .. }
-            | What::CancelAcked { .. }
-            | What::StepAsked { step: Step::Start | Step::End, .. }
-            | What::StepAcked { .. }
-            | What::Refused { .. }
-            | What::Unsettled { .. }
-            | What::Priced { .. } => {}
+            Operation::DriverAcked { .. }
+            | Operation::BookingUnsettled { .. }
+            | Operation::Shown(_)
+            | Operation::Payment(_)
+            | Operation::Incident(_)
+            | Operation::Phone(_)
+            | Operation::CancelRequested { .. }
+            | Operation::CancelAcked { .. }
+            | Operation::StepRequested { step: Step::Start | Step::End, .. }
+            | Operation::StepAcked { .. }
+            | Operation::Refused { .. }
+            | Operation::Unsettled { .. }
+            | Operation::Priced { .. } => {}
         }
     }
     let since = |times: &BTreeMap<BookingId, u64>| -> Vec<f64> {
-        let both = times.iter().filter_map(|(booking, at)| Some((at, asked.get(booking)?)));
+        let both = times.iter().filter_map(|(booking, at)| Some((at, requested.get(booking)?)));
         both.map(|(at, from)| at.saturating_sub(*from) as f64).collect()
     };
     let mut decision_ms = since(&offered);
@@ -342,12 +349,12 @@ fn service(requests: usize, habits: &Habits, seen: &[Seen], at_end: &AtEnd) -> S
     let missed = requests.saturating_sub(wait_s.len());
     let penalised_s = (waited_s + patience_s * missed as f64) / requests.max(1) as f64;
     let share = |n: usize| n as f64 / requests.max(1) as f64;
-    let by_state = by_state(requests, asked.keys(), at_end);
+    let by_state = by_state(requests, requested.keys(), at_end);
     let served = ["COMPLETED", "PAID"].iter().filter_map(|state| by_state.get(*state)).sum();
     Service {
         by_state,
         decision_ms: Spread::of(decision_ms),
-        decisions: Decisions::of(seen),
+        decisions: Decisions::of(observations),
         penalised_s,
         never_offered,
         wait_s: Spread::of(wait_s),
@@ -371,7 +378,7 @@ fn by_state<'a>(
                 Ok(_) | Err(_) => format!("{:?}", record.status),
             },
             Some(Read::Missing(_)) => "LOST".into(),
-            Some(Read::NoAnswer) | None => "UNREADABLE".into(),
+            Some(Read::NoResponse) | None => "UNREADABLE".into(),
         };
         *by_state.entry(state).or_default() += 1;
     }
@@ -382,27 +389,27 @@ fn by_state<'a>(
     by_state
 }
 
-fn traffic(tally: &ClientCounters) -> Traffic {
+fn traffic(counters: &ClientCounters) -> Traffic {
     let percent = |counts: &[Count]| -> Vec<f64> {
         let total = counts.iter().map(Count::get).sum::<u64>().max(1) as f64;
         counts.iter().map(|count| count.get() as f64 * 100.0 / total).collect()
     };
-    let served = tally.served();
+    let served = counters.served();
     let total = served.values().sum::<u64>().max(1) as f64;
     let served_pct = served.into_iter().map(|(node, n)| (node, n as f64 * 100.0 / total));
-    let (hops_stable, hops_changing) = tally.hops();
+    let (hops_stable, hops_changing) = counters.hops();
     Traffic {
-        outcomes: tally.outcomes(),
-        retries: tally.retries.get(),
-        no_answer: tally.no_answer.get(),
+        outcomes: counters.outcomes(),
+        retries: counters.retries.get(),
+        no_response: counters.no_response.get(),
         hops_stable,
         hops_changing,
-        taken_pct: percent(&tally.taken),
+        taken_pct: percent(&counters.taken),
         served_pct: served_pct.collect(),
-        pings_pct: percent(&tally.pings_to),
-        pings: tally.pings.get(),
-        sockets_lost: tally.sockets_lost.get(),
-        late_ms: tally.late_ms.get(),
+        pings_pct: percent(&counters.pings_to),
+        pings: counters.pings.get(),
+        sockets_lost: counters.sockets_lost.get(),
+        late_ms: counters.late_ms.get(),
     }
 }
 

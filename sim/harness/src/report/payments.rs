@@ -110,7 +110,7 @@ mod tests {
             (3, PaymentStatus::Failed, 0, false),
             (4, PaymentStatus::Paid, 0, false),
         ] {
-            let trip_id = TripId::mint(Slot(1), WallMs(1), n);
+            let trip_id = TripId::generate(Slot(1), WallMs(1), n);
             let payment_id = PaymentId::of(trip_id);
             let payment = Payment {
                 payment_id,

@@ -1,6 +1,6 @@
 //! How well drivers' phones stored their trips.
 
-use crate::history::{PhoneSeen, Seen, Step, What};
+use crate::history::{Observation, Operation, PhoneObservation, Step};
 use crate::stats::Spread;
 use proto::TripId;
 use serde::Serialize;
@@ -15,7 +15,7 @@ pub struct PhoneFigures {
     pub stored: usize,
     /// Share of the time of trips under way in which the phone had a copy, in percent.
     pub covered_pct: f64,
-    /// Time from the answer to a step until the phone had stored it, in milliseconds.
+    /// Time from the response to a step until the phone had stored it, in milliseconds.
     pub after_ms: Spread,
     /// The length of a copy. There is one for each step.
     pub bytes: Spread,
@@ -29,7 +29,7 @@ struct Ride {
     ended_ms: Option<u64>,
     /// The last step in a copy.
     copied: u32,
-    /// Steps that are in no copy yet, with the times of their answers.
+    /// Steps that are in no copy yet, with the times of their responses.
     open: Vec<(u32, u64)>,
 }
 
@@ -37,11 +37,11 @@ struct Ride {
 const END: u32 = 4;
 
 /// Returns the trip and the number of a step that was confirmed to its driver.
-fn step_of(what: &What) -> Option<(TripId, u32)> {
-    if let What::AcceptAcked { trip, .. } = what {
+fn step_of(what: &Operation) -> Option<(TripId, u32)> {
+    if let Operation::AcceptAcked { trip, .. } = what {
         return Some((*trip, 1));
     }
-    let What::StepAcked { trip, step, .. } = what else { return None };
+    let Operation::StepAcked { trip, step, .. } = what else { return None };
     let number = match step {
         Step::Arrive => 2,
         Step::Start => 3,
@@ -52,13 +52,20 @@ fn step_of(what: &What) -> Option<(TripId, u32)> {
 
 impl PhoneFigures {
     /// Computes the figures.
-    pub fn of(seen: &[Seen]) -> Self {
+    pub fn of(observations: &[Observation]) -> Self {
         let mut rides: BTreeMap<TripId, Ride> = BTreeMap::new();
         let mut figures = Self::default();
         let mut after_ms = Vec::new();
         let mut bytes = Vec::new();
-        for Seen { at_ms, what } in seen {
-            if let What::Phone(PhoneSeen::Stored { trip, step, over, bytes: length, .. }) = what {
+        for Observation { at_ms, operation } in observations {
+            if let Operation::Phone(PhoneObservation::Stored {
+                trip,
+                step,
+                over,
+                bytes: length,
+                ..
+            }) = operation
+            {
                 bytes.push(*length as f64);
                 let ride = rides.entry(*trip).or_default();
                 ride.copied_ms.get_or_insert(*at_ms);
@@ -69,7 +76,7 @@ impl PhoneFigures {
                 let stored = ride.open.extract_if(.., |(made, _)| *made <= *step);
                 after_ms.extend(stored.map(|(_, ms)| at_ms.saturating_sub(ms) as f64));
             }
-            let Some((trip, made)) = step_of(what) else { continue };
+            let Some((trip, made)) = step_of(operation) else { continue };
             figures.steps += 1;
             let ride = rides.entry(trip).or_default();
             ride.began_ms.get_or_insert(*at_ms);
@@ -82,7 +89,7 @@ impl PhoneFigures {
                 false => ride.open.push((made, *at_ms)),
             }
         }
-        let last_ms = seen.last().map_or(0, |seen| seen.at_ms);
+        let last_ms = observations.last().map_or(0, |observations| observations.at_ms);
         let mut under_way_ms = 0;
         let mut covered_ms = 0;
         for Ride { began_ms, copied_ms, ended_ms, .. } in rides.into_values() {
@@ -109,7 +116,7 @@ impl PhoneFigures {
                 format!("{covered_pct:.1} % of their time; {stored} of {steps} steps"),
             ],
             [
-                "step answered to stored on the phone".to_owned(),
+                "step's response to stored on the phone".to_owned(),
                 format!(
                     "p50 {:.0} ms, p95 {:.0} ms; {:.0} bytes a step",
                     after_ms.p50, after_ms.p95, bytes.mean
@@ -126,23 +133,30 @@ mod tests {
 
     #[test]
     fn a_step_is_stored_with_the_first_copy_that_has_it() {
-        let trip = TripId::mint(Slot(1), WallMs(1), 1);
+        let trip = TripId::generate(Slot(1), WallMs(1), 1);
         let driver = DriverId::from_raw(1);
-        let offer = OfferId::mint(Slot(1), WallMs(1), 1);
-        let booking = BookingId::mint(Slot(1), WallMs(1), 1);
+        let offer = OfferId::generate(Slot(1), WallMs(1), 1);
+        let booking = BookingId::generate(Slot(1), WallMs(1), 1);
         let stored = |step, over, bytes| {
-            What::Phone(PhoneSeen::Stored { trip, driver, step, over, bytes, readable: false })
+            Operation::Phone(PhoneObservation::Stored {
+                trip,
+                driver,
+                step,
+                over,
+                bytes,
+                readable: false,
+            })
         };
         let seen = [
-            (1_000, What::AcceptAcked { offer, booking, trip, driver }),
+            (1_000, Operation::AcceptAcked { offer, booking, trip, driver }),
             (1_100, stored(1, false, 700)),
-            (1_500, What::StepAcked { trip, driver, step: Step::Arrive }),
-            // The exchange after the arrival also finds the start, whose answer comes later.
+            (1_500, Operation::StepAcked { trip, driver, step: Step::Arrive }),
+            // The exchange after the arrival also finds the start, whose response comes later.
             (1_520, stored(3, false, 900)),
-            (1_530, What::StepAcked { trip, driver, step: Step::Start }),
-            (2_000, What::StepAcked { trip, driver, step: Step::End }),
+            (1_530, Operation::StepAcked { trip, driver, step: Step::Start }),
+            (2_000, Operation::StepAcked { trip, driver, step: Step::End }),
         ];
-        let seen = seen.map(|(at_ms, what)| Seen { at_ms, what });
+        let seen = seen.map(|(at_ms, operation)| Observation { at_ms, operation });
         let figures = PhoneFigures::of(&seen);
         assert_eq!((figures.steps, figures.stored, figures.covered_pct), (4, 3, 90.0));
         assert_eq!((figures.after_ms.p50, figures.after_ms.max), (20.0, 100.0));

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 const EVERY: Duration = Duration::from_millis(500);
 /// Without a terminal, one line is printed for this many updates.
 const LINE_EVERY: u32 = 10;
-/// How long to wait for a node's member list. Without an answer, the last number of members is
+/// How long to wait for a node's member list. Without a response, the last number of members is
 /// shown.
 const MEMBERS_WITHIN: Duration = Duration::from_millis(300);
 
@@ -22,7 +22,7 @@ const MEMBERS_WITHIN: Duration = Duration::from_millis(300);
 #[derive(Debug)]
 pub(crate) struct Progress {
     bar: ProgressBar,
-    tally: Arc<ClientCounters>,
+    counters: Arc<ClientCounters>,
     client: Client,
     nodes: usize,
     alive: usize,
@@ -32,7 +32,7 @@ impl Progress {
     /// Creates the display. `riders` is `None` for a city that stays open until it is closed.
     pub(crate) fn new(
         riders: Option<u64>,
-        tally: Arc<ClientCounters>,
+        counters: Arc<ClientCounters>,
         client: Client,
         nodes: usize,
     ) -> Self {
@@ -42,7 +42,7 @@ impl Progress {
         if let Ok(style) = ProgressStyle::with_template(template) {
             bar.set_style(style.progress_chars("=> "));
         }
-        Self { bar, tally, client, nodes, alive: nodes }
+        Self { bar, counters, client, nodes, alive: nodes }
     }
 
     /// Returns a handle for printing messages while the display is active.
@@ -57,19 +57,19 @@ impl Progress {
         loop {
             ticks.tick().await;
             round = round.wrapping_add(1);
-            self.ask_who_is_alive(round as usize % self.nodes).await;
+            self.probe_members(round as usize % self.nodes).await;
             let message = self.message();
-            self.bar.set_position(self.tally.ended.get());
+            self.bar.set_position(self.counters.ended.get());
             self.bar.set_message(message.clone());
             if self.bar.is_hidden() && round.is_multiple_of(LINE_EVERY) {
-                say(&format!("{} ended | {message}", self.tally.ended.get()));
+                say(&format!("{} ended | {message}", self.counters.ended.get()));
             }
         }
     }
 
-    async fn ask_who_is_alive(&mut self, node: usize) {
-        let asked = timeout(MEMBERS_WITHIN, self.client.text_of(node, "/v1/cluster")).await;
-        if let Ok(Ok(text)) = asked
+    async fn probe_members(&mut self, node: usize) {
+        let requested = timeout(MEMBERS_WITHIN, self.client.text_of(node, "/v1/cluster")).await;
+        if let Ok(Ok(text)) = requested
             && let Ok(cluster) = serde_json::from_str::<Addresses>(&text)
         {
             self.alive = cluster.members.len();
@@ -77,18 +77,18 @@ impl Progress {
     }
 
     fn message(&self) -> String {
-        let tally = &self.tally;
-        let asked = &tally.taken;
-        let total: u64 = asked.iter().map(Count::get).sum::<u64>().max(1);
+        let counters = &self.counters;
+        let requested = &counters.taken;
+        let total: u64 = requested.iter().map(Count::get).sum::<u64>().max(1);
         let share = |count: &Count| format!("{}", count.get() * 100 / total);
-        let load: Vec<String> = asked.iter().map(share).collect();
+        let load: Vec<String> = requested.iter().map(share).collect();
         format!(
             "booked {} assigned {} on trip {} completed {} | RETRY {} | alive {}/{} | load % {}",
-            tally.booked.get(),
-            tally.assigned.get(),
-            tally.on_trip.get(),
-            tally.completed.get(),
-            tally.retries.get(),
+            counters.booked.get(),
+            counters.assigned.get(),
+            counters.on_trip.get(),
+            counters.completed.get(),
+            counters.retries.get(),
             self.alive,
             self.nodes,
             load.join("/"),
@@ -117,5 +117,5 @@ impl Voice {
 
 /// Prints a line to stderr. Ignores errors, because such messages are not essential.
 pub(crate) fn say(line: &str) {
-    roads::talk(line);
+    roads::print_message(line);
 }

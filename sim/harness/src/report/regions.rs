@@ -2,7 +2,7 @@
 
 use crate::checker::Violation;
 use crate::checker::lost_region::LostRegion;
-use crate::history::{PhoneSeen, Seen, Shown, What};
+use crate::history::{Observation, Operation, PhoneObservation, Shown};
 use crate::stats::Spread;
 use api::Drill;
 use serde::Serialize;
@@ -39,15 +39,17 @@ impl RegionFigures {
     /// milliseconds after the first request, and when the next one took over, in milliseconds of
     /// the run.
     pub fn of(
-        seen: &[Seen],
+        observations: &[Observation],
         lost: &LostRegion,
         violations: &[Violation],
         (lost_at_ms, taken_ms): (u64, u64),
     ) -> Self {
-        let moved = |one: &&Seen| !matches!(one.what, What::Phone(PhoneSeen::Moved { .. }));
+        let moved = |one: &&Observation| {
+            !matches!(one.operation, Operation::Phone(PhoneObservation::Moved { .. }))
+        };
         let mut shown: BTreeMap<&str, u64> = BTreeMap::new();
-        for Seen { at_ms, what } in seen.iter().skip_while(moved) {
-            if let What::Shown(Shown { record, .. }) = what {
+        for Observation { at_ms, operation } in observations.iter().skip_while(moved) {
+            if let Operation::Shown(Shown { record, .. }) = operation {
                 shown.entry(record).or_insert(*at_ms);
             }
         }
@@ -122,22 +124,22 @@ mod tests {
 
     #[test]
     fn a_trip_is_readable_when_the_next_region_first_shows_it() {
-        let trip = TripId::mint(Slot(1), WallMs(1), 1);
+        let trip = TripId::generate(Slot(1), WallMs(1), 1);
         let shown = || {
-            What::Shown(Shown {
+            Operation::Shown(Shown {
                 record: format!("trip {trip}"),
-                asked_ms: 0,
+                sent_ms: 0,
                 step: 1,
                 state: String::new(),
             })
         };
         let seen = [
             (1_000, shown()),
-            (5_000, What::Phone(PhoneSeen::Moved { region: 2 })),
+            (5_000, Operation::Phone(PhoneObservation::Moved { region: 2 })),
             (5_500, shown()),
             (6_000, shown()),
         ];
-        let seen = seen.map(|(at_ms, what)| Seen { at_ms, what });
+        let seen = seen.map(|(at_ms, operation)| Observation { at_ms, operation });
         let trips = std::collections::BTreeSet::from([trip]);
         let lost = LostRegion { stored: trips.clone(), restored: trips, ..LostRegion::default() };
         let figures = RegionFigures::of(&seen, &lost, &[], (2_000, 3_000));

@@ -86,11 +86,12 @@ impl Report {
             self.ended.wall_ms as f64 / 1_000.0,
             run.seed
         );
-        let mut broken = faults(&self.harm, self.regions.as_ref());
-        broken.extend(run.planted.iter().map(|bug| format!("the nodes have the seeded bug {bug}")));
+        let mut violations = faults(&self.harm, self.regions.as_ref());
+        violations
+            .extend(run.seeded.iter().map(|bug| format!("the nodes have the seeded bug {bug}")));
         let sections: [Section; 4] = [
             ("The run", vec![setting]),
-            ("Broken on purpose", broken),
+            ("Broken on purpose", violations),
             ("Riders", self.riders()),
             ("The checker", self.proved()),
         ];

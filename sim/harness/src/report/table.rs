@@ -11,8 +11,8 @@ use proto::record::pricing::fare::{Currency, money};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// How many violations of each law are printed. The JSON has all of them.
-const SHOWN_PER_LAW: usize = 6;
+/// How many violations of each invariant are printed. The JSON has all of them.
+const SHOWN_PER_INVARIANT: usize = 6;
 /// Width of the table: enough for every row. A log file has no width of its own.
 const WIDTH: u16 = 110;
 
@@ -30,14 +30,14 @@ impl Report {
         format!("{table}\n{}", self.violation_lines())
     }
 
-    /// Returns the first violations of each law, a line each.
+    /// Returns the first violations of each invariant, a line each.
     pub(super) fn violation_lines(&self) -> String {
         let mut text = String::new();
         let mut shown = 0;
-        for (law, violations) in self.by_law() {
-            for violation in violations.iter().take(SHOWN_PER_LAW) {
+        for (invariant, violations) in self.by_invariant() {
+            for violation in violations.iter().take(SHOWN_PER_INVARIANT) {
                 // Writing to a string cannot fail.
-                let _infallible = writeln!(text, "VIOLATION {law}: {violation}");
+                let _infallible = writeln!(text, "VIOLATION {invariant}: {violation}");
                 shown += 1;
             }
         }
@@ -48,12 +48,12 @@ impl Report {
         text
     }
 
-    fn by_law(&self) -> BTreeMap<&'static str, Vec<&Violation>> {
-        let mut by_law: BTreeMap<&str, Vec<&Violation>> = BTreeMap::new();
+    fn by_invariant(&self) -> BTreeMap<&'static str, Vec<&Violation>> {
+        let mut by_invariant: BTreeMap<&str, Vec<&Violation>> = BTreeMap::new();
         for violation in &self.violations {
-            by_law.entry(violation.law()).or_default().push(violation);
+            by_invariant.entry(violation.invariant()).or_default().push(violation);
         }
-        by_law
+        by_invariant
     }
 
     /// Returns the rows of the table: a name and a value each.
@@ -119,7 +119,7 @@ impl Report {
             ping_period_ms,
             assumption,
             split_cells,
-            planted,
+            seeded,
         } = &self.run;
         row("city", format!("{city}: {requests} requests, {fleet} cars, seed {seed}"));
         let wall_s = self.ended.wall_ms as f64 / 1000.0;
@@ -149,8 +149,8 @@ impl Report {
             ),
         );
         self.harm.rows(row);
-        if let Some(fault) = planted {
-            row("planted fault", fault.clone());
+        if let Some(fault) = seeded {
+            row("seeded bug", fault.clone());
         }
     }
 
@@ -168,10 +168,12 @@ impl Report {
         }
         let mut why = Vec::new();
         if !self.violations.is_empty() {
-            let laws = self.by_law();
-            let laws = laws.iter().map(|(law, violations)| format!("{law} {}", violations.len()));
-            let laws = laws.collect::<Vec<_>>().join(", ");
-            why.push(format!("{} violations ({laws})", self.violations.len()));
+            let invariants = self.by_invariant();
+            let invariants = invariants
+                .iter()
+                .map(|(invariant, violations)| format!("{invariant} {}", violations.len()));
+            let invariants = invariants.collect::<Vec<_>>().join(", ");
+            why.push(format!("{} violations ({invariants})", self.violations.len()));
         }
         if self.ended.stuck_riders > 0 {
             why.push(format!(

@@ -4,7 +4,7 @@
 //! The agent reads an incident, thinks, and then closes it with the number of taps that they have
 //! read. Some callers press the button again meanwhile.
 
-use crate::history::IncidentSeen;
+use crate::history::IncidentObservation;
 use api::{Incident, IncidentState};
 use proto::IncidentId;
 use proto::units::MonoMs;
@@ -40,7 +40,7 @@ pub enum Act {
 pub enum Outcome {
     /// It had this result.
     Done(Box<Incident>),
-    /// It was refused, because the caller has pressed the button again, or got no answer.
+    /// It was refused, because the caller has pressed the button again, or got no response.
     Failed,
 }
 
@@ -75,12 +75,12 @@ const fn rank(state: IncidentState) -> u8 {
 pub struct Agent {
     cases: BTreeMap<IncidentId, Case>,
     hurries: bool,
-    seen: Vec<IncidentSeen>,
+    seen: Vec<IncidentObservation>,
 }
 
 impl Agent {
     /// Removes and returns what happened.
-    pub fn take_seen(&mut self) -> Vec<IncidentSeen> {
+    pub fn take_seen(&mut self) -> Vec<IncidentObservation> {
         std::mem::take(&mut self.seen)
     }
 
@@ -94,7 +94,7 @@ impl Agent {
         self.cases.values().all(|case| case.row.state == IncidentState::Closed)
     }
 
-    /// Reads an incident in a list, in the stream, or in an answer. Ignores what is older than the
+    /// Reads an incident in a list, in the stream, or in a response. Ignores what is older than the
     /// last reading, because some nodes learn of changes later.
     pub fn read(&mut self, row: Incident, now: MonoMs) {
         let incident = row.incident_id;
@@ -114,7 +114,7 @@ impl Agent {
             case.row = row;
         }
         if must_call && !std::mem::replace(&mut case.must_call, true) {
-            self.seen.push(IncidentSeen::TaskShown { incident });
+            self.seen.push(IncidentObservation::TaskShown { incident });
         }
     }
 
@@ -128,7 +128,7 @@ impl Agent {
             Some((*incident, act))
         });
         if let Some((incident, Act::Close(taps))) = due {
-            self.seen.push(IncidentSeen::CloseAsked { incident, taps });
+            self.seen.push(IncidentObservation::CloseRequested { incident, taps });
         }
         due
     }
@@ -140,7 +140,7 @@ impl Agent {
             Outcome::Done(row) => {
                 case.next_at = Some(now);
                 if let Act::Close(taps) = act {
-                    self.seen.push(IncidentSeen::CloseAcked { incident, taps });
+                    self.seen.push(IncidentObservation::CloseAcked { incident, taps });
                 }
                 self.read(*row, now);
             }
@@ -225,7 +225,7 @@ mod tests {
         agent.read(row(IncidentState::Open, 1, &[]), MonoMs(1_100));
         assert_eq!(agent.next(MonoMs(1_100)), None);
         agent.read(row(IncidentState::Acknowledged, 1, &[3]), MonoMs(5_100));
-        assert_eq!(agent.take_seen(), [IncidentSeen::TaskShown { incident: ID }]);
+        assert_eq!(agent.take_seen(), [IncidentObservation::TaskShown { incident: ID }]);
         assert_eq!(agent.next(MonoMs(5_100)), Some((ID, Act::Finish(3))));
         agent.ended(ID, Act::Finish(3), done(IncidentState::Acknowledged, 1), MonoMs(5_200));
         assert_eq!((agent.next(MonoMs(12_000)), agent.is_idle()), (None, false));
@@ -236,9 +236,9 @@ mod tests {
         assert_eq!(agent.next(MonoMs(13_600)), None);
         assert_eq!(agent.next(MonoMs(14_600)), Some((ID, Act::Close(2))));
         agent.ended(ID, Act::Close(2), done(IncidentState::Closed, 2), MonoMs(14_700));
-        let asked = |taps| IncidentSeen::CloseAsked { incident: ID, taps };
-        let acked = IncidentSeen::CloseAcked { incident: ID, taps: 2 };
-        assert_eq!(agent.take_seen(), [asked(1), asked(2), acked]);
+        let requested = |taps| IncidentObservation::CloseRequested { incident: ID, taps };
+        let acked = IncidentObservation::CloseAcked { incident: ID, taps: 2 };
+        assert_eq!(agent.take_seen(), [requested(1), requested(2), acked]);
         assert!(agent.is_idle() && agent.next(MonoMs(60_000)).is_none());
     }
 

@@ -1,7 +1,7 @@
 //! A simulated caller: presses the emergency button, and moves. The phone sends what `proto` says.
 //! Time is given, so that the deterministic simulation uses the same callers.
 
-use crate::history::IncidentSeen;
+use crate::history::IncidentObservation;
 use api::client::{SosLog, SosRequest};
 use api::{IncidentState, SosCaller, SosRaised, SosReceipt};
 use proto::units::{MonoMs, Point, WallMs};
@@ -24,9 +24,9 @@ const PAUSE_MAX_MS: u64 = 500;
 /// The phone number of all callers. Nothing that a driver gets may contain it.
 pub const CALLER_PHONE: &str = "+999 555 0911";
 
-/// The receipt of a request. If it was refused or got no answer, the pause that the refusal asks
+/// The receipt of a request. If it was refused or got no response, the pause that the refusal calls
 /// for, in milliseconds.
-pub type SosAnswer = Result<SosReceipt, Option<u64>>;
+pub type SosResponse = Result<SosReceipt, Option<u64>>;
 
 /// What a caller will do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl CallerPlan {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Step {
     Send(SosRequest),
-    /// It waits for this many milliseconds, or for an answer.
+    /// It waits for this many milliseconds, or for a response.
     Wait(u64),
     /// It has nothing more to do.
     Done,
@@ -69,17 +69,17 @@ pub struct Caller {
     at: Point,
     began: MonoMs,
     next_position: MonoMs,
-    /// The taps that no answer has confirmed, by the numbers of their entries.
+    /// The taps that no response has confirmed, by the numbers of their entries.
     waiting: BTreeSet<u32>,
     hurries: bool,
     broke: bool,
     /// What happened since it was last taken.
-    seen: Vec<IncidentSeen>,
+    seen: Vec<IncidentObservation>,
 }
 
 impl Caller {
     /// Creates a caller who presses the button at the first step. Of all `listeners`, the phone
-    /// asks number `first` first.
+    /// tries number `first` first.
     pub fn new(
         incident: IncidentId,
         (listeners, first): (usize, usize),
@@ -107,7 +107,7 @@ impl Caller {
     }
 
     /// Removes and returns what happened.
-    pub fn take_seen(&mut self) -> Vec<IncidentSeen> {
+    pub fn take_seen(&mut self) -> Vec<IncidentObservation> {
         std::mem::take(&mut self.seen)
     }
 
@@ -146,7 +146,7 @@ impl Caller {
         if self.log.is_finished() && !self.is_active(now) {
             let incident = self.incident();
             let entries = u32::try_from(self.log.entries().len()).unwrap_or(u32::MAX);
-            self.seen.push(IncidentSeen::Forgot { incident, entries });
+            self.seen.push(IncidentObservation::Forgot { incident, entries });
             // Nothing follows.
             self.broke = true;
             return Step::Done;
@@ -176,11 +176,15 @@ impl Caller {
         };
         let raised = SosRaised { caller: Some(caller), ..SosRaised::at(self.at) };
         let closed =
-            |answer: &SosReceipt| answer.state == IncidentState::Closed && answer.copies >= 2;
+            |response: &SosReceipt| response.state == IncidentState::Closed && response.copies >= 2;
         let reopens = self.log.receipt().is_some_and(closed);
         let entry = self.log.tap(wall, raised, now).n;
         self.waiting.insert(entry);
-        self.seen.push(IncidentSeen::Tapped { incident: self.log.incident(), entry, reopens });
+        self.seen.push(IncidentObservation::Tapped {
+            incident: self.log.incident(),
+            entry,
+            reopens,
+        });
     }
 
     /// Moves a few metres north.
@@ -191,27 +195,27 @@ impl Caller {
         }
     }
 
-    /// Takes the answer to a request.
-    pub fn answered(&mut self, request: &SosRequest, answer: SosAnswer) {
+    /// Takes the response to a request.
+    pub fn responded(&mut self, request: &SosRequest, response: SosResponse) {
         if self.broke {
             return;
         }
-        let receipt = match answer {
+        let receipt = match response {
             Ok(receipt) => receipt,
-            Err(asked_ms) => return self.log.failed(asked_ms),
+            Err(sent_ms) => return self.log.failed(sent_ms),
         };
         let incident = self.incident();
         let entries: Vec<u32> = request.upload.entries.iter().map(|entry| entry.n).collect();
         for entry in &entries {
             if self.waiting.remove(entry) {
-                self.seen.push(IncidentSeen::TapAcked { incident, entry: *entry });
+                self.seen.push(IncidentObservation::TapAcked { incident, entry: *entry });
             }
         }
         if self.plan.breaks && receipt.copies >= 2 && receipt.missing.is_empty() {
             self.broke = true;
-            self.seen.push(IncidentSeen::Broke { incident, entries });
+            self.seen.push(IncidentObservation::Broke { incident, entries });
         }
-        self.log.answered(request, receipt);
+        self.log.responded(request, receipt);
     }
 }
 
@@ -226,19 +230,19 @@ mod tests {
         Caller::new(INCIDENT, (3, 1), (at, None), plan, MonoMs(0))
     }
 
-    fn receipt(copies: u32, state: IncidentState) -> SosAnswer {
+    fn receipt(copies: u32, state: IncidentState) -> SosResponse {
         Ok(SosReceipt { incident_id: INCIDENT, state, copies, missing: vec![], address: None })
     }
 
-    /// Lets a caller act until `until_ms`. Each request is answered at once.
-    fn act(caller: &mut Caller, until_ms: u64, answer: &SosAnswer) -> Vec<u32> {
+    /// Lets a caller act until `until_ms`. Each request gets its response at once.
+    fn act(caller: &mut Caller, until_ms: u64, response: &SosResponse) -> Vec<u32> {
         let mut sent = Vec::new();
         let mut now = MonoMs(0);
         while now.0 < until_ms {
             match caller.step(now, WallMs(now.0)) {
                 Step::Send(request) => {
                     sent.extend(request.upload.entries.iter().map(|entry| entry.n));
-                    caller.answered(&request, answer.clone());
+                    caller.responded(&request, response.clone());
                 }
                 Step::Wait(ms) => now = now.plus_ms(ms),
                 Step::Done => break,
@@ -256,17 +260,21 @@ mod tests {
         assert!(numbers.iter().copied().eq(0..22), "two taps and 20 positions: {sent:?}");
         let seen = caller.take_seen();
         let incident = INCIDENT;
-        assert_eq!(seen[0], IncidentSeen::Tapped { incident, entry: 0, reopens: false });
-        assert_eq!(seen[1], IncidentSeen::TapAcked { incident, entry: 0 });
-        let taps = seen.iter().filter(|it| matches!(it, IncidentSeen::Tapped { .. })).count();
-        assert_eq!((taps, seen.last()), (2, Some(&IncidentSeen::Forgot { incident, entries: 22 })));
+        assert_eq!(seen[0], IncidentObservation::Tapped { incident, entry: 0, reopens: false });
+        assert_eq!(seen[1], IncidentObservation::TapAcked { incident, entry: 0 });
+        let taps =
+            seen.iter().filter(|it| matches!(it, IncidentObservation::Tapped { .. })).count();
+        assert_eq!(
+            (taps, seen.last()),
+            (2, Some(&IncidentObservation::Forgot { incident, entries: 22 }))
+        );
     }
 
     #[test]
-    fn a_phone_that_all_listeners_refuse_waits_as_long_as_they_ask() {
-        let requests = |asked_ms| {
+    fn a_phone_that_all_listeners_refuse_waits_as_long_as_they_say() {
+        let requests = |sent_ms| {
             let mut caller = caller(CallerPlan { moves_ms: 0, again_ms: None, breaks: false });
-            act(&mut caller, 2_000, &Err(asked_ms)).len()
+            act(&mut caller, 2_000, &Err(sent_ms)).len()
         };
         assert_eq!(requests(Some(2_000)), 3, "the tap once to each listener");
         assert!(requests(None) > 3);
@@ -276,12 +284,17 @@ mod tests {
     fn a_phone_breaks_when_two_disks_have_its_entries() {
         let mut caller = caller(CallerPlan { moves_ms: 10_000, again_ms: None, breaks: true });
         act(&mut caller, 1_200, &receipt(1, IncidentState::Open));
-        assert!(!caller.take_seen().iter().any(|it| matches!(it, IncidentSeen::Broke { .. })));
+        assert!(
+            !caller.take_seen().iter().any(|it| matches!(it, IncidentObservation::Broke { .. }))
+        );
         let Step::Send(request) = caller.step(MonoMs(2_300), WallMs(2_300)) else { panic!() };
-        caller.answered(&request, receipt(2, IncidentState::Open));
+        caller.responded(&request, receipt(2, IncidentState::Open));
         let entries: Vec<u32> = request.upload.entries.iter().map(|entry| entry.n).collect();
-        assert!(!entries.is_empty() && !entries.contains(&0), "the tap was answered before");
-        assert_eq!(caller.take_seen(), [IncidentSeen::Broke { incident: INCIDENT, entries }]);
+        assert!(!entries.is_empty() && !entries.contains(&0), "the tap got its response before");
+        assert_eq!(
+            caller.take_seen(),
+            [IncidentObservation::Broke { incident: INCIDENT, entries }]
+        );
         assert_eq!(caller.step(MonoMs(2_301), WallMs(2_301)), Step::Done);
     }
 
@@ -293,7 +306,9 @@ mod tests {
         caller.hurry(WallMs(1_000));
         act(&mut caller, 60_000, &receipt(2, IncidentState::Closed));
         let seen = caller.take_seen();
-        let Some(IncidentSeen::Forgot { entries, .. }) = seen.last() else { panic!("{seen:?}") };
+        let Some(IncidentObservation::Forgot { entries, .. }) = seen.last() else {
+            panic!("{seen:?}")
+        };
         assert!(*entries < 5, "{entries}");
     }
 }

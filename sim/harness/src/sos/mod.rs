@@ -17,11 +17,11 @@ mod rides;
 mod support;
 
 pub use agent::{Act, Agent, Outcome};
-pub use caller::{CALLER_PHONE, Caller, CallerPlan, SosAnswer, Step};
+pub use caller::{CALLER_PHONE, Caller, CallerPlan, SosResponse, Step};
 
 use crate::city::synthetic::middles;
 use crate::clients::addresses::NodeAddresses;
-use crate::history::{History, IncidentSeen, Read, Seen, What};
+use crate::history::{History, IncidentObservation, Observation, Operation, Read};
 use crate::random::SeededRng;
 use crate::sos::centre::{Alarm, CentreServer};
 use crate::sos::records::{AlarmLine, IncidentsAtEnd};
@@ -55,7 +55,7 @@ const TASKS_MAX: usize = 1_024;
 /// The emergencies of a run.
 #[derive(Debug)]
 pub(crate) struct Emergencies {
-    doors: NodeAddresses,
+    addresses: NodeAddresses,
     listeners: NodeAddresses,
     centre: Arc<CentreServer>,
     phones: Arc<Phones>,
@@ -70,10 +70,10 @@ pub(crate) struct Emergencies {
 }
 
 impl Emergencies {
-    /// Creates the phones and the support team of a run. `doors` are the nodes' addresses for all
-    /// clients, and `listeners` those for emergencies.
+    /// Creates the phones and the support team of a run. `addresses` are the nodes' addresses for
+    /// all clients, and `listeners` those for emergencies.
     pub(crate) fn new(
-        (doors, listeners): (NodeAddresses, NodeAddresses),
+        (addresses, listeners): (NodeAddresses, NodeAddresses),
         centre: Arc<CentreServer>,
         history: &Arc<History>,
         clock: &Arc<dyn Clock>,
@@ -83,9 +83,9 @@ impl Emergencies {
         Ok(Self {
             phones: Arc::new(phones),
             support: Support::new(&listeners, Arc::clone(history), Arc::clone(clock), seed)?,
-            reach: ReachWatch::new(doors.clone(), Arc::clone(history))?,
+            reach: ReachWatch::new(addresses.clone(), Arc::clone(history))?,
             http: reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(2)).build()?,
-            doors,
+            addresses,
             listeners,
             centre,
             history: Arc::clone(history),
@@ -109,7 +109,7 @@ impl Emergencies {
 
     async fn callers(&self, times_ms: impl Iterator<Item = u64>, over: &AtomicBool) {
         let (hurry, hurries) = watch::channel(false);
-        let mut dice = SeededRng::of(self.seed, "emergencies");
+        let mut rng = SeededRng::of(self.seed, "emergencies");
         let mut rides = Rides::default();
         let mut tasks = JoinSet::new();
         let began = self.clock.mono();
@@ -123,7 +123,7 @@ impl Emergencies {
             while tasks.try_join_next().is_some() {}
             if tasks.len() < TASKS_MAX {
                 rides.update(&self.history);
-                self.raise(number, &mut rides, &mut dice, &hurries, &mut tasks);
+                self.raise(number, &mut rides, &mut rng, &hurries, &mut tasks);
             }
         }
         while !over.load(Ordering::Relaxed) {
@@ -143,40 +143,41 @@ impl Emergencies {
         }
     }
 
-    /// Lets a rider press the button. Each phone begins with the next seat.
+    /// Lets a rider press the button. Each phone begins with the next node index.
     fn raise(
         &self,
         number: usize,
         rides: &mut Rides,
-        dice: &mut SeededRng,
+        rng: &mut SeededRng,
         hurries: &watch::Receiver<bool>,
         tasks: &mut JoinSet<()>,
     ) {
-        let ride = rides.take(dice);
+        let ride = rides.take(rng);
         let trip: Option<TripId> = ride.map(|ride| ride.trip);
         let (lat, lng) = middles()[0];
         let Ok(at) = Point::from_degrees(lat, lng) else { return };
-        let incident = IncidentId::from_raw(dice.key().0);
-        let plan = CallerPlan::random(number, |n| dice.below(n));
-        let listeners = (self.listeners.seats(), number);
+        let incident = IncidentId::from_raw(rng.key().0);
+        let plan = CallerPlan::random(number, |n| rng.below(n));
+        let listeners = (self.listeners.node_count(), number);
         let caller = Caller::new(incident, listeners, (at, trip), plan, self.clock.mono());
         let rider = ride.map(|ride| ride.rider);
         tasks.spawn(Arc::clone(&self.phones).call(caller, rider, hurries.clone()));
         if let Some(ride) = ride {
             let history = Arc::clone(&self.history);
             let about = (ride, incident);
-            tasks.spawn(spy(self.http.clone(), self.doors.clone(), history, about, dice.fork()));
+            tasks.spawn(spy(self.http.clone(), self.addresses.clone(), history, about, rng.fork()));
         }
     }
 
-    /// Reads everything back, after all faults have ended. `names` has the nodes' names by seat.
+    /// Reads everything back, after all faults have ended. `names` has the nodes' names by node
+    /// index.
     pub(crate) async fn records(&self, names: Vec<String>) -> IncidentsAtEnd {
         let finished = *self.finished.lock();
         let gone_ms = finished.map_or(0, |at| self.clock.mono().since(at));
         sleep(Duration::from_millis(MERGED_WITHIN_MS.saturating_sub(gone_ms))).await;
         let incidents = tapped(&self.history.read());
         let unread: BTreeMap<_, _> =
-            names.iter().map(|name| (name.clone(), Read::NoAnswer)).collect();
+            names.iter().map(|name| (name.clone(), Read::NoResponse)).collect();
         let nodes = read_nodes(&self.listeners, names, &incidents, &self.clock).await;
         IncidentsAtEnd {
             nodes: nodes.unwrap_or(unread),
@@ -198,9 +199,11 @@ impl Emergencies {
 }
 
 /// Returns all incidents of a history.
-fn tapped(seen: &[Seen]) -> BTreeSet<IncidentId> {
-    let taps = seen.iter().filter_map(|Seen { what, .. }| {
-        let What::Incident(IncidentSeen::Tapped { incident, .. }) = what else { return None };
+fn tapped(seen: &[Observation]) -> BTreeSet<IncidentId> {
+    let taps = seen.iter().filter_map(|Observation { operation, .. }| {
+        let Operation::Incident(IncidentObservation::Tapped { incident, .. }) = operation else {
+            return None;
+        };
         Some(*incident)
     });
     taps.collect()

@@ -1,9 +1,9 @@
-//! Sends what a caller's phone decides to send, and takes the answers. Many requests may be under
+//! Sends what a caller's phone decides to send, and takes the responses. Many requests may be under
 //! way at once.
 
-use super::caller::{Caller, SosAnswer, Step};
+use super::caller::{Caller, SosResponse, Step};
 use crate::clients::addresses::NodeAddresses;
-use crate::history::{History, IncidentSeen, What};
+use crate::history::{History, IncidentObservation, Operation};
 use api::Problem;
 use api::client::SosRequest;
 use proto::units::Clock;
@@ -15,9 +15,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// How long a phone waits for a connection, and for an answer. Long before, it asks the next node.
+/// How long a phone waits for a connection, and for a response. Long before, it tries the next
+/// node.
 const CONNECT_WITHIN: Duration = Duration::from_secs(1);
-const ANSWER_WITHIN: Duration = Duration::from_millis(2_500);
+const RESPONSE_WITHIN: Duration = Duration::from_millis(2_500);
 
 /// What all phones of callers share.
 #[derive(Debug)]
@@ -38,7 +39,7 @@ impl Phones {
             .no_proxy()
             .tcp_nodelay(true)
             .connect_timeout(CONNECT_WITHIN)
-            .timeout(ANSWER_WITHIN)
+            .timeout(RESPONSE_WITHIN)
             .build()?;
         Ok(Self { http, listeners, history, clock })
     }
@@ -50,7 +51,7 @@ impl Phones {
         rider: Option<RiderId>,
         hurries: watch::Receiver<bool>,
     ) {
-        let mut answers: JoinSet<(SosRequest, SosAnswer)> = JoinSet::new();
+        let mut responses: JoinSet<(SosRequest, SosResponse)> = JoinSet::new();
         loop {
             if *hurries.borrow() {
                 caller.hurry(self.clock.wall());
@@ -62,14 +63,14 @@ impl Phones {
                 Step::Send(request) => {
                     let phones = Arc::clone(&self);
                     let incident = caller.incident();
-                    answers.spawn(async move {
-                        let answer = phones.send(incident, &request, rider).await;
-                        (request, answer)
+                    responses.spawn(async move {
+                        let response = phones.send(incident, &request, rider).await;
+                        (request, response)
                     });
                 }
                 Step::Wait(ms) => tokio::select! {
-                    Some(Ok((request, answer))) = answers.join_next() => {
-                        caller.answered(&request, answer);
+                    Some(Ok((request, response))) = responses.join_next() => {
+                        caller.responded(&request, response);
                         self.note(caller.take_seen());
                     }
                     () = sleep(Duration::from_millis(ms)) => {}
@@ -78,8 +79,8 @@ impl Phones {
         }
     }
 
-    fn note(&self, seen: Vec<IncidentSeen>) {
-        seen.into_iter().for_each(|seen| self.history.note(What::Incident(seen)));
+    fn note(&self, seen: Vec<IncidentObservation>) {
+        seen.into_iter().for_each(|seen| self.history.note(Operation::Incident(seen)));
     }
 
     /// Sends a request once.
@@ -88,7 +89,7 @@ impl Phones {
         incident: IncidentId,
         request: &SosRequest,
         rider: Option<RiderId>,
-    ) -> SosAnswer {
+    ) -> SosResponse {
         let listener = self.listeners.at(request.listener);
         let sent = self.http.post(format!("http://{listener}/v1/sos/{incident}"));
         let sent = match rider {
@@ -97,9 +98,9 @@ impl Phones {
         };
         let Ok(body) = serde_json::to_vec(&request.upload) else { return Err(None) };
         let sent = sent.header(CONTENT_TYPE, "application/json").body(body).send().await;
-        let Ok(answer) = sent else { return Err(None) };
-        let is_accepted = answer.status().is_success();
-        let Ok(body) = answer.bytes().await else { return Err(None) };
+        let Ok(response) = sent else { return Err(None) };
+        let is_accepted = response.status().is_success();
+        let Ok(body) = response.bytes().await else { return Err(None) };
         if is_accepted {
             return serde_json::from_slice(&body).map_err(|_| None);
         }

@@ -1,4 +1,4 @@
-//! Records when clients reach each node. Only while they do must the emergency service answer. The
+//! Records when clients reach each node. Only while they do must the emergency service respond. The
 //! check uses the listener for all clients, so a service that stands still has no excuse.
 
 use crate::clients::addresses::NodeAddresses;
@@ -14,21 +14,21 @@ use tokio::time::sleep;
 /// The pause between two checks of a node. A killed node takes longer to come back.
 const PAUSE: Duration = Duration::from_millis(200);
 /// A node that takes longer does not serve.
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const RESPONSE_WITHIN: Duration = Duration::from_secs(1);
 
 /// Checks all nodes.
 #[derive(Debug)]
 pub(super) struct ReachWatch {
     http: reqwest::Client,
-    doors: NodeAddresses,
+    addresses: NodeAddresses,
     history: Arc<History>,
     reach: Mutex<Reach>,
 }
 
 impl ReachWatch {
-    pub(super) fn new(doors: NodeAddresses, history: Arc<History>) -> reqwest::Result<Self> {
-        let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_WITHIN).build()?;
-        Ok(Self { http, doors, history, reach: Mutex::default() })
+    pub(super) fn new(addresses: NodeAddresses, history: Arc<History>) -> reqwest::Result<Self> {
+        let http = reqwest::Client::builder().no_proxy().timeout(RESPONSE_WITHIN).build()?;
+        Ok(Self { http, addresses, history, reach: Mutex::default() })
     }
 
     /// Returns the results so far.
@@ -38,21 +38,25 @@ impl ReachWatch {
 
     /// Checks all nodes until it is dropped.
     pub(super) async fn watch(&self) -> Infallible {
-        select_all((0..self.doors.seats()).map(|seat| Box::pin(self.watch_one(seat)))).await.0
+        select_all(
+            (0..self.addresses.node_count()).map(|node_index| Box::pin(self.watch_one(node_index))),
+        )
+        .await
+        .0
     }
 
-    async fn watch_one(&self, seat: usize) -> Infallible {
+    async fn watch_one(&self, node_index: usize) -> Infallible {
         // When the last successful check began.
         let mut since_ms = None;
         loop {
-            let asked_ms = self.history.now_ms();
-            let url = format!("http://{}/healthz", self.doors.at(seat));
-            let answer = self.http.get(url).send().await;
-            if !answer.is_ok_and(|answer| answer.status().is_success()) {
+            let sent_ms = self.history.now_ms();
+            let url = format!("http://{}/healthz", self.addresses.at(node_index));
+            let response = self.http.get(url).send().await;
+            if !response.is_ok_and(|response| response.status().is_success()) {
                 since_ms = None;
-            } else if let Some(from_ms) = since_ms.replace(asked_ms) {
+            } else if let Some(from_ms) = since_ms.replace(sent_ms) {
                 let mut reach = self.reach.lock();
-                reach.served(seat, from_ms, asked_ms);
+                reach.served(node_index, from_ms, sent_ms);
             }
             sleep(PAUSE).await;
         }

@@ -1,6 +1,6 @@
 //! Reads all incidents back from each node.
 
-use crate::clients::addresses::{Door, NodeAddresses};
+use crate::clients::addresses::{NodeAddresses, OneAddress};
 use crate::clients::client::client_of;
 use crate::history::Read;
 use crate::sos::records::IncidentAtEnd;
@@ -14,21 +14,22 @@ use std::sync::Arc;
 /// The most reads of a node at the same time.
 const READERS: usize = 16;
 /// The limits of each read. All faults have ended.
-const PATIENCE: RetryPolicy = RetryPolicy { tries: 20, within_ms: 20_000, try_ms: 5_000 };
+const RETRY_POLICY: RetryPolicy = RetryPolicy { tries: 20, within_ms: 20_000, try_ms: 5_000 };
 
 /// The incidents that a node shows.
 pub(crate) type Shown = BTreeMap<IncidentId, IncidentAtEnd>;
 
-/// Reads these incidents from the node in each seat. `names` has their names.
+/// Reads these incidents from the node at each node index. `names` has their names.
 pub(crate) async fn read_nodes(
-    doors: &NodeAddresses,
+    addresses: &NodeAddresses,
     names: Vec<String>,
     incidents: &BTreeSet<IncidentId>,
     clock: &Arc<dyn Clock>,
 ) -> Result<BTreeMap<String, Read<Shown>>, BuildError> {
     let mut nodes = BTreeMap::new();
-    for (seat, name) in names.into_iter().enumerate() {
-        let api = client_of(Door(doors.clone(), seat), PATIENCE, Arc::clone(clock))?;
+    for (node_index, name) in names.into_iter().enumerate() {
+        let api =
+            client_of(OneAddress(addresses.clone(), node_index), RETRY_POLICY, Arc::clone(clock))?;
         nodes.insert(name, read_node(&api, incidents).await);
     }
     Ok(nodes)
@@ -43,7 +44,7 @@ async fn read_node(api: &Client, incidents: &BTreeSet<IncidentId>) -> Read<Shown
         match read {
             Ok(Some(at_end)) => drop(shown.insert(incident, at_end)),
             Ok(None) => {}
-            Err(_no_answer) => return Read::NoAnswer,
+            Err(_no_response) => return Read::NoResponse,
         }
     }
     Read::Is(shown)

@@ -1,5 +1,5 @@
 //! What nodes and the dispatch centre have about emergencies at the end of a run, and when nodes
-//! served: the evidence for the laws of [`crate::checker::incidents`].
+//! served: the evidence for the invariants of [`crate::checker::incidents`].
 
 use crate::history::Read;
 use api::{IncidentDetails, IncidentState};
@@ -44,8 +44,8 @@ pub struct Reach(BTreeMap<usize, Vec<(u64, u64)>>);
 impl Reach {
     /// Records that a node served without a break between these times. The calls for one node must
     /// be in order of time.
-    pub fn served(&mut self, seat: usize, from_ms: u64, to_ms: u64) {
-        let times = self.0.entry(seat).or_default();
+    pub fn served(&mut self, node_index: usize, from_ms: u64, to_ms: u64) {
+        let times = self.0.entry(node_index).or_default();
         match times.last_mut() {
             Some((_, end)) if *end >= from_ms => *end = to_ms.max(*end),
             Some(_) | None => times.push((from_ms, to_ms)),
@@ -82,8 +82,10 @@ mod tests {
     #[test]
     fn only_an_unbroken_time_of_one_node_counts() {
         let mut reach = Reach::default();
-        for (seat, from_ms, to_ms) in [(0, 0, 100), (0, 100, 200), (0, 500, 900), (1, 150, 450)] {
-            reach.served(seat, from_ms, to_ms);
+        for (node_index, from_ms, to_ms) in
+            [(0, 0, 100), (0, 100, 200), (0, 500, 900), (1, 150, 450)]
+        {
+            reach.served(node_index, from_ms, to_ms);
         }
         assert_eq!(reach.first_after(0, 150), Some(150));
         assert_eq!(reach.first_after(100, 150), Some(300), "by the other node");

@@ -3,7 +3,7 @@
 
 use super::caller::CALLER_PHONE;
 use crate::clients::addresses::NodeAddresses;
-use crate::history::{History, IncidentSeen, Seen, Step, What};
+use crate::history::{History, IncidentObservation, Observation, Operation, Step};
 use crate::random::SeededRng;
 use proto::{BookingId, DriverId, IncidentId, RiderId, TripId};
 use std::collections::BTreeMap;
@@ -37,16 +37,16 @@ impl Rides {
     pub(super) fn update(&mut self, history: &History) {
         let news = history.after(self.known);
         self.known += news.len();
-        for Seen { what, .. } in news {
-            if let What::BookingAcked { booking, rider, .. } = what {
+        for Observation { operation, .. } in news {
+            if let Operation::BookingAcked { booking, rider, .. } = operation {
                 self.riders.insert(booking, rider);
-            } else if let What::AcceptAcked { booking, trip, driver, .. } = what
+            } else if let Operation::AcceptAcked { booking, trip, driver, .. } = operation
                 && let Some(rider) = self.riders.get(&booking).copied()
             {
                 self.rides.insert(trip, Ride { rider, driver, booking, trip });
-            } else if let What::StepAsked { trip, step: Step::End, .. } = what {
+            } else if let Operation::StepRequested { trip, step: Step::End, .. } = operation {
                 self.rides.remove(&trip);
-            } else if let What::CancelAsked { booking } = what {
+            } else if let Operation::CancelRequested { booking } = operation {
                 self.rides.retain(|_, ride| ride.booking != booking);
             }
         }
@@ -54,8 +54,8 @@ impl Rides {
 
     /// Removes and returns a random one, so that each rider calls once a ride. `None` if there is
     /// none.
-    pub(super) fn take(&mut self, dice: &mut SeededRng) -> Option<Ride> {
-        let trip = *self.rides.keys().nth(dice.below(self.rides.len()))?;
+    pub(super) fn take(&mut self, rng: &mut SeededRng) -> Option<Ride> {
+        let trip = *self.rides.keys().nth(rng.below(self.rides.len()))?;
         self.rides.remove(&trip)
     }
 }
@@ -63,10 +63,10 @@ impl Rides {
 /// Reads what the app of a driver shows, and records it if it mentions the emergency of the rider.
 pub(super) async fn spy(
     http: reqwest::Client,
-    doors: NodeAddresses,
+    addresses: NodeAddresses,
     history: Arc<History>,
     (ride, incident): (Ride, IncidentId),
-    mut dice: SeededRng,
+    mut rng: SeededRng,
 ) {
     sleep(LOOKS_AFTER).await;
     let Ride { driver, booking, trip, .. } = ride;
@@ -77,14 +77,14 @@ pub(super) async fn spy(
         format!("/v1/drivers/{driver}/offers"),
     ];
     for path in paths {
-        let url = format!("http://{}{path}", doors.at(dice.below(doors.seats())));
-        let asked = http.get(url).header("x-driver-id", driver.to_string()).send().await;
-        // A node that does not answer tells nothing.
-        let Ok(answer) = asked else { continue };
-        let text = answer.text().await.unwrap_or_default();
+        let url = format!("http://{}{path}", addresses.at(rng.below(addresses.node_count())));
+        let requested = http.get(url).header("x-driver-id", driver.to_string()).send().await;
+        // A node that does not respond tells nothing.
+        let Ok(response) = requested else { continue };
+        let text = response.text().await.unwrap_or_default();
         if text.contains(&incident.to_string()) || text.contains(CALLER_PHONE) {
             let what = format!("GET {path} shows driver {driver} the emergency of their rider");
-            history.note(What::Incident(IncidentSeen::Leaked { what }));
+            history.note(Operation::Incident(IncidentObservation::Leaked { what }));
         }
     }
 }
@@ -100,22 +100,22 @@ mod tests {
         let history = History::begin(Arc::new(SystemClock::new()));
         let rider = RiderId::from_raw(1);
         let driver = DriverId::from_raw(2);
-        let booking = BookingId::mint(Slot(1), WallMs(1), 1);
-        let trip = |n| TripId::mint(Slot(1), WallMs(1), n);
-        let offer = OfferId::mint(Slot(1), WallMs(1), 1);
-        let accept = |n| What::AcceptAcked { offer, booking, trip: trip(n), driver };
+        let booking = BookingId::generate(Slot(1), WallMs(1), 1);
+        let trip = |n| TripId::generate(Slot(1), WallMs(1), n);
+        let offer = OfferId::generate(Slot(1), WallMs(1), 1);
+        let accept = |n| Operation::AcceptAcked { offer, booking, trip: trip(n), driver };
         let mut rides = Rides::default();
         let mut now = || {
             rides.update(&history);
             rides.take(&mut SeededRng::of(1, "rides"))
         };
-        history.note(What::BookingAcked { booking, rider, asked_ms: 0 });
+        history.note(Operation::BookingAcked { booking, rider, sent_ms: 0 });
         assert_eq!(now(), None);
         history.note(accept(1));
         assert_eq!(now(), Some(Ride { rider, driver, booking, trip: trip(1) }));
         assert_eq!(now(), None);
         history.note(accept(2));
-        history.note(What::StepAsked { trip: trip(2), driver, step: Step::End });
+        history.note(Operation::StepRequested { trip: trip(2), driver, step: Step::End });
         assert_eq!(now(), None);
     }
 }

@@ -2,9 +2,9 @@
 //! requests of the [`Agent`].
 
 use super::agent::{Act, Agent, Outcome};
-use crate::clients::addresses::{Door, NodeAddresses};
+use crate::clients::addresses::{NodeAddresses, OneAddress};
 use crate::clients::client::client_of;
-use crate::history::{History, What};
+use crate::history::{History, Operation};
 use crate::random::SeededRng;
 use api::Incident;
 use api::client::{BuildError, Client, RetryPolicy};
@@ -22,8 +22,8 @@ use tokio::time::sleep;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The limits of such a read.
 const ONE_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 1_000, try_ms: 1_000 };
-/// The limits of a request of an agent. A node that waits for a second copy answers after 400 ms.
-const PATIENCE: RetryPolicy = RetryPolicy { tries: 8, within_ms: 5_000, try_ms: 1_000 };
+/// The limits of a request of an agent. A node that waits for a second copy responds after 400 ms.
+const RETRY_POLICY: RetryPolicy = RetryPolicy { tries: 8, within_ms: 5_000, try_ms: 1_000 };
 /// The most pages of a list. A page has 100 incidents, and some dozens are open at a time.
 const PAGES_MAX: usize = 20;
 /// How often the agent looks for something to do, and the most requests at the same time.
@@ -36,8 +36,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(super) struct Support {
     agent: Mutex<Agent>,
-    /// For each seat, a client that uses only its node.
-    seats: Vec<Client>,
+    /// For each node index, a client that uses only its node.
+    node_indexes: Vec<Client>,
     /// A client that uses any node.
     api: Client,
     history: Arc<History>,
@@ -47,15 +47,17 @@ pub(super) struct Support {
 
 impl Support {
     pub(super) fn new(
-        doors: &NodeAddresses,
+        addresses: &NodeAddresses,
         history: Arc<History>,
         clock: Arc<dyn Clock>,
         seed: u64,
     ) -> Result<Self, BuildError> {
-        let one = |seat| client_of(Door(doors.clone(), seat), ONE_TRY, Arc::clone(&clock));
-        let seats = (0..doors.seats()).map(one).collect::<Result<_, _>>()?;
-        let api = client_of(doors.clone(), PATIENCE, Arc::clone(&clock))?;
-        Ok(Self { agent: Mutex::default(), seats, api, history, clock, seed })
+        let one = |node_index| {
+            client_of(OneAddress(addresses.clone(), node_index), ONE_TRY, Arc::clone(&clock))
+        };
+        let node_indexes = (0..addresses.node_count()).map(one).collect::<Result<_, _>>()?;
+        let api = client_of(addresses.clone(), RETRY_POLICY, Arc::clone(&clock))?;
+        Ok(Self { agent: Mutex::default(), node_indexes, api, history, clock, seed })
     }
 
     /// Changes what the agent knows, and records what they see.
@@ -63,7 +65,7 @@ impl Support {
         let mut agent = self.agent.lock();
         let changed = change(&mut agent);
         let seen = agent.take_seen();
-        seen.into_iter().for_each(|seen| self.history.note(What::Incident(seen)));
+        seen.into_iter().for_each(|seen| self.history.note(Operation::Incident(seen)));
         changed
     }
 
@@ -79,7 +81,7 @@ impl Support {
 
     /// Works until it is dropped.
     pub(super) async fn work(&self) -> Infallible {
-        let looks = (0..self.seats.len()).map(|seat| Box::pin(self.look(seat)));
+        let looks = (0..self.node_indexes.len()).map(|node_index| Box::pin(self.look(node_index)));
         tokio::select! {
             (never, ..) = select_all(looks) => never,
             never = self.follow() => never,
@@ -88,13 +90,13 @@ impl Support {
     }
 
     /// Reads the list of a node again and again.
-    async fn look(&self, seat: usize) -> Infallible {
+    async fn look(&self, node_index: usize) -> Infallible {
         loop {
             sleep(LOOK_EVERY).await;
             let mut cursor: Option<String> = None;
             for _ in 0..PAGES_MAX {
-                // Without an answer, the next look shows more.
-                let page = self.seats[seat].incidents(None, cursor.as_deref()).await;
+                // Without a response, the next look shows more.
+                let page = self.node_indexes[node_index].incidents(None, cursor.as_deref()).await;
                 let Ok(page) = page else { break };
                 page.incidents.into_iter().for_each(|incident| self.read(incident));
                 cursor = page.next_cursor;
@@ -123,7 +125,7 @@ impl Support {
 
     /// Sends the requests of the agent.
     async fn act(&self) -> Infallible {
-        let mut dice = SeededRng::of(self.seed, "support");
+        let mut rng = SeededRng::of(self.seed, "support");
         let mut requests: JoinSet<(IncidentId, Act, Outcome)> = JoinSet::new();
         loop {
             while requests.len() < ACTS_MAX
@@ -131,16 +133,16 @@ impl Support {
                     self.with_agent(|agent| agent.next(self.clock.mono()))
             {
                 let api = self.api.clone();
-                let key = dice.key();
+                let key = rng.key();
                 requests.spawn(async move {
                     let call = match act {
                         Act::Acknowledge => api.acknowledge(incident),
                         Act::Finish(task) => api.finish_task(incident, task),
                         Act::Close(taps) => api.close_incident(incident, taps, "the run ends"),
                     };
-                    let answer = call.keyed(key).await;
+                    let response = call.keyed(key).await;
                     let done = |incident| Outcome::Done(Box::new(incident));
-                    (incident, act, answer.map_or(Outcome::Failed, done))
+                    (incident, act, response.map_or(Outcome::Failed, done))
                 });
             }
             tokio::select! {

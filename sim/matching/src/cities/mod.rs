@@ -18,14 +18,14 @@ pub mod town;
 pub mod traces;
 pub mod trial;
 
-use crate::JudgeError;
+use crate::CompareError;
 use crate::args::{Args, Half};
 use proto::units::Clock;
 use set::CITIES;
 use town::Town;
 
 /// Runs the policies on half of the cities, and prints the results.
-pub fn run(args: &Args, half: Half, clock: &dyn Clock) -> Result<(), JudgeError> {
+pub fn run(args: &Args, half: Half, clock: &dyn Clock) -> Result<(), CompareError> {
     let contenders = trial::contenders(args)?;
     let specs = CITIES.iter().filter(|spec| spec.half == half);
     let cities = specs.clone().count() + usize::from(args.traces.is_some());

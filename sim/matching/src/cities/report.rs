@@ -30,7 +30,7 @@ impl Report {
         let Self { seeds, patience_s, command, .. } = self;
         let half = match self.half {
             Half::Tune => "for choosing settings",
-            Half::Judge => "that judge",
+            Half::Holdout => "held out",
         };
         let mut out = format!(
             "# Cities {half}\n\nPatience {patience_s} s, {seeds} paired seeds. Differences are to \

@@ -1,4 +1,4 @@
-//! The list of the cities. Half of them are for choosing settings. The other half judges the
+//! The list of the cities. Half of them are for choosing settings. The other half validates the
 //! choice, so it must not be looked at while settings are tried.
 
 use super::layout::Shape;
@@ -95,8 +95,14 @@ const fn tune(shape: Shape, hours: Hours, size_m: (u32, u32), cars: usize, load_
     Spec { half: Half::Tune, shape, hours, size_m, cars, load_pct }
 }
 
-const fn judge(shape: Shape, hours: Hours, size_m: (u32, u32), cars: usize, load_pct: u64) -> Spec {
-    Spec { half: Half::Judge, shape, hours, size_m, cars, load_pct }
+const fn holdout(
+    shape: Shape,
+    hours: Hours,
+    size_m: (u32, u32),
+    cars: usize,
+    load_pct: u64,
+) -> Spec {
+    Spec { half: Half::Holdout, shape, hours, size_m, cars, load_pct }
 }
 
 /// All cities. Each half has every shape at all hours.
@@ -113,16 +119,16 @@ pub const CITIES: [Spec; 24] = [
     tune(Shape::Suburban, Hours::Rush, (24_000, 22_000), 1_200, 110),
     tune(Shape::Suburban, Hours::Evening, (18_000, 18_000), 400, 80),
     tune(Shape::Suburban, Hours::Day, (12_000, 12_000), 100, 110),
-    judge(Shape::Dense, Hours::Rush, (11_000, 8_000), 5_000, 100),
-    judge(Shape::Dense, Hours::Evening, (5_000, 5_000), 400, 125),
-    judge(Shape::Dense, Hours::Day, (4_000, 4_000), 100, 105),
-    judge(Shape::Linear, Hours::Rush, (24_000, 3_000), 1_200, 90),
-    judge(Shape::Linear, Hours::Evening, (12_000, 2_000), 200, 130),
-    judge(Shape::Linear, Hours::Day, (14_000, 3_000), 180, 85),
-    judge(Shape::Polycentric, Hours::Rush, (16_000, 16_000), 1_500, 135),
-    judge(Shape::Polycentric, Hours::Evening, (14_000, 12_000), 500, 85),
-    judge(Shape::Polycentric, Hours::Day, (10_000, 10_000), 130, 100),
-    judge(Shape::Suburban, Hours::Rush, (20_000, 20_000), 700, 95),
-    judge(Shape::Suburban, Hours::Evening, (16_000, 16_000), 250, 115),
-    judge(Shape::Suburban, Hours::Day, (14_000, 12_000), 160, 75),
+    holdout(Shape::Dense, Hours::Rush, (11_000, 8_000), 5_000, 100),
+    holdout(Shape::Dense, Hours::Evening, (5_000, 5_000), 400, 125),
+    holdout(Shape::Dense, Hours::Day, (4_000, 4_000), 100, 105),
+    holdout(Shape::Linear, Hours::Rush, (24_000, 3_000), 1_200, 90),
+    holdout(Shape::Linear, Hours::Evening, (12_000, 2_000), 200, 130),
+    holdout(Shape::Linear, Hours::Day, (14_000, 3_000), 180, 85),
+    holdout(Shape::Polycentric, Hours::Rush, (16_000, 16_000), 1_500, 135),
+    holdout(Shape::Polycentric, Hours::Evening, (14_000, 12_000), 500, 85),
+    holdout(Shape::Polycentric, Hours::Day, (10_000, 10_000), 130, 100),
+    holdout(Shape::Suburban, Hours::Rush, (20_000, 20_000), 700, 95),
+    holdout(Shape::Suburban, Hours::Evening, (16_000, 16_000), 250, 115),
+    holdout(Shape::Suburban, Hours::Day, (14_000, 12_000), 160, 75),
 ];

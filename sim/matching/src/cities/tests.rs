@@ -41,7 +41,7 @@ struct Command {
 }
 
 /// How long riders wait, in milliseconds.
-const PATIENCE_MS: u32 = 150_000;
+const TIMEOUT_MS: u32 = 150_000;
 
 /// Returns a city with riders and cars everywhere. Rides have the same lengths in each city, so a
 /// car does not notice how large the city is.
@@ -68,9 +68,9 @@ fn even(columns: u32, rows: u32, cars: usize, riders: usize) -> Town {
 /// Returns the mean results of the shipped policy.
 fn ours(town: &Town, seeds: u64) -> Score {
     let policy = Policy {
-        booking_ttl_ms: PATIENCE_MS,
-        pickup_within_ms: PATIENCE_MS,
-        pickup_cap_ms: PATIENCE_MS,
+        booking_ttl_ms: TIMEOUT_MS,
+        pickup_within_ms: TIMEOUT_MS,
+        pickup_cap_ms: TIMEOUT_MS,
         ..Policy::default()
     };
     let ours = Ours { policy, boards: true, roads: true, surge: None };
@@ -78,7 +78,7 @@ fn ours(town: &Town, seeds: u64) -> Score {
         let Draw { requests, stands, draws } = town.draw(seed);
         let mut street = Fleet::new(&town.city.network, &requests, &stands);
         let took_us = shipped_policy::run(&mut street, &ours, draws, &Still);
-        Score::of(&street, PATIENCE_MS.into(), None, took_us)
+        Score::of(&street, TIMEOUT_MS.into(), None, took_us)
     };
     Score::mean(&(1..=seeds).map(run).collect::<Vec<_>>())
 }
@@ -105,7 +105,7 @@ fn a_city_of_ten_times_the_size_gets_the_same_decisions() {
 
 #[test]
 fn both_halves_have_all_shapes_and_hours_and_no_city_twice() {
-    for half in [Half::Tune, Half::Judge] {
+    for half in [Half::Tune, Half::Holdout] {
         let kinds = CITIES.iter().filter(|spec| spec.half == half);
         let kinds: BTreeSet<_> =
             kinds.map(|spec| (spec.shape.as_str(), spec.hours.as_str())).collect();
@@ -195,13 +195,13 @@ fn traces_become_a_city_in_which_cars_are_as_fast() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("trips.csv.gz"), format!("TRIP_ID,POLYLINE\n{rows}"))
         .unwrap();
-    let [tune, judge] =
-        [Half::Tune, Half::Judge].map(|half| traces::town(directory.path(), half, &|| {}).unwrap());
-    assert_eq!((tune.cars, judge.cars), (4, 4));
+    let [tune, holdout] = [Half::Tune, Half::Holdout]
+        .map(|half| traces::town(directory.path(), half, &|| {}).unwrap());
+    assert_eq!((tune.cars, holdout.cars), (4, 4));
     let ends = |town: &Town| -> BTreeSet<(u32, u32)> {
         town.city.requests.iter().map(|ride| (ride.from, ride.to)).collect()
     };
-    assert!(ends(&tune).is_disjoint(&ends(&judge)), "no ride is in both halves");
+    assert!(ends(&tune).is_disjoint(&ends(&holdout)), "no ride is in both halves");
     for (from, to) in ends(&tune) {
         let ms = tune.city.network.ms(from, to);
         assert!((240_000..360_000).contains(&ms), "{ms} ms instead of 300 s");

@@ -3,7 +3,7 @@
 
 use super::layout::Grid;
 use super::town::{Town, mean_ms};
-use crate::JudgeError;
+use crate::CompareError;
 use crate::args::Half;
 use crate::city::Request;
 use proto::Point;
@@ -53,7 +53,7 @@ impl Driven {
 }
 
 /// Reads the traces of a directory. Every second ride belongs to the half that tunes.
-pub fn town(directory: &Path, half: Half, step: &(dyn Fn() + Sync)) -> Result<Town, JudgeError> {
+pub fn town(directory: &Path, half: Half, step: &(dyn Fn() + Sync)) -> Result<Town, CompareError> {
     let lines = traces(&directory.join(FILE))?;
     let grid = grid(&lines);
     let mut driven = vec![Driven::default(); grid.junctions() as usize];
@@ -76,13 +76,13 @@ pub fn town(directory: &Path, half: Half, step: &(dyn Fn() + Sync)) -> Result<To
         |line: &Vec<Point>| Some((nearest(&grid, *line.first()?)?, nearest(&grid, *line.last()?)?));
     let rides: Vec<(u32, u32)> = lines
         .iter()
-        .skip(usize::from(half == Half::Judge))
+        .skip(usize::from(half == Half::Holdout))
         .step_by(2)
         .filter_map(ends)
         .filter(|(from, to)| from != to)
         .collect();
     if rides.is_empty() {
-        return Err(JudgeError::OffRoad("ride"));
+        return Err(CompareError::OffRoad("ride"));
     }
     // Each trace has its own taxi, nearly always.
     let cars = lines.len();

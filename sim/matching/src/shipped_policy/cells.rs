@@ -5,7 +5,7 @@ use actors::geo::{self, Flat};
 use actors::policy::Policy;
 use actors::positions::board::{Board, WAKE_MAX};
 use actors::positions::crowd::CrowdCounter;
-use actors::positions::index::{ENDING_MAX, Query, Restood, Supply};
+use actors::positions::index::{AvailabilityChange, ENDING_MAX, Query, Supply};
 use actors::positions::recent::RecentRiders;
 use h3o::{CellIndex, Resolution};
 use proto::record::people::vehicle::Capabilities;
@@ -55,7 +55,7 @@ pub(in crate::shipped_policy) struct Cells {
     pings: u64,
     /// The ring keys of the junctions.
     keys: BTreeMap<Point, u64>,
-    /// Nodes that died, each with the time until which the cells of its ring keys do not answer.
+    /// Nodes that died, each with the time until which the cells of its ring keys do not respond.
     silent: Vec<(usize, u64)>,
 }
 
@@ -86,10 +86,10 @@ impl Cells {
         now: MonoMs,
     ) -> Vec<(BookingId, Candidate)> {
         self.vanish(driver);
-        let (restood, standing) = self.stand(driver, point, None, now);
-        let Restood::Freed(car) = restood else { return Vec::new() };
+        let (restood, availability) = self.stand(driver, point, None, now);
+        let AvailabilityChange::Freed(car) = restood else { return Vec::new() };
         let eta_ms = |metres| geo::eta_ms(metres, policy.speed_cms, policy.detour_pct);
-        self.board.wake(&car, &standing, eta_ms, WAKE_MAX, now)
+        self.board.wake(&car, &availability, eta_ms, WAKE_MAX, now)
     }
 
     /// Moves a driver with a rider aboard to a place on the way to the end of the ride.
@@ -118,7 +118,7 @@ impl Cells {
         point: Point,
         ends: Option<Point>,
         now: MonoMs,
-    ) -> (Restood, DriverAvailability) {
+    ) -> (AvailabilityChange, DriverAvailability) {
         self.pings += 1;
         let key = self.key(point);
         let supply = &mut self.areas.entry(key).or_insert_with(|| Area::new(key, point)).supply;
@@ -129,7 +129,7 @@ impl Cells {
         let at = WallMs(self.pings);
         supply.ping(&Ping { driver, point, heading_deg, speed_cms, accuracy_m, at }, now);
         let status = if ends.is_some() { DriverStatus::Accepted } else { DriverStatus::Free };
-        let standing = DriverAvailability {
+        let availability = DriverAvailability {
             driver,
             status,
             city: CityId(1),
@@ -141,7 +141,7 @@ impl Cells {
             idle_since: WallMs(0), // `Fleet` has it
             next_stop: ends.map(|at| NextStop::Dropoff { at, counts: true }),
         };
-        (supply.restand(&standing, now), standing)
+        (supply.update_availability(&availability, now), availability)
     }
 
     /// Removes a driver from the index.
@@ -154,7 +154,7 @@ impl Cells {
     }
 
     /// Returns the drivers nearby, nearest first, the drivers whose ride ends soon, and whether
-    /// some cell did not answer.
+    /// some cell did not respond.
     pub(in crate::shipped_policy) fn near(
         &mut self,
         query: &Query,
@@ -177,7 +177,7 @@ impl Cells {
             found.extend(hits.candidates);
             ending.extend(hits.ending);
         }
-        // The stable sort merges the sorted answers.
+        // The stable sort merges the sorted responses.
         found.sort_by_key(|candidate| (candidate.distance_m, candidate.driver));
         found.truncate(query.max.into());
         ending.sort_by_key(|it: &Ending| (it.way_m(), it.car.driver));
@@ -201,7 +201,7 @@ impl Cells {
             && let Some(area) = self.areas.get_mut(&key)
         {
             area.riders.expire(now);
-            area.riders.asked(&demand, geo::cell_of(pickup), now);
+            area.riders.requested(&demand, geo::cell_of(pickup), now);
         }
         let board = &self.board;
         let near = self.areas.values_mut().filter(|area| area.is_near(pickup, radius_m));
@@ -219,7 +219,7 @@ impl Cells {
         }
     }
 
-    /// Stops the cells of a dead node from answering until `until_ms`.
+    /// Stops the cells of a dead node from responding until `until_ms`.
     pub(in crate::shipped_policy) fn silence(&mut self, node: usize, until_ms: u64) {
         self.silent.push((node, until_ms));
     }

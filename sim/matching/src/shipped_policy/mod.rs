@@ -1,12 +1,12 @@
 //! Runs the shipped policy: the cores of `actors`, driven by a virtual clock. There is a
 //! [`Dispatch`] for each rider, [`Claims`] for each car, the cells' index and demand board, and
-//! [`actors::matching::reassign`]. Every message between them takes time and may be lost. The answers are
-//! those of the real shells.
+//! [`actors::matching::reassign`]. Every message between them takes time and may be lost. The
+//! responses are those of the real actors.
 //!
 //! Differences from a cluster:
 //! * The index has no cars that are on their way to riders or have an open offer. In a cluster it
 //!   has them as busy. Idle cars are always in it, since the comparison does not test pings. A car
-//!   with a rider is in it near the end of the ride, and pings every `PING_MS`. The shells estimate
+//!   with a rider is in it near the end of the ride, and pings every `PING_MS`. The actors estimate
 //!   from its last ping.
 //! * There is one demand board for the city instead of one for each ring key. Posts and wakes are
 //!   by circle, so the same bookings are woken. Crowds are counted by ring key, as in a cluster.
@@ -29,7 +29,7 @@ use actors::matching::dispatch::{Dispatch, Effect, Event, Ranked, Start};
 use actors::policy::Policy;
 use cells::Cells;
 use proto::record::Offer;
-use proto::rpc::{ClaimAnswer, HoldAnswer};
+use proto::rpc::{ClaimResponse, HoldResponse};
 use proto::units::Clock;
 use proto::{BookingId, DriverId, MonoMs, OfferId, Point, Slot, WallMs};
 use std::collections::BTreeMap;
@@ -60,17 +60,17 @@ pub struct Ours {
 
 /// An event of a run.
 enum Due {
-    Ask(usize),
-    /// The shell of a booking restarts after its node died.
+    Rpc(usize),
+    /// The actor of a booking restarts after its node died.
     TakeUp(usize),
     Step(usize, u32, Event),
     /// A timer of a booking.
     Tick(usize, u32, u64),
     Search(usize, u32, u32),
-    Claim(usize, u32, ClaimAsk),
+    Claim(usize, u32, ClaimRequest),
     CloseClaims(usize),
     Hold(usize, u32, Box<Offer>),
-    Answer(usize, usize, OfferId),
+    Response(usize, usize, OfferId),
     Arrive(usize, u32),
     /// A car with a rider sends its position.
     Ping(usize),
@@ -82,18 +82,18 @@ enum Due {
 }
 
 #[derive(Clone, Copy)]
-struct ClaimAsk {
+struct ClaimRequest {
     car: usize,
     score_ms: i64,
     contended: bool,
     soon: bool,
 }
 
-/// The shell of one rider's booking.
+/// The actor of one rider's booking.
 #[derive(Default)]
-struct Shell {
+struct BookingActor {
     dispatch: Option<Dispatch>,
-    /// Rises when the shell dies, so that late messages to it are recognised.
+    /// Rises when the actor dies, so that late messages to it are recognised.
     life: u32,
     timer_ms: Option<u64>,
     messages: u64,
@@ -101,7 +101,7 @@ struct Shell {
     assigned: bool,
 }
 
-/// The shell of one driver.
+/// The actor of one driver.
 #[derive(Default)]
 struct Desk {
     claims: Claims,
@@ -115,7 +115,7 @@ struct Run<'s, 'a> {
     draws: Draws,
     clock: &'s dyn Clock,
     queue: Queue<Due>,
-    shells: Vec<Shell>,
+    actors: Vec<BookingActor>,
     desks: Vec<Desk>,
     cells: Cells,
     prices: Option<Prices>,
@@ -135,14 +135,14 @@ struct Run<'s, 'a> {
 pub fn run(street: &mut Fleet<'_>, ours: &Ours, draws: Draws, clock: &dyn Clock) -> Vec<u64> {
     let mut queue = Queue::default();
     for (rider, request) in street.requests.iter().enumerate() {
-        queue.push(request.at_ms, Due::Ask(rider));
+        queue.push(request.at_ms, Due::Rpc(rider));
     }
     let riders = street.requests.len();
     let cars = street.cars.len();
     let numbers = (0..riders).map(|rider| (booking(rider), rider)).collect();
     let mut run = Run {
         queue,
-        shells: (0..riders).map(|_| Shell::default()).collect(),
+        actors: (0..riders).map(|_| BookingActor::default()).collect(),
         desks: (0..cars).map(|_| Desk::default()).collect(),
         cells: Cells::new(street.roads.junctions()),
         prices: ours.surge.map(|surge| Prices::new(surge, draws, street.roads.junctions(), riders)),
@@ -181,7 +181,7 @@ pub fn run(street: &mut Fleet<'_>, ours: &Ours, draws: Draws, clock: &dyn Clock)
 /// Returns the id of a rider's booking.
 fn booking(rider: usize) -> BookingId {
     let slot = u16::try_from(rider % 65_536).unwrap_or_default();
-    BookingId::mint(Slot(slot), WallMs(rider as u64), rider as u64)
+    BookingId::generate(Slot(slot), WallMs(rider as u64), rider as u64)
 }
 
 fn driver(car: usize) -> DriverId {
@@ -195,7 +195,7 @@ fn car_of(driver: DriverId) -> usize {
 impl Run<'_, '_> {
     fn due(&mut self, now_ms: u64, due: Due) {
         match due {
-            Due::Ask(rider) => {
+            Due::Rpc(rider) => {
                 self.to_come -= 1;
                 let from = self.street.requests[rider].from;
                 let prices = self.prices.as_mut();
@@ -205,19 +205,19 @@ impl Run<'_, '_> {
             }
             Due::TakeUp(rider) => self.begin(now_ms, rider),
             Due::Step(rider, life, event) => {
-                if self.shells[rider].life == life {
+                if self.actors[rider].life == life {
                     self.step(now_ms, rider, event);
                 }
             }
             Due::Tick(rider, life, at_ms) => {
-                let shell = &mut self.shells[rider];
-                if shell.life == life && shell.timer_ms == Some(at_ms) {
-                    shell.timer_ms = None;
+                let actor = &mut self.actors[rider];
+                if actor.life == life && actor.timer_ms == Some(at_ms) {
+                    actor.timer_ms = None;
                     self.step(now_ms, rider, Event::Tick);
                 }
             }
             Due::Search(rider, life, radius_m) => {
-                if self.shells[rider].life == life {
+                if self.actors[rider].life == life {
                     let begun_us = self.clock.precise_us();
                     let found = self.search(now_ms, rider, radius_m);
                     let delay_ms = self.delay_ms(rider);
@@ -227,15 +227,15 @@ impl Run<'_, '_> {
                     self.queue.push(now_ms + delay_ms, Due::Step(rider, life, Event::Found(found)));
                 }
             }
-            Due::Claim(rider, life, ask) => self.claim(now_ms, rider, life, ask),
+            Due::Claim(rider, life, request) => self.claim(now_ms, rider, life, request),
             Due::CloseClaims(car) => {
                 let free = self.is_free(car);
                 let mut out = Vec::new();
                 self.desks[car].claims.tick(MonoMs(now_ms), free, &self.ours.policy, &mut out);
-                self.answer_claims(now_ms, car, out);
+                self.decide_claims(now_ms, car, out);
             }
             Due::Hold(rider, life, offer) => self.hold(now_ms, rider, life, *offer),
-            Due::Answer(rider, car, offer) => self.answered(now_ms, rider, car, offer),
+            Due::Response(rider, car, offer) => self.responded(now_ms, rider, car, offer),
             Due::Arrive(rider, leg) => self.arrive(now_ms, rider, leg),
             Due::Ping(car) => self.ping(now_ms, car),
             Due::RideOver(car) => {
@@ -248,28 +248,28 @@ impl Run<'_, '_> {
         }
     }
 
-    /// Starts the shell of a booking, in the state that its record has.
+    /// Starts the actor of a booking, in the state that its record has.
     fn begin(&mut self, now_ms: u64, rider: usize) {
         let age_ms = now_ms - self.street.requests[rider].at_ms;
-        let shell = &mut self.shells[rider];
-        let offered = shell.offers.values();
+        let actor = &mut self.actors[rider];
+        let offered = actor.offers.values();
         let start = Start {
             age_ms,
             ride_ms: self.street.ride_ms(rider),
             attempt: offered.clone().map(|offer| offer.attempt).max().unwrap_or_default(),
-            offers_made: shell.offers.len(),
+            offers_made: actor.offers.len(),
             passed_over: offered.map(|offer| offer.driver).collect(),
             pending: Vec::new(),
             waited_ms: None,
         };
         let mut out = Vec::new();
         let policy = self.ours.policy.clone();
-        shell.dispatch = Some(Dispatch::begin(MonoMs(now_ms), policy, start, &mut out));
+        actor.dispatch = Some(Dispatch::begin(MonoMs(now_ms), policy, start, &mut out));
         self.act(now_ms, rider, out);
     }
 
     fn step(&mut self, now_ms: u64, rider: usize, event: Event) {
-        let Some(dispatch) = &mut self.shells[rider].dispatch else { return };
+        let Some(dispatch) = &mut self.actors[rider].dispatch else { return };
         let mut out = Vec::new();
         dispatch.step(MonoMs(now_ms), event, &mut out);
         self.act(now_ms, rider, out);
@@ -277,7 +277,7 @@ impl Run<'_, '_> {
 
     /// Carries out the effects of a booking's core.
     fn act(&mut self, now_ms: u64, rider: usize, effects: Vec<Effect>) {
-        let life = self.shells[rider].life;
+        let life = self.actors[rider].life;
         for effect in effects {
             let at_ms = now_ms + self.delay_ms(rider);
             match effect {
@@ -289,7 +289,7 @@ impl Run<'_, '_> {
                 }
                 Effect::Start { candidate, attempt } => {
                     let offer = self.offer(rider, candidate, attempt);
-                    self.shells[rider].offers.insert(offer.id, offer.clone());
+                    self.actors[rider].offers.insert(offer.id, offer.clone());
                     let started = Event::Started(candidate.driver, Some(offer));
                     let heard_ms = at_ms + self.delay_ms(rider);
                     self.queue.push(heard_ms, Due::Step(rider, life, started));
@@ -312,18 +312,18 @@ impl Run<'_, '_> {
                 Effect::Finish => {
                     let pickup = self.place(self.street.requests[rider].from);
                     self.cells.withdraw(booking(rider), pickup);
-                    self.shells[rider].dispatch = None;
+                    self.actors[rider].dispatch = None;
                 }
                 Effect::WakeAt(MonoMs(at_ms)) => {
-                    let shell = &mut self.shells[rider];
-                    if shell.timer_ms.is_none_or(|timer_ms| at_ms < timer_ms) {
-                        shell.timer_ms = Some(at_ms);
+                    let actor = &mut self.actors[rider];
+                    if actor.timer_ms.is_none_or(|timer_ms| at_ms < timer_ms) {
+                        actor.timer_ms = Some(at_ms);
                         self.queue.push(at_ms.max(now_ms), Due::Tick(rider, life, at_ms));
                     }
                 }
                 Effect::RequestYield { within_ms, but_not } => {
-                    let asked = self.appeal(now_ms, rider, within_ms, &but_not);
-                    let appealed = Due::Step(rider, life, Event::YieldRequested(asked));
+                    let requested = self.appeal(now_ms, rider, within_ms, &but_not);
+                    let appealed = Due::Step(rider, life, Event::YieldRequested(requested));
                     self.queue.push(at_ms, appealed);
                 }
                 Effect::EndOffer(..) => {}
@@ -342,23 +342,23 @@ impl Run<'_, '_> {
         let Ranked { driver, cost_ms, soon, .. } = candidate;
         let score_ms = cost_ms - priority_ms;
         let car = car_of(driver);
-        let shell = &mut self.shells[rider];
-        shell.messages += 1;
-        let message = shell.messages;
-        let life = shell.life;
+        let actor = &mut self.actors[rider];
+        actor.messages += 1;
+        let message = actor.messages;
+        let life = actor.life;
         if self.draws.lost(rider, message) || self.back_ms[car % NODES] > now_ms {
-            let late_ms = now_ms + u64::from(claim::patience_ms(&self.ours.policy));
+            let late_ms = now_ms + u64::from(claim::timeout_ms(&self.ours.policy));
             let silent = Event::Claimed(driver, None);
             self.queue.push(late_ms, Due::Step(rider, life, silent));
             return;
         }
-        let ask = ClaimAsk { car, score_ms, contended, soon };
-        self.queue.push(at_ms, Due::Claim(rider, life, ask));
+        let request = ClaimRequest { car, score_ms, contended, soon };
+        self.queue.push(at_ms, Due::Claim(rider, life, request));
     }
 
-    /// A claim reaches the driver's shell.
-    fn claim(&mut self, now_ms: u64, rider: usize, life: u32, ask: ClaimAsk) {
-        let ClaimAsk { car, score_ms, contended, soon } = ask;
+    /// A claim reaches the driver's actor.
+    fn claim(&mut self, now_ms: u64, rider: usize, life: u32, request: ClaimRequest) {
+        let ClaimRequest { car, score_ms, contended, soon } = request;
         self.tickets += 1;
         let ticket = self.tickets;
         self.desks[car].waiting.insert(ticket, (rider, life));
@@ -369,26 +369,26 @@ impl Run<'_, '_> {
         if soon {
             // If the driver has become free, the waiting bookings were woken. This booking searches
             // again.
-            let answer = if matches!(self.street.cars[car].does, Does::Carries(_)) {
+            let response = if matches!(self.street.cars[car].does, Does::Carries(_)) {
                 claims.count_on(MonoMs(now_ms), claim)
             } else {
-                ClaimAnswer::Busy(None)
+                ClaimResponse::Busy(None)
             };
-            out.push(claim::Effect::Answer(ticket, answer));
+            out.push(claim::Effect::Response(ticket, response));
         } else {
             claims.claim(MonoMs(now_ms), claim, free, &self.ours.policy, &mut out);
         }
-        self.answer_claims(now_ms, car, out);
+        self.decide_claims(now_ms, car, out);
     }
 
-    fn answer_claims(&mut self, now_ms: u64, car: usize, effects: Vec<claim::Effect>) {
+    fn decide_claims(&mut self, now_ms: u64, car: usize, effects: Vec<claim::Effect>) {
         for effect in effects {
             match effect {
-                claim::Effect::Answer(ticket, answer) => {
+                claim::Effect::Response(ticket, response) => {
                     let Some((rider, life)) = self.desks[car].waiting.remove(&ticket) else {
                         continue;
                     };
-                    let claimed = Event::Claimed(driver(car), Some(answer));
+                    let claimed = Event::Claimed(driver(car), Some(response));
                     let at_ms = now_ms + self.delay_ms(rider);
                     self.queue.push(at_ms, Due::Step(rider, life, claimed));
                 }
@@ -404,14 +404,14 @@ impl Run<'_, '_> {
         let car = car_of(offer.driver);
         self.desks[car].claims.settle(offer.booking);
         let free = self.is_free(car);
-        let answer = if free { HoldAnswer::Held } else { HoldAnswer::Busy };
+        let response = if free { HoldResponse::Held } else { HoldResponse::Busy };
         if free {
             self.desks[car].held = Some(offer.id);
             self.cells.vanish(driver(car));
-            let (_, after_ms) = self.draws.answer(rider, car);
-            self.queue.push(now_ms + after_ms, Due::Answer(rider, car, offer.id));
+            let (_, after_ms) = self.draws.respond(rider, car);
+            self.queue.push(now_ms + after_ms, Due::Response(rider, car, offer.id));
         }
-        let held = Event::Held(offer.id, Some(answer));
+        let held = Event::Held(offer.id, Some(response));
         let heard_ms = now_ms + self.delay_ms(rider);
         self.queue.push(heard_ms, Due::Step(rider, life, held));
     }
@@ -422,9 +422,9 @@ impl Run<'_, '_> {
     }
 
     fn delay_ms(&mut self, rider: usize) -> u64 {
-        let shell = &mut self.shells[rider];
-        shell.messages += 1;
-        self.draws.delay_ms(rider, shell.messages)
+        let actor = &mut self.actors[rider];
+        actor.messages += 1;
+        self.draws.delay_ms(rider, actor.messages)
     }
 
     fn place(&self, junction: u32) -> Point {

@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 const BETTER_MAX: u16 = 8;
 
 impl Run<'_, '_> {
-    /// Searches the cells, and adds what the shell adds: driving times, and trips that end soon.
+    /// Searches the cells, and adds what the actor adds: driving times, and trips that end soon.
     pub(in crate::shipped_policy) fn search(
         &mut self,
         now_ms: u64,
@@ -31,7 +31,7 @@ impl Run<'_, '_> {
         let pickup = self.place(self.street.requests[rider].from);
         let age_ms = now_ms - self.street.requests[rider].at_ms;
         let age_ms = u32::try_from(age_ms).unwrap_or(u32::MAX);
-        let dispatch = self.shells[rider].dispatch.as_ref();
+        let dispatch = self.actors[rider].dispatch.as_ref();
         let priority_ms = dispatch.map_or(0, |dispatch| dispatch.priority_ms(MonoMs(now_ms), 0));
         let booking = booking(rider);
         let need = need();
@@ -65,7 +65,7 @@ impl Run<'_, '_> {
         self.cells.near(&query, MonoMs(now_ms))
     }
 
-    /// Returns a free driver with the shell's estimates.
+    /// Returns a free driver with the actor's estimates.
     fn prospect(&self, now_ms: u64, rider: usize, candidate: Candidate) -> Prospect {
         let car = car_of(candidate.driver);
         let policy = &self.ours.policy;
@@ -79,7 +79,7 @@ impl Run<'_, '_> {
         Prospect { idle_ms, ..Prospect::free(candidate, eta_ms, WallMs(0)) }
     }
 
-    /// Returns a driver whose ride ends soon. The shell estimates the end from the driver's last
+    /// Returns a driver whose ride ends soon. The actor estimates the end from the driver's last
     /// ping.
     fn ending(&self, now_ms: u64, rider: usize, it: Ending) -> Prospect {
         let car = car_of(it.car.driver);
@@ -113,7 +113,7 @@ impl Run<'_, '_> {
         for (id, candidate) in woken {
             let Some(rider) = self.numbers.get(&id).copied() else { continue };
             let prospect = self.prospect(now_ms, rider, candidate);
-            let life = self.shells[rider].life;
+            let life = self.actors[rider].life;
             let delay_ms = self.delay_ms(rider);
             self.queue.push(now_ms + delay_ms, Due::Step(rider, life, Event::Woken(prospect)));
         }
@@ -128,7 +128,7 @@ impl Run<'_, '_> {
         self.tickets += 1;
         let request = self.street.requests[rider];
         Offer {
-            id: OfferId::mint(Slot(0), WallMs(0), self.tickets),
+            id: OfferId::generate(Slot(0), WallMs(0), self.tickets),
             booking: booking(rider),
             driver: candidate.driver,
             attempt,
@@ -144,8 +144,8 @@ impl Run<'_, '_> {
         }
     }
 
-    /// Handles a driver's answer, if the offer is still open.
-    pub(in crate::shipped_policy) fn answered(
+    /// Handles a driver's response, if the offer is still open.
+    pub(in crate::shipped_policy) fn responded(
         &mut self,
         now_ms: u64,
         rider: usize,
@@ -156,15 +156,15 @@ impl Run<'_, '_> {
             return;
         }
         self.desks[car].held = None;
-        let life = self.shells[rider].life;
+        let life = self.actors[rider].life;
         let at_ms = now_ms + self.delay_ms(rider);
-        let yes = self.draws.answer(rider, car).0;
+        let yes = self.draws.respond(rider, car).0;
         let patient = self.street.requests[rider].at_ms
             + u64::from(self.ours.policy.booking_ttl_ms)
             + u64::from(self.ours.policy.offer_ttl_ms)
             >= now_ms;
-        if yes && !self.shells[rider].assigned && patient {
-            self.shells[rider].assigned = true;
+        if yes && !self.actors[rider].assigned && patient {
+            self.actors[rider].assigned = true;
             self.send(now_ms, rider, car);
             let settled = Event::Settled(Some(offer));
             self.queue.push(at_ms, Due::Step(rider, life, settled));
@@ -286,7 +286,7 @@ impl Run<'_, '_> {
         let free = all.clone().filter(|car| self.is_free(*car)).map(at).collect();
         let soon = all.filter(is_soon).map(at).collect();
         if let Some(prices) = &mut self.prices {
-            let found = |rider: usize| self.shells[rider].assigned;
+            let found = |rider: usize| self.actors[rider].assigned;
             prices.count(now_ms, self.street.requests, found, &Cars { free, soon });
         }
         if self.to_come > 0 {
@@ -294,17 +294,17 @@ impl Run<'_, '_> {
         }
     }
 
-    /// Kills a node. The shells of its bookings and drivers are gone until other nodes lead their
-    /// partitions. Its cells do not answer until cars have sent their positions again.
+    /// Kills a node. The actors of its bookings and drivers are gone until other nodes lead their
+    /// partitions. Its cells do not respond until cars have sent their positions again.
     pub(in crate::shipped_policy) fn kill(&mut self, now_ms: u64, node: usize) {
         let back_ms = now_ms + TAKEOVER_MS;
         self.back_ms[node] = back_ms;
         self.cells.silence(node, now_ms + REFILL_MS);
-        for rider in (node..self.shells.len()).step_by(NODES) {
-            let shell = &mut self.shells[rider];
-            if shell.dispatch.take().is_some() {
-                (shell.life, shell.timer_ms) = (shell.life + 1, None);
-                if !shell.assigned {
+        for rider in (node..self.actors.len()).step_by(NODES) {
+            let actor = &mut self.actors[rider];
+            if actor.dispatch.take().is_some() {
+                (actor.life, actor.timer_ms) = (actor.life + 1, None);
+                if !actor.assigned {
                     self.queue.push(back_ms, Due::TakeUp(rider));
                 }
             }

@@ -88,7 +88,7 @@ fn no_car_has_two_riders_at_once_and_no_rider_is_picked_up_after_the_timeout() {
 }
 
 #[test]
-fn riders_who_ask_together_are_served_as_well_as_the_best_of_all_pairings_within_a_fifth() {
+fn riders_who_book_together_are_served_as_well_as_the_best_of_all_pairings_within_a_fifth() {
     let network = line(45);
     let mut total = (0, 0);
     for seed in 0..40_u64 {
@@ -136,8 +136,9 @@ fn the_last_chance_of_one_rider_goes_before_one_of_many() {
     // Two rides keep both cars busy, until 80 s at 21 and until 160 s at 20. The rider at 32 has
     // waited for 60 s when the first car becomes free. No other car could arrive there in time. The
     // rider at 24 is nearer to the first car, and also to the second.
-    let asks = |at_ms, from, to| Request { at_ms, from, to };
-    let requests = [asks(0, 20, 21), asks(0, 15, 20), asks(20_000, 32, 33), asks(50_000, 24, 25)];
+    let request = |at_ms, from, to| Request { at_ms, from, to };
+    let requests =
+        [request(0, 20, 21), request(0, 15, 20), request(20_000, 32, 33), request(50_000, 24, 25)];
     let served = |last_chance_pct| {
         let mut street = Fleet::new(&network, &requests, &[20, 15]);
         let mut ours = ours(300_000);

@@ -3,11 +3,11 @@
 use super::*;
 
 #[test]
-fn who_has_a_rider_aboard_is_named_where_his_ride_ends_soon() {
+fn who_has_a_rider_aboard_is_named_where_the_ride_ends_soon() {
     let mut supply = free_at(&[around(0, 900)]);
     let going = |id, next_stop, version| DriverAvailability {
         next_stop: Some(next_stop),
-        ..standing(id, DriverStatus::Accepted, version)
+        ..availability(id, DriverStatus::Accepted, version)
     };
     let aboard = |id, at, version| going(id, NextStop::Dropoff { at, counts: true }, version);
     // 2 and 3 end 50 m from here, but 3 has far to go. 4 ends out of reach. The end of 5 is not
@@ -17,9 +17,9 @@ fn who_has_a_rider_aboard_is_named_where_his_ride_ends_soon() {
     }
     supply.ping(&ping(5, around(0, 10), 1), MonoMs(0));
     for (id, ends) in [(2, around(0, 50)), (3, around(0, 50)), (4, around(0, 2_000))] {
-        supply.restand(&aboard(id, ends, 1), MonoMs(0));
+        supply.update_availability(&aboard(id, ends, 1), MonoMs(0));
     }
-    supply.restand(&standing(5, DriverStatus::Accepted, 1), MonoMs(0));
+    supply.update_availability(&availability(5, DriverStatus::Accepted, 1), MonoMs(0));
     let near = Query { radius_m: 1_000, ending_m: 300, ..query() };
     let named = |supply: &mut Supply, query: &Query| -> Vec<u64> {
         let hits = supply.search_and_tell(query, MonoMs(0));
@@ -37,15 +37,15 @@ fn who_has_a_rider_aboard_is_named_where_his_ride_ends_soon() {
     assert_eq!(named(&mut supply, &Query { ending_m: 0, ..near }), [0_u64; 0]);
     // A pause of the ride has no new version.
     let paused = NextStop::Dropoff { at: around(0, 50), counts: false };
-    supply.restand(&going(2, paused, 1), MonoMs(0));
+    supply.update_availability(&going(2, paused, 1), MonoMs(0));
     assert_eq!(named(&mut supply, &near), [0_u64; 0]);
     let fetching = |supply: &mut Supply| {
         ids(&supply.search(&Query { seek: Seek::Fetching, ..near }, MonoMs(0)))
     };
     assert_eq!(fetching(&mut supply), [5], "all others have a rider aboard");
-    supply.restand(&aboard(2, around(0, 50), 1), MonoMs(0));
+    supply.update_availability(&aboard(2, around(0, 50), 1), MonoMs(0));
     assert_eq!(named(&mut supply, &near), [2]);
-    supply.restand(&going(2, NextStop::Pickup(around(0, 50)), 2), MonoMs(0));
+    supply.update_availability(&going(2, NextStop::Pickup(around(0, 50)), 2), MonoMs(0));
     assert_eq!(fetching(&mut supply), [5, 2], "the next ride has begun");
     supply.forget(driver(3), None);
     assert_eq!(named(&mut supply, &Query { ending_m: 600, ..near }), [0_u64; 0]);

@@ -20,7 +20,7 @@ struct Naive {
     came: MonoMs,
     seen: MonoMs,
     here: bool,
-    standing: Option<DriverAvailability>,
+    availability: Option<DriverAvailability>,
 }
 
 impl Oracle {
@@ -39,32 +39,40 @@ impl Oracle {
             self.find(driver).filter(|old| old.here).into_iter().for_each(|old| old.seen = now);
             return None;
         }
-        let standing = old.and_then(|old| old.standing);
+        let availability = old.and_then(|old| old.availability);
         self.drivers.retain(|naive| naive.driver != driver);
-        self.drivers.push(Naive { driver, point, at, came: now, seen: now, here: true, standing });
+        self.drivers.push(Naive {
+            driver,
+            point,
+            at,
+            came: now,
+            seen: now,
+            here: true,
+            availability,
+        });
         Some(!old.is_some_and(|old| old.here && cell_of(old.point) == cell_of(point)))
     }
 
-    fn restand(&mut self, standing: &DriverAvailability) -> Restood {
-        let Some(naive) = self.find(standing.driver).filter(|naive| naive.here) else {
-            return Restood::Ignored;
+    fn update_availability(&mut self, availability: &DriverAvailability) -> AvailabilityChange {
+        let Some(naive) = self.find(availability.driver).filter(|naive| naive.here) else {
+            return AvailabilityChange::Ignored;
         };
-        let old = naive.standing.replace(*standing);
-        if old.is_some_and(|old| old.version > standing.version) {
-            naive.standing = old;
-            return Restood::Ignored;
+        let old = naive.availability.replace(*availability);
+        if old.is_some_and(|old| old.version > availability.version) {
+            naive.availability = old;
+            return AvailabilityChange::Ignored;
         }
-        let free = |standing: DriverAvailability| standing.status == DriverStatus::Free;
-        if free(*standing) && !old.is_some_and(free) {
+        let free = |availability: DriverAvailability| availability.status == DriverStatus::Free;
+        if free(*availability) && !old.is_some_and(free) {
             let Naive { driver, point, at, .. } = *naive;
-            let DriverAvailability { status, version, idle_since, .. } = *standing;
+            let DriverAvailability { status, version, idle_since, .. } = *availability;
             let distance_m = 0;
             let spare = 0;
             let freed =
                 Candidate { driver, point, at, distance_m, status, version, spare, idle_since };
-            return Restood::Freed(freed);
+            return AvailabilityChange::Freed(freed);
         }
-        Restood::Noted
+        AvailabilityChange::Noted
     }
 
     fn forget(&mut self, driver: DriverId, at: Option<WallMs>) -> bool {
@@ -72,7 +80,7 @@ impl Oracle {
         let Some(naive) = self.find(driver).filter(newer) else { return false };
         naive.at = at.unwrap_or(naive.at);
         let was_here = std::mem::take(&mut naive.here);
-        naive.standing = None;
+        naive.availability = None;
         was_here
     }
 
@@ -89,29 +97,29 @@ impl Oracle {
         let mut found = Vec::new();
         for naive in self.drivers.iter().filter(|naive| naive.here) {
             let Naive { driver, point, at, seen, .. } = *naive;
-            let Some(standing) = naive.standing else { continue };
-            let DriverAvailability { status, version, idle_since, .. } = standing;
+            let Some(availability) = naive.availability else { continue };
+            let DriverAvailability { status, version, idle_since, .. } = availability;
             let distance_m = distance_m(query.center, point);
             let fits = query.need.is_none_or(|need| {
-                let other = need.also.contains(standing.kind);
-                standing.city == need.city
-                    && (standing.kind == need.kind || other)
-                    && need.capabilities.0 & !standing.capabilities.0 == 0
-                    && need.seats <= standing.seats_free
+                let other = need.also.contains(availability.kind);
+                availability.city == need.city
+                    && (availability.kind == need.kind || other)
+                    && need.capabilities.0 & !availability.capabilities.0 == 0
+                    && need.seats <= availability.seats_free
             });
             let fresh = now.since(seen) <= u64::from(query.fresh_ms);
             let free = match query.seek {
                 Seek::Free => status == DriverStatus::Free,
                 Seek::Fetching => {
-                    let aboard = matches!(standing.next_stop, Some(NextStop::Dropoff { .. }));
+                    let aboard = matches!(availability.next_stop, Some(NextStop::Dropoff { .. }));
                     status == DriverStatus::Accepted && !aboard
                 }
                 Seek::All => true,
             };
             if fits && fresh && free && distance_m <= query.radius_m {
                 let spare = query.need.map_or(0, |need| {
-                    let beyond = (0..32).filter(|bit| can_beyond(standing, need, *bit)).count();
-                    beyond + usize::from(standing.kind != need.kind)
+                    let beyond = (0..32).filter(|bit| can_beyond(availability, need, *bit)).count();
+                    beyond + usize::from(availability.kind != need.kind)
                 });
                 let spare = u8::try_from(spare).unwrap();
                 found.push(Candidate {
@@ -136,11 +144,11 @@ impl Oracle {
         let mut found = Vec::new();
         for naive in self.drivers.iter().filter(|naive| naive.here) {
             let taken = |it: &DriverAvailability| it.status == DriverStatus::Accepted;
-            let Some(standing) = naive.standing.filter(taken) else { continue };
-            let Some(ends) = standing.ends() else { continue };
+            let Some(availability) = naive.availability.filter(taken) else { continue };
+            let Some(ends) = availability.ends() else { continue };
             let left_m = distance_m(naive.point, ends);
             let there_m = distance_m(query.center, ends);
-            let fits = query.need.is_none_or(|need| crate::positions::meets(&standing, &need));
+            let fits = query.need.is_none_or(|need| crate::positions::meets(&availability, &need));
             let fresh = now.since(naive.seen) <= u64::from(query.fresh_ms);
             // The index checks only the cells that the circle touches.
             let seen = CellShape::of(cell_of(naive.point));
@@ -155,9 +163,9 @@ impl Oracle {
     }
 }
 
-fn can_beyond(standing: DriverAvailability, need: Need, bit: u32) -> bool {
+fn can_beyond(availability: DriverAvailability, need: Need, bit: u32) -> bool {
     let has = |capabilities: Capabilities| capabilities.0 >> bit & 1 == 1;
-    has(standing.capabilities) && !has(need.capabilities)
+    has(availability.capabilities) && !has(need.capabilities)
 }
 
 #[derive(Debug, Clone)]
@@ -183,7 +191,7 @@ fn any_kind() -> impl Strategy<Value = VehicleType> {
     prop_oneof![4 => Just(VehicleType::Sedan), 1 => Just(VehicleType::Suv)]
 }
 
-fn any_standing() -> impl Strategy<Value = DriverAvailability> {
+fn any_availability() -> impl Strategy<Value = DriverAvailability> {
     let status = prop_oneof![
         4 => Just(DriverStatus::Free),
         1 => Just(DriverStatus::Offline),
@@ -248,8 +256,8 @@ fn any_op() -> impl Strategy<Value = Op> {
     prop_oneof![
         4 => prop::collection::vec((0..16_u64, any_point(), 1..200_u64), 1..40)
             .prop_map(Op::Pings),
-        6 => any_standing().prop_map(Op::Restand),
-        2 => any_standing().prop_map(Op::Hearsay),
+        6 => any_availability().prop_map(Op::Restand),
+        2 => any_availability().prop_map(Op::Hearsay),
         1 => (0..16_u64, prop::option::of((0..2_000_u64).prop_map(WallMs)))
             .prop_map(|(id, at)| Op::Forget(id, at)),
         1 => (0..30_000_u64).prop_map(|older_than_ms| Op::Expire { older_than_ms }),
@@ -259,7 +267,7 @@ fn any_op() -> impl Strategy<Value = Op> {
 
 proptest! {
     #[test]
-    fn the_index_answers_as_a_list_does(
+    fn the_index_returns_what_a_list_does(
         script in prop::collection::vec((0..1_500_u64, any_op()), 1..150)
     ) {
         let mut supply = Supply::new(VERIFY_MS);
@@ -283,26 +291,26 @@ proptest! {
                     for (ping, (_, outcome)) in pings.iter().zip(became) {
                         let expected = oracle.ping(ping, now);
                         let naive = oracle.find(ping.driver);
-                        let known = naive.is_some_and(|it| it.standing.is_some());
+                        let known = naive.is_some_and(|it| it.availability.is_some());
                         match outcome {
-                            PingOutcome::Applied { moved, ask } => {
+                            PingOutcome::Applied { moved, request } => {
                                 prop_assert_eq!(Some(moved), expected);
-                                prop_assert!(!(ask && known), "requested a known standing");
+                                prop_assert!(!(request && known), "requested a known availability");
                             }
                             PingOutcome::Stale { .. } => prop_assert_eq!(expected, None),
                             PingOutcome::Full => unreachable!(),
                         }
                     }
                 }
-                Op::Restand(standing) => {
-                    prop_assert_eq!(supply.restand(&standing, now), oracle.restand(&standing));
+                Op::Restand(availability) => {
+                    prop_assert_eq!(supply.update_availability(&availability, now), oracle.update_availability(&availability));
                 }
-                Op::Hearsay(standing) => {
-                    let naive = oracle.find(standing.driver).and_then(|it| it.standing);
-                    let news = naive.is_none_or(|known| known.version < standing.version);
+                Op::Hearsay(availability) => {
+                    let naive = oracle.find(availability.driver).and_then(|it| it.availability);
+                    let news = naive.is_none_or(|known| known.version < availability.version);
                     let expected =
-                        if news { oracle.restand(&standing) } else { Restood::Ignored };
-                    prop_assert_eq!(supply.hearsay(&standing, now), expected);
+                        if news { oracle.update_availability(&availability) } else { AvailabilityChange::Ignored };
+                    prop_assert_eq!(supply.hearsay(&availability, now), expected);
                 }
                 Op::Forget(id, at) => {
                     prop_assert_eq!(supply.forget(driver(id), at), oracle.forget(driver(id), at));
@@ -356,9 +364,9 @@ fn what_is_counted_equals_a_recount_after_a_million_random_events() {
                 let status = statuses[rng.random_range(0..4)];
                 let kind = VehicleType::ALL[rng.random_range(0..4)];
                 let accepts_pct = rng.random_range(0..=100);
-                let standing =
-                    DriverAvailability { kind, accepts_pct, ..standing(id, status, event) };
-                supply.restand(&standing, now);
+                let availability =
+                    DriverAvailability { kind, accepts_pct, ..availability(id, status, event) };
+                supply.update_availability(&availability, now);
             }
             97..99 => {
                 supply.forget(driver(id), None);
@@ -370,8 +378,9 @@ fn what_is_counted_equals_a_recount_after_a_million_random_events() {
     }
     supply.check_invariants();
     let drivers: u32 =
-        supply.areas().iter().flat_map(|area| area.by_kind).map(|tally| tally.drivers).sum();
+        supply.areas().iter().flat_map(|area| area.by_kind).map(|counts| counts.drivers).sum();
     assert!((500..2_000).contains(&drivers), "{drivers} drivers are counted");
-    let silent = |tally: &Tally| tally.drivers == 0 || tally.silent_ms(MonoMs(100_000)) < 20_000;
+    let silent =
+        |counts: &AreaCounts| counts.drivers == 0 || counts.silent_ms(MonoMs(100_000)) < 20_000;
     assert!(supply.areas().iter().flat_map(|area| &area.by_kind).all(silent));
 }

@@ -12,15 +12,23 @@ fn seen(supply: &Supply, within: Option<&MapBox>, now: u64) -> Vec<(u64, CarStat
 fn the_map_shows_what_each_driver_on_duty_does() {
     let mut supply = free_at(&[around(0, 0); 7]);
     let to = around(900, 0);
-    let mut restand = |id, status, next_stop| {
-        let standing = DriverAvailability { next_stop, ..standing(id, status, 2) };
-        supply.restand(&standing, MonoMs(0));
+    let mut update_availability = |id, status, next_stop| {
+        let availability = DriverAvailability { next_stop, ..availability(id, status, 2) };
+        supply.update_availability(&availability, MonoMs(0));
     };
-    restand(2, DriverStatus::Offered, None);
-    restand(3, DriverStatus::Accepted, Some(NextStop::Pickup(to)));
-    restand(4, DriverStatus::Accepted, Some(NextStop::Dropoff { at: to, counts: true }));
-    restand(5, DriverStatus::Accepted, Some(NextStop::Dropoff { at: to, counts: false }));
-    restand(6, DriverStatus::Offline, None);
+    update_availability(2, DriverStatus::Offered, None);
+    update_availability(3, DriverStatus::Accepted, Some(NextStop::Pickup(to)));
+    update_availability(
+        4,
+        DriverStatus::Accepted,
+        Some(NextStop::Dropoff { at: to, counts: true }),
+    );
+    update_availability(
+        5,
+        DriverStatus::Accepted,
+        Some(NextStop::Dropoff { at: to, counts: false }),
+    );
+    update_availability(6, DriverStatus::Offline, None);
     supply.forget(driver(7), None);
     supply.ping(&ping(8, around(0, 0), 1), MonoMs(0));
     let expected = [
@@ -33,7 +41,7 @@ fn the_map_shows_what_each_driver_on_duty_does() {
     assert_eq!(seen(&supply, None, 10_000), expected);
     assert_eq!(seen(&supply, None, 10_001), [], "no ping for too long");
     // A free driver forgets where the last ride went.
-    supply.restand(&standing(4, DriverStatus::Free, 3), MonoMs(0));
+    supply.update_availability(&availability(4, DriverStatus::Free, 3), MonoMs(0));
     assert_eq!(seen(&supply, None, 0)[3], (4, CarState::Free));
 }
 

@@ -1,4 +1,4 @@
-//! What a queue's shell reads: the cells of its zone, and drivers' records.
+//! What a queue's actor reads: the cells of its zone, and drivers' records.
 
 use crate::matching::queue::tracker::{DriverRecord, SeenDriver};
 use crate::policy::Policy;
@@ -14,12 +14,12 @@ use proto::{DriverId, ZoneId};
 const OUTSKIRTS_M: u32 = 500;
 /// Maximum number of drivers in a check: all who may wait, and as many passing through.
 const SIGHTS_MAX: usize = 2 * QUEUE_MAX;
-/// Timeout for reading a record, in milliseconds. A healthy partition answers in a few. A busy
+/// Timeout for reading a record, in milliseconds. A healthy partition responds in a few. A busy
 /// machine takes longer, and no driver should lose a turn because of it.
 const READ_MS: u32 = 400;
 
 impl Runtime {
-    /// Returns the drivers in and around a zone, and whether all cells there have answered.
+    /// Returns the drivers in and around a zone, and whether all cells there have responded.
     pub(super) async fn seen_drivers(
         &self,
         policy: &Policy,
@@ -49,16 +49,16 @@ impl Runtime {
         &self,
         drivers: Vec<DriverId>,
     ) -> Vec<(DriverId, Option<DriverRecord>)> {
-        let asks = drivers
+        let requests = drivers
             .into_iter()
             .map(|driver| async move { (driver, self.driver_record(driver).await) });
-        join_all(asks).await
+        join_all(requests).await
     }
 
     /// Reads a driver's record. Returns `None` if it does not arrive in time.
     pub(super) async fn driver_record(&self, driver: DriverId) -> Option<DriverRecord> {
         let context = self.background().within_ms(READ_MS);
-        let record = self.world().router.ask(GetDriver { driver }, context).await;
+        let record = self.deps().router.request(GetDriver { driver }, context).await;
         record.ok().map(|record| DriverRecord::from(&record))
     }
 }

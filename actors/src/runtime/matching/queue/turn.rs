@@ -1,6 +1,6 @@
-//! Whose turn it is: the answer of the queue's shell, and how a booking's search uses it.
+//! Whose turn it is: the response of the queue's actor, and how a booking's search uses it.
 
-use super::{Shell, State};
+use super::{QueueActor, State};
 use crate::geo::distance_m;
 use crate::matching::queue::tracker::{Pick, PickRequest};
 use crate::policy::Policy;
@@ -14,38 +14,43 @@ use proto::rpc::{NextInQueue, Turn};
 use proto::{DriverId, MonoMs, WallMs};
 use std::collections::BTreeSet;
 
-/// Maximum number of records that one answer may read. Drivers who are known to have an offer are
+/// Maximum number of records that one response may read. Drivers who are known to have an offer are
 /// not read, so the first record is nearly always the right one.
 const READS_MAX: usize = 16;
-/// How long a booking's search waits for the answer of a queue's shell, in milliseconds: two slow
+/// How long a booking's search waits for the response of a queue's actor, in milliseconds: two slow
 /// records, or a check before it.
 pub(super) const TURN_MS: u32 = 1_000;
 
-impl Shell {
+impl QueueActor {
     /// Returns whose turn it is. Only the current records count, so a driver's record is read
     /// before the driver is named. Nothing is read after `until`: requests must not pile up behind
-    /// a partition that does not answer.
-    pub(super) async fn next(&self, state: &mut State, ask: &NextInQueue, until: MonoMs) -> Turn {
+    /// a partition that does not respond.
+    pub(super) async fn next(
+        &self,
+        state: &mut State,
+        request: &NextInQueue,
+        until: MonoMs,
+    ) -> Turn {
         if self.now() >= until || !self.load(None, state).await || !state.watch.has_looked() {
             return Turn::Wait;
         }
-        let policy = self.runtime.world().policy.load_full();
+        let policy = self.runtime.deps().policy.load_full();
         // The caller's policy has the zone. So one of the two nodes has not received the current
         // policy.
         let Some((_, rules)) = self.zone(&policy) else { return Turn::Wait };
-        let mut not: BTreeSet<DriverId> = ask.passed_over.iter().copied().collect();
+        let mut not: BTreeSet<DriverId> = request.passed_over.iter().copied().collect();
         let mut read = BTreeSet::new();
         let mut next = Vec::new();
-        while next.len() < usize::from(ask.max) {
+        while next.len() < usize::from(request.max) {
             let Some(queue) = &state.queue else { return Turn::Wait };
-            let booking = ask.booking;
-            let need = &ask.need;
+            let booking = request.booking;
+            let need = &request.need;
             let now = self.now();
             let wanted = PickRequest { booking, need, not: &not, read: &read };
             match state.watch.pick(now, queue, &rules, wanted) {
                 Pick::Take(driver) => {
                     not.insert(driver);
-                    next.push(self.candidate(state, &policy, ask, driver));
+                    next.push(self.candidate(state, &policy, request, driver));
                 }
                 Pick::Read(_) if read.len() >= READS_MAX || now >= until => break,
                 Pick::Read(driver) => {
@@ -65,20 +70,21 @@ impl Shell {
         if next.is_empty() { Turn::Wait } else { Turn::Next(next) }
     }
 
-    /// Returns a driver in the form that a search returns. A driver whom this shell has not seen
+    /// Returns a driver in the form that a search returns. A driver whom this actor has not seen
     /// yet is taken to be in the middle of the zone.
     fn candidate(
         &self,
         state: &mut State,
         policy: &Policy,
-        ask: &NextInQueue,
+        request: &NextInQueue,
         driver: DriverId,
     ) -> Candidate {
-        let seen = state.watch.name(self.now(), driver, ask.booking);
-        let middle = policy.queue_zones.circle(self.zone).map_or(ask.pickup, |(middle, _)| middle);
+        let seen = state.watch.name(self.now(), driver, request.booking);
+        let middle =
+            policy.queue_zones.circle(self.zone).map_or(request.pickup, |(middle, _)| middle);
         let (point, at) = seen.unwrap_or((middle, WallMs(0)));
         let version = state.watch.status(driver).map_or(0, |(version, _)| version);
-        let distance_m = distance_m(ask.pickup, point);
+        let distance_m = distance_m(request.pickup, point);
         let status = DriverStatus::Free;
         // Cost credits do not apply here, because only the order counts.
         let spare = 0;
@@ -98,11 +104,11 @@ impl Runtime {
         let Demand { booking, pickup, need, .. } = *demand;
         let zone = policy.queue_zones.at(pickup)?.id();
         let max = policy.max_offers_per_attempt;
-        let ask = NextInQueue { zone, booking, pickup, need, passed_over, max };
+        let request = NextInQueue { zone, booking, pickup, need, passed_over, max };
         let context = self.background().within_ms(TURN_MS);
-        // Without a shell for the queue its bookings wait. That takes a second after a node has
+        // Without an actor for the queue its bookings wait. That takes a second after a node has
         // failed.
-        Some(self.world().router.ask(ask, context).await.unwrap_or(Turn::Wait))
+        Some(self.deps().router.request(request, context).await.unwrap_or(Turn::Wait))
     }
 }
 

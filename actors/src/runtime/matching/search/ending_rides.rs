@@ -15,21 +15,21 @@ const FREE_MAX: u16 = 200;
 
 impl Runtime {
     /// Returns the drivers whose rides end within `wanted`'s circle and the next `within_ms`,
-    /// shortest way to its centre first. There are at most [`crate::positions::index::ENDING_MAX`]. Also
-    /// returns true if an owner did not answer.
+    /// shortest way to its centre first. There are at most [`crate::positions::index::ENDING_MAX`].
+    /// Also returns true if an owner did not respond.
     pub(crate) async fn expected(
         &self,
         wanted: NearbyQuery,
         within_ms: u32,
     ) -> (Vec<Prospect>, bool) {
-        let world = self.world();
-        let policy = world.policy.load_full();
+        let deps = self.deps();
+        let policy = deps.policy.load_full();
         let NearbyQuery { center, radius_m, need, fresh_ms, .. } = wanted;
         // The drivers may still be outside the circle, by as far as they drive in that time.
         let ending_m = cost::drives_m(&policy, within_ms);
         let widened_m = radius_m.saturating_add(ending_m).min(SEARCH_RADIUS_MAX_M);
-        let ask = Search {
-            node: world.node,
+        let request = Search {
+            node: deps.node,
             center,
             radius_m: widened_m,
             need,
@@ -41,9 +41,9 @@ impl Runtime {
             ring_keys: Vec::new(),
             copies: false,
         };
-        let owners = world.membership.view().owners_within(center, widened_m);
-        let answers = self.ask_owners(ask, owners).await;
-        let found = self.merged(answers.into_iter().map(|(.., answer)| answer), FREE_MAX);
+        let owners = deps.membership.view().owners_within(center, widened_m);
+        let responses = self.query_owners(request, owners).await;
+        let found = self.merged(responses.into_iter().map(|(.., response)| response), FREE_MAX);
         let mut soon = self.riding(&policy, found.ending, center);
         soon.retain(|it| it.free_in_ms <= within_ms.into() && it.candidate.distance_m <= radius_m);
         (soon, found.partial)

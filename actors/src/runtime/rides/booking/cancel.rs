@@ -10,35 +10,35 @@ use crate::runtime::rides::{booking, trip};
 use proto::BookingId;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
-use proto::record::{Actor, Attempt, Booking, BookingState};
+use proto::record::{Attempt, Booking, BookingState, Initiator};
 use proto::rpc::CancelBooking;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// Timeout for a booking's shell to return its attempts. The shell may be committing a command, and
+/// Timeout for a booking's actor to return its attempts. The actor may be committing a command, and
 /// a cancel does not wait long for that.
 const ATTEMPTS_WITHIN: Duration = Duration::from_millis(100);
 
 impl Runtime {
     /// Cancels a booking for its rider or an operator. If the booking has a driver, the trip must
     /// be cancelled instead.
-    pub(crate) async fn cancel(&self, ask: CancelBooking) -> Result<Booking, Refusal> {
-        let CancelBooking { booking: id, rider, reason, idempotency } = ask;
+    pub(crate) async fn cancel(&self, request: CancelBooking) -> Result<Booking, Refusal> {
+        let CancelBooking { booking: id, rider, reason, idempotency } = request;
         let booking = self.booking(id).await?;
         if rider.is_some_and(|rider| rider != booking.rider) {
             return Err(Code::Unauthorized.into());
         }
-        let by = if rider.is_some() { Actor::Rider } else { Actor::System };
+        let by = if rider.is_some() { Initiator::Rider } else { Initiator::System };
         let attempts = match booking.state.is_searching() {
             true => self.attempts_at_hand(id).await,
             false => Vec::new(),
         };
         let command = Command::CancelBooking { booking: id, by, reason, attempts };
         let cancelled = self.propose::<Booking>(idempotency, command).await?;
-        self.0.bookings.shells.send_if_running(id, booking::Message::Settled(None));
+        self.0.bookings.actors.send_if_running(id, booking::Message::Settled(None));
         self.0.bookings.promises.send_if_running(id, promise::Message::Look);
-        if by == Actor::Rider {
+        if by == Initiator::Rider {
             self.penalise_rider(id);
         }
         match timeout(SETTLE_WITHIN, self.release_offers(&cancelled)).await {
@@ -57,7 +57,7 @@ impl Runtime {
         if !matches!(booking.state, BookingState::Cancelled { .. }) {
             return;
         }
-        self.0.bookings.shells.send_if_running(id, booking::Message::Settled(None));
+        self.0.bookings.actors.send_if_running(id, booking::Message::Settled(None));
         self.0.bookings.promises.send_if_running(id, promise::Message::Look);
         if let Some(trip) = booking.trip {
             self.tell_trip(trip, trip::Message::Recover);
@@ -65,10 +65,10 @@ impl Runtime {
         let _late = timeout(SETTLE_WITHIN, self.release_offers(&booking)).await;
     }
 
-    /// Returns the attempts so far, if the booking's shell runs here and answers in time.
+    /// Returns the attempts so far, if the booking's actor runs here and responds in time.
     pub(super) async fn attempts_at_hand(&self, booking: BookingId) -> Vec<Attempt> {
-        let (reply, answer) = oneshot::channel();
-        self.0.bookings.shells.send_if_running(booking, booking::Message::Attempts(reply));
-        timeout(ATTEMPTS_WITHIN, answer).await.ok().and_then(Result::ok).unwrap_or_default()
+        let (reply, response) = oneshot::channel();
+        self.0.bookings.actors.send_if_running(booking, booking::Message::Attempts(reply));
+        timeout(ATTEMPTS_WITHIN, response).await.ok().and_then(Result::ok).unwrap_or_default()
     }
 }

@@ -8,7 +8,7 @@ use crate::runtime::matching::queue;
 use crate::runtime::matching::search::NearbyResult;
 use crate::runtime::stages::Part;
 use futures_util::future::join;
-use proto::record::matching::explain::Asked;
+use proto::record::matching::explain::SearchedNode;
 use proto::record::positions::cell::{Demand, Seek};
 use proto::rpc::{Found, Search};
 use proto::{DriverId, Point};
@@ -23,44 +23,45 @@ impl Runtime {
         passed_over: Vec<DriverId>,
     ) -> Findings {
         let began_us = self.stage_begins();
-        let world = self.world();
-        let me = world.node;
+        let deps = self.deps();
+        let me = deps.node;
         let max = dispatch::candidates_max(policy, demand.radius_m);
         // The drivers who wait in a queue nearby are removed from the result.
-        let asked_max = queue::more_than_wait(policy, &demand, max);
+        let requested_max = queue::more_than_wait(policy, &demand, max);
         let Demand { booking, pickup, radius_m, need, age_ms, .. } = demand;
-        let ask = Search {
+        let request = Search {
             node: me,
             center: pickup,
             radius_m,
             need: Some(need),
             seek: Seek::Free,
-            max: asked_max,
+            max: requested_max,
             fresh_ms: policy.fresh_ms,
             ending_m: cost::ending_m(policy),
             post: Some(demand),
             ring_keys: Vec::new(),
             copies: false,
         };
-        let owners = world.membership.view().owners_within(pickup, radius_m);
+        let owners = deps.membership.view().owners_within(pickup, radius_m);
         let turn = self.turn(policy, &demand, passed_over);
-        let (answers, turn) = join(self.ask_owners(ask, owners), turn).await;
-        let asked = answers.iter().map(|(node, ring_keys, answer)| Asked {
+        let (responses, turn) = join(self.query_owners(request, owners), turn).await;
+        let requested = responses.iter().map(|(node, ring_keys, response)| SearchedNode {
             node: *node,
             ring_keys: ring_keys.clone(),
             hops: u8::from(*node != me),
-            found: answer.as_ref().and_then(|answer| answer.as_ref().ok()).map(named),
+            found: response.as_ref().and_then(|response| response.as_ref().ok()).map(named),
         });
-        let asked = asked.collect();
-        let mut nearby = self.merged(answers.into_iter().map(|(.., answer)| answer), asked_max);
+        let requested = requested.collect();
+        let mut nearby =
+            self.merged(responses.into_iter().map(|(.., response)| response), requested_max);
         let queued = queue::keep_order(policy, turn, &mut nearby);
         let NearbyResult { mut candidates, mut ending, waiting, partial, dropped, crowd, .. } =
             nearby;
         candidates.truncate(max.into());
         let places: Vec<Point> = candidates.iter().map(|candidate| candidate.point).collect();
         let estimates_us = self.stage_begins();
-        let etas_ms = world.eta.to_one(policy, &places, pickup);
-        let now = world.clock.wall();
+        let etas_ms = deps.eta.to_one(policy, &places, pickup);
+        let now = deps.clock.wall();
         let prospects = candidates.into_iter().zip(etas_ms);
         let mut candidates: Vec<Prospect> =
             prospects.map(|(car, eta_ms)| Prospect::free(car, eta_ms, now)).collect();
@@ -72,11 +73,11 @@ impl Runtime {
         self.stage_ended(booking, Part::Estimate { age_ms }, estimates_us, "OK");
         let outcome = if partial { "PARTIAL" } else { "OK" };
         self.stage_ended(booking, Part::Search { age_ms }, began_us, outcome);
-        Findings { candidates, waiting, crowd, partial, asked, dropped, queued }
+        Findings { candidates, waiting, crowd, partial, requested, dropped, queued }
     }
 }
 
-/// Returns the number of drivers in an owner's answer.
+/// Returns the number of drivers in an owner's response.
 fn named(found: &Found) -> u16 {
     u16::try_from(found.candidates.len()).unwrap_or(u16::MAX)
 }

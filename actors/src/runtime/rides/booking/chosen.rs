@@ -1,6 +1,6 @@
 //! An operator offers a booking to a driver of their choice. Radius, pickup cap and queue order do
 //! not matter for this offer. Otherwise it is an ordinary one: the driver is claimed, the offer is
-//! recorded, and the booking's shell sends it. The search continues meanwhile.
+//! recorded, and the booking's actor sends it. The search continues meanwhile.
 //!
 //! City and vehicle of the driver are read before the offer, because another partition has them.
 
@@ -15,7 +15,7 @@ use proto::code::{Code, Refusal};
 use proto::record::Booking;
 use proto::record::command::Command;
 use proto::record::rides::driver::DriverAvailability;
-use proto::rpc::{ClaimAnswer, GetDriver, HoldAnswer, LastPosition, OfferTo};
+use proto::rpc::{ClaimResponse, GetDriver, HoldResponse, LastPosition, OfferTo};
 use proto::{DriverId, WallMs};
 use tokio::sync::oneshot;
 
@@ -26,12 +26,12 @@ const PRIORITY_MS: i64 = 24 * 60 * 60 * 1_000;
 impl Runtime {
     /// Offers a booking to a driver, and waits until the offer has reached them. A repeated request
     /// makes no other offer.
-    pub(crate) async fn offer_to(&self, ask: OfferTo) -> Result<Booking, Refusal> {
-        let OfferTo { booking: id, driver, idempotency } = ask;
+    pub(crate) async fn offer_to(&self, request: OfferTo) -> Result<Booking, Refusal> {
+        let OfferTo { booking: id, driver, idempotency } = request;
         let booking = self.booking(id).await?;
-        let now = self.world().clock.wall();
-        if let Some(asked) = idempotency
-            && let Some(first) = self.answered_before(booking.rider, asked, now).await?
+        let now = self.deps().clock.wall();
+        if let Some(requested) = idempotency
+            && let Some(first) = self.responded_before(booking.rider, requested, now).await?
         {
             first?;
             let booking = self.booking(id).await?;
@@ -40,12 +40,12 @@ impl Runtime {
         searching(&booking)?;
         let chosen = self.chosen(&booking, driver, now).await?;
         match self.claim(id, chosen, PRIORITY_MS, false).await {
-            Some(ClaimAnswer::Granted) => {}
-            Some(ClaimAnswer::Lost(_) | ClaimAnswer::Busy(_)) => {
+            Some(ClaimResponse::Granted) => {}
+            Some(ClaimResponse::Lost(_) | ClaimResponse::Busy(_)) => {
                 return Err(Code::DriverBusy.into());
             }
             None => {
-                let detail = "the driver's node did not answer; no offer was made";
+                let detail = "the driver's node did not respond; no offer was made";
                 return Err(Refusal::new(Code::Retry, detail));
             }
         }
@@ -65,16 +65,16 @@ impl Runtime {
         let id = offered.id;
         let offer = pending(&offered).find(|offer| offer.driver == driver).cloned();
         let Some(offer) = offer else { return Ok(offered) };
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let message = Message::Chosen(Box::new(offer), reply);
-        if !self.0.bookings.shells.send_if_running(id, message) {
+        if !self.0.bookings.actors.send_if_running(id, message) {
             // A new search sends the offers that the record has.
             self.recover_booking(id);
         }
-        match answer.await {
-            Ok(Some(HoldAnswer::Held)) => Ok(offered),
-            Ok(Some(HoldAnswer::Busy)) => Err(Code::DriverBusy.into()),
-            Ok(Some(HoldAnswer::Gone) | None) | Err(_) => {
+        match response.await {
+            Ok(Some(HoldResponse::Held)) => Ok(offered),
+            Ok(Some(HoldResponse::Busy)) => Err(Code::DriverBusy.into()),
+            Ok(Some(HoldResponse::Gone) | None) | Err(_) => {
                 // The search may have ended meanwhile, or continues on another node.
                 searching(&self.booking(id).await.map_err(Refusal::after_effect)?)?;
                 let detail = "the offer is recorded, but may not have reached the driver; repeat \
@@ -95,11 +95,11 @@ impl Runtime {
             let detail = "the driver was offered this booking before";
             return Err(Refusal::new(Code::OfferExpired, detail));
         }
-        let RuntimeDeps { router, policy, eta, .. } = self.world();
-        let record = router.ask(GetDriver { driver }, self.background()).await?;
+        let RuntimeDeps { router, policy, eta, .. } = self.deps();
+        let record = router.request(GetDriver { driver }, self.background()).await?;
         // A trip occupies the seats only for a while.
         let seats_free = record.vehicle.seats;
-        let able = DriverAvailability { seats_free, ..record.standing() };
+        let able = DriverAvailability { seats_free, ..record.availability() };
         if let Some(filter) = unmet(&able, &booking.need) {
             let detail = format!("the driver does not fit the booking: {}", filter.as_str());
             return Err(Refusal::new(Code::DriverUnsuitable, detail));

@@ -1,8 +1,8 @@
 //! Explains how this node searched for a booking's driver. The booking's record gets one row for
-//! each attempt. The full explanation comes from the running shell, or from what was stored when
+//! each attempt. The full explanation comes from the running actor, or from what was stored when
 //! the search ended.
 
-use super::{Running, Shell};
+use super::{BookingActor, Running};
 use crate::matching::dispatch::Step;
 use crate::runtime::Runtime;
 use crate::runtime::rides::booking;
@@ -13,15 +13,15 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// Timeout for the answer of a shell, which may be committing a command.
+/// Timeout for the response of an actor, which may be committing a command.
 const TELL_WITHIN: Duration = Duration::from_millis(300);
 
-impl Shell {
+impl BookingActor {
     /// Returns the attempts so far, as the booking's record stores them.
     pub(super) fn attempts(&self, running: &Running) -> Vec<Attempt> {
-        let world = self.runtime.world();
-        let mono = world.clock.mono();
-        let wall = world.clock.wall();
+        let deps = self.runtime.deps();
+        let mono = deps.clock.mono();
+        let wall = deps.clock.wall();
         let at = |then: MonoMs| WallMs(wall.0.saturating_sub(mono.since(then)));
         let row = |step: &Step| Attempt {
             number: step.number,
@@ -29,7 +29,7 @@ impl Shell {
             candidates_found: step.candidates_found,
             started_at: at(step.began_at),
             ended_at: step.ended_at.map(at),
-            node: world.node,
+            node: deps.node,
             term: running.term,
             status: AttemptStatus::Searching,
             error: None,
@@ -37,15 +37,15 @@ impl Shell {
         running.dispatch.steps().iter().map(row).collect()
     }
 
-    pub(super) fn story(&self, running: &Running, under_way: bool) -> Explanation {
+    pub(super) fn explanation(&self, running: &Running, under_way: bool) -> Explanation {
         let (searches, forgotten) = running.dispatch.searches();
-        let node = self.runtime.world().node;
+        let node = self.runtime.deps().node;
         let term = running.term;
         Explanation { node, term, searches, forgotten, under_way }
     }
 
     pub(super) fn save_explanation(&self, running: &Running) {
-        self.runtime.world().stories.keep(self.id, self.story(running, false));
+        self.runtime.deps().explanations.keep(self.id, self.explanation(running, false));
     }
 }
 
@@ -53,10 +53,10 @@ impl Runtime {
     /// Returns all explanations that this node has of a booking, one for each term in which it
     /// searched.
     pub(crate) async fn explain(&self, booking: BookingId) -> Vec<Explanation> {
-        let mut told = self.world().stories.kept(booking).await;
-        let (reply, answer) = oneshot::channel();
-        if self.0.bookings.shells.send_if_running(booking, booking::Message::Explain(reply))
-            && let Ok(Ok(living)) = timeout(TELL_WITHIN, answer).await
+        let mut told = self.deps().explanations.kept(booking).await;
+        let (reply, response) = oneshot::channel();
+        if self.0.bookings.actors.send_if_running(booking, booking::Message::Explain(reply))
+            && let Ok(Ok(living)) = timeout(TELL_WITHIN, response).await
         {
             told.retain(|kept| kept.term != living.term);
             told.push(living);

@@ -1,4 +1,4 @@
-//! The steps of an offer to a driver: claim the driver, create the offer, send it. All shells that
+//! The steps of an offer to a driver: claim the driver, create the offer, send it. All actors that
 //! search for a booking's driver use them.
 
 use crate::matching::claim;
@@ -10,11 +10,11 @@ use crate::runtime::{REDRIVE_FIRST_MS, Runtime};
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
 use proto::record::{Booking, Driver, DriverStatus, Key, Offer};
-use proto::rpc::{Claim, ClaimAnswer, HoldAnswer, HoldDriver, HoldNext};
+use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldNext, HoldResponse};
 use proto::{BookingId, DriverId};
 use std::time::Duration;
 
-/// How long to retry until an offer reaches its driver's shell, in milliseconds: a takeover of the
+/// How long to retry until an offer reaches its driver's actor, in milliseconds: a takeover of the
 /// partition, with reserve. A booking asks a driver only once, so giving up loses the driver for
 /// it.
 const REACHED_WITHIN_MS: u64 = 4_000;
@@ -31,7 +31,7 @@ const RECORD_PAUSES: [Duration; 3] = [Duration::from_millis(REDRIVE_FIRST_MS); 3
 /// true.
 ///
 /// The ledger may commit an offer after its caller has given up. Nobody would send that offer, and
-/// its driver could get no other one for the same booking. A new shell sends the offers that it
+/// its driver could get no other one for the same booking. A new actor sends the offers that it
 /// finds in the record, so the task of a stopped one must not add any.
 async fn until_known<T, F>(record: impl Fn() -> F, here: impl Fn() -> bool) -> Result<T, Refusal>
 where
@@ -42,7 +42,7 @@ where
 
 impl Runtime {
     /// Returns `Taken` if this node's replica shows that a driver is no longer free, as they were
-    /// when they were found. `None` if the driver must be asked.
+    /// when they were found. `None` if the driver's actor must be called.
     ///
     /// Replicas learn of an offer before cells do. Where many bookings want few drivers, most
     /// claims were for drivers with an offer. Only a newer version than that of the cell counts, so
@@ -53,42 +53,42 @@ impl Runtime {
             return None;
         }
         let driver: Driver = self.applied(Key::Driver(found.driver))?;
-        let is_free = driver.standing().status == DriverStatus::Free;
+        let is_free = driver.availability().status == DriverStatus::Free;
         let with = driver.current.as_ref().map(|current| current.offer().booking);
         (driver.version > found.version && !is_free).then_some(Event::Taken(found.driver, with))
     }
 
-    /// Claims a driver for a booking. Returns `None` if there was no answer.
+    /// Claims a driver for a booking. Returns `None` if there was no response.
     pub(super) async fn claim(
         &self,
         booking: BookingId,
         candidate: Ranked,
         priority_ms: i64,
         contended: bool,
-    ) -> Option<ClaimAnswer> {
+    ) -> Option<ClaimResponse> {
         let Ranked { driver, cost_ms, soon, .. } = candidate;
-        let ask = Claim { driver, booking, cost_ms, priority_ms, contended, soon };
-        let patience_ms = claim::patience_ms(&self.world().policy.load());
-        let context = self.background().within_ms(patience_ms);
+        let request = Claim { driver, booking, cost_ms, priority_ms, contended, soon };
+        let timeout_ms = claim::timeout_ms(&self.deps().policy.load());
+        let context = self.background().within_ms(timeout_ms);
         let began_us = self.stage_begins();
-        let answer = self.world().router.ask(ask, context).await.ok();
-        let outcome = match answer {
-            Some(ClaimAnswer::Granted) => "GRANTED",
-            Some(ClaimAnswer::Lost(_)) => "LOST",
-            Some(ClaimAnswer::Busy(_)) => "BUSY",
+        let response = self.deps().router.request(request, context).await.ok();
+        let outcome = match response {
+            Some(ClaimResponse::Granted) => "GRANTED",
+            Some(ClaimResponse::Lost(_)) => "LOST",
+            Some(ClaimResponse::Busy(_)) => "BUSY",
             None => "NO_ANSWER",
         };
         self.stage_ended(booking, Part::Claim(driver), began_us, outcome);
-        answer
+        response
     }
 
     /// Creates an offer, which is not recorded yet.
     pub(super) fn new_offer(&self, booking: &Booking, candidate: Ranked, attempt: u16) -> Offer {
-        let world = self.world();
-        let policy = world.policy.load().of(booking);
-        let created_at = world.clock.wall();
+        let deps = self.deps();
+        let policy = deps.policy.load().of(booking);
+        let created_at = deps.clock.wall();
         Offer {
-            id: world.offer_id(booking.id.slot(), created_at),
+            id: deps.offer_id(booking.id.slot(), created_at),
             booking: booking.id,
             driver: candidate.driver,
             attempt,
@@ -127,38 +127,38 @@ impl Runtime {
         pending(&booking).find(|offer| offer.driver == driver).cloned()
     }
 
-    /// Sends an offer to its driver, as their next ride if `next` is true. Without an answer it
+    /// Sends an offer to its driver, as their next ride if `next` is true. Without a response it
     /// retries for a while, as long as `here` returns true.
     pub(super) async fn put(
         &self,
         offer: &Offer,
         next: bool,
         here: impl Fn() -> bool,
-    ) -> Option<HoldAnswer> {
-        let world = self.world();
+    ) -> Option<HoldResponse> {
+        let deps = self.deps();
         // An offer that the booking has given up since must not reach the driver.
-        let until = world.clock.mono().plus_ms(REACHED_WITHIN_MS.min(offer.ttl_ms.into()));
+        let until = deps.clock.mono().plus_ms(REACHED_WITHIN_MS.min(offer.ttl_ms.into()));
         let Offer { booking, driver, .. } = *offer;
         let began_us = self.stage_begins();
         let hold = || async {
             let offer = offer.clone();
             let context = self.background().within_ms(HOLD_MS);
             if next {
-                world.router.ask(HoldNext { offer }, context).await
+                deps.router.request(HoldNext { offer }, context).await
             } else {
-                world.router.ask(HoldDriver { offer }, context).await
+                deps.router.request(HoldDriver { offer }, context).await
             }
         };
-        let again = |_: &Refusal| world.clock.mono() < until && here();
-        let answer = retry(doubling(HOLD_PAUSE_MAX_MS), hold, again).await.ok();
-        let outcome = match answer {
-            Some(HoldAnswer::Held) => "HELD",
-            Some(HoldAnswer::Busy) => "BUSY",
-            Some(HoldAnswer::Gone) => "GONE",
+        let again = |_: &Refusal| deps.clock.mono() < until && here();
+        let response = retry(doubling(HOLD_PAUSE_MAX_MS), hold, again).await.ok();
+        let outcome = match response {
+            Some(HoldResponse::Held) => "HELD",
+            Some(HoldResponse::Busy) => "BUSY",
+            Some(HoldResponse::Gone) => "GONE",
             None => "NO_ANSWER",
         };
         self.stage_ended(booking, Part::Hold(driver), began_us, outcome);
-        answer
+        response
     }
 }
 
@@ -169,7 +169,7 @@ mod tests {
     use std::future::ready;
     use tokio::time::timeout;
 
-    /// Records an offer whose outcome is unknown for the first `unknown` times. Its shell stops
+    /// Records an offer whose outcome is unknown for the first `unknown` times. Its actor stops
     /// during try `stops`. Returns the result, and how often the offer was recorded.
     async fn record(unknown: u32, known: Result<(), Code>, stops: u32) -> (Result<(), Code>, u32) {
         let tries = Cell::new(0);
@@ -190,7 +190,7 @@ mod tests {
         let ended = Err(Code::BookingEnded);
         assert_eq!(record(1, ended, never).await, (ended, 2));
         assert_eq!(record(never, Ok(()), never).await, (Err(Code::Retry), 4));
-        assert_eq!(record(never, Ok(()), 2).await, (Err(Code::Retry), 2), "the shell has stopped");
+        assert_eq!(record(never, Ok(()), 2).await, (Err(Code::Retry), 2), "the actor has stopped");
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,9 +1,9 @@
-//! The shell of a booking whose driver is on the way. It carries out what the core decides about a
-//! better driver, or about a replacement if the booking is asked to yield its driver.
+//! The actor of a booking whose driver is on the way. It carries out what the core decides about a
+//! better driver, or about a replacement if the booking gets a request to yield its driver.
 //!
 //! It runs while the policy allows a change and the driver has not arrived, and searches once every
-//! few seconds. If the booking is only asked to yield, it searches once. Its state is soft, except
-//! for the offer in progress, which the record contains.
+//! few seconds. If the booking only gets a request to yield, it searches once. Its state is soft,
+//! except for the offer in progress, which the record contains.
 //!
 //! # Not done
 //! * After a change of its partition's leader, a booking is watched only if it had an offer in
@@ -12,7 +12,7 @@
 
 use crate::geo::distance_m;
 use crate::matching::dispatch::{CANDIDATES_MAX, Prospect, Ranked, WIDEST_M, cost};
-use crate::matching::reassign::{Effect, Event, ReassignSearch, Seen, Start};
+use crate::matching::reassign::{CheckResult, Effect, Event, ReassignSearch, Start};
 use crate::policy::Policy;
 use crate::rides::booking::{attempts, pending, reassign};
 use crate::runtime::matching::search::NearbyQuery;
@@ -46,13 +46,13 @@ pub(super) enum Message {
     Yield(DriverId),
     /// An event for the core.
     Happened(Event),
-    /// The driver's shell reports that an offer ended.
+    /// The driver's actor reports that an offer ended.
     News(OfferId, OfferNews),
     /// The timer fired.
     Due,
 }
 
-pub(super) struct Shell {
+pub(super) struct ReassignActor {
     runtime: Runtime,
     id: BookingId,
 }
@@ -68,7 +68,7 @@ pub(super) struct Running {
     watch: ReassignSearch,
 }
 
-impl Actor for Shell {
+impl Actor for ReassignActor {
     type Msg = Message;
     type State = State;
     type Arguments = ();
@@ -121,8 +121,9 @@ impl Actor for Shell {
     }
 }
 
-impl Shell {
-    /// Starts from the booking's record. `yields` is the driver that the booking is asked to yield.
+impl ReassignActor {
+    /// Starts from the booking's record. `yields` is the driver that the booking is requested to
+    /// yield.
     async fn recover(
         &self,
         myself: &ActorRef<Message>,
@@ -148,7 +149,7 @@ impl Shell {
             pending: pending(&booking).next().cloned(),
             yields: yields == Some(driver),
         };
-        let RuntimeDeps { clock, policy, .. } = self.runtime.world();
+        let RuntimeDeps { clock, policy, .. } = self.runtime.deps();
         let mut effects = Vec::new();
         let policy = Policy::clone(&policy.load().of(&booking));
         let watch = ReassignSearch::begin(clock.mono(), policy, start, &mut effects);
@@ -159,11 +160,11 @@ impl Shell {
     async fn step(&self, myself: &ActorRef<Message>, state: &mut State, event: Event) {
         let Some(running) = state else { return };
         let mut effects = Vec::new();
-        running.watch.step(self.runtime.world().clock.mono(), event, &mut effects);
+        running.watch.step(self.runtime.deps().clock.mono(), event, &mut effects);
         self.act(myself, state, effects).await;
     }
 
-    /// Performs effects in order. Requests to other shells run in tasks.
+    /// Performs effects in order. Requests to other actors run in tasks.
     async fn act(&self, myself: &ActorRef<Message>, state: &mut State, effects: Vec<Effect>) {
         for effect in effects {
             let Some(running) = state else { return };
@@ -175,7 +176,7 @@ impl Shell {
                 }
                 Effect::Hold(offer) => self.hold(myself, *offer),
                 Effect::EndOffer(offer, fate) => self.end_offer(myself, offer, fate).await,
-                // If the release is lost, the offer timer of the driver's shell frees the driver.
+                // If the release is lost, the offer timer of the driver's actor frees the driver.
                 Effect::Release(driver, offer) => self.runtime.release_in_task(driver, offer),
                 Effect::WakeAt(at) => self.wake_at(myself, at),
                 Effect::Finish => {
@@ -187,7 +188,7 @@ impl Shell {
     }
 
     fn wake_at(&self, myself: &ActorRef<Message>, at: MonoMs) {
-        let wait_ms = at.since(self.runtime.world().clock.mono());
+        let wait_ms = at.since(self.runtime.deps().clock.mono());
         myself.send_after(Duration::from_millis(wait_ms), || Message::Due);
     }
 
@@ -199,7 +200,7 @@ impl Shell {
         let booking = running.booking.clone();
         tokio::spawn(async move {
             let seen = runtime.who_else((driver, trip), &booking, yields).await;
-            let _shell_gone = myself.cast(Message::Happened(Event::Looked(seen)));
+            let _actor_gone = myself.cast(Message::Happened(Event::Looked(seen)));
         });
     }
 
@@ -209,9 +210,9 @@ impl Shell {
         let myself = myself.clone();
         let booking = self.id;
         tokio::spawn(async move {
-            let answer = runtime.claim(booking, candidate, PRIORITY_MS, true).await;
-            let claimed = Event::Claimed(candidate.driver, answer);
-            let _shell_gone = myself.cast(Message::Happened(claimed));
+            let response = runtime.claim(booking, candidate, PRIORITY_MS, true).await;
+            let claimed = Event::Claimed(candidate.driver, response);
+            let _actor_gone = myself.cast(Message::Happened(claimed));
         });
     }
 
@@ -224,7 +225,7 @@ impl Shell {
         attempt: u16,
     ) {
         let offer = self.runtime.new_offer(&running.booking, candidate, attempt);
-        let policy = self.runtime.world().policy.load().of(&running.booking);
+        let policy = self.runtime.deps().policy.load().of(&running.booking);
         let max = policy.changes_max();
         let rest_ms = policy.reassign_rest_ms;
         let command = Command::Reassign { offer: offer.clone(), max, rest_ms };
@@ -245,7 +246,7 @@ impl Shell {
                     Event::Started(driver, None)
                 }
             };
-            let _shell_gone = myself.cast(Message::Happened(started));
+            let _actor_gone = myself.cast(Message::Happened(started));
         });
     }
 
@@ -254,8 +255,8 @@ impl Shell {
         let myself = myself.clone();
         tokio::spawn(async move {
             let here = || myself.get_status() <= ractor::ActorStatus::Running;
-            let answer = runtime.put(&offer, false, here).await;
-            let _shell_gone = myself.cast(Message::Happened(Event::Held(offer.id, answer)));
+            let response = runtime.put(&offer, false, here).await;
+            let _actor_gone = myself.cast(Message::Happened(Event::Held(offer.id, response)));
         });
     }
 
@@ -272,7 +273,7 @@ impl Shell {
 /// Returns the event for the core after a trip has moved, if its booking keeps the driver.
 ///
 /// `current` is the booking's trip now. If it is another one, the driver who was asked has the
-/// booking, and a release would free them during their trip. That happens if the shell was not told
+/// booking, and a release would free them during their trip. That happens if the actor was not told
 /// of the change, because the outcome of `Assign` was unknown at first.
 fn kept(moved: TripId, current: Option<TripId>) -> Option<Event> {
     (current == Some(moved)).then_some(Event::Kept)
@@ -291,7 +292,7 @@ impl Runtime {
         if trip.state != TripState::Assigned {
             return;
         }
-        if self.world().policy.load().reassign_max > 0 {
+        if self.deps().policy.load().reassign_max > 0 {
             self.tell_watch(trip.booking, message);
         } else {
             self.0.bookings.watches.send_if_running(trip.booking, message);
@@ -314,31 +315,34 @@ impl Runtime {
         }
     }
 
-    /// Asks a booking to yield its driver. Nothing happens if it has another driver by now.
-    pub(crate) fn ask_to_yield(&self, booking: BookingId, driver: DriverId) {
-        if self.world().policy.load().yield_ms > 0 {
+    /// Requests that a booking yield its driver. Nothing happens if it has another driver by now.
+    pub(crate) fn yield_driver(&self, booking: BookingId, driver: DriverId) {
+        if self.deps().policy.load().yield_ms > 0 {
             self.tell_watch(booking, Message::Yield(driver));
         }
     }
 
     fn tell_watch(&self, id: BookingId, message: Message) {
-        self.0.bookings.watches.tell(id, message, || (Shell { runtime: self.clone(), id }, ()));
+        self.0
+            .bookings
+            .watches
+            .tell(id, message, || (ReassignActor { runtime: self.clone(), id }, ()));
     }
 
     /// Returns how long a booking's driver still takes, and which free drivers are nearer to the
-    /// pickup. If the booking is asked to yield, the free drivers may be as far away as any search
-    /// goes. The trip is then read first, because a shell that was only asked has not received
-    /// whether the driver has arrived.
+    /// pickup. If the booking gets a request to yield, the free drivers may be as far away as any
+    /// search goes. The trip is then read first, because an actor that only got the request has not
+    /// received whether the driver has arrived.
     async fn who_else(
         &self,
         (driver, trip): (DriverId, TripId),
         booking: &Booking,
         yields: bool,
-    ) -> Option<Seen> {
+    ) -> Option<CheckResult> {
         if yields && self.trip(trip).await.ok()?.state != TripState::Assigned {
             return None;
         }
-        let RuntimeDeps { policy, eta, clock, .. } = self.world();
+        let RuntimeDeps { policy, eta, clock, .. } = self.deps();
         let policy = policy.load().of(booking);
         let pickup = booking.pickup.point;
         let LastPosition { point, .. } = self.seen_at(driver).await?;
@@ -361,11 +365,11 @@ impl Runtime {
         let near = near.into_iter().zip(etas_ms);
         let near = near.map(|(car, eta_ms)| Prospect::free(car, eta_ms, now)).collect();
         let age_ms = u32::try_from(attempts::age_ms(booking, now)).unwrap_or(u32::MAX);
-        Some(Seen { left_ms, within_ms: cost::within_ms(&policy, age_ms), near })
+        Some(CheckResult { left_ms, within_ms: cost::within_ms(&policy, age_ms), near })
     }
 
     pub(super) async fn seen_at(&self, driver: DriverId) -> Option<LastPosition> {
-        let RuntimeDeps { partitions, membership, router, .. } = self.world();
+        let RuntimeDeps { partitions, membership, router, .. } = self.deps();
         let router = &**router;
         let context = self.background();
         Directory { partitions, membership, router, context }.locate([driver]).await.remove(&driver)
@@ -380,7 +384,7 @@ mod tests {
 
     #[test]
     fn a_booking_without_a_driver_comes_first_even_with_a_long_ride() {
-        let asks = BookingFactors {
+        let requests = BookingFactors {
             age_ms: 0,
             crowd: Crowd::default(),
             attempt: 1,
@@ -389,7 +393,7 @@ mod tests {
             stranded: false,
         };
         let policy = Policy { ride_weight_pct: 100, ..Policy::default() };
-        assert!(cost::priority_ms(&policy, asks, 0) > PRIORITY_MS);
+        assert!(cost::priority_ms(&policy, requests, 0) > PRIORITY_MS);
     }
 
     #[test]

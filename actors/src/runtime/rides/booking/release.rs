@@ -15,7 +15,7 @@ use tokio::time::timeout;
 impl Runtime {
     /// Releases the offers that an ended booking left with drivers, and retries until that
     /// succeeds. This includes expired offers, which may still be on the way if the hold got no
-    /// answer.
+    /// response.
     pub(super) async fn release_offers(&self, booking: &Booking) {
         let unsettled = booking.offers.iter().filter(|(_, state)| match state {
             OfferState::Cancelled | OfferState::Expired | OfferState::Lapsed { .. } => true,
@@ -40,8 +40,8 @@ impl Runtime {
     /// Frees a driver from an offer that became no trip, and retries until that succeeds.
     async fn release_offer(&self, driver: DriverId, offer: OfferId) {
         let release = || {
-            let ask = ReleaseDriver { driver, offer, ended: None, with_strike: false };
-            self.world().router.ask(ask, self.background())
+            let request = ReleaseDriver { driver, offer, ended: None, with_strike: false };
+            self.deps().router.request(request, self.background())
         };
         let again = |refusal: &Refusal| refusal.code != Code::DriverNotFound;
         let _no_such_driver = retry(doubling(REDRIVE_MAX_MS), release, again).await;

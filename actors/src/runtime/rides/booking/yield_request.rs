@@ -1,13 +1,13 @@
 //! Requests for the driver of another booking. A stranded booking makes them if no free driver can
 //! reach it in time. It searches for a driver who is on the way to another rider and can be here in
-//! time. A free driver must be able to replace them there. It then asks the other booking to yield
-//! that driver.
+//! time. A free driver must be able to replace them there. It then requests that the other booking
+//! yield that driver.
 //!
 //! The other booking decides on the data that it has then, and changes its driver as it does for a
 //! better one. It gets the new driver before it releases the old one. A released driver wakes the
 //! waiting bookings, this one before others.
 //!
-//! A request may have no effect. After its next search, the stranded booking then asks for another
+//! A request may have no effect. After its next search, the stranded booking then requests another
 //! driver.
 
 use crate::matching::dispatch::{CANDIDATES_MAX, WIDEST_M};
@@ -33,11 +33,11 @@ const NAMED_MAX: u16 = 64;
 /// Time limit of one request, in milliseconds. The booking makes another one after its next search.
 const APPEAL_MS: u64 = 1_000;
 /// Timeout for reading a record, and for the message to the other booking, in milliseconds.
-const ASK_MS: u32 = 400;
+const REQUEST_MS: u32 = 400;
 
 impl Runtime {
-    /// Asks the booking that loses least to yield its driver. Returns that driver, or `None` if
-    /// there is none.
+    /// Requests that the booking that loses least yield its driver. Returns that driver, or `None`
+    /// if there is none.
     pub(super) async fn request_yield(
         &self,
         booking: &Booking,
@@ -45,9 +45,10 @@ impl Runtime {
         but_not: &BTreeSet<DriverId>,
     ) -> Option<DriverId> {
         let found = self.who_could_yield(booking, within_ms, but_not);
-        let ask = timeout(Duration::from_millis(APPEAL_MS), found).await.ok()??;
-        let driver = ask.driver;
-        let _lost = self.world().router.ask(ask, self.background().within_ms(ASK_MS)).await;
+        let request = timeout(Duration::from_millis(APPEAL_MS), found).await.ok()??;
+        let driver = request.driver;
+        let _lost =
+            self.deps().router.request(request, self.background().within_ms(REQUEST_MS)).await;
         Some(driver)
     }
 
@@ -57,7 +58,7 @@ impl Runtime {
         within_ms: u64,
         but_not: &BTreeSet<DriverId>,
     ) -> Option<YieldDriver> {
-        let RuntimeDeps { policy, eta, .. } = self.world();
+        let RuntimeDeps { policy, eta, .. } = self.deps();
         let policy = policy.load_full();
         let pickup = booking.pickup.point;
         let near = self.around(&policy, pickup, (Seek::Fetching, NAMED_MAX, None)).await;
@@ -72,7 +73,7 @@ impl Runtime {
         if in_time.is_empty() {
             return None;
         }
-        let read = in_time.iter().map(|(car, _)| self.on_his_way_to(car.driver, booking.need));
+        let read = in_time.iter().map(|(car, _)| self.on_the_way_to(car.driver, booking.need));
         let riders = join_all(read).await;
         let seek = (Seek::Free, CANDIDATES_MAX, Some(booking.need));
         let free = self.around(&policy, pickup, seek).await;
@@ -111,16 +112,17 @@ impl Runtime {
 
     /// Returns the booking that a driver is on the way to, and its pickup. Returns `None` if the
     /// vehicle does not meet `need`, or if the driver has a next ride.
-    async fn on_his_way_to(&self, driver: DriverId, need: Need) -> Option<(BookingId, Point)> {
-        let context = self.background().within_ms(ASK_MS);
-        let record = self.world().router.ask(GetDriver { driver }, context).await.ok()?;
+    async fn on_the_way_to(&self, driver: DriverId, need: Need) -> Option<(BookingId, Point)> {
+        let context = self.background().within_ms(REQUEST_MS);
+        let record = self.deps().router.request(GetDriver { driver }, context).await.ok()?;
         let Some(Commitment::Accepted { offer, trip: Some(_), .. }) = &record.current else {
             return None;
         };
         let of = offer.booking;
         let pickup = offer.pickup;
         // No rider is on board, so all seats are free.
-        let there = DriverAvailability { seats_free: record.vehicle.seats, ..record.standing() };
+        let there =
+            DriverAvailability { seats_free: record.vehicle.seats, ..record.availability() };
         (record.next.is_none() && meets(&there, &need)).then_some((of, pickup))
     }
 }

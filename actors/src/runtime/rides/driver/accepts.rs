@@ -1,7 +1,7 @@
-//! Completes an accept: once the record says *taken*, the booking is asked until it gives a
-//! definite answer.
+//! Completes an accept: once the record says *taken*, the booking is called until it gives a
+//! definite response.
 
-use super::{Message, Shell, State, holds, recover_later, reply};
+use super::{DriverActor, Message, State, holds, recover_later, reply};
 use crate::runtime::registry::Reply;
 use crate::runtime::{REDRIVE_FIRST_MS, REDRIVE_MAX_MS};
 use proto::code::{Code, Refusal};
@@ -18,13 +18,13 @@ use tracing::warn;
 /// Maximum number of callers that wait for one accept: a phone that retries, through a few nodes.
 const WAITERS_MAX: usize = 16;
 
-/// A booking that waits for a driver is asked again after this many milliseconds. It may give the
+/// A booking that waits for a driver is called again after this many milliseconds. It may give the
 /// driver up, and its message about that may be lost.
 const PROMISE_CHECK_MS: u64 = 15_000;
 
-/// What a driver's shell asks the booking for after an accept.
+/// What a driver's actor requests from the booking after an accept.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Asks {
+pub(super) enum BookingRequest {
     Trip(DriverCard),
     /// That it waits for the driver, who is on another ride.
     Promise,
@@ -32,9 +32,9 @@ pub(super) enum Asks {
     StillWaits,
 }
 
-impl Asks {
-    /// Returns what to ask the booking of an accepted next ride. `promised` is the last promise of
-    /// a booking, and when it was confirmed. Returns `None` if that is recent.
+impl BookingRequest {
+    /// Returns what to request from the booking of an accepted next ride. `promised` is the last
+    /// promise of a booking, and when it was confirmed. Returns `None` if that is recent.
     pub(super) fn about_next(
         offer: OfferId,
         promised: Option<(OfferId, MonoMs)>,
@@ -49,7 +49,7 @@ impl Asks {
     }
 }
 
-/// The booking's answer.
+/// The booking's response.
 #[derive(Clone)]
 pub(crate) enum Decision {
     Trip(Box<Trip>),
@@ -65,7 +65,7 @@ impl Decision {
     }
 }
 
-impl Shell {
+impl DriverActor {
     pub(super) async fn accept(
         &self,
         myself: &ActorRef<Message>,
@@ -75,7 +75,7 @@ impl Shell {
         to: Reply<AcceptReply>,
     ) {
         let driver = self.id;
-        let key = idempotency.map(|asked| asked.key);
+        let key = idempotency.map(|requested| requested.key);
         let accept = Command::Accept { driver, offer, key };
         // The result contains the booking even if the record has changed since. A repeat of an old
         // accept gets the first result again.
@@ -91,7 +91,8 @@ impl Shell {
             }
         };
         let next = accepted.is_next(offer);
-        let asks = if next { Asks::Promise } else { Asks::Trip(accepted.card()) };
+        let requests =
+            if next { BookingRequest::Promise } else { BookingRequest::Trip(accepted.card()) };
         let first_time =
             state.driver.as_ref().is_some_and(|known| known.version < accepted.version);
         let Some(booking) = accepted.commitment(offer).map(|held| held.offer().booking) else {
@@ -115,18 +116,18 @@ impl Shell {
             }
             None => {
                 state.deciding = Some((offer, vec![to]));
-                self.decide(myself, booking, offer, asks);
+                self.decide(myself, booking, offer, requests);
             }
         }
     }
 
-    /// Asks the booking until it gives a definite answer, in a separate task.
+    /// Calls the booking until it gives a definite response, in a separate task.
     pub(super) fn decide(
         &self,
         myself: &ActorRef<Message>,
         booking: BookingId,
         offer: OfferId,
-        asks: Asks,
+        requests: BookingRequest,
     ) {
         let runtime = self.runtime.clone();
         let driver = self.id;
@@ -134,34 +135,34 @@ impl Shell {
         tokio::spawn(async move {
             let mut pause_ms = REDRIVE_FIRST_MS;
             loop {
-                let router = &runtime.world().router;
+                let router = &runtime.deps().router;
                 let context = runtime.background();
-                let decision = match &asks {
-                    Asks::Trip(card) => {
-                        let ask = AssignBooking { booking, offer, driver, card: card.clone() };
-                        let answer = router.ask(ask, context).await;
-                        answer.map(|trip| Decision::Trip(Box::new(trip)))
+                let decision = match &requests {
+                    BookingRequest::Trip(card) => {
+                        let request = AssignBooking { booking, offer, driver, card: card.clone() };
+                        let response = router.request(request, context).await;
+                        response.map(|trip| Decision::Trip(Box::new(trip)))
                     }
-                    Asks::Promise => {
-                        let ask = PromiseBooking { booking, offer, driver };
-                        let answer = router.ask(ask, context).await;
-                        answer.map(|booking| Decision::Promise(Box::new(booking)))
+                    BookingRequest::Promise => {
+                        let request = PromiseBooking { booking, offer, driver };
+                        let response = router.request(request, context).await;
+                        response.map(|booking| Decision::Promise(Box::new(booking)))
                     }
-                    Asks::StillWaits => {
-                        let answer = router.ask(GetBooking { booking }, context).await;
-                        answer.map(|booking| Decision::Promise(Box::new(booking)))
+                    BookingRequest::StillWaits => {
+                        let response = router.request(GetBooking { booking }, context).await;
+                        response.map(|booking| Decision::Promise(Box::new(booking)))
                     }
                 };
                 let definite = match &decision {
                     Ok(_) => true,
-                    // Only these answers of the booking itself free a driver who has accepted.
+                    // Only these responses of the booking itself free a driver who has accepted.
                     Err(refusal) => matches!(
                         refusal.code,
                         Code::OfferTaken | Code::OfferExpired | Code::BookingNotFound
                     ),
                 };
                 if definite {
-                    let _shell_gone =
+                    let _actor_gone =
                         myself.cast(Message::Decided { offer, decision: Box::new(decision) });
                     return;
                 }
@@ -174,7 +175,7 @@ impl Shell {
         });
     }
 
-    /// Stores the booking's answer, which keeps or frees the driver, and then sends a push to the
+    /// Stores the booking's response, which keeps or frees the driver, and then sends a push to the
     /// phone.
     pub(super) async fn decided(
         &self,
@@ -185,7 +186,7 @@ impl Shell {
     ) {
         let driver = self.id;
         // The promise may have lapsed since. The driver accepted it all the same, and the caller
-        // gets that answer.
+        // gets that response.
         let stands = match &decision {
             Ok(Decision::Trip(_)) => true,
             Ok(Decision::Promise(booking)) => !has_lapsed(booking, offer),
@@ -215,9 +216,9 @@ impl Shell {
             }
         };
         if let Err(refusal) = stored {
-            // The record still says *taken*, so the booking is asked again.
+            // The record still says *taken*, so the booking is called again.
             recover_later(myself);
-            warn!(%driver, %offer, %refusal, "failed to store a booking's answer, retrying");
+            warn!(%driver, %offer, %refusal, "failed to store a booking's response, retrying");
             // The driver is bound already.
             let refusal = refusal.after_effect();
             for to in waiters {
@@ -227,11 +228,11 @@ impl Shell {
         }
         match &decision {
             Ok(Decision::Trip(trip)) => {
-                let born = Push::Trip { trip: trip.id, state: trip.state };
-                state.phone.push(&self.runtime, driver, born);
+                let created = Push::Trip { trip: trip.id, state: trip.state };
+                state.phone.push(&self.runtime, driver, created);
             }
             Ok(Decision::Promise(_)) if stands => {
-                state.promised = Some((offer, self.runtime.world().clock.mono()));
+                state.promised = Some((offer, self.runtime.deps().clock.mono()));
             }
             Ok(_) | Err(_) if was_held => {
                 let ended = Push::OfferEnded { offer, how: OfferEnd::Taken };
@@ -243,7 +244,7 @@ impl Shell {
             reply(to, decision.clone().map(|decision| decision.accepted(offer)));
         }
         if matches!(decision, Ok(Decision::Promise(_))) {
-            // The driver's previous ride may have ended while the booking was asked.
+            // The driver's previous ride may have ended while the booking was called.
             self.recover(myself, state);
         }
     }
@@ -262,15 +263,26 @@ mod tests {
     use proto::{Slot, WallMs};
 
     #[test]
-    fn a_booking_that_waits_for_a_driver_is_asked_again_after_a_while() {
-        let offer = |n| OfferId::mint(Slot(1), WallMs(0), n);
+    fn a_booking_that_waits_for_a_driver_is_called_again_after_a_while() {
+        let offer = |n| OfferId::generate(Slot(1), WallMs(0), n);
         let confirmed = MonoMs(7);
-        let asks = |of, after_ms| {
-            Asks::about_next(offer(of), Some((offer(1), confirmed)), confirmed.plus_ms(after_ms))
+        let requests = |of, after_ms| {
+            BookingRequest::about_next(
+                offer(of),
+                Some((offer(1), confirmed)),
+                confirmed.plus_ms(after_ms),
+            )
         };
-        assert_eq!(Asks::about_next(offer(1), None, confirmed), Some(Asks::Promise));
-        assert_eq!(asks(1, PROMISE_CHECK_MS - 1), None);
-        assert_eq!(asks(1, PROMISE_CHECK_MS), Some(Asks::StillWaits), "it may have given up");
-        assert_eq!(asks(2, 0), Some(Asks::Promise), "another ride");
+        assert_eq!(
+            BookingRequest::about_next(offer(1), None, confirmed),
+            Some(BookingRequest::Promise)
+        );
+        assert_eq!(requests(1, PROMISE_CHECK_MS - 1), None);
+        assert_eq!(
+            requests(1, PROMISE_CHECK_MS),
+            Some(BookingRequest::StillWaits),
+            "it may have given up"
+        );
+        assert_eq!(requests(2, 0), Some(BookingRequest::Promise), "another ride");
     }
 }

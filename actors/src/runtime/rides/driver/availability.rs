@@ -1,8 +1,9 @@
 //! Stores which drivers have a rider on board. Bookings near the end of the ride can count on them,
 //! and the live map shows where they are going. The driver's record does not contain this. The
-//! trip's shell sends it to the driver's partition when a ride begins, pauses and resumes. It sends
-//! it again until there is an answer. A leader without this information asks the trip until the
-//! trip has answered once. All of it is soft state: if it is lost, no booking counts on the driver.
+//! trip's actor sends it to the driver's partition when a ride begins, pauses and resumes. It sends
+//! it again until there is a response. A leader without this information queries the trip until the
+//! trip has responded once. All of it is soft state: if it is lost, no booking counts on the
+//! driver.
 //!
 //! A ride costs one message to the partition and one to the cell. Each pause and its end cost the
 //! same. Nothing is sent while a ride goes on.
@@ -21,12 +22,12 @@ use std::iter::repeat_n;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Maximum number of trips that are asked at once. After a takeover, the leader must ask about
-/// every driver of the partition. A driver beyond the limit is asked about when their cell requests
+/// Maximum number of trips that are queried at once. After a takeover, the leader must query for
+/// every driver of the partition. A driver beyond the limit is queried for when their cell requests
 /// their availability again.
-pub(super) const ASKED_MAX: usize = 64;
-/// Maximum number of times that the state of a ride is sent. That covers half a minute without an
-/// answer.
+pub(super) const REQUESTED_MAX: usize = 64;
+/// Maximum number of times that the state of a ride is sent. That covers half a minute without a
+/// response.
 const TELLS_MAX: usize = 30;
 /// Pause before the state of a ride is sent again.
 const TELL_AGAIN: Duration = Duration::from_secs(1);
@@ -47,7 +48,7 @@ fn ride(trip: &Trip) -> Option<SetRiderAboard> {
 impl Runtime {
     /// Returns a driver's availability, including where they are going.
     pub(crate) fn stands(&self, driver: &Driver) -> DriverAvailability {
-        driver.standing_aboard(self.0.drivers.presence.aboard(driver.id))
+        driver.availability_aboard(self.0.drivers.presence.aboard(driver.id))
     }
 
     /// Sends to the driver's partition that the rider is on board, and whether the ride is paused.
@@ -66,24 +67,24 @@ impl Runtime {
     /// Sends the newest state of a trip to the driver's partition, once, if a rider is on board.
     async fn try_to_tell_aboard(&self, trip: TripId) -> Result<(), Refusal> {
         let trip: Option<Trip> = self.applied(Key::Trip(trip));
-        let Some(ask) = trip.as_ref().and_then(ride) else { return Ok(()) };
-        self.world().router.ask(ask, self.background()).await
+        let Some(request) = trip.as_ref().and_then(ride) else { return Ok(()) };
+        self.deps().router.request(request, self.background()).await
     }
 
     /// Stores that a rider is on board. If that is new, sends the driver's availability to the cell
     /// that last saw them.
-    pub(crate) fn note_aboard(&self, ask: SetRiderAboard) {
-        let SetRiderAboard { driver, offer, aboard } = ask;
+    pub(crate) fn note_aboard(&self, request: SetRiderAboard) {
+        let SetRiderAboard { driver, offer, aboard } = request;
         let aboard = Aboard { offer, paused: !aboard };
         if !self.0.drivers.presence.set_aboard(driver, aboard) {
             return;
         }
         let Some(ring_key) = self.0.drivers.presence.ring_key(driver) else { return };
-        let Some(LocalAvailability::Authoritative(standing)) = self.standing(driver) else {
+        let Some(LocalAvailability::Authoritative(availability)) = self.availability(driver) else {
             return;
         };
         // If the update is lost, the cell requests the availability again.
-        self.send_once(UpdateAvailability { ring_key, standing });
+        self.send_once(UpdateAvailability { ring_key, availability });
     }
 
     /// Stores that the driver of a new trip is on the way to the rider, so that the trip need not
@@ -94,8 +95,8 @@ impl Runtime {
         }
     }
 
-    /// Asks a driver's trip whether its rider is on board, unless this node has the answer or is
-    /// asking. If the trip does not answer, the next call asks again.
+    /// Queries a driver's trip for whether its rider is on board, unless this node has the response
+    /// or is querying. If the trip does not respond, the next call retries.
     pub(crate) fn learn_aboard(&self, driver: &Driver) {
         let Some(Commitment::Accepted { offer, trip: Some(trip), .. }) = &driver.current else {
             return;
@@ -111,12 +112,13 @@ impl Runtime {
         let offer = offer.id;
         let trip = *trip;
         tokio::spawn(async move {
-            let asked = runtime.world().router.ask(GetTrip { trip }, runtime.background()).await;
-            if asked.is_err() {
-                runtime.0.drivers.presence.forget_unanswered(driver, offer);
+            let requested =
+                runtime.deps().router.request(GetTrip { trip }, runtime.background()).await;
+            if requested.is_err() {
+                runtime.0.drivers.presence.forget_pending(driver, offer);
             }
-            if let Some(ask) = asked.ok().as_ref().and_then(ride) {
-                runtime.note_aboard(ask);
+            if let Some(request) = requested.ok().as_ref().and_then(ride) {
+                runtime.note_aboard(request);
             }
             drop(place);
         });

@@ -1,15 +1,15 @@
 //! Claims on a driver: decides which of the claiming bookings gets the driver.
 
-use super::{Message, Shell, State, committed_to, is_free, reply};
+use super::{DriverActor, Message, State, committed_to, is_free, reply};
 use crate::matching::claim::{self, Claim};
 use crate::runtime::registry::Reply;
 use proto::BookingId;
 use proto::record::Key;
-use proto::rpc::ClaimAnswer;
+use proto::rpc::ClaimResponse;
 use ractor::ActorRef;
 use std::time::Duration;
 
-impl Shell {
+impl DriverActor {
     pub(super) fn claim(
         &self,
         myself: &ActorRef<Message>,
@@ -17,50 +17,50 @@ impl Shell {
         booking: BookingId,
         score_ms: i64,
         contended: bool,
-        reply: Reply<ClaimAnswer>,
+        reply: Reply<ClaimResponse>,
     ) {
         state.next_ticket += 1;
         let ticket = state.next_ticket;
         state.claimants.insert(ticket, reply);
-        let now = self.runtime.world().clock.mono();
+        let now = self.runtime.deps().clock.mono();
         if !is_free(state)
             && let Some(driver) = self.runtime.applied(Key::Driver(self.id))
         {
-            // A change may be committed after this shell has given up on it.
+            // A change may be committed after this actor has given up on it.
             self.note(state, driver);
         }
         let free = is_free(state);
         let claim = Claim { ticket, booking, score_ms, contended };
         let mut effects = Vec::new();
-        state.claims.claim(now, claim, free, &self.runtime.world().policy.load(), &mut effects);
+        state.claims.claim(now, claim, free, &self.runtime.deps().policy.load(), &mut effects);
         self.act_on_claims(myself, state, effects);
     }
 
-    /// Answers a booking that would wait for the end of the driver's ride. If the driver has become
-    /// free since, the waiting bookings have received that, and this one searches again.
+    /// Responds to a booking that would wait for the end of the driver's ride. If the driver has
+    /// become free since, the waiting bookings have received that, and this one searches again.
     pub(super) fn count_on(
         &self,
         state: &mut State,
         booking: BookingId,
         score_ms: i64,
-        to: Reply<ClaimAnswer>,
+        to: Reply<ClaimResponse>,
     ) {
         let driver = state.driver.as_ref();
-        let answer = if driver.is_some_and(|driver| self.runtime.has_aboard(driver)) {
-            let now = self.runtime.world().clock.mono();
+        let response = if driver.is_some_and(|driver| self.runtime.has_aboard(driver)) {
+            let now = self.runtime.deps().clock.mono();
             let claim = Claim { ticket: 0, booking, score_ms, contended: false };
             state.claims.count_on(now, claim)
         } else {
-            ClaimAnswer::Busy(committed_to(state))
+            ClaimResponse::Busy(committed_to(state))
         };
-        reply(to, Ok(answer));
+        reply(to, Ok(response));
     }
 
     pub(super) fn close_claims(&self, myself: &ActorRef<Message>, state: &mut State) {
-        let now = self.runtime.world().clock.mono();
+        let now = self.runtime.deps().clock.mono();
         let free = is_free(state);
         let mut effects = Vec::new();
-        state.claims.tick(now, free, &self.runtime.world().policy.load(), &mut effects);
+        state.claims.tick(now, free, &self.runtime.deps().policy.load(), &mut effects);
         self.act_on_claims(myself, state, effects);
     }
 
@@ -73,19 +73,19 @@ impl Shell {
         let counters = &self.runtime.0.counters;
         for effect in effects {
             match effect {
-                claim::Effect::Answer(ticket, answer) => {
-                    let counter = match answer {
-                        ClaimAnswer::Granted => &counters.claims_granted,
-                        ClaimAnswer::Lost(_) => &counters.claims_lost,
-                        ClaimAnswer::Busy(_) => &counters.claims_busy,
+                claim::Effect::Response(ticket, response) => {
+                    let counter = match response {
+                        ClaimResponse::Granted => &counters.claims_granted,
+                        ClaimResponse::Lost(_) => &counters.claims_lost,
+                        ClaimResponse::Busy(_) => &counters.claims_busy,
                     };
                     counter.add(1);
                     if let Some(to) = state.claimants.remove(&ticket) {
-                        reply(to, Ok(answer.or_busy_with(committed_to(state))));
+                        reply(to, Ok(response.or_busy_with(committed_to(state))));
                     }
                 }
                 claim::Effect::WakeAt(at) => {
-                    let wait_ms = at.since(self.runtime.world().clock.mono());
+                    let wait_ms = at.since(self.runtime.deps().clock.mono());
                     myself.send_after(Duration::from_millis(wait_ms), || Message::ClaimsDue);
                 }
             }

@@ -1,7 +1,7 @@
 //! Gives up an accepted next ride that has not started. The booking must release the driver before
 //! the driver's record does.
 
-use super::{Message, Shell, State, reply};
+use super::{DriverActor, Message, State, reply};
 use crate::rides::driver::is_unfit;
 use crate::runtime::registry::Reply;
 use proto::OfferId;
@@ -19,8 +19,8 @@ pub(super) fn has_next(state: &State, offer: OfferId) -> bool {
     matches!(next, Some(Commitment::Accepted { offer: taken, .. }) if taken.id == offer)
 }
 
-impl Shell {
-    /// Asks the booking to release the driver.
+impl DriverActor {
+    /// Requests that the booking release the driver.
     pub(super) fn call_off(
         &self,
         myself: &ActorRef<Message>,
@@ -34,32 +34,33 @@ impl Shell {
         let runtime = self.runtime.clone();
         let myself = myself.clone();
         tokio::spawn(async move {
-            let ask = EndPromise { booking, offer };
-            let answer = runtime.world().router.ask(ask, runtime.background()).await.map(drop);
-            let _shell_gone = myself.cast(Message::LetGo { offer, idempotency, answer, reply });
+            let request = EndPromise { booking, offer };
+            let response =
+                runtime.deps().router.request(request, runtime.background()).await.map(drop);
+            let _actor_gone = myself.cast(Message::LetGo { offer, idempotency, response, reply });
         });
     }
 
-    /// Handles the booking's answer: it has released the driver, or the ride is already the
+    /// Handles the booking's response: it has released the driver, or the ride is already the
     /// driver's trip.
     pub(super) async fn let_go(
         &self,
         state: &mut State,
         offer: OfferId,
         idempotency: Option<Idempotency>,
-        answer: Result<(), Refusal>,
+        response: Result<(), Refusal>,
         to: Option<Reply<Driver>>,
     ) {
         let driver = self.id;
         let had_next = has_next(state, offer);
-        let answer = match answer {
+        let response = match response {
             Ok(()) => {
                 let left = self.propose(state, idempotency, Command::CallOff { driver, offer });
                 left.await.map_err(Refusal::after_effect) // the booking has released the driver
             }
             Err(refusal) => Err(refusal),
         };
-        match &answer {
+        match &response {
             Ok(()) if had_next => {
                 let ended = Push::OfferEnded { offer, how: OfferEnd::Declined };
                 state.phone.push(&self.runtime, driver, ended);
@@ -69,15 +70,15 @@ impl Shell {
         }
         let Some(to) = to else { return };
         let record = || state.driver.clone().ok_or_else(|| Code::DriverNotFound.into());
-        reply(to, answer.and_then(|()| record()));
+        reply(to, response.and_then(|()| record()));
     }
 
     /// Cancels the next ride of a driver who is banned or not verified, and may only finish the
-    /// current trip. If the booking can't be asked now, the next scan for open work asks again.
+    /// current trip. If the booking can't be called now, the next scan for open work retries.
     pub(super) fn leave_next_if_unfit(&self, myself: &ActorRef<Message>, state: &State) {
         let Some(driver) = &state.driver else { return };
         if let Some(Commitment::Accepted { offer, .. }) = &driver.next
-            && is_unfit(driver, self.runtime.world().clock.wall())
+            && is_unfit(driver, self.runtime.deps().clock.wall())
         {
             self.call_off(myself, state, offer.id, None, None);
         }

@@ -1,21 +1,21 @@
 //! The offer to a driver: hold, expiry, decline and release.
 
-use super::{Message, Shell, State, holds, recover_later};
+use super::{DriverActor, Message, State, holds, recover_later};
 use crate::rides::driver;
 use crate::runtime::{REDRIVE_MAX_MS, Runtime};
-use crate::seeded_bugs::Fault;
+use crate::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
 use proto::record::rides::driver::OfferEnd;
 use proto::record::rides::trip::Ended;
 use proto::record::{Booking, Commitment, Driver, Key, Offer, OfferState};
-use proto::rpc::{HoldAnswer, OfferNews, Push};
+use proto::rpc::{HoldResponse, OfferNews, Push};
 use proto::{OfferId, WallMs};
 use ractor::ActorRef;
 use std::time::Duration;
 use tracing::warn;
 
-impl Shell {
+impl DriverActor {
     /// Stores a recorded offer at the driver, if they are free.
     ///
     /// A reservation for another booking does not count. Recording an offer may take longer than
@@ -26,11 +26,11 @@ impl Shell {
         state: &mut State,
         offer: Offer,
         command: Command,
-    ) -> Result<HoldAnswer, Refusal> {
+    ) -> Result<HoldResponse, Refusal> {
         let counters = &self.runtime.0.counters;
         counters.holds.add(1);
         let booking = offer.booking;
-        let now = self.runtime.world().clock.wall();
+        let now = self.runtime.deps().clock.wall();
         let is_unverified = |driver: &Driver| !driver::is_verified(driver, now);
         if !holds(state, offer.id) && state.driver.as_ref().is_some_and(is_unverified) {
             // The verification ended while the driver was on duty. A trip still goes on.
@@ -38,7 +38,7 @@ impl Shell {
             let _on_a_trip = self.change(state, off_duty, None).await;
             state.claims.settle(booking);
             counters.holds_refused.add(1);
-            return Ok(HoldAnswer::Busy);
+            return Ok(HoldResponse::Busy);
         }
         let held = self.propose(state, None, command).await;
         state.claims.settle(booking);
@@ -53,20 +53,20 @@ impl Shell {
                     let decides_since = self.runtime.decides_since(&offer, free_since);
                     state.phone.offer(&self.runtime, offer, decides_since);
                 }
-                Ok(HoldAnswer::Held)
+                Ok(HoldResponse::Held)
             }
             Err(refusal) => {
                 let busy = matches!(refusal.code, Code::DriverBusy | Code::DriverOffline);
-                let answer = match (busy, refusal.code == Code::OfferExpired) {
-                    (true, _) => HoldAnswer::Busy,
-                    (false, true) => HoldAnswer::Gone,
+                let response = match (busy, refusal.code == Code::OfferExpired) {
+                    (true, _) => HoldResponse::Busy,
+                    (false, true) => HoldResponse::Gone,
                     (false, false) => {
                         recover_later(myself);
                         return Err(refusal);
                     }
                 };
                 counters.holds_refused.add(1);
-                Ok(answer)
+                Ok(response)
             }
         }
     }
@@ -83,7 +83,7 @@ impl Shell {
         let booking = match state.driver.as_ref().and_then(|driver| driver.commitment(offer)) {
             Some(Commitment::Offered { offer: held }) => held.booking,
             Some(Commitment::Accepted { offer: taken, .. })
-                if self.runtime.world().faults.make(Fault::TtlFreesTaken) =>
+                if self.runtime.deps().seeded_bugs.has(SeededBug::TtlFreesTaken) =>
             {
                 taken.booking
             }
@@ -132,7 +132,7 @@ impl Shell {
         let had_next = state.driver.as_ref().is_some_and(|driver| driver.next.is_some());
         let known = |known: &Driver| driver::outcome(known, offer).is_some();
         let is_over = !was_held && state.driver.as_ref().is_some_and(known);
-        if is_over && !self.runtime.world().faults.make(Fault::ReleasePostsAgain) {
+        if is_over && !self.runtime.deps().seeded_bugs.has(SeededBug::ReleasePostsAgain) {
             return Ok(()); // An end is final, so an old record of it is enough.
         }
         self.propose(state, None, Command::Release { driver, offer, ended, with_strike }).await?;
@@ -156,7 +156,7 @@ impl Runtime {
     ///
     /// Without a timer, the whole time is left, because a new leader starts the timer again.
     pub(crate) fn set_time_left(&self, offer: &mut Offer) {
-        let now = self.world().clock.mono();
+        let now = self.deps().clock.mono();
         if let Some(left_ms) = self.0.drivers.presence.left_ms(offer.driver, offer.id, now) {
             offer.ttl_ms = u32::try_from(left_ms).unwrap_or(u32::MAX);
         }
@@ -181,10 +181,10 @@ impl Runtime {
     /// sample.
     fn decides_since(&self, offer: &Offer, free_since: WallMs) -> Option<WallMs> {
         let booking: Booking = self.applied(Key::Booking(offer.booking))?;
-        let unanswered = |(known, state): &(Offer, OfferState)| {
+        let pending = |(known, state): &(Offer, OfferState)| {
             known.id == offer.id || *state == OfferState::Pending
         };
-        let is_first = offer.rank > 0 && booking.offers.iter().all(unanswered);
+        let is_first = offer.rank > 0 && booking.offers.iter().all(pending);
         is_first.then(|| booking.created_at.max(free_since))
     }
 }

@@ -1,6 +1,6 @@
 //! Bans the driver whose message has led to a strike too many.
 
-use super::{Message, Shell, State};
+use super::{DriverActor, Message, State};
 use proto::record::people::party::Party;
 use ractor::ActorRef;
 use tracing::debug;
@@ -10,7 +10,7 @@ pub(super) fn strikes(state: &State) -> u8 {
     state.driver.as_ref().map_or(0, |driver| driver.strikes)
 }
 
-impl Shell {
+impl DriverActor {
     /// Bans the driver if they have more strikes than `before`, and too many.
     pub(super) async fn penalise(&self, myself: &ActorRef<Message>, state: &mut State, before: u8) {
         let Some(driver) = state.driver.as_ref().filter(|it| it.strikes > before) else { return };

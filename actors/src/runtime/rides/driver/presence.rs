@@ -1,7 +1,7 @@
 //! Soft state about drivers, on the node that leads their partition. It contains the socket of each
 //! driver (the only session registry), the cell that last saw them, whether a rider is on board,
-//! and when their time to answer an offer ends. Sockets and cells send their part again every few
-//! seconds.
+//! and when their time to respond to an offer ends. Sockets and cells send their part again every
+//! few seconds.
 
 use parking_lot::Mutex;
 use proto::record::rides::driver::{Aboard, DriverStatus};
@@ -21,7 +21,7 @@ const REPORTED_MS: u64 = 15_000;
 
 /// The report of a cell about a driver.
 #[derive(Debug, Clone, Copy)]
-struct Seen {
+struct Sighting {
     ring_key: u64,
     /// When the driver was seen, by their phone's clock.
     at: WallMs,
@@ -32,7 +32,7 @@ struct Seen {
 /// What this node knows of the rider of an offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Ride {
-    /// The rider is not on board, or the trip was asked and has not answered.
+    /// The rider is not on board, or the trip was queried and has not responded.
     NotAboard,
     Aboard {
         paused: bool,
@@ -44,7 +44,7 @@ struct Entry {
     /// The driver's socket, and when its node last reported it.
     session: Option<(Session, MonoMs)>,
     /// The cell that last saw the driver.
-    seen: Option<Seen>,
+    seen: Option<Sighting>,
     aboard: Option<(OfferId, Ride)>,
     /// When a cell last reported the driver, or when this node began to wait for a report. `None`
     /// if it does not wait.
@@ -110,7 +110,7 @@ impl DriverPresence {
         {
             return Some((ring_key, before.at));
         }
-        *seen = Some(Seen { ring_key, at, told: now });
+        *seen = Some(Sighting { ring_key, at, told: now });
         before.map(|before| (before.ring_key, at))
     }
 
@@ -172,8 +172,9 @@ impl DriverPresence {
         unknown
     }
 
-    /// Removes what [`expect_aboard`](Self::expect_aboard) stored, because the trip did not answer.
-    pub(super) fn forget_unanswered(&self, driver: DriverId, offer: OfferId) {
+    /// Removes what [`expect_aboard`](Self::expect_aboard) stored, because the trip did not
+    /// respond.
+    pub(super) fn forget_pending(&self, driver: DriverId, offer: OfferId) {
         if let Some(entry) = self.drivers.lock().get_mut(&driver)
             && entry.aboard == Some((offer, Ride::NotAboard))
         {
@@ -181,12 +182,12 @@ impl DriverPresence {
         }
     }
 
-    /// Stores when the time to answer an offer ends.
+    /// Stores when the time to respond to an offer ends.
     pub(super) fn set_timer(&self, driver: DriverId, offer: OfferId, ends_at: MonoMs) {
         self.drivers.lock().entry(driver).or_default().timer = Some((offer, ends_at));
     }
 
-    /// Returns the time left to answer an offer, in milliseconds. `None` if this node has
+    /// Returns the time left to respond to an offer, in milliseconds. `None` if this node has
     /// started no timer for it.
     pub(super) fn left_ms(&self, driver: DriverId, offer: OfferId, now: MonoMs) -> Option<u64> {
         let (timed, ends_at) = self.drivers.lock().get(&driver)?.timer?;
@@ -280,7 +281,7 @@ mod tests {
     fn the_time_left_of_an_offer_follows_the_timer_of_this_node() {
         let soft = DriverPresence::default();
         let dee = DriverId::from_raw(9);
-        let offer = |n| OfferId::mint(proto::Slot(1), WallMs(0), n);
+        let offer = |n| OfferId::generate(proto::Slot(1), WallMs(0), n);
         assert_eq!(soft.left_ms(dee, offer(1), MonoMs(7)), None);
         soft.set_timer(dee, offer(1), MonoMs(15_007));
         let left_ms = [7, 5_007, 16_000].map(|now| soft.left_ms(dee, offer(1), MonoMs(now)));
@@ -289,15 +290,15 @@ mod tests {
     }
 
     #[test]
-    fn a_trip_is_asked_about_until_it_answers_and_not_if_its_state_is_known() {
+    fn a_trip_is_queried_until_it_responds_and_not_if_its_state_is_known() {
         let soft = DriverPresence::default();
         let dee = DriverId::from_raw(9);
-        let offer = |n| OfferId::mint(proto::Slot(1), WallMs(0), n);
+        let offer = |n| OfferId::generate(proto::Slot(1), WallMs(0), n);
         assert_eq!(soft.aboard(dee), None);
         assert!(soft.expect_aboard(dee, offer(1)));
-        assert!(!soft.expect_aboard(dee, offer(1)), "already asked");
-        soft.forget_unanswered(dee, offer(1));
-        assert!(soft.expect_aboard(dee, offer(1)), "the trip did not answer");
+        assert!(!soft.expect_aboard(dee, offer(1)), "already queried");
+        soft.forget_pending(dee, offer(1));
+        assert!(soft.expect_aboard(dee, offer(1)), "the trip did not respond");
         assert_eq!(soft.aboard(dee), None);
         for paused in [false, true] {
             let aboard = Aboard { offer: offer(1), paused };
@@ -307,7 +308,7 @@ mod tests {
                 (soft.aboard(dee), soft.expect_aboard(dee, offer(1))),
                 (Some(aboard), false)
             );
-            soft.forget_unanswered(dee, offer(1));
+            soft.forget_pending(dee, offer(1));
             assert_eq!(soft.aboard(dee), Some(aboard), "the trip has sent it by itself");
         }
         assert!(soft.expect_aboard(dee, offer(2)), "another ride");

@@ -61,16 +61,16 @@ impl PushQueue {
             if let Some(before) = before {
                 let _slow = timeout(Duration::from_millis(PUSH_MS.into()), before).await;
             }
-            let ask = PushDown { session, push };
+            let request = PushDown { session, push };
             let context = runtime.background().within_ms(PUSH_MS);
-            let shown = runtime.world().router.ask(ask, context).await;
+            let shown = runtime.deps().router.request(request, context).await;
             if let Ok(false) = shown {
                 runtime.0.drivers.presence.detach(driver, session);
             } else if let Some(booking) = offered {
                 runtime.stage_ended(booking, Part::Push(driver), began_us, outcome(&shown));
             }
             if let (Ok(true), Some(since)) = (shown, decides_since) {
-                let RuntimeDeps { stages, clock, .. } = runtime.world();
+                let RuntimeDeps { stages, clock, .. } = runtime.deps();
                 stages.decided(clock.wall().since(since));
             }
             drop(written);

@@ -1,6 +1,6 @@
 //! Takes back a driver whose phone has a trip that this region has lost, or never had.
 
-use super::{Shell, State};
+use super::{DriverActor, State};
 use proto::TripId;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
@@ -8,8 +8,8 @@ use proto::record::rides::driver::OfferEnd;
 use proto::record::{Commitment, Driver, Offer, Trip};
 use proto::rpc::{OfferNews, Push};
 
-impl Shell {
-    /// Binds the driver to the trip. An offer that they have not answered ends.
+impl DriverActor {
+    /// Binds the driver to the trip. An offer that they have not responded to ends.
     pub(super) async fn readmit(
         &self,
         state: &mut State,
@@ -18,14 +18,14 @@ impl Shell {
         trip: TripId,
     ) -> Result<Driver, Refusal> {
         let current = state.driver.as_ref().and_then(|driver| driver.current.as_ref());
-        let asked = match current {
+        let requested = match current {
             Some(Commitment::Offered { offer: held }) if held.id != offer.id => {
                 Some((held.booking, held.id))
             }
             Some(Commitment::Offered { .. } | Commitment::Accepted { .. }) | None => None,
         };
         self.propose(state, None, Command::Readmit { driver: copy, offer, trip }).await?;
-        if let Some((booking, offer)) = asked {
+        if let Some((booking, offer)) = requested {
             self.tell_booking(booking, offer, OfferNews::Declined);
             let ended = Push::OfferEnded { offer, how: OfferEnd::Taken };
             state.phone.push(&self.runtime, self.id, ended);

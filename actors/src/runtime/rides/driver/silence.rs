@@ -41,42 +41,42 @@ impl Runtime {
     pub(crate) async fn end_silent_duties(self) {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
-            let now = self.world().clock.mono();
+            let now = self.deps().clock.mono();
             let silent = self.0.drivers.presence.take_silent(now, SILENT_MS, AT_ONCE_MAX);
             join_all(silent.into_iter().map(|driver| self.end_silent_duty(driver, now))).await;
         }
     }
 
     async fn end_silent_duty(&self, driver: DriverId, now: MonoMs) {
-        let Some(LocalAvailability::Authoritative(standing)) = self.standing(driver) else {
+        let Some(LocalAvailability::Authoritative(availability)) = self.availability(driver) else {
             return;
         };
-        if standing.status == DriverStatus::Offline {
+        if availability.status == DriverStatus::Offline {
             return;
         }
         // If the driver is on a trip, or if this fails, they are checked again later.
         self.0.drivers.presence.expect_position(driver, now);
-        if standing.status == DriverStatus::Accepted {
+        if availability.status == DriverStatus::Accepted {
             return;
         }
-        let has_left = (self.world().may_have_left)(standing.city);
+        let has_left = (self.deps().may_have_left)(availability.city);
         match self.change_driver(driver, None, off_duty(driver, has_left)).await {
             Ok(_) => debug!(%driver, "a driver without positions is off duty"),
             Err(refusal) => debug!(%driver, %refusal, "failed to take a driver off duty"),
         }
     }
 
-    /// Begins to wait for the positions of a group's drivers on duty. This node has just become its
-    /// leader.
+    /// Begins to wait for the positions of a partition's drivers on duty. This node has just become
+    /// its leader.
     pub(crate) async fn expect_positions(self, group: GroupId) {
-        let ledger = self.world().partitions.ledger();
+        let ledger = self.deps().partitions.ledger();
         let leads = || ledger.leadership().borrow().contains_key(&group);
         let mut before: Option<Vec<u8>> = None;
         loop {
             let read = || ledger.page(group, Key::of_drivers(), before.clone(), PAGE);
             // A leader that fails to reach a quorum once gets an error, but stays the leader.
             let Ok(page) = retry(repeat(READ_AGAIN), read, |_| leads()).await else { return };
-            let now = self.world().clock.mono();
+            let now = self.deps().clock.mono();
             for driver in page.iter().filter_map(|(_, it)| codec::decode::<Driver>(it).ok()) {
                 if driver.duty == Duty::Online {
                     self.0.drivers.presence.expect_position(driver.id, now);

@@ -1,4 +1,4 @@
-//! The pages of the logs that one request reads. All questions about one partition are answered
+//! The pages of the logs that one request reads. All queries about one partition are served
 //! from the same pages of its log. One request reads at most [`READ_MAX`] events. Followers lag far
 //! behind when this node was overloaded, and their requests must not make that worse.
 
@@ -11,9 +11,9 @@ use proto::{GroupId, WallMs, codec};
 /// Maximum number of events in a page, of all bookings and drivers together.
 const PAGE_MAX: usize = 1_024;
 /// Maximum number of events that one request reads, of all partitions. It takes some milliseconds.
-/// Questions that get no answer are asked again, and those before them then have less to read.
+/// Queries that get no response are sent again, and those before them then have less to read.
 const READ_MAX: usize = 4_096;
-/// Maximum number of events in one answer. The next answer contains the rest.
+/// Maximum number of events in one response. The next response contains the rest.
 const TOLD_MAX: usize = 64;
 
 pub(super) const fn cursor(mark: Mark) -> Cursor {
@@ -35,8 +35,8 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// Reads `max` events after a log position, or all if the log has fewer. `read` asks the log,
-    /// whose replies may have fewer events than asked for. Only an empty reply is the end.
+    /// Reads `max` events after a log position, or all if the log has fewer. `read` queries the
+    /// log, whose replies may have fewer events than requested. Only an empty reply is the end.
     pub(super) async fn load<F>(
         after: Cursor,
         max: usize,
@@ -95,10 +95,10 @@ impl Page {
             if !concerned {
                 continue;
             }
-            if let EventKind::BookingAssigned { trip: born, .. }
-            | EventKind::BookingReassigned { trip: born, .. } = what
+            if let EventKind::BookingAssigned { trip: created, .. }
+            | EventKind::BookingReassigned { trip: created, .. } = what
             {
-                trip = Some(*born);
+                trip = Some(*created);
             }
             told.push(Happened { mark: *mark, at: *at, what: what.clone() });
             if told.len() == TOLD_MAX {
@@ -145,7 +145,7 @@ impl Reading {
 mod tests {
     use super::*;
     use futures_util::FutureExt;
-    use proto::record::{Actor, DriverStatus, TripState};
+    use proto::record::{DriverStatus, Initiator, TripState};
     use proto::{BookingId, DriverId, Slot, TripId};
     use std::future::ready;
 
@@ -171,19 +171,19 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_is_told_of_his_own_and_of_nobody_elses() {
+    fn a_follower_is_told_of_their_own_and_of_nobody_elses() {
         let slot = Slot(7);
         let at = WallMs(5);
-        let mine = BookingId::mint(slot, at, 1);
-        let other = BookingId::mint(slot, at, 2);
-        let ride = TripId::mint(slot, at, 1);
-        let foreign = TripId::mint(slot, at, 2);
+        let mine = BookingId::generate(slot, at, 1);
+        let other = BookingId::generate(slot, at, 2);
+        let ride = TripId::generate(slot, at, 1);
+        let foreign = TripId::generate(slot, at, 2);
         let dee = DriverId::from_raw(9);
         let eve = DriverId::from_raw(10);
-        let better = TripId::mint(slot, at, 3);
+        let better = TripId::generate(slot, at, 3);
         let assigned = |trip| EventKind::BookingAssigned { driver: dee, trip };
         let moved =
-            || EventKind::TripMoved { from: None, to: TripState::Assigned, by: Actor::System };
+            || EventKind::TripMoved { from: None, to: TripState::Assigned, by: Initiator::System };
         let page = page(vec![
             (Key::Booking(mine), EventKind::BookingCreated),
             (Key::Booking(other), EventKind::BookingCreated),
@@ -192,8 +192,8 @@ mod tests {
             (Key::Booking(mine), assigned(ride)),
             (Key::Trip(ride), moved()),
             (Key::Trip(foreign), moved()),
-            (Key::Driver(dee), EventKind::Standing(DriverStatus::Accepted)),
-            (Key::Driver(eve), EventKind::Standing(DriverStatus::Free)),
+            (Key::Driver(dee), EventKind::Availability(DriverStatus::Accepted)),
+            (Key::Driver(eve), EventKind::Availability(DriverStatus::Free)),
             (Key::Booking(mine), EventKind::BookingReassigned { driver: eve, trip: better }),
             (Key::Trip(ride), moved()),
             (Key::Trip(better), moved()),
@@ -233,9 +233,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_much_for_one_answer_is_told_in_the_next() {
+    fn what_is_too_much_for_one_response_is_told_in_the_next() {
         let dee = Key::Driver(DriverId::from_raw(9));
-        let events = vec![(dee, EventKind::Standing(DriverStatus::Free)); TOLD_MAX + 3];
+        let events = vec![(dee, EventKind::Availability(DriverStatus::Free)); TOLD_MAX + 3];
         let (told, upto, more) = page(events).told(Followee::Driver(DriverId::from_raw(9)), START);
         assert_eq!((told.len(), upto, more), (TOLD_MAX, told[TOLD_MAX - 1].mark, true));
     }

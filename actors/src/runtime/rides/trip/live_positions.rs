@@ -21,7 +21,7 @@ use std::time::Duration;
 
 /// Interval between requests for the drivers' positions. A car in a city drives 20 m in that time.
 const EVERY: Duration = Duration::from_secs(2);
-/// Timeout for the answer of a node, in milliseconds.
+/// Timeout for the response of a node, in milliseconds.
 const WITHIN_MS: u32 = 1_000;
 /// Maximum number of positions in one command: 80 KB, below the log's limit for a command.
 const SEEN_MAX: usize = 2_000;
@@ -102,17 +102,17 @@ impl Runtime {
             if trips.is_empty() {
                 continue;
             }
-            let world = self.world();
-            let fixes = self.find_cars(trips.values().copied()).await;
-            let now = world.clock.wall();
+            let deps = self.deps();
+            let positions = self.find_cars(trips.values().copied()).await;
+            let now = deps.clock.wall();
             let mut by_group: BTreeMap<GroupId, Vec<(TripId, TrailPoint)>> = BTreeMap::new();
             for (trip, driver) in trips {
-                let Some(fix) = fixes.get(&driver) else { continue };
+                let Some(fix) = positions.get(&driver) else { continue };
                 let point = fix.point;
                 let recorded_at = self.0.trips.live.recorded_at(trip, fix.at, now);
                 let accuracy_m = fix.accuracy_m;
                 let seen = (trip, TrailPoint { point, recorded_at, accuracy_m });
-                by_group.entry(world.partitions.group(trip.slot())).or_default().push(seen);
+                by_group.entry(deps.partitions.group(trip.slot())).or_default().push(seen);
             }
             join_all(by_group.values().map(|seen| self.add_live(seen))).await;
         }
@@ -123,11 +123,11 @@ impl Runtime {
         &self,
         drivers: impl IntoIterator<Item = DriverId>,
     ) -> BTreeMap<DriverId, LastPosition> {
-        let world = self.world();
+        let deps = self.deps();
         let directory = Directory {
-            partitions: &world.partitions,
-            membership: &world.membership,
-            router: &*world.router,
+            partitions: &deps.partitions,
+            membership: &deps.membership,
+            router: &*deps.router,
             context: self.background().within_ms(WITHIN_MS),
         };
         directory.locate(drivers).await

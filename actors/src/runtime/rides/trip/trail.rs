@@ -1,7 +1,7 @@
-//! The trail shell of a partition: collects what phones record on its trips, and proposes it as one
-//! batch a second. A phone gets its answer when its points are durable.
+//! The trail actor of a partition: collects what phones record on its trips, and proposes it as one
+//! batch a second. A phone gets its response when its points are durable.
 
-use crate::runtime::registry::answer_of;
+use crate::runtime::registry::response_of;
 use crate::runtime::{Runtime, store};
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
@@ -20,7 +20,7 @@ const EVERY_MS: u64 = 1_000;
 const BATCH_BYTES_MAX: usize = 128 << 10;
 /// Maximum size of a piece without its points, in bytes.
 const ENTRY_BYTES: usize = 40;
-/// A shell without new points stops after this time.
+/// An actor without new points stops after this time.
 const IDLE: Duration = Duration::from_secs(30);
 
 pub(in crate::runtime) enum Message {
@@ -32,7 +32,7 @@ pub(in crate::runtime) enum Message {
 /// The result of storing points: `Ok` if they are durable.
 type Stored = Result<(), Refusal>;
 
-pub(in crate::runtime) struct Shell {
+pub(in crate::runtime) struct TrailActor {
     runtime: Runtime,
     group: GroupId,
 }
@@ -48,7 +48,7 @@ pub(in crate::runtime) struct State {
     used_since_idle: bool,
 }
 
-impl Actor for Shell {
+impl Actor for TrailActor {
     type Msg = Message;
     type State = State;
     type Arguments = ();
@@ -83,7 +83,7 @@ impl Actor for Shell {
                 state.waiters.push(reply);
                 if !state.due {
                     state.due = true;
-                    let now = self.runtime.world().clock.mono();
+                    let now = self.runtime.deps().clock.mono();
                     let rested_ms = state.flushed_at.map_or(EVERY_MS, |at| now.since(at));
                     let wait_ms = EVERY_MS.saturating_sub(rested_ms);
                     myself.send_after(Duration::from_millis(wait_ms), || Message::Flush);
@@ -103,10 +103,10 @@ impl Actor for Shell {
     }
 }
 
-impl Shell {
+impl TrailActor {
     async fn flush(&self, state: &mut State) {
         state.due = false;
-        state.flushed_at = Some(self.runtime.world().clock.mono());
+        state.flushed_at = Some(self.runtime.deps().clock.mono());
         state.bytes = 0;
         let pieces = std::mem::take(&mut state.pieces);
         if pieces.is_empty() {
@@ -122,8 +122,8 @@ impl Shell {
 impl Runtime {
     /// Adds a piece to a trip's trail. The state machine decides whether a point counts. This
     /// function only rejects what can't count, to keep it out of the log.
-    pub(crate) async fn add_trail(&self, ask: AddTrail) -> Result<Trip, Refusal> {
-        let AddTrail { trip, driver, piece } = ask;
+    pub(crate) async fn add_trail(&self, request: AddTrail) -> Result<Trip, Refusal> {
+        let AddTrail { trip, driver, piece } = request;
         let before = self.trip(trip).await?;
         if before.driver != driver {
             return Err(Code::UnauthorizedDriver.into());
@@ -134,18 +134,24 @@ impl Runtime {
         let Ok(_place) = self.0.trips.trail_places.try_acquire() else {
             return Err(Code::Overloaded.into());
         };
-        self.world().eta.driven(&piece);
+        self.deps().eta.driven(&piece);
         let (reply, stored) = oneshot::channel();
-        let group = self.world().partitions.group(trip.slot());
+        let group = self.deps().partitions.group(trip.slot());
         let message = Message::Add { trip, driver, piece, reply };
-        self.0.trips.trails.tell(group, message, || (Shell { runtime: self.clone(), group }, ()));
-        answer_of("the trail's shell", stored).await?;
+        self.0
+            .trips
+            .trails
+            .tell(group, message, || (TrailActor { runtime: self.clone(), group }, ()));
+        response_of("the trail's actor", stored).await?;
         self.trip(trip).await
     }
 
     /// Returns a trip's trail, newest piece first.
-    pub(crate) async fn trail(&self, ask: ReadTrail) -> Result<Vec<(WallMs, TrailPiece)>, Refusal> {
-        let ReadTrail { trip, before, max } = ask;
+    pub(crate) async fn trail(
+        &self,
+        request: ReadTrail,
+    ) -> Result<Vec<(WallMs, TrailPiece)>, Refusal> {
+        let ReadTrail { trip, before, max } = request;
         self.trip(trip).await?;
         let before = before.map(|before| Key::TripTrail(trip, before).to_bytes());
         let page = self.archived(trip.slot(), Key::of_trail(trip), before, max).await?;

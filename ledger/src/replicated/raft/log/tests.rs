@@ -19,9 +19,9 @@ struct OnMemory;
 impl StoreBuilder<Types, GroupLog, StateMachineStore> for OnMemory {
     async fn build(&self) -> Result<((), GroupLog, StateMachineStore), StorageError<Types>> {
         let journal =
-            Journal::on_task(MemoryDisk::default().open(), Duration::ZERO, Faults::default());
+            Journal::on_task(MemoryDisk::default().open(), Duration::ZERO, SeededBugs::default());
         let shelf =
-            Journal::on_task(MemoryDisk::default().open(), Duration::ZERO, Faults::default());
+            Journal::on_task(MemoryDisk::default().open(), Duration::ZERO, SeededBugs::default());
         let group = GroupId(1);
         let pages = Arc::new(crate::MemoryPages::default());
         let means = StoreDeps {
@@ -30,13 +30,13 @@ impl StoreBuilder<Types, GroupLog, StateMachineStore> for OnMemory {
             new_machine: Arc::new(Toy::boxed),
             retention: Retention::default(),
             knows: Level::KNOWN,
-            faults: Faults::default(),
+            seeded_bugs: SeededBugs::default(),
         };
-        let keeper = StateMachineStore::new(group, None, means);
+        let store = StateMachineStore::new(group, None, means);
         Ok((
             (),
-            GroupLog::new(group, journal, StoredLog::default(), Faults::default()),
-            keeper.expect("an empty state needs no snapshot"),
+            GroupLog::new(group, journal, StoredLog::default(), SeededBugs::default()),
+            store.expect("an empty state needs no snapshot"),
         ))
     }
 }
@@ -54,29 +54,33 @@ async fn what_a_newer_build_stamped_is_neither_applied_nor_installed() {
         Stamped { at, level: Level(level), command }
     };
     let id = LogId::new_term_index(1, 1);
-    let ((), _, keeper) = OnMemory.build().await.unwrap();
-    StateMachineStore::apply(&keeper, &Entry::new_normal(id, stamped(1))).unwrap();
-    let before = keeper.fingerprint();
+    let ((), _, store) = OnMemory.build().await.unwrap();
+    StateMachineStore::apply(&store, &Entry::new_normal(id, stamped(1))).unwrap();
+    let before = store.fingerprint();
     let next = LogId::new_term_index(1, 2);
-    let refused = StateMachineStore::apply(&keeper, &Entry::new_normal(next, stamped(2)));
+    let refused = StateMachineStore::apply(&store, &Entry::new_normal(next, stamped(2)));
     assert_eq!(refused, Err(TooOld { agreed: Level(2), knows: Level(1) }));
-    assert_eq!((keeper.unknown(), keeper.fingerprint()), (Some(Level(2)), before));
+    assert_eq!((store.unknown(), store.fingerprint()), (Some(Level(2)), before));
 
-    let ((), _, mut keeper) = OnMemory.build().await.unwrap();
+    let ((), _, mut store) = OnMemory.build().await.unwrap();
     let mut state = State::new(Toy::boxed(GroupId(1)), Retention::default());
     state.apply(1, &stamped(2));
     let last_log_id = Some(next);
     let meta = SnapshotMeta { last_log_id, ..SnapshotMeta::default() };
-    keeper.install_snapshot(&meta, state.image()).await.expect_err("the feature level is too high");
-    assert_eq!((keeper.unknown(), keeper.fingerprint().0), (Some(Level(2)), 0));
+    store
+        .install_snapshot(&meta, state.snapshot())
+        .await
+        .expect_err("the feature level is too high");
+    assert_eq!((store.unknown(), store.fingerprint().0), (Some(Level(2)), 0));
 }
 
 #[tokio::test]
 async fn a_log_is_read_back_as_it_was_left() {
     let disk = MemoryDisk::default();
-    let journal = Journal::on_task(disk.open(), Duration::ZERO, Faults::default());
+    let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
     let group = GroupId(7);
-    let mut log = GroupLog::new(group, journal.clone(), StoredLog::default(), Faults::default());
+    let mut log =
+        GroupLog::new(group, journal.clone(), StoredLog::default(), SeededBugs::default());
     let id = |index| openraft::alias::LogIdOf::<Types>::new_term_index(3, index);
     let entries = |range: std::ops::Range<u64>| range.map(|index| Entry::new_blank(id(index)));
     log.append(entries(0..20), IOFlushed::noop()).await.unwrap();
@@ -88,7 +92,7 @@ async fn a_log_is_read_back_as_it_was_left() {
 
     let found = load(&disk.open()).unwrap();
     let tail = found.into_values().next().unwrap();
-    let mut again = GroupLog::new(group, journal, tail, Faults::default());
+    let mut again = GroupLog::new(group, journal, tail, SeededBugs::default());
     let state = again.get_log_state().await.unwrap();
     assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(id(4)), Some(id(17))));
     assert_eq!(again.read_vote().await.unwrap(), Some(Vote::new(4, 2)));
@@ -99,9 +103,10 @@ async fn a_log_is_read_back_as_it_was_left() {
 #[tokio::test]
 async fn a_replica_that_was_removed_and_comes_back_in_the_same_term_has_its_vote() {
     let disk = MemoryDisk::default();
-    let journal = Journal::on_task(disk.open(), Duration::ZERO, Faults::default());
+    let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
     let group = GroupId(7);
-    let mut log = GroupLog::new(group, journal.clone(), StoredLog::default(), Faults::default());
+    let mut log =
+        GroupLog::new(group, journal.clone(), StoredLog::default(), SeededBugs::default());
     let id = |index| openraft::alias::LogIdOf::<Types>::new_term_index(4, index);
     log.append((0..9).map(|index| Entry::new_blank(id(index))), IOFlushed::noop()).await.unwrap();
     log.save_vote(&Vote::new(4, 2)).await.unwrap();
@@ -115,7 +120,7 @@ async fn a_replica_that_was_removed_and_comes_back_in_the_same_term_has_its_vote
     let found = load(&disk.open()).unwrap().remove(&group).unwrap();
     for tail in [left, found] {
         assert!(tail.is_left());
-        let mut again = GroupLog::new(group, journal.clone(), tail, Faults::default());
+        let mut again = GroupLog::new(group, journal.clone(), tail, SeededBugs::default());
         assert_eq!(again.read_vote().await.unwrap(), Some(Vote::new(4, 2)));
         assert_eq!((again.last(), again.purged(), again.len()), (0, 0, 0));
         // It must not vote for a node with a shorter log than the removed replica had.
@@ -146,9 +151,9 @@ fn a_log_in_another_builds_format_is_refused_as_that() {
 #[tokio::test]
 async fn a_log_with_a_gap_is_refused() {
     let disk = MemoryDisk::default();
-    let journal = Journal::on_task(disk.open(), Duration::ZERO, Faults::default());
+    let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
     let mut log =
-        GroupLog::new(GroupId(7), journal.clone(), StoredLog::default(), Faults::default());
+        GroupLog::new(GroupId(7), journal.clone(), StoredLog::default(), SeededBugs::default());
     let id = |index| openraft::alias::LogIdOf::<Types>::new_term_index(3, index);
     let entries = (0..20).filter(|index| *index != 9).map(|index| Entry::new_blank(id(index)));
     log.append(entries, IOFlushed::noop()).await.unwrap();

@@ -1,6 +1,6 @@
 //! Binary messages of drivers' apps: frames of positions, as edge gateways send them.
 
-use super::Held;
+use super::OpenSocket;
 use crate::auth::Identity;
 use crate::positions::frames;
 use futures_util::future::BoxFuture;
@@ -11,14 +11,14 @@ use proto::record::positions::cell::Ping;
 use std::future::pending;
 
 /// A future that returns the bytes of the reply frame.
-pub(super) type Answer = BoxFuture<'static, Vec<u8>>;
+pub(super) type Response = BoxFuture<'static, Vec<u8>>;
 
 /// Why a message was refused, and the number of its frame if it was one.
 pub(super) type Unfit = (Option<u32>, Refusal);
 
-impl Held {
+impl OpenSocket {
     /// Checks a frame of positions. The returned future applies them and makes the reply.
-    pub(super) fn take_frame(&self, message: &[u8], now: WallMs) -> Result<Answer, Unfit> {
+    pub(super) fn take_frame(&self, message: &[u8], now: WallMs) -> Result<Response, Unfit> {
         let none = |why: String| (None, Refusal::new(Code::BadRequest, why));
         let frame = Frame::first(message)
             .map_err(|bad| none(bad.to_string()))?
@@ -30,9 +30,9 @@ impl Held {
         Ok(Box::pin(async move {
             let mut counts = app.pings.apply(&pings).await;
             counts.refused += bad;
-            let mut answer = Vec::new();
-            Pinged(counts).put(number, &mut answer);
-            answer
+            let mut response = Vec::new();
+            Pinged(counts).put(number, &mut response);
+            response
         }))
     }
 
@@ -49,8 +49,8 @@ impl Held {
 }
 
 /// Waits for the reply. Without one, it waits forever.
-pub(super) async fn made(answer: &mut Option<Answer>) -> Vec<u8> {
-    match answer {
+pub(super) async fn made(response: &mut Option<Response>) -> Vec<u8> {
+    match response {
         Some(making) => making.await,
         None => pending().await,
     }

@@ -1,15 +1,15 @@
-//! Random histories of a driver, sent through delayed and repeated answers and pushes to a phone
+//! Random histories of a driver, sent through delayed and repeated responses and pushes to a phone
 //! that changes nodes.
 
 use super::*;
 use proto::record::rides::trip::Transition;
-use proto::record::{Actor, Booking, BookingState, Duty, OfferState, TripState};
+use proto::record::{Booking, BookingState, Duty, Initiator, OfferState, TripState};
 use proto::{RegionId, WallMs};
 use samples::{booking, booking_id};
 
 /// An event that a phone received, in short.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Seen {
+enum Received {
     Offer(u64),
     Ended(u64, Why),
     Next(u64),
@@ -54,14 +54,14 @@ fn offer(n: u64) -> Offer {
 }
 
 fn number(offer: OfferId) -> u64 {
-    offer.minted_at().0
+    offer.created_at().0
 }
 
 /// Returns what happens in job `n`, in order.
 fn moments(n: u64, fate: Fate) -> Vec<Moment> {
     let put = EventKind::OfferPut { offer: Box::new(offer(n)) };
-    let held = EventKind::Standing(DriverStatus::Offered);
-    let taken = EventKind::Standing(DriverStatus::Accepted);
+    let held = EventKind::Availability(DriverStatus::Offered);
+    let taken = EventKind::Availability(DriverStatus::Accepted);
     let ended = |how| Moment::Log(EventKind::OfferEnded { offer: offer_id(n), how });
     let mut all = vec![Moment::Log(put), Moment::Log(held)];
     match fate {
@@ -79,28 +79,31 @@ fn moments(n: u64, fate: Fate) -> Vec<Moment> {
             all.extend(left.into_iter().chain([ended(OfferEnd::Done)]));
         }
     }
-    all.push(Moment::Log(EventKind::Standing(DriverStatus::Free)));
+    all.push(Moment::Log(EventKind::Availability(DriverStatus::Free)));
     all
 }
 
 /// Returns the events of a job that a phone receives, besides the offer.
-fn expected(n: u64, fate: Fate) -> Vec<Seen> {
+fn expected(n: u64, fate: Fate) -> Vec<Received> {
     match fate {
-        Fate::Ended(_, why) | Fate::Refused(why) => vec![Seen::Ended(n, why)],
-        Fate::Ridden(steps) => (1..=steps).map(|step| Seen::Step(n, step)).collect(),
-        Fate::Left => vec![Seen::Step(n, 1), Seen::Step(n, 2)],
+        Fate::Ended(_, why) | Fate::Refused(why) => vec![Received::Ended(n, why)],
+        Fate::Ridden(steps) => (1..=steps).map(|step| Received::Step(n, step)).collect(),
+        Fate::Left => vec![Received::Step(n, 1), Received::Step(n, 2)],
     }
 }
 
 /// Checks the offers that a phone received. An offer is not sent if it ended before that. The
 /// others are sent once, in order, and before their outcome. A push may be ahead of ends that were
 /// not read yet.
-fn check_offers(seen: &[Seen], what: &str) {
+fn check_offers(seen: &[Received], what: &str) {
     for (at, offer) in seen.iter().enumerate() {
-        let Seen::Offer(n) = offer else { continue };
+        let Received::Offer(n) = offer else { continue };
         assert!(!seen[at + 1..].contains(offer), "twice, {what}");
-        let job = |seen: &Seen| match seen {
-            Seen::Offer(n) | Seen::Ended(n, _) | Seen::Next(n) | Seen::Step(n, _) => *n,
+        let job = |seen: &Received| match seen {
+            Received::Offer(n)
+            | Received::Ended(n, _)
+            | Received::Next(n)
+            | Received::Step(n, _) => *n,
         };
         assert!(seen[..at].iter().all(|seen| job(seen) < *n), "late, {what}");
     }
@@ -175,7 +178,7 @@ impl World {
                 Moment::Log(EventKind::OfferPut { offer }) => {
                     record.current = Some(Commitment::Offered { offer: (**offer).clone() });
                 }
-                Moment::Log(EventKind::Standing(DriverStatus::Accepted)) => {
+                Moment::Log(EventKind::Availability(DriverStatus::Accepted)) => {
                     let offer = record.current.take().unwrap().offer().clone();
                     record.current =
                         Some(Commitment::Accepted { offer, accept_key: None, trip: None });
@@ -184,7 +187,7 @@ impl World {
                     record.current = None;
                     record.outcomes.push_back((*offer, *how));
                 }
-                Moment::Log(EventKind::Standing(DriverStatus::Offline)) => {
+                Moment::Log(EventKind::Availability(DriverStatus::Offline)) => {
                     record.duty = Duty::Offline;
                 }
                 Moment::Log(_) | Moment::Steps(..) | Moment::Settled(..) | Moment::Left(_) => {}
@@ -193,7 +196,7 @@ impl World {
         record
     }
 
-    fn answer(&self, question: &Following, at_most: usize) -> Followed {
+    fn respond(&self, question: &Following, at_most: usize) -> Followed {
         let upto = Mark { index: self.happened.len() as u64, n: u32::MAX };
         let afresh = question.after.is_none();
         let events = Vec::new();
@@ -211,12 +214,12 @@ impl World {
                 Followed { upto, afresh, more, events, now }
             }
             Followee::Booking { booking, .. } => {
-                let ride = self.ride(booking.minted_at().0);
+                let ride = self.ride(booking.created_at().0);
                 let now = Some(Now::Booking(Box::new(ride)));
                 Followed { upto, afresh, more, events, now }
             }
             Followee::Former { booking, .. } => {
-                let n = booking.minted_at().0;
+                let n = booking.created_at().0;
                 let ride = (self.ride(n).0, Some(trip(n, 2, true)));
                 let now = Some(Now::Booking(Box::new(ride)));
                 Followed { upto, afresh, more, events, now }
@@ -231,7 +234,7 @@ fn trip(n: u64, steps: u32, over: bool) -> Trip {
         sequence,
         from: None,
         to: TripState::InProgress,
-        by: Actor::Driver,
+        by: Initiator::Driver,
         reason: String::new(),
         at: WallMs(1),
         region: RegionId::FIRST,
@@ -242,9 +245,9 @@ fn trip(n: u64, steps: u32, over: bool) -> Trip {
 }
 
 /// A small random number generator.
-struct Dice(u64);
+struct TestRng(u64);
 
-impl Dice {
+impl TestRng {
     fn below(&mut self, bound: usize) -> usize {
         self.0 =
             self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -256,17 +259,17 @@ impl Dice {
 struct Phone {
     shift: DriverStream,
     cursor: Option<Place>,
-    seen: Vec<Seen>,
+    seen: Vec<Received>,
     greeted: bool,
-    /// Questions with their answers that have not arrived yet. Answers come late, and some twice.
-    asked: Vec<(Following, Followed)>,
+    /// Queries with their responses that have not arrived yet. Responses come late, and some twice.
+    requested: Vec<(Following, Followed)>,
 }
 
 impl Phone {
     fn new(cursor: Option<Place>) -> Self {
         let shift = DriverStream::new(driver(), cursor);
         let seen = Vec::new();
-        Self { shift, cursor, seen, greeted: false, asked: Vec::new() }
+        Self { shift, cursor, seen, greeted: false, requested: Vec::new() }
     }
 
     /// Reconnects, to another node.
@@ -280,40 +283,40 @@ impl Phone {
             let greeting = matches!(news, DriverEvent::Hello { .. });
             assert_eq!(greeting, !std::mem::replace(&mut self.greeted, true), "{news:?}");
             match news {
-                DriverEvent::Offer(offer) => self.seen.push(Seen::Offer(number(offer.id))),
+                DriverEvent::Offer(offer) => self.seen.push(Received::Offer(number(offer.id))),
                 DriverEvent::OfferEnded { offer, why, .. } => {
-                    self.seen.push(Seen::Ended(number(offer), why));
+                    self.seen.push(Received::Ended(number(offer), why));
                 }
                 DriverEvent::Trip { trip, step, .. } => {
-                    self.seen.push(Seen::Step(trip.minted_at().0, step.sequence));
+                    self.seen.push(Received::Step(trip.created_at().0, step.sequence));
                 }
-                DriverEvent::Next { offer, .. } => self.seen.push(Seen::Next(number(offer.id))),
+                DriverEvent::Next { offer, .. } => self.seen.push(Received::Next(number(offer.id))),
                 DriverEvent::Hello { .. } | DriverEvent::OffDuty | DriverEvent::Still => {}
             }
         }
     }
 
-    fn ask(&mut self, world: &World, at_most: usize) {
+    fn request(&mut self, world: &World, at_most: usize) {
         for question in self.shift.questions() {
-            self.asked.push((question, world.answer(&question, at_most)));
+            self.requested.push((question, world.respond(&question, at_most)));
         }
     }
 
-    fn answer(&mut self, which: usize, again: bool) {
-        let (question, answer) = self.asked[which].clone();
+    fn respond(&mut self, which: usize, again: bool) {
+        let (question, response) = self.requested[which].clone();
         if !again {
-            self.asked.remove(which);
+            self.requested.remove(which);
         }
-        let (told, _) = self.shift.apply_events(&question, answer);
+        let (told, _) = self.shift.apply_events(&question, response);
         self.apply_events(told);
     }
 
-    /// Sends questions and handles the answers until nothing is new.
+    /// Sends queries and handles the responses until nothing is new.
     fn catch_up(&mut self, world: &World) {
-        self.asked.clear();
+        self.requested.clear();
         for _ in 0..400 {
             for question in self.shift.questions() {
-                let (told, _) = self.shift.apply_events(&question, world.answer(&question, 64));
+                let (told, _) = self.shift.apply_events(&question, world.respond(&question, 64));
                 self.apply_events(told);
             }
         }
@@ -325,9 +328,9 @@ const STEPS: u32 = 5;
 #[test]
 fn a_phone_that_moves_from_node_to_node_is_told_everything_once_and_in_order() {
     for seed in 0..3_000 {
-        let mut dice = Dice(seed);
+        let mut rng = TestRng(seed);
         let fates: Vec<Fate> = (0..6)
-            .map(|_| match dice.below(7) {
+            .map(|_| match rng.below(7) {
                 0 => Fate::Ended(OfferEnd::Expired, Why::Expired),
                 1 => Fate::Ended(OfferEnd::Declined, Why::Declined),
                 2 => Fate::Ended(OfferEnd::Taken, Why::Filled),
@@ -344,14 +347,14 @@ fn a_phone_that_moves_from_node_to_node_is_told_everything_once_and_in_order() {
         let mut pushes = Vec::new();
         phone.catch_up(&world);
         while !to_come.is_empty() {
-            match dice.below(9) {
+            match rng.below(9) {
                 0..=2 => world.happened.extend(to_come.pop_front()),
-                3 | 4 => phone.ask(&world, 1 + dice.below(6)),
-                5 | 6 if !phone.asked.is_empty() => {
-                    let which = dice.below(phone.asked.len());
-                    phone.answer(which, dice.below(4) == 0);
+                3 | 4 => phone.request(&world, 1 + rng.below(6)),
+                5 | 6 if !phone.requested.is_empty() => {
+                    let which = rng.below(phone.requested.len());
+                    phone.respond(which, rng.below(4) == 0);
                 }
-                7 if dice.below(2) == 0 => {
+                7 if rng.below(2) == 0 => {
                     // A push contains the record as it was when the push was sent, which may be
                     // long ago.
                     let Driver { current, outcomes, .. } = world.record();
@@ -360,13 +363,13 @@ fn a_phone_that_moves_from_node_to_node_is_told_everything_once_and_in_order() {
                     pushes.extend(ended.map(|(offer, how)| Push::OfferEnded { offer, how }));
                 }
                 7 if !pushes.is_empty() => {
-                    let late = pushes.swap_remove(dice.below(pushes.len()));
+                    let late = pushes.swap_remove(rng.below(pushes.len()));
                     let told = phone.shift.pushed(late);
                     phone.apply_events(told);
                 }
-                8 if dice.below(3) == 0 => {
+                8 if rng.below(3) == 0 => {
                     // Messages in transit were addressed to the old node.
-                    phone.asked.clear();
+                    phone.requested.clear();
                     pushes.clear();
                     phone.dial(driver());
                 }
@@ -374,9 +377,9 @@ fn a_phone_that_moves_from_node_to_node_is_told_everything_once_and_in_order() {
             }
         }
         phone.catch_up(&world);
-        let story = (1..).zip(&fates).flat_map(|(n, fate)| expected(n, *fate));
-        let told = phone.seen.iter().copied().filter(|seen| !matches!(seen, Seen::Offer(_)));
-        assert_eq!(told.collect::<Vec<_>>(), story.collect::<Vec<_>>(), "seed {seed}");
+        let follower = (1..).zip(&fates).flat_map(|(n, fate)| expected(n, *fate));
+        let told = phone.seen.iter().copied().filter(|seen| !matches!(seen, Received::Offer(_)));
+        assert_eq!(told.collect::<Vec<_>>(), follower.collect::<Vec<_>>(), "seed {seed}");
         check_offers(&phone.seen, &format!("seed {seed}: {:?}", phone.seen));
     }
 }
@@ -399,13 +402,13 @@ fn a_pushed_offer_is_shown_at_once_and_never_again() {
     world.happened = moments(1, Fate::Ridden(STEPS))[..2].to_vec();
     let told = phone.shift.pushed(Push::Offer(offer(1)));
     phone.apply_events(told);
-    assert_eq!(phone.seen, [Seen::Offer(1)]);
+    assert_eq!(phone.seen, [Received::Offer(1)]);
     // The node dies before the log was read. The next node gets the offer from the cursor.
     phone.dial(driver());
     phone.catch_up(&world);
     let told = phone.shift.pushed(Push::Offer(offer(1)));
     phone.apply_events(told);
-    assert_eq!(phone.seen, [Seen::Offer(1)]);
+    assert_eq!(phone.seen, [Received::Offer(1)]);
 }
 
 #[test]
@@ -427,13 +430,13 @@ fn who_let_an_offer_pass_is_shown_the_next_though_his_log_was_not_read() {
         phone.apply_events(told);
         let told = phone.shift.pushed(Push::Offer(offer(3)));
         phone.apply_events(told);
-        assert_eq!(phone.seen, [Seen::Offer(1), Seen::Offer(3)]);
+        assert_eq!(phone.seen, [Received::Offer(1), Received::Offer(3)]);
         let told = phone.shift.pushed(ended(3));
         phone.apply_events(told);
         assert!(phone.shift.pushed(Push::Offer(offer(2))).is_empty(), "it is older");
         world.happened = (1..=3).flat_map(|n| moments(n, expired)).collect();
         phone.catch_up(&world);
-        let ends = (1..=3).map(|n| Seen::Ended(n, Why::Expired));
+        let ends = (1..=3).map(|n| Received::Ended(n, Why::Expired));
         assert_eq!(phone.seen[2..], ends.collect::<Vec<_>>());
     }
 }
@@ -449,8 +452,9 @@ fn who_has_driven_a_ride_to_its_end_is_shown_the_next_though_his_log_was_not_rea
             world.happened = moments(1, Fate::Ridden(STEPS))[..3].to_vec();
             phone.catch_up(&world);
         }
-        let shown =
-            |phone: &Phone| phone.seen.iter().filter(|seen| matches!(seen, Seen::Offer(_))).count();
+        let shown = |phone: &Phone| {
+            phone.seen.iter().filter(|seen| matches!(seen, Received::Offer(_))).count()
+        };
         for (before, how) in [(1, OfferEnd::Done), (2, OfferEnd::Expired), (3, OfferEnd::Expired)] {
             let told = phone.shift.pushed(Push::OfferEnded { offer: offer_id(before), how });
             phone.apply_events(told);
@@ -462,18 +466,18 @@ fn who_has_driven_a_ride_to_its_end_is_shown_the_next_though_his_log_was_not_rea
 }
 
 #[test]
-fn an_offer_whose_end_was_pushed_is_not_shown_by_an_answer_from_before() {
+fn an_offer_whose_end_was_pushed_is_not_shown_by_a_response_from_before() {
     let mut world = world(Vec::new());
     let mut phone = begun(&world);
     world.happened = moments(1, Fate::Ended(OfferEnd::Taken, Why::Cancelled))[..2].to_vec();
-    phone.ask(&world, 64);
+    phone.request(&world, 64);
     let told = phone.shift.pushed(Push::OfferEnded { offer: offer_id(1), how: OfferEnd::Taken });
     phone.apply_events(told);
-    phone.answer(0, false);
+    phone.respond(0, false);
     assert_eq!(phone.seen, [], "the cancellation was confirmed to the rider");
     world.happened = moments(1, Fate::Ended(OfferEnd::Taken, Why::Cancelled));
     phone.catch_up(&world);
-    assert_eq!(phone.seen, [Seen::Ended(1, Why::Cancelled)]);
+    assert_eq!(phone.seen, [Received::Ended(1, Why::Cancelled)]);
 }
 
 #[test]
@@ -486,11 +490,11 @@ fn an_offer_of_a_next_ride_leaves_the_trip_as_it_is_and_is_shown_unless_it_has_e
     };
     world.happened = vec![put(1), ended(1, OfferEnd::Expired), put(2)];
     phone.catch_up(&world);
-    assert_eq!(phone.seen, [Seen::Ended(1, Why::Expired), Seen::Next(2)]);
+    assert_eq!(phone.seen, [Received::Ended(1, Why::Expired), Received::Next(2)]);
     assert_eq!(phone.cursor.and_then(|place| place.job), None);
     world.happened.push(ended(2, OfferEnd::Taken));
     phone.catch_up(&world);
-    assert_eq!(phone.seen[2..], [Seen::Ended(2, Why::Withdrawn)]);
+    assert_eq!(phone.seen[2..], [Received::Ended(2, Why::Withdrawn)]);
 }
 
 #[test]
@@ -498,10 +502,10 @@ fn a_phone_is_told_that_its_driver_is_off_duty_unless_they_are_back() {
     let told = |statuses: &[DriverStatus]| {
         let mut world = world(Vec::new());
         let mut phone = begun(&world);
-        let logged = |status: &DriverStatus| Moment::Log(EventKind::Standing(*status));
+        let logged = |status: &DriverStatus| Moment::Log(EventKind::Availability(*status));
         world.happened = statuses.iter().map(logged).collect();
         let question = phone.shift.questions()[0];
-        let (told, _) = phone.shift.apply_events(&question, world.answer(&question, 64));
+        let (told, _) = phone.shift.apply_events(&question, world.respond(&question, 64));
         told.into_iter().map(|told| told.news).collect::<Vec<_>>()
     };
     assert_eq!(told(&[DriverStatus::Free, DriverStatus::Offline]), [DriverEvent::OffDuty]);
@@ -511,10 +515,10 @@ fn a_phone_is_told_that_its_driver_is_off_duty_unless_they_are_back() {
 #[test]
 fn a_phone_that_begins_afresh_is_told_that_its_driver_is_off_duty() {
     let begins = |status| {
-        let world = world(vec![Moment::Log(EventKind::Standing(status))]);
+        let world = world(vec![Moment::Log(EventKind::Availability(status))]);
         let mut stream = DriverStream::new(driver(), None);
         let question = stream.questions()[0];
-        let (told, _) = stream.apply_events(&question, world.answer(&question, 64));
+        let (told, _) = stream.apply_events(&question, world.respond(&question, 64));
         told.into_iter().map(|told| (told.news, told.place.is_some())).collect::<Vec<_>>()
     };
     let hello = || DriverEvent::Hello { afresh: true };
@@ -528,10 +532,10 @@ fn who_begins_afresh_on_a_trip_is_told_where_it_stands_and_then_the_rest() {
     let ride = moments(1, Fate::Ridden(STEPS));
     let mut world = world(ride[..6].to_vec());
     let mut phone = begun(&world);
-    assert_eq!(phone.seen, [Seen::Step(1, 3)]);
+    assert_eq!(phone.seen, [Received::Step(1, 3)]);
     world.happened = ride;
     phone.catch_up(&world);
-    assert_eq!(phone.seen, [Seen::Step(1, 3), Seen::Step(1, 4), Seen::Step(1, 5)]);
+    assert_eq!(phone.seen, [Received::Step(1, 3), Received::Step(1, 4), Received::Step(1, 5)]);
     assert_eq!(phone.shift.job(), None, "the driver is free");
 }
 

@@ -1,26 +1,26 @@
 //! An operator who only observes, during all faults. They read lists page by page, look where
 //! riders see parked cars, and let both sides rate a trip twice.
 
+use crate::clients::phone::TRY_WITHIN;
 use crate::clients::phone::{Party, Phone};
-use crate::clients::retries::TRY_WITHIN;
 use crate::clients::{CORNER, City, id, ms, now_ms, settled};
-use crate::invariants::Broken;
+use crate::invariants::Violation;
 use api::{BookingList, Cars};
 use proto::record::VehicleType;
 use proto::{DriverId, Point, TripId};
 use serde_json::{Value, json};
 use sim_harness::checker::cars;
 use sim_harness::checker::lists::{self, Checked, WholeList};
-use sim_harness::history::{Seen, Step, What};
+use sim_harness::history::{Observation, Operation, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use tokio::time::sleep;
 
-/// The name of the law about lists.
+/// The name of the invariant about lists.
 const LISTS: &str = "a whole list has each live booking once";
-/// The name of the law about the map of riders.
+/// The name of the invariant about the map of riders.
 const CARS: &str = "parked cars stay where they are shown";
-/// The name of the law about ratings.
+/// The name of the invariant about ratings.
 const RATINGS: &str = "one rating from each side";
 
 /// Pause after each action, in milliseconds.
@@ -55,7 +55,7 @@ pub(super) async fn run(city: &City) -> Observed {
         observed.lists.extend(read_list(&mut phone).await);
         observed.look_at_cars(city, &mut phone, &mut parked).await;
         observed.rate(city).await;
-        let pause = phone.dice().ms(PAUSE_MS);
+        let pause = phone.rng().ms(PAUSE_MS);
         sleep(pause).await;
     }
     observed
@@ -100,16 +100,16 @@ async fn read_list(phone: &mut Phone) -> Option<WholeList> {
 }
 
 /// Returns the last trip whose end was acknowledged, with its rider and its driver.
-fn last_ended(seen: &[Seen]) -> Option<(TripId, [Party; 2])> {
+fn last_ended(seen: &[Observation]) -> Option<(TripId, [Party; 2])> {
     let mut riders = BTreeMap::new();
     let mut bookings = BTreeMap::new();
     let mut last = None;
-    for Seen { what, .. } in seen {
-        if let What::BookingAcked { booking, rider, .. } = what {
+    for Observation { operation, .. } in seen {
+        if let Operation::BookingAcked { booking, rider, .. } = operation {
             riders.insert(booking, rider);
-        } else if let What::AcceptAcked { booking, trip, .. } = what {
+        } else if let Operation::AcceptAcked { booking, trip, .. } = operation {
             bookings.insert(trip, booking);
-        } else if let What::StepAcked { trip, driver, step: Step::End } = what {
+        } else if let Operation::StepAcked { trip, driver, step: Step::End } = operation {
             last = Some((trip, driver));
         }
     }
@@ -131,23 +131,23 @@ impl Observed {
             // If it is lost, nodes may still know the last one.
             phone.try_once("POST", &format!("/v1/drivers/{driver}/location"), Some(&ping)).await;
         }
-        let node = phone.door();
+        let node = phone.node();
         let minute = || city.cluster.wall_ms(node) / 60_000;
-        let asked_in = minute();
+        let requested_in = minute();
         let path = format!("/v1/cars?lat={}&lng={}", PLACES[0].0, PLACES[0].1);
-        let answer = phone.try_at(node, TRY_WITHIN, ("GET", &path, "", None)).await;
-        // Otherwise it is unknown to which minute the answer belongs.
-        let Some(answer) = answer.ok().filter(|_| minute() == asked_in) else { return };
-        let Cars { cars } = serde_json::from_value(answer).expect("cars");
+        let response = phone.try_at(node, TRY_WITHIN, ("GET", &path, "", None)).await;
+        // Otherwise it is unknown to which minute the response belongs.
+        let Some(response) = response.ok().filter(|_| minute() == requested_in) else { return };
+        let Cars { cars } = serde_json::from_value(response).expect("cars");
         let parked = cars.iter().filter(|car| car.vehicle_type == PARKED);
         let places: Vec<Point> = parked.filter_map(|car| car.at.point().ok()).collect();
         city.office.count(|checks| checks.parked += places.len());
-        self.shown.entry(asked_in).or_default().extend(places);
+        self.shown.entry(requested_in).or_default().extend(places);
     }
 
     /// Lets each side of a trip that has just ended send two ratings at once, to random nodes.
     async fn rate(&mut self, city: &City) {
-        let ended = last_ended(&city.seen.borrow());
+        let ended = last_ended(&city.history.read());
         let Some((trip, sides)) = ended.filter(|(trip, _)| self.rated.insert(*trip)) else {
             return;
         };
@@ -161,7 +161,7 @@ impl Observed {
             match tokio::join!(rate(5), rate(4)) {
                 (None, None) => {}
                 (Some(_), Some(_)) => {
-                    city.accuse([Broken::new(RATINGS, format!("{side:?} rated {trip} twice"))]);
+                    city.accuse([Violation::new(RATINGS, format!("{side:?} rated {trip} twice"))]);
                 }
                 (Some(_), None) | (None, Some(_)) => city.office.count(|it| it.ratings += 1),
             }
@@ -170,10 +170,10 @@ impl Observed {
 
     /// Checks lists and cars, after all rides have ended.
     pub(super) fn audit(&self, city: &City) {
-        let Checked { expected, wrong } = lists::judge(&city.seen(), &self.lists);
+        let Checked { expected, wrong } = lists::check(&city.history.read(), &self.lists);
         city.office.count(|checks| checks.listed += expected);
-        city.accuse(wrong.into_iter().map(|what| Broken::new(LISTS, what)));
-        let wrong = cars::judge(&self.shown, PLACES.len());
-        city.accuse(wrong.into_iter().map(|what| Broken::new(CARS, what)));
+        city.accuse(wrong.into_iter().map(|what| Violation::new(LISTS, what)));
+        let wrong = cars::check(&self.shown, PLACES.len());
+        city.accuse(wrong.into_iter().map(|what| Violation::new(CARS, what)));
     }
 }

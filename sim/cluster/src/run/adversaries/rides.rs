@@ -89,7 +89,7 @@ fn plate(number: usize) -> String {
 }
 
 fn pick<T: Copy>(phone: &mut Phone, all: &[T]) -> T {
-    all[phone.dice().one_of(0..all.len())]
+    all[phone.rng().one_of(0..all.len())]
 }
 
 impl Shift<'_> {
@@ -114,7 +114,7 @@ impl Shift<'_> {
             pick(&mut self.phone, &[Card, Card, Card, Declined, RemovesCard, Cash, CashDenied]);
         let name = format!("rider {}.{ride}", self.number);
         let Some((mut rider, who, trip)) = self.pick_up(&name, pay).await else { return };
-        tracing::info!(target: "dst", %trip, ?drive, ?pay, "ride begins");
+        tracing::info!(target: "sim_cluster", %trip, ?drive, ?pay, "ride begins");
 
         let began = libc_overrides::now();
         settled("starting", self.phone.post(&format!("/v1/trips/{trip}/start"), json!({})).await);
@@ -124,7 +124,7 @@ impl Shift<'_> {
         }
         let caller =
             json!({ "name": name, "trip_id": trip.to_string(), "plate": plate(self.number) });
-        if rider.dice().percent(CALLING) {
+        if rider.rng().percent(CALLING) {
             self.world.call(&mut rider, caller).await;
         }
         self.drive(trip, drive).await;
@@ -171,10 +171,10 @@ impl Shift<'_> {
         self.ping(0).await;
         let method = if in_cash { "CASH" } else { "CARD" };
         let (pickup, destination) = (self.north(0), self.north(RIDE_M));
-        let wish =
+        let new_booking =
             json!({ "pickup": pickup, "destination": destination, "payment_method": method });
         let booking =
-            text(&settled("booking", rider.post("/v1/bookings", wish).await), "booking_id");
+            text(&settled("booking", rider.post("/v1/bookings", new_booking).await), "booking_id");
         while libc_overrides::now() < END {
             let offers = self.phone.try_once("GET", &format!("{mine}/offers"), None).await;
             if let Some(offer) = offers.unwrap_or_default()["offers"].get(0) {
@@ -216,7 +216,7 @@ impl Shift<'_> {
         settled("uploading", self.phone.post(&format!("/v1/trips/{trip}/location"), upload).await);
     }
 
-    /// Lets support decide some holds. Then the driver asks for all that they have earned, and the
+    /// Lets support decide some holds. Then the driver requests all that they have earned, and the
     /// accountant enters whatever the cluster accepts.
     async fn settle(&mut self) {
         let me = self.me;

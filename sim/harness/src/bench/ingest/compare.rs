@@ -51,15 +51,15 @@ impl Bench<'_> {
             Compared::Bare => Some(bare().await?),
             Compared::Node => None,
         };
-        let doors = match &bare {
+        let addresses = match &bare {
             Some(helper) => vec![helper.at],
-            None => self.stage.doors(),
+            None => self.stage.addresses(),
         };
         let phase = Phase::default();
         let mut talks = Vec::new();
         for (flock, number) in self.flocks(plan).into_iter().zip(0usize..) {
             let broken = |source| BenchError::System { what: "connect to a server".into(), source };
-            let line = Line::open(doors[number % doors.len()]).await.map_err(broken)?;
+            let line = Line::open(addresses[number % addresses.len()]).await.map_err(broken)?;
             let next = requests(flock, Arc::clone(self.clock));
             talks.push((line.stream(), Requests { next, applied: 0, other: 0 }));
         }
@@ -73,7 +73,7 @@ impl Bench<'_> {
         let span = super::span(&phase, self.args.lasts(), self.clock, usage, what).await;
         let (talks, samples) = load.ended().await?;
         self.at = self.clock.wall().max(self.at);
-        let refused = talks.iter().map(|talk| talk.other).sum();
+        let refused = talks.iter().map(|protocol| protocol.other).sum();
         let row = self.row(what.to_owned(), plan, &samples, span);
         Ok(Row { refused, ..row })
     }

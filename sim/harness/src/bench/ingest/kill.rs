@@ -61,7 +61,7 @@ pub struct Killed {
     pub never: usize,
     /// Lost pings. Later ones replaced them.
     pub lost: u64,
-    /// The longest time until a frame of pings was answered, in milliseconds.
+    /// The longest time until a frame of pings got a response, in milliseconds.
     pub longest_ack_ms: f64,
     /// The longest duration of a search, in milliseconds.
     pub longest_search_ms: f64,
@@ -73,9 +73,9 @@ impl Killed {
         let Self { rate, ping_period_ms, places, again_p50_ms, again_max_ms, never, .. } = self;
         format!(
             "a node was killed under {rate} pings/s, each driver's every {ping_period_ms:.0} ms: \
-             {places} places in its cells answered in full again after {again_p50_ms:.0} ms \
+             {places} places in its cells responded in full again after {again_p50_ms:.0} ms \
              (median), {again_max_ms:.0} ms (last), {never} never; {} pings lost, \
-             the longest answer to a frame took {:.0} ms, to a search {:.0} ms",
+             the longest response to a frame took {:.0} ms, to a search {:.0} ms",
             self.lost, self.longest_ack_ms, self.longest_search_ms
         )
     }
@@ -164,8 +164,8 @@ impl Bench<'_> {
         phase.end();
         let (talks, samples) = load.ended().await?;
         let mut fates = Fates::default();
-        talks.iter().for_each(|talk| fates.add(talk.fates));
-        self.at = talks.iter().map(|talk| talk.flock.at()).max().unwrap_or(self.at);
+        talks.iter().for_each(|protocol| fates.add(protocol.fates));
+        self.at = talks.iter().map(|protocol| protocol.flock.at()).max().unwrap_or(self.at);
         self.stage.revive(victim).await?;
         let places = after_ms.len() + never;
         let Spread { p50, max, .. } = Spread::of(after_ms);
@@ -182,14 +182,18 @@ impl Bench<'_> {
         })
     }
 
-    /// Chooses places in cells of the node in a seat. Each gets a connection to another node.
-    async fn places(&self, edges: &[SocketAddr], seat: usize) -> Result<Vec<Place>, BenchError> {
-        let mut dice = SeededRng::of(1, "places");
+    /// Chooses places in cells of the node at a node index. Each gets a connection to another node.
+    async fn places(
+        &self,
+        edges: &[SocketAddr],
+        node_index: usize,
+    ) -> Result<Vec<Place>, BenchError> {
+        let mut rng = SeededRng::of(1, "places");
         let area = Area::city();
-        let owner = NodeId(seat as u64 + 1);
+        let owner = NodeId(node_index as u64 + 1);
         let mut places = Vec::new();
         for _ in 0..TRIES_MAX {
-            let (lat, lng) = area.anywhere(&mut dice);
+            let (lat, lng) = area.anywhere(&mut rng);
             let center = Point::from_e7(lat, lng).map_err(senseless)?;
             if self.stage.owner(center).await? != Some(owner) {
                 continue;
@@ -200,7 +204,9 @@ impl Bench<'_> {
             }
         }
         match places.is_empty() {
-            true => Err(BenchError::Talk("found no cell of the node that is to be killed".into())),
+            true => {
+                Err(BenchError::Protocol("found no cell of the node that is to be killed".into()))
+            }
             false => Ok(places),
         }
     }

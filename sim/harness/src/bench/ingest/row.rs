@@ -20,7 +20,7 @@ pub struct Row {
     pub batch: usize,
     /// Pings applied a second. Stale, refused and lost pings do not count.
     pub per_s: f64,
-    /// Median time until a frame was answered, in milliseconds.
+    /// Median time until a frame got a response, in milliseconds.
     pub p50_ms: f64,
     /// The 99th percentile of the same.
     pub p99_ms: f64,
@@ -40,7 +40,7 @@ pub struct Row {
     pub stale: u64,
     /// Pings that were refused.
     pub refused: u64,
-    /// Pings whose owner did not answer.
+    /// Pings whose owner did not respond.
     pub lost: u64,
     /// Percentage of pings that changed the driver's cell of resolution 8.
     pub changes_pct: f64,
@@ -74,7 +74,7 @@ pub struct Report {
     pub nodes: u8,
     /// Number of connections.
     pub connections: u16,
-    /// Unanswered frames on each connection.
+    /// Frames in flight on each connection.
     pub window: u16,
     /// Number of drivers that were registered and online before.
     pub registered: usize,
@@ -173,7 +173,7 @@ impl Report {
         let Self { city, nodes, connections, window, registered, registering_s, .. } = self;
         // Writing to a string cannot fail.
         let mut text = format!(
-            "{city}; {nodes} node(s), {connections} connections, {window} frames unanswered; \
+            "{city}; {nodes} node(s), {connections} connections, {window} frames in flight; \
              {registered} drivers registered and on duty in {registering_s:.1} s\n{}\n",
             table(header, self.rows.iter().map(Row::line))
         );

@@ -2,7 +2,7 @@
 //! type, so the two belong together. Also searches all people for a phone number, as operators do.
 
 use super::super::BenchError;
-use super::super::converse::{Manner, Phase, Talk};
+use super::super::converse::{Manner, Phase, Protocol};
 use super::super::load::{Under, WRITE_AT, span};
 use super::super::series::Series;
 use super::super::traffic::Area;
@@ -16,7 +16,7 @@ use std::time::Duration;
 const SEARCHES: &str = "GET /v1/nearby";
 const QUOTES: &str = "POST /v1/quotes";
 const PEOPLE: &str = "POST /v1/search";
-/// How an answer says that a part of the cluster is missing in it.
+/// How a response says that a part of the cluster is missing in it.
 const PARTIAL: &[u8] = b"\"partial\":true";
 /// Distance from pickup to destination, in 1e-7 degrees north. This is about 2 km.
 const RIDE_E7: i32 = 200_000;
@@ -76,15 +76,15 @@ impl Call {
 /// The same request at random places.
 struct Calls {
     call: Call,
-    dice: SeededRng,
+    rng: SeededRng,
     area: Area,
-    /// Number of incomplete answers.
+    /// Number of incomplete responses.
     partial: u64,
 }
 
-impl Talk for Calls {
-    fn ask(&mut self, to: &mut Vec<u8>) -> bool {
-        self.call.put(self.area.anywhere(&mut self.dice), to);
+impl Protocol for Calls {
+    fn request(&mut self, to: &mut Vec<u8>) -> bool {
+        self.call.put(self.area.anywhere(&mut self.rng), to);
         true
     }
     fn hear(&mut self, heard: &[u8], counts: bool) -> Result<Option<(usize, u32)>, BenchError> {
@@ -108,13 +108,13 @@ impl Bench<'_> {
         let what = call.name();
         let pings_per_s = self.args.drivers as f64 / PARKED_EVERY_S;
         let (pinging, _) = self.pinging(&phase, Some(pings_per_s), false).await?;
-        let doors = self.stage.doors();
+        let addresses = self.stage.addresses();
         let mut talks = Vec::new();
         for number in 0..call.connections(self.args.connections) {
             let broken = |source| BenchError::System { what: "connect to a node".into(), source };
-            let line = Line::open(doors[number % doors.len()]).await.map_err(broken)?;
-            let dice = SeededRng::of(u64::from(run), &format!("{what} {number}"));
-            talks.push((line.stream(), Calls { call, dice, area: Area::city(), partial: 0 }));
+            let line = Line::open(addresses[number % addresses.len()]).await.map_err(broken)?;
+            let rng = SeededRng::of(u64::from(run), &format!("{what} {number}"));
+            talks.push((line.stream(), Calls { call, rng, area: Area::city(), partial: 0 }));
         }
         let manner = Manner { window: 1, per_s: None, write_at: WRITE_AT };
         let calling = Under::load(talks, &manner, &phase, self.clock);
@@ -123,7 +123,7 @@ impl Bench<'_> {
         let (talks, samples) = calling.ended().await?;
         let applied = self.take_back(pinging).await?;
         self.series.push(Series::of(what, &samples));
-        let partial = talks.iter().map(|talk| talk.partial).sum();
+        let partial = talks.iter().map(|protocol| protocol.partial).sum();
         Ok(Row { partial, ..figures(what.to_owned(), &samples, span, applied, &[]) })
     }
 }

@@ -1,4 +1,4 @@
-//! Searches over all cars, to check the answers of nodes.
+//! Searches over all cars, to check the responses of nodes.
 
 use super::super::traffic::Car;
 use h3o::LatLng;
@@ -13,9 +13,9 @@ const SLACK_M: f64 = 2.0;
 /// south by this value are surely outside the radius.
 const DEGREE_M_MIN: f64 = 110_000.0;
 
-/// A search with its answer.
+/// A search with its response.
 #[derive(Debug, Clone)]
-pub(super) struct Answered {
+pub(super) struct SearchResponse {
     pub(super) center: Point,
     pub(super) drivers: Vec<Spotted>,
 }
@@ -25,22 +25,27 @@ fn distance_m(a: Point, b: Point) -> f64 {
     at(a).zip(at(b)).map_or(f64::INFINITY, |(a, b)| a.distance_m(b))
 }
 
-/// Returns how many answers do not contain exactly the nearest cars.
-pub(super) fn wrong(answers: &[Answered], cars: &[Car], radius_m: u32, nearest: usize) -> usize {
+/// Returns how many responses do not contain exactly the nearest cars.
+pub(super) fn wrong(
+    responses: &[SearchResponse],
+    cars: &[Car],
+    radius_m: u32,
+    nearest: usize,
+) -> usize {
     let places: BTreeMap<_, Point> = cars.iter().map(|car| (car.driver, car.point())).collect();
-    let right = |answered: &&Answered| {
-        let true_places = answered.drivers.iter().all(|one| {
+    let right = |responded: &&SearchResponse| {
+        let true_places = responded.drivers.iter().all(|one| {
             let stated = f64::from(one.distance_m);
             places.get(&one.driver) == Some(&one.point)
-                && (distance_m(answered.center, one.point) - stated).abs() <= SLACK_M
+                && (distance_m(responded.center, one.point) - stated).abs() <= SLACK_M
         });
-        true_places && is_nearest(answered, cars, f64::from(radius_m), nearest)
+        true_places && is_nearest(responded, cars, f64::from(radius_m), nearest)
     };
-    answers.iter().filter(|answered| !right(answered)).count()
+    responses.iter().filter(|responded| !right(responded)).count()
 }
 
-fn is_nearest(answered: &Answered, cars: &[Car], radius_m: f64, nearest: usize) -> bool {
-    let Answered { center, drivers } = answered;
+fn is_nearest(responded: &SearchResponse, cars: &[Car], radius_m: f64, nearest: usize) -> bool {
+    let SearchResponse { center, drivers } = responded;
     let reach_deg = (radius_m + SLACK_M) / DEGREE_M_MIN;
     let close = cars.iter().filter(|car| (car.point().lat() - center.lat()).abs() <= reach_deg);
     let mut all: Vec<f64> = close.map(|car| distance_m(*center, car.point())).collect();
@@ -81,8 +86,9 @@ mod tests {
             })
             .collect();
         all.sort_by_key(|one| one.distance_m);
-        let answered = |drivers: &[Spotted]| [Answered { center, drivers: drivers.to_vec() }];
-        let check = |drivers: &[Spotted]| wrong(&answered(drivers), &cars, 5_000, 20);
+        let responded =
+            |drivers: &[Spotted]| [SearchResponse { center, drivers: drivers.to_vec() }];
+        let check = |drivers: &[Spotted]| wrong(&responded(drivers), &cars, 5_000, 20);
         assert_eq!(all[0].distance_m, 0);
         assert_eq!(check(&all[..20]), 0);
         assert_eq!(check(&all[..19]), 1, "one is missing");

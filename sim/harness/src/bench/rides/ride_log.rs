@@ -1,6 +1,6 @@
 //! The progress of each ride, computed from the clients' observations. It uses no clock.
 
-use crate::history::{Seen, What};
+use crate::history::{Observation, Operation};
 use crate::stats::Spread;
 use proto::BookingId;
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::ops::Range;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Ride {
     /// When the rider first sent the booking request.
-    asked_ms: u64,
+    sent_ms: u64,
     /// When the first offer reached a driver's phone.
     offered_ms: Option<u64>,
     /// When a driver got the ride.
@@ -39,48 +39,48 @@ pub(super) struct Fared {
 
 impl RideLog {
     /// Adds new history entries.
-    pub(super) fn read(&mut self, seen: &[Seen]) {
+    pub(super) fn read(&mut self, seen: &[Observation]) {
         self.known += seen.len();
-        for Seen { at_ms, what } in seen {
-            match what {
-                What::BookingAcked { booking, asked_ms, .. } => {
+        for Observation { at_ms, operation } in seen {
+            match operation {
+                Operation::BookingAcked { booking, sent_ms, .. } => {
                     let offered_ms = self.early.remove(booking);
-                    let ride = Ride { asked_ms: *asked_ms, offered_ms, assigned_ms: None };
+                    let ride = Ride { sent_ms: *sent_ms, offered_ms, assigned_ms: None };
                     self.rides.insert(*booking, ride);
                 }
-                What::OfferSeen { booking, .. } => match self.rides.get_mut(booking) {
+                Operation::OfferSeen { booking, .. } => match self.rides.get_mut(booking) {
                     Some(ride) => drop(ride.offered_ms.get_or_insert(*at_ms)),
                     None => drop(self.early.entry(*booking).or_insert(*at_ms)),
                 },
-                What::AcceptAcked { booking, .. } => {
+                Operation::AcceptAcked { booking, .. } => {
                     if let Some(ride) = self.rides.get_mut(booking) {
                         ride.assigned_ms.get_or_insert(*at_ms);
                     }
                 }
-                What::DriverAcked { .. }
-                | What::BookingUnsettled { .. }
-                | What::CancelAsked { .. }
-                | What::CancelAcked { .. }
-                | What::StepAsked { .. }
-                | What::StepAcked { .. }
-                | What::Shown(_)
-                | What::Payment(_)
-                | What::Incident(_)
-                | What::Phone(_)
-                | What::Refused { .. }
-                | What::Unsettled { .. }
-                | What::Priced { .. } => {}
+                Operation::DriverAcked { .. }
+                | Operation::BookingUnsettled { .. }
+                | Operation::CancelRequested { .. }
+                | Operation::CancelAcked { .. }
+                | Operation::StepRequested { .. }
+                | Operation::StepAcked { .. }
+                | Operation::Shown(_)
+                | Operation::Payment(_)
+                | Operation::Incident(_)
+                | Operation::Phone(_)
+                | Operation::Refused { .. }
+                | Operation::Unsettled { .. }
+                | Operation::Priced { .. } => {}
             }
         }
     }
 
-    /// Computes the results of the `asked` riders who booked within this period. Riders whose
+    /// Computes the results of the `requested` riders who booked within this period. Riders whose
     /// bookings were never acknowledged are only in that number.
-    pub(super) fn fared(&self, when: &Range<u64>, asked: usize) -> Fared {
-        let rides = || self.rides.values().filter(|ride| when.contains(&ride.asked_ms));
-        let offer_ms = |ride: &Ride| Some(ride.offered_ms?.saturating_sub(ride.asked_ms) as f64);
+    pub(super) fn fared(&self, when: &Range<u64>, requested: usize) -> Fared {
+        let rides = || self.rides.values().filter(|ride| when.contains(&ride.sent_ms));
+        let offer_ms = |ride: &Ride| Some(ride.offered_ms?.saturating_sub(ride.sent_ms) as f64);
         let mut waits: Vec<f64> = rides().filter_map(offer_ms).collect();
-        waits.resize(asked.max(waits.len()), f64::INFINITY);
+        waits.resize(requested.max(waits.len()), f64::INFINITY);
         let assigned = rides().filter(|ride| ride.assigned_ms.is_some()).count();
         Fared { assigned, offer_p95_ms: Spread::of(waits).p95 }
     }
@@ -102,7 +102,7 @@ impl RideLog {
     pub(super) fn offers_of(&self, when: &Range<u64>) -> Spread {
         let offered = self.rides.values().filter_map(|ride| {
             let offered_ms = ride.offered_ms?;
-            when.contains(&offered_ms).then(|| offered_ms.saturating_sub(ride.asked_ms) as f64)
+            when.contains(&offered_ms).then(|| offered_ms.saturating_sub(ride.sent_ms) as f64)
         });
         Spread::of(offered.collect())
     }
@@ -113,25 +113,25 @@ mod tests {
     use super::*;
     use proto::{DriverId, OfferId, RiderId, Slot, TripId, WallMs};
 
-    fn seen(at_ms: u64, what: What) -> Seen {
-        Seen { at_ms, what }
+    fn seen(at_ms: u64, operation: Operation) -> Observation {
+        Observation { at_ms, operation }
     }
 
     #[test]
-    fn riders_without_an_answer_count_as_not_served() {
+    fn riders_without_a_response_count_as_not_served() {
         let slot = Slot(1);
-        let booking = |n| BookingId::mint(slot, WallMs(1), n);
-        let offer = OfferId::mint(slot, WallMs(1), 1);
+        let booking = |n| BookingId::generate(slot, WallMs(1), n);
+        let offer = OfferId::generate(slot, WallMs(1), 1);
         let driver = DriverId::from_raw(1);
         let rider = RiderId::from_raw(1);
-        let trip = TripId::mint(slot, WallMs(1), 1);
+        let trip = TripId::generate(slot, WallMs(1), 1);
         let mut log = RideLog::default();
         log.read(&[
-            // The driver may receive the offer before the rider gets the answer.
-            seen(1_200, What::OfferSeen { offer, booking: booking(1), driver }),
-            seen(1_250, What::BookingAcked { booking: booking(1), rider, asked_ms: 1_000 }),
-            seen(2_100, What::AcceptAcked { offer, booking: booking(1), trip, driver }),
-            seen(2_200, What::BookingAcked { booking: booking(2), rider, asked_ms: 2_000 }),
+            // The driver may receive the offer before the rider gets the response.
+            seen(1_200, Operation::OfferSeen { offer, booking: booking(1), driver }),
+            seen(1_250, Operation::BookingAcked { booking: booking(1), rider, sent_ms: 1_000 }),
+            seen(2_100, Operation::AcceptAcked { offer, booking: booking(1), trip, driver }),
+            seen(2_200, Operation::BookingAcked { booking: booking(2), rider, sent_ms: 2_000 }),
         ]);
         assert_eq!(log.known, 4);
         let one = log.fared(&(0..2_000), 1);

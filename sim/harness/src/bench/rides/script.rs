@@ -34,7 +34,7 @@ pub enum Disturbance {
 const SETTLE: Duration = Duration::from_secs(5);
 /// Riders who book at the end of a measurement may still wait. They get this additional time: an
 /// offer takes a second, and a driver considers it for two.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
+const RESPONDED_WITHIN: Duration = Duration::from_secs(5);
 /// Each rate is first tried for this long. Only the highest one is then tried for the full time.
 const TRY: Duration = Duration::from_secs(15);
 /// Percentage of riders who must get a driver.
@@ -80,11 +80,11 @@ impl<'a> Script<'a> {
         sleep(Duration::from_secs(WINDOW_S as u64)).await;
         let cost = cost(&self.watch.seconds(), &(held_from_ms..self.now_ms()));
         say(&format!("{held_per_s:.1} rides/s: {:.2} ms of the nodes' CPU for each", cost.cpu_ms));
-        let mut dice = SeededRng::of(self.args.seed, "disturb");
+        let mut rng = SeededRng::of(self.args.seed, "disturb");
         let mut done = Vec::new();
         for disturbance in &self.args.disturb {
             let from_ms = self.now_ms();
-            self.disturb(*disturbance, (held_per_s, capacity_per_s), &mut dice).await?;
+            self.disturb(*disturbance, (held_per_s, capacity_per_s), &mut rng).await?;
             if *disturbance != Disturbance::None {
                 done.push((*disturbance, from_ms..self.now_ms()));
                 sleep(Duration::from_secs(self.args.recover)).await;
@@ -130,18 +130,18 @@ impl<'a> Script<'a> {
     }
 
     async fn holds(&self, per_s: f64, lasts: Duration, log: &mut RideLog) -> bool {
-        let rides = &self.watch.tally.rides;
+        let rides = &self.watch.counters.rides;
         self.watch.rate.set(per_s);
         sleep(SETTLE).await;
         let from_ms = self.now_ms();
-        let asked = rides.get();
+        let requested = rides.get();
         sleep(lasts).await;
         let to_ms = self.now_ms();
-        let asked = usize::try_from(rides.get() - asked).unwrap_or(usize::MAX);
-        sleep(ANSWERED_WITHIN).await;
+        let requested = usize::try_from(rides.get() - requested).unwrap_or(usize::MAX);
+        sleep(RESPONDED_WITHIN).await;
         *log = self.log(std::mem::take(log));
-        let Fared { assigned, offer_p95_ms } = log.fared(&(from_ms..to_ms), asked);
-        let served_pct = 100.0 * assigned as f64 / asked.max(1) as f64;
+        let Fared { assigned, offer_p95_ms } = log.fared(&(from_ms..to_ms), requested);
+        let served_pct = 100.0 * assigned as f64 / requested.max(1) as f64;
         let held = served_pct >= SERVED_PCT && offer_p95_ms <= OFFER_P95_MS;
         let verdict = if held { "holds" } else { "too much" };
         say(&format!(
@@ -159,10 +159,10 @@ impl<'a> Script<'a> {
     async fn drain(&self) {
         self.watch.rate.set(0.0);
         let idle = async {
-            let mut offers = self.watch.tally.offers.get();
+            let mut offers = self.watch.counters.offers.get();
             loop {
                 sleep(IDLE).await;
-                let now = self.watch.tally.offers.get();
+                let now = self.watch.counters.offers.get();
                 if now == offers {
                     return;
                 }
@@ -177,7 +177,7 @@ impl<'a> Script<'a> {
         &self,
         disturbance: Disturbance,
         (held_per_s, capacity_per_s): (f64, f64),
-        dice: &mut SeededRng,
+        rng: &mut SeededRng,
     ) -> Result<(), Failure> {
         let Watch { nemesis, client, rate, .. } = self.watch;
         match disturbance {
@@ -204,15 +204,15 @@ impl<'a> Script<'a> {
             }
             Disturbance::Kill => {
                 let _lacking = nemesis.whole(client, WHOLE_WITHIN_MS).await;
-                let seat = dice.below(nemesis.seats());
-                nemesis.kill(seat);
+                let node_index = rng.below(nemesis.node_count());
+                nemesis.kill(node_index);
                 sleep(AWAY).await;
-                nemesis.cluster().spawn(seat)?;
+                nemesis.cluster().spawn(node_index)?;
             }
             Disturbance::Disk => {
                 let _lacking = nemesis.whole(client, WHOLE_WITHIN_MS).await;
-                let seat = dice.below(nemesis.seats());
-                nemesis.cluster().replace(seat)?;
+                let node_index = rng.below(nemesis.node_count());
+                nemesis.cluster().replace(node_index)?;
             }
         }
         Ok(())

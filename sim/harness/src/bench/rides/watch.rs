@@ -27,14 +27,14 @@ pub struct Second {
     /// The wanted number of bookings a second.
     pub wanted_per_s: f64,
     /// Booking requests.
-    pub asked: u64,
+    pub requested: u64,
     /// Offers that reached phones.
     pub offers: u64,
     /// Rides that got a driver.
     pub assigned: u64,
     /// Time from the creation of an offer until the driver's phone received it.
     pub offer_way_ms: f64,
-    /// Time from a driver's accept to the answer.
+    /// Time from a driver's accept to the response.
     pub decision_ms: f64,
     /// Duration of tries that a node refused to execute, because of overload.
     pub refusal_ms: f64,
@@ -63,7 +63,7 @@ pub struct Second {
 #[derive(Debug, Default)]
 struct Sums {
     at_ms: u64,
-    asked: u64,
+    requested: u64,
     offers: u64,
     assigned: u64,
     tries: BTreeMap<String, u64>,
@@ -71,7 +71,7 @@ struct Sums {
     cpu_us: Vec<u64>,
     client_cpu_us: u64,
     stolen: Stolen,
-    /// The counters of each node. `None` if it has not answered.
+    /// The counters of each node. `None` if it has not responded.
     counted: Vec<Option<Counters>>,
 }
 
@@ -79,7 +79,7 @@ struct Sums {
 pub(super) struct Watch<'a> {
     pub(super) nemesis: &'a Nemesis,
     pub(super) client: &'a Client,
-    pub(super) tally: &'a ClientCounters,
+    pub(super) counters: &'a ClientCounters,
     pub(super) history: &'a History,
     pub(super) rate: &'a Rate,
     pub(super) seconds: Mutex<Vec<Second>>,
@@ -109,14 +109,14 @@ impl Watch<'_> {
 
     async fn sums(&self) -> Sums {
         let processes = self.nemesis.cluster().processes();
-        let reads = (0..self.nemesis.seats()).map(|seat| self.counters(seat));
+        let reads = (0..self.nemesis.node_count()).map(|node_index| self.counters(node_index));
         let counted = futures_util::future::join_all(reads).await;
         Sums {
             at_ms: self.history.now_ms(),
-            asked: self.tally.rides.get(),
-            offers: self.tally.offers.get(),
-            assigned: self.tally.assigned.get(),
-            tries: self.tally.outcomes(),
+            requested: self.counters.rides.get(),
+            offers: self.counters.offers.get(),
+            assigned: self.counters.assigned.get(),
+            tries: self.counters.outcomes(),
             cpu_us: processes.iter().map(|process| Usage::of(*process).cpu_us).collect(),
             processes,
             client_cpu_us: Usage::mine().cpu_us,
@@ -125,15 +125,16 @@ impl Watch<'_> {
         }
     }
 
-    async fn counters(&self, seat: usize) -> Option<Counters> {
-        let asked = tokio::time::timeout(COUNTERS_WITHIN, self.client.text_of(seat, "/metrics"));
-        Some(Counters::parse(&asked.await.ok()?.ok()?))
+    async fn counters(&self, node_index: usize) -> Option<Counters> {
+        let requested =
+            tokio::time::timeout(COUNTERS_WITHIN, self.client.text_of(node_index, "/metrics"));
+        Some(Counters::parse(&requested.await.ok()?.ok()?))
     }
 
     fn second(&self, before: &Sums, now: &Sums) -> Second {
         let lasted_us = (now.at_ms.saturating_sub(before.at_ms).max(1) * 1_000) as f64;
         let pct = |us: u64| 100.0 * us as f64 / lasted_us;
-        // A restarted node counts from 0, and one that does not answer counts as idle.
+        // A restarted node counts from 0, and one that does not respond counts as idle.
         let nodes = before.counted.iter().zip(&now.counted);
         let nodes: Vec<[&Counters; 2]> =
             nodes.filter_map(|(before, now)| Some([before.as_ref()?, now.as_ref()?])).collect();
@@ -153,13 +154,13 @@ impl Watch<'_> {
         Second {
             at_ms: now.at_ms,
             wanted_per_s: self.rate.get(),
-            asked: now.asked - before.asked,
+            requested: now.requested - before.requested,
             offers: now.offers - before.offers,
             assigned: now.assigned - before.assigned,
-            offer_way_ms: p95(&self.tally.offer_way),
-            decision_ms: p95(&self.tally.decision_took),
-            refusal_ms: p95(&self.tally.refusal_took),
-            retry_ms: p95(&self.tally.retry_took),
+            offer_way_ms: p95(&self.counters.offer_way),
+            decision_ms: p95(&self.counters.decision_took),
+            refusal_ms: p95(&self.counters.refusal_took),
+            retry_ms: p95(&self.counters.retry_took),
             tries: tries.collect(),
             cpu_pct: cpu.collect(),
             client_cpu_pct: pct(now.client_cpu_us.saturating_sub(before.client_cpu_us)),

@@ -10,7 +10,7 @@ use super::local_port::LocalPort;
 use super::relay::Relay;
 use super::{Cut, Link, State, States};
 use crate::chaos::network::addresses::{HUB_ADDRESS, TUNNEL_PORT, address};
-use crate::nodes::process::{Ground, Place};
+use crate::nodes::process::{Place, Sandbox};
 use crate::random::SeededRng;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -46,7 +46,7 @@ pub(in super::super) struct Namespaces(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     states: Arc<States>,
-    /// The seat and the path of the small disk, if there is one.
+    /// The node index and the path of the small disk, if there is one.
     small: Option<(usize, PathBuf)>,
     /// By the number of the node.
     local_ports: Mutex<BTreeMap<usize, LocalPort>>,
@@ -92,11 +92,11 @@ impl Namespaces {
     /// Creates the bridge. This process must be in its own namespaces, see [`enter`].
     pub(in super::super) async fn new(
         small: Option<(usize, PathBuf)>,
-        dice: SeededRng,
+        rng: SeededRng,
     ) -> io::Result<Self> {
-        shell(HUB)?;
+        actor(HUB)?;
         let states: Arc<States> = Arc::default();
-        let relay = Relay::start((HUB_ADDRESS, TUNNEL_PORT), Arc::clone(&states), dice).await?;
+        let relay = Relay::start((HUB_ADDRESS, TUNNEL_PORT), Arc::clone(&states), rng).await?;
         let local_ports = Mutex::default();
         Ok(Self(Arc::new(Inner { states, small, local_ports, _relay: relay })))
     }
@@ -140,21 +140,21 @@ fn lines((from, to): Link, state: State) -> String {
         ),
         (Some(Cut::Silent) | None, None) => writeln!(lines, "route del {receiver}/32"),
     };
-    let door = match state.cut {
+    let address = match state.cut {
         Some(Cut::Silent) => NOBODY.to_owned(),
         Some(Cut::Refused) | None => hardware(0x77, to),
     };
     let _infallible =
-        writeln!(lines, "neigh replace {receiver} lladdr {door} dev eth0 nud permanent");
+        writeln!(lines, "neigh replace {receiver} lladdr {address} dev eth0 nud permanent");
     lines
 }
 
-impl Ground for Namespaces {
-    fn settle(&mut self, id: usize, seat: usize) -> io::Result<Place> {
+impl Sandbox for Namespaces {
+    fn settle(&mut self, id: usize, node_index: usize) -> io::Result<Place> {
         let at = address(id);
         let mac = hardware(0x77, id);
         let slow_mac = hardware(0x78, id);
-        shell(&format!(
+        actor(&format!(
             "set -e; ip netns add n{id}; ip link add v{id} type veth peer name eth0 netns n{id}; \
              ip link set v{id} master hub up; nsenter --net=/run/netns/n{id} sh -c \
              'for f in all default; do echo 0 > /proc/sys/net/ipv4/conf/$f/rp_filter; done'"
@@ -166,14 +166,14 @@ impl Ground for Namespaces {
         );
         batch(Some(id), &lines, false)?;
         self.0.local_ports.lock().insert(id, LocalPort::open(id)?);
-        let door = |port| SocketAddr::from((at, port));
-        let small = self.0.small.as_ref().filter(|(of, _)| *of == seat);
+        let address = |port| SocketAddr::from((at, port));
+        let small = self.0.small.as_ref().filter(|(of, _)| *of == node_index);
         Ok(Place {
-            http: door(HTTP_PORT),
-            peer: door(PEER_PORT),
+            http: address(HTTP_PORT),
+            peer: address(PEER_PORT),
             advertised: None,
-            edge: door(EDGE_PORT),
-            sos: door(SOS_PORT),
+            edge: address(EDGE_PORT),
+            sos: address(SOS_PORT),
             data: small.map(|(_, disk)| disk.join(format!("n{id}"))),
         })
     }
@@ -181,7 +181,7 @@ impl Ground for Namespaces {
     fn leave(&mut self, id: usize) {
         self.0.local_ports.lock().remove(&id);
         // Its processes have ended. If this fails, the namespace ends with this process.
-        let _left = shell(&format!("ip netns del n{id}"));
+        let _left = actor(&format!("ip netns del n{id}"));
     }
 
     fn command(&self, id: usize, program: &Path) -> Command {
@@ -199,7 +199,7 @@ fn hardware(sort: u8, id: usize) -> String {
     format!("02:{sort:02x}:00:01:{high:02x}:{low:02x}")
 }
 
-fn shell(script: &str) -> io::Result<()> {
+fn actor(script: &str) -> io::Result<()> {
     let done = Command::new("sh").args(["-c", script]).stdin(Stdio::null()).output()?;
     if done.status.success() {
         return Ok(());

@@ -8,7 +8,7 @@
 use super::relay::fate;
 use super::{Cut, Link, States};
 use crate::nodes::ports;
-use crate::nodes::process::{Ground, Place};
+use crate::nodes::process::{Place, Sandbox};
 use crate::random::SeededRng;
 use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs};
@@ -56,8 +56,8 @@ struct Inner {
     peer: u16,
     edge: u16,
     sos: u16,
-    dice: Mutex<SeededRng>,
-    standing: Mutex<BTreeMap<usize, Proxy>>,
+    rng: Mutex<SeededRng>,
+    running: Mutex<BTreeMap<usize, Proxy>>,
 }
 
 /// The proxy of one node.
@@ -69,7 +69,7 @@ struct Proxy {
 
 impl Proxies {
     /// Creates the network without any proxy.
-    pub(in super::super) fn new(clock: Arc<dyn Clock>, dice: SeededRng) -> io::Result<Self> {
+    pub(in super::super) fn new(clock: Arc<dyn Clock>, rng: SeededRng) -> io::Result<Self> {
         let mut taken = Vec::new();
         let mut port = || {
             // A port that is free on 127.0.0.1 may be in use at the proxies' addresses.
@@ -87,17 +87,17 @@ impl Proxies {
         let edge = port()?;
         let sos = port()?;
         let states = States::default();
-        let standing = Mutex::default();
-        let dice = Mutex::new(dice);
-        Ok(Self(Arc::new(Inner { states, clock, http, peer, edge, sos, dice, standing })))
+        let running = Mutex::default();
+        let rng = Mutex::new(rng);
+        Ok(Self(Arc::new(Inner { states, clock, http, peer, edge, sos, rng, running })))
     }
 
     pub(super) fn states(&self) -> &States {
         &self.0.states
     }
 
-    fn dice(&self) -> SeededRng {
-        self.0.dice.lock().fork()
+    fn rng(&self) -> SeededRng {
+        self.0.rng.lock().fork()
     }
 
     fn real(&self, id: usize) -> SocketAddr {
@@ -114,13 +114,13 @@ impl Proxies {
         let listener = TcpListener::from_std(listener)?;
         let datagrams = Arc::new(UdpSocket::from_std(datagrams)?);
         let mut tasks = JoinSet::new();
-        tasks.spawn(self.clone().streams(id, listener, self.dice()));
-        tasks.spawn(self.clone().datagrams(id, Arc::clone(&datagrams), self.dice()));
-        self.0.standing.lock().insert(id, Proxy { datagrams, _tasks: tasks });
+        tasks.spawn(self.clone().streams(id, listener, self.rng()));
+        tasks.spawn(self.clone().datagrams(id, Arc::clone(&datagrams), self.rng()));
+        self.0.running.lock().insert(id, Proxy { datagrams, _tasks: tasks });
         Ok(())
     }
 
-    async fn streams(self, id: usize, listener: TcpListener, mut dice: SeededRng) {
+    async fn streams(self, id: usize, listener: TcpListener, mut rng: SeededRng) {
         // All connections end with the proxy.
         let mut connections = JoinSet::new();
         loop {
@@ -136,21 +136,21 @@ impl Proxies {
             if self.0.states.of(there).cut == Some(Cut::Refused) {
                 continue;
             }
-            connections.spawn(self.clone().connection(caller, there, back, dice.fork()));
+            connections.spawn(self.clone().connection(caller, there, back, rng.fork()));
         }
     }
 
-    async fn connection(self, caller: TcpStream, there: Link, back: Link, mut dice: SeededRng) {
+    async fn connection(self, caller: TcpStream, there: Link, back: Link, mut rng: SeededRng) {
         let Ok(node) = TcpStream::connect(self.real(there.1)).await else { return };
         if caller.set_nodelay(true).is_err() || node.set_nodelay(true).is_err() {
             return;
         }
         let (from_caller, to_caller) = caller.into_split();
         let (from_node, to_node) = node.into_split();
-        let other = dice.fork();
+        let other = rng.fork();
         tokio::select! {
             // If one direction ends, the other ends too.
-            () = self.pump(there, from_caller, to_node, dice) => {}
+            () = self.pump(there, from_caller, to_node, rng) => {}
             () = self.pump(back, from_node, to_caller, other) => {}
         }
     }
@@ -161,14 +161,14 @@ impl Proxies {
         link: Link,
         mut from: impl AsyncRead + Unpin,
         mut to: impl AsyncWrite + Unpin,
-        mut dice: SeededRng,
+        mut rng: SeededRng,
     ) {
         let (pieces, mut waiting) = mpsc::channel::<(MonoMs, Vec<u8>)>(PIECES_MAX);
         let read = async {
             let mut buffer = vec![0; PIECE_BYTES];
             while let Ok(length @ 1..) = from.read(&mut buffer).await {
                 let state = self.0.states.of(link);
-                let wait_ms = match fate(super::State { cut: None, ..state }, &mut dice).first() {
+                let wait_ms = match fate(super::State { cut: None, ..state }, &mut rng).first() {
                     Some(wait) => u64::try_from(wait.as_millis()).unwrap_or(0),
                     None => SENT_AGAIN_MS,
                 };
@@ -199,17 +199,17 @@ impl Proxies {
         }
     }
 
-    async fn datagrams(self, id: usize, socket: Arc<UdpSocket>, mut dice: SeededRng) {
+    async fn datagrams(self, id: usize, socket: Arc<UdpSocket>, mut rng: SeededRng) {
         let mut buffer = vec![0; DATAGRAM_MAX];
         let room = Arc::new(Semaphore::new(WAITING_MAX));
         loop {
             // An error belongs to an earlier datagram, whose receiver is gone.
             let Ok((length, from)) = socket.recv_from(&mut buffer).await else { continue };
             let Some(sender) = node_at(from.ip()) else { continue };
-            // Sent from the sender's own proxy, so that the answer goes through it.
-            let by = self.0.standing.lock().get(&sender).map(|proxy| Arc::clone(&proxy.datagrams));
+            // Sent from the sender's own proxy, so that the response goes through it.
+            let by = self.0.running.lock().get(&sender).map(|proxy| Arc::clone(&proxy.datagrams));
             let Some(by) = by else { continue };
-            for wait in fate(self.0.states.of((sender, id)), &mut dice) {
+            for wait in fate(self.0.states.of((sender, id)), &mut rng) {
                 let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
                 let by = Arc::clone(&by);
                 let datagram = buffer[..length].to_vec();
@@ -224,22 +224,22 @@ impl Proxies {
     }
 }
 
-impl Ground for Proxies {
-    fn settle(&mut self, id: usize, _seat: usize) -> io::Result<Place> {
+impl Sandbox for Proxies {
+    fn settle(&mut self, id: usize, _node_index: usize) -> io::Result<Place> {
         self.stand(id)?;
-        let door = |port| SocketAddr::from((address(NODES, id), port));
+        let at_port = |port| SocketAddr::from((address(NODES, id), port));
         Ok(Place {
-            http: door(self.0.http),
-            peer: door(self.0.peer),
+            http: at_port(self.0.http),
+            peer: at_port(self.0.peer),
             advertised: Some((address(PROXIES, id), self.0.peer).into()),
-            edge: door(self.0.edge),
-            sos: door(self.0.sos),
+            edge: at_port(self.0.edge),
+            sos: at_port(self.0.sos),
             data: None,
         })
     }
 
     fn leave(&mut self, id: usize) {
-        self.0.standing.lock().remove(&id);
+        self.0.running.lock().remove(&id);
     }
 
     fn command(&self, _id: usize, program: &Path) -> Command {
@@ -274,9 +274,9 @@ mod tests {
     async fn link() -> (Network, TcpStream) {
         let clock = Arc::new(SystemClock::new());
         let proxies = Proxies::new(clock, SeededRng::of(1, "proxies")).unwrap();
-        let mut ground = proxies.clone();
-        ground.settle(1, 0).unwrap();
-        let place = ground.settle(2, 1).unwrap();
+        let mut sandbox = proxies.clone();
+        sandbox.settle(1, 0).unwrap();
+        let place = sandbox.settle(2, 1).unwrap();
         let echo = TcpListener::bind(place.peer).await.unwrap();
         tokio::spawn(async move {
             let (stream, _) = echo.accept().await.unwrap();
@@ -301,8 +301,8 @@ mod tests {
         let (network, mut stream) = link().await;
         assert!(echoed(&mut stream).await);
         network.cut(&[(2, 1)], Cut::Silent).await;
-        assert!(!echoed(&mut stream).await, "the answer did not come");
-        network.mend(&[(2, 1)]).await;
+        assert!(!echoed(&mut stream).await, "the response did not come");
+        network.repair(&[(2, 1)]).await;
         let mut late = [0];
         stream.read_exact(&mut late).await.unwrap();
         assert!(echoed(&mut stream).await);
@@ -331,17 +331,17 @@ mod tests {
     async fn datagrams_arrive_from_the_senders_proxy() {
         let clock = Arc::new(SystemClock::new());
         let proxies = Proxies::new(clock, SeededRng::of(1, "proxies")).unwrap();
-        let mut ground = proxies.clone();
-        let one = ground.settle(1, 0).unwrap();
-        let two = ground.settle(2, 1).unwrap();
+        let mut sandbox = proxies.clone();
+        let one = sandbox.settle(1, 0).unwrap();
+        let two = sandbox.settle(2, 1).unwrap();
         let first = UdpSocket::bind(one.peer).await.unwrap();
         let second = UdpSocket::bind(two.peer).await.unwrap();
         first.send_to(b"hello", two.reached()).await.unwrap();
         let mut buffer = [0; 16];
         let (length, from) = second.recv_from(&mut buffer).await.unwrap();
         assert_eq!((&buffer[..length], from), (&b"hello"[..], one.reached()));
-        second.send_to(b"answer", from).await.unwrap();
+        second.send_to(b"response", from).await.unwrap();
         let (length, from) = first.recv_from(&mut buffer).await.unwrap();
-        assert_eq!((&buffer[..length], from), (&b"answer"[..], two.reached()));
+        assert_eq!((&buffer[..length], from), (&b"response"[..], two.reached()));
     }
 }

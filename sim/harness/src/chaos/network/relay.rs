@@ -39,16 +39,16 @@ impl Relay {
     pub(super) async fn start(
         at: (Ipv4Addr, u16),
         states: Arc<States>,
-        dice: SeededRng,
+        rng: SeededRng,
     ) -> io::Result<Self> {
         let socket = Arc::new(UdpSocket::bind(at).await?);
         let mut task = JoinSet::new();
-        task.spawn(pass_on(socket, states, dice));
+        task.spawn(pass_on(socket, states, rng));
         Ok(Self { _task: task })
     }
 }
 
-async fn pass_on(socket: Arc<UdpSocket>, states: Arc<States>, mut dice: SeededRng) {
+async fn pass_on(socket: Arc<UdpSocket>, states: Arc<States>, mut rng: SeededRng) {
     let mut buffer = vec![0; DATAGRAM_MAX];
     let room = Arc::new(Semaphore::new(WAITING_MAX));
     loop {
@@ -58,7 +58,7 @@ async fn pass_on(socket: Arc<UdpSocket>, states: Arc<States>, mut dice: SeededRn
         let Some((link, receiver)) = link_of(packet, from.ip()) else { continue };
         finish(packet);
         let packet = &*packet;
-        for wait in fate(states.of(link), &mut dice) {
+        for wait in fate(states.of(link), &mut rng) {
             let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
             let socket = Arc::clone(&socket);
             let packet = packet.to_vec();
@@ -112,18 +112,18 @@ fn checksum(parts: &[&[u8]]) -> u16 {
 }
 
 /// Returns the delay of each copy of a packet. Empty if the packet is lost.
-pub(super) fn fate(State { cut, slow }: State, dice: &mut SeededRng) -> Vec<Duration> {
+pub(super) fn fate(State { cut, slow }: State, rng: &mut SeededRng) -> Vec<Duration> {
     if cut.is_some() {
         return Vec::new();
     }
     // The link became fast again while this packet was under way, so it is forwarded at once.
     let Some(slow) = slow else { return vec![Duration::ZERO] };
-    let copies = match dice.between(0.0, 1.0) {
+    let copies = match rng.between(0.0, 1.0) {
         lost if lost < slow.loss => 0,
         twice if twice < slow.loss + slow.repeat => 2,
         _once => 1,
     };
-    let mut wait = || slow.delay_ms + dice.between(0.0, slow.jitter_ms);
+    let mut wait = || slow.delay_ms + rng.between(0.0, slow.jitter_ms);
     (0..copies).map(|_| Duration::from_secs_f64(wait() / 1000.0)).collect()
 }
 
@@ -163,13 +163,13 @@ mod tests {
     fn packets_are_late_lost_and_repeated_as_told() {
         let slow = Slowness { delay_ms: 20.0, jitter_ms: 10.0, loss: 0.1, repeat: 0.1 };
         let state = State { cut: None, slow: Some(slow) };
-        let mut dice = SeededRng::of(1, "relay");
-        let fates: Vec<_> = (0..1_000).map(|_| fate(state, &mut dice)).collect();
+        let mut rng = SeededRng::of(1, "relay");
+        let fates: Vec<_> = (0..1_000).map(|_| fate(state, &mut rng)).collect();
         let with = |copies| fates.iter().filter(|fate| fate.len() == copies).count();
         assert!((50..150).contains(&with(0)) && (50..150).contains(&with(2)), "{}", with(0));
         let waits = || fates.iter().flatten().map(Duration::as_millis);
         assert!(waits().all(|ms| (20..=30).contains(&ms)));
         let cut = State { cut: Some(Cut::Silent), slow: Some(slow) };
-        assert!(fate(cut, &mut dice).is_empty());
+        assert!(fate(cut, &mut rng).is_empty());
     }
 }

@@ -25,8 +25,8 @@ code,pre{font:13px/1.5 ui-monospace,monospace}pre{background:var(--soft);padding
 .wrong{color:#c0392b}details{margin:.6rem 0}summary{cursor:pointer}.scroll{overflow-x:auto}";
 
 /// Explains the checks to readers of the page.
-const JUDGED: &str = "\
-The verdict uses the answers that clients got, and the records that nodes return at the end. \
+const CHECKED: &str = "\
+The verdict uses the responses that clients got, and the records that nodes return at the end. \
 Every booking, assignment, step and cancellation that was acknowledged to a client exists. \
 No driver had two trips at once, and no booking had two drivers. \
 Every booking ended, and no driver is still committed to one that is over. \
@@ -38,7 +38,7 @@ After the last fault, changes of operators applied on all nodes within two secon
 history has each version once. A ride and its driver belong to one city. \
 Each side of a trip could rate it once. \
 No push or SMS was delivered twice, although the services for them failed. \
-Each emergency was answered within two seconds while a node served, and reached the dispatch \
+Each emergency got a response within two seconds while a node served, and reached the dispatch \
 centre or an agent. All nodes have its whole trail, and only an agent closed it. \
 A run in which a kind of fault never occurred, or never hit the leader of a partition, is INVALID.";
 
@@ -63,7 +63,7 @@ pub(in super::super) fn page(report: &ChaosReport) -> String {
         escaped(&sentence)
     );
     cards(&mut out, report);
-    broken(&mut out, report);
+    violations(&mut out, report);
     let _infallible = writeln!(out, "<h2>The run</h2>\n{}", timeline::svg(report));
     by_kind(&mut out, report);
     let _infallible = writeln!(out, "<h2>Figures</h2>\n<table class=\"words\"><tbody>");
@@ -74,10 +74,10 @@ pub(in super::super) fn page(report: &ChaosReport) -> String {
     }
     out.push_str("</tbody></table>\n");
     list(&mut out, "Every fault", &report.faults.iter().map(line).collect::<Vec<_>>());
-    list(&mut out, "Requests without a final answer after 8 tries or 5 s", &report.late_stories);
+    list(&mut out, "Requests without a final response after 8 tries or 5 s", &report.late_calls);
     let _infallible = writeln!(
         out,
-        "<h2>How the run is checked</h2>\n<p>{JUDGED}</p>\n\
+        "<h2>How the run is checked</h2>\n<p>{CHECKED}</p>\n\
          <h2>Command to repeat the run</h2>\n<pre>{}</pre>\n</body></html>",
         escaped(&setup.command)
     );
@@ -89,7 +89,7 @@ fn cards(out: &mut String, report: &ChaosReport) {
     let s = |ms: f64| format!("{:.2} s", ms / 1000.0);
     let cards = [
         (figures.faults.to_string(), "faults".to_owned()),
-        (report.broken.len().to_string(), "laws broken".to_owned()),
+        (report.violations.len().to_string(), "violations".to_owned()),
         (format!("{:.0}", figures.settled_per_s), "requests settled a second".to_owned()),
         (format!("{:.3} %", figures.success_pct), "settled within 8 tries and 5 s".to_owned()),
         (s(figures.takeover_ms.p50), "SIGKILL to first acked write, median".to_owned()),
@@ -110,15 +110,15 @@ fn cards(out: &mut String, report: &ChaosReport) {
     out.push_str("</div>\n");
 }
 
-fn broken(out: &mut String, report: &ChaosReport) {
-    if report.broken.is_empty() {
+fn violations(out: &mut String, report: &ChaosReport) {
+    if report.violations.is_empty() {
         return;
     }
-    out.push_str("<h2 class=\"wrong\">Broken laws</h2>\n<table class=\"words\"><tbody>\n");
-    for broken in &report.broken {
-        let law = escaped(&broken.law);
-        let what = escaped(&broken.what);
-        let _infallible = writeln!(out, "<tr><td>{law}</td><td>{what}</td></tr>");
+    out.push_str("<h2 class=\"wrong\">Violations</h2>\n<table class=\"words\"><tbody>\n");
+    for violations in &report.violations {
+        let invariant = escaped(&violations.invariant);
+        let what = escaped(&violations.what);
+        let _infallible = writeln!(out, "<tr><td>{invariant}</td><td>{what}</td></tr>");
     }
     out.push_str("</tbody></table>\n");
 }

@@ -3,7 +3,7 @@
 use super::super::fault_record::OfKind;
 use super::super::operators::Done;
 use super::ChaosReport;
-use crate::chaos::notifications::NoticeFigures;
+use crate::chaos::notifications::NotificationFigures;
 use crate::report::{EventFigures, IncidentFigures, PaymentFigures, PhoneFigures};
 use crate::stats::Spread;
 use comfy_table::{ContentArrangement, Table, presets};
@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 
 /// Width of the tables: enough for every row. A log file has no width of its own.
 const WIDTH: u16 = 130;
-/// How many broken laws are printed. The JSON has all of them.
+/// How many violations are printed. The JSON has all of them.
 const SHOWN: usize = 12;
 
 /// The figures of the run, for the terminal and the page.
@@ -30,7 +30,7 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
     let located = |of: &super::Served| {
         let share = |n: usize| n as f64 * 100.0 / of.looks.max(1) as f64;
         format!(
-            "{:.2} % accepted, {:.2} % of searches answered, {:.2} % found their car ({} checks)",
+            "{:.2} % accepted, {:.2} % of searches served, {:.2} % found their car ({} checks)",
             share(of.wrote),
             share(of.read),
             share(of.found),
@@ -38,8 +38,8 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
         )
     };
     let Done { changes, offers, ratings, lists, listed, parked, quoted } = figures.operated;
-    let NoticeFigures { pushes, sms, failed, unanswered } = figures.notices;
-    let after = figures.notice_after_ms;
+    let NotificationFigures { pushes, sms, failed, pending } = figures.notifications;
+    let after = figures.notification_after_ms;
     let states: Vec<String> =
         city.service.by_state.iter().map(|(state, n)| format!("{state} {n}")).collect();
     let mut rows = vec![
@@ -60,25 +60,25 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
         row(
             "requests",
             format!(
-                "{} begun, {} got a final answer: {:.0} a second",
-                figures.asked, figures.settled, figures.settled_per_s
+                "{} begun, {} got a final response: {:.0} a second",
+                figures.requested, figures.settled, figures.settled_per_s
             ),
         ),
-        row("faults", format!("{}; broken laws {}", figures.faults, report.broken.len())),
+        row("faults", format!("{}; violations {}", figures.faults, report.violations.len())),
         row(
             "settled within 8 tries and 5 s",
             format!(
                 "{:.4} % ({} of {} were not), while every partition had a majority",
                 figures.success_pct,
                 figures.late,
-                figures.asked - figures.asked_apart
+                figures.requested - figures.requested_apart
             ),
         ),
         row(
             "counted apart",
             format!(
                 "{} of {} were not, while there was no majority",
-                figures.late_apart, figures.asked_apart
+                figures.late_apart, figures.requested_apart
             ),
         ),
         row(
@@ -109,14 +109,14 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
             ),
         ),
         row(
-            "notices delivered",
+            "notifications delivered",
             format!(
-                "{pushes} pushes, {sms} SMS; the services failed {failed} times, and did not answer \
-                 {unanswered} times"
+                "{pushes} pushes, {sms} SMS; the services failed {failed} times, and did not respond \
+                 {pending} times"
             ),
         ),
         row(
-            "event to the request for its notice",
+            "event to the request for its notification",
             format!("p50 {:.0} ms, p99 {:.0} ms, max {:.0} ms", after.p50, after.p99, after.max),
         ),
         row(
@@ -132,8 +132,8 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
         let names: Vec<&str> = setup.left_out.iter().map(|kind| kind.as_str()).collect();
         rows.push(row("not permitted here", names.join(", ")));
     }
-    if let Some(planted) = &setup.planted {
-        rows.push(row("planted fault", planted.clone()));
+    if let Some(seeded) = &setup.seeded {
+        rows.push(row("seeded bug", seeded.clone()));
     }
     rows
 }
@@ -181,11 +181,12 @@ impl ChaosReport {
         kinds.add_rows(lines);
         // Writing to a string cannot fail.
         let _infallible = writeln!(text, "{kinds}");
-        for broken in self.broken.iter().take(SHOWN) {
-            let _infallible = writeln!(text, "BROKEN {}: {}", broken.law, broken.what);
+        for violations in self.violations.iter().take(SHOWN) {
+            let _infallible =
+                writeln!(text, "BROKEN {}: {}", violations.invariant, violations.what);
         }
-        if self.broken.len() > SHOWN {
-            let more = self.broken.len() - SHOWN;
+        if self.violations.len() > SHOWN {
+            let more = self.violations.len() - SHOWN;
             let _infallible = writeln!(text, "... and {more} more; report.json has all");
         }
         let why =

@@ -1,5 +1,5 @@
-//! The timeline of a run as SVG: requests a second, faults by seat, and takeovers, over one time
-//! axis.
+//! The timeline of a run as SVG: requests a second, faults by node index, and takeovers, over one
+//! time axis.
 
 use super::super::fault::Kind;
 use super::super::fault_record::FaultRecord;
@@ -113,17 +113,17 @@ impl Frame {
             let _infallible = writeln!(
                 out,
                 "<path d=\"M{x:.1} {TOP} v8\" stroke=\"#c00\" stroke-width=\"2\"><title>{} requests \
-                 without a final answer after 8 tries or 5 s, at {} s</title></path>",
+                 without a final response after 8 tries or 5 s, at {} s</title></path>",
                 second.late,
                 second.at_ms / 1000
             );
         }
     }
 
-    fn lanes(&self, out: &mut String, top: f64, records: &[FaultRecord], seats: usize) {
-        for seat in 0..seats {
-            let y = top + LANE * seat as f64;
-            text(out, LEFT - 6.0, y + LANE - 5.0, "end", &format!("seat {}", seat + 1));
+    fn lanes(&self, out: &mut String, top: f64, records: &[FaultRecord], node_indexes: usize) {
+        for node_index in 0..node_indexes {
+            let y = top + LANE * node_index as f64;
+            text(out, LEFT - 6.0, y + LANE - 5.0, "end", &format!("node {}", node_index + 1));
             let _infallible = writeln!(
                 out,
                 "<rect x=\"{LEFT}\" y=\"{:.1}\" width=\"{:.1}\" height=\"{}\" fill=\"#8881\"/>",
@@ -136,7 +136,7 @@ impl Frame {
             let from = self.x(record.at_ms as f64);
             let to = self.x(record.healed_ms as f64);
             let title = escaped(&title(record));
-            for seat in &record.seats {
+            for node_index in &record.node_indexes {
                 // Side by side with other faults, so that both are visible.
                 let (down, high) =
                     if record.beside { (LANE - 7.0, 5.0) } else { (2.0, LANE - 5.0) };
@@ -144,7 +144,7 @@ impl Frame {
                     out,
                     "<rect x=\"{from:.1}\" y=\"{:.1}\" width=\"{:.1}\" height=\"{high}\" \
                      fill=\"{}\"><title>{title}</title></rect>",
-                    top + LANE * *seat as f64 + down,
+                    top + LANE * *node_index as f64 + down,
                     (to - from).max(BAR_MIN),
                     colour(record.kind)
                 );
@@ -199,7 +199,7 @@ pub(super) fn title(record: &FaultRecord) -> String {
     )
 }
 
-/// Returns the points of the lines: time, answered requests and retries a second. In a long run,
+/// Returns the points of the lines: time, completed requests and retries a second. In a long run,
 /// each point is a mean.
 fn gathered(seconds: &[Second]) -> Vec<(f64, f64, f64)> {
     let size = seconds.len().div_ceil(POINTS_MAX).max(1);

@@ -26,9 +26,9 @@ impl Stage<'_> {
         record: &mut FaultRecord,
     ) {
         let victim = self.victim(partitions, &mut fault);
-        let shape = shape(fault.kind, self.nemesis.seats(), victim, &mut fault.dice);
+        let shape = shape(fault.kind, self.nemesis.node_count(), victim, &mut fault.rng);
         let led = self.met(&shape.met, partitions, record);
-        let how = if fault.dice.chance(SILENT) { Cut::Silent } else { Cut::Refused };
+        let how = if fault.rng.chance(SILENT) { Cut::Silent } else { Cut::Refused };
         let word = match how {
             Cut::Silent => "silently",
             Cut::Refused => "refused",
@@ -37,24 +37,24 @@ impl Stage<'_> {
         let links = self.by_number(&shape.links);
         let began = self.nemesis.clock.mono();
         self.network.cut(&links, how).await;
-        let mend = async {
+        let repair = async {
             if fault.kind == Kind::Flap {
                 self.flap(&links, how, fault.lasts).await;
             } else {
                 tokio::time::sleep(fault.lasts).await;
             }
-            self.network.mend(&links).await;
+            self.network.repair(&links).await;
             self.board.ms()
         };
         // An isolated leader must be replaced. With other cuts, it may keep its partitions with the
         // nodes that it reaches.
         if fault.kind == Kind::Isolate {
-            let seats = self.others(&shape.met);
-            let mut dice = fault.dice.fork();
-            let takeover = self.probes.first_successes(&led, &seats, began, &mut dice);
-            (record.takeover, record.healed_ms) = tokio::join!(takeover, mend);
+            let node_indexes = self.others(&shape.met);
+            let mut rng = fault.rng.fork();
+            let takeover = self.probes.first_successes(&led, &node_indexes, began, &mut rng);
+            (record.takeover, record.healed_ms) = tokio::join!(takeover, repair);
         } else {
-            record.healed_ms = mend.await;
+            record.healed_ms = repair.await;
         }
     }
 
@@ -62,7 +62,7 @@ impl Stage<'_> {
         let mut left = lasts;
         loop {
             tokio::time::sleep(FLAP).await;
-            self.network.mend(links).await;
+            self.network.repair(links).await;
             tokio::time::sleep(FLAP).await;
             left = left.saturating_sub(FLAP * 2);
             if left.is_zero() {
@@ -84,18 +84,18 @@ impl Stage<'_> {
         let others = self.others(&[victim]);
         // During another fault, two of three replicas may depend on this link.
         let alone = !fault.beside;
-        let (links, what): (Vec<Link>, &str) = if alone && fault.dice.chance(ALL_SLOW) {
+        let (links, what): (Vec<Link>, &str) = if alone && fault.rng.chance(ALL_SLOW) {
             (others.iter().flat_map(|other| [(victim, *other), (*other, victim)]).collect(), "all")
         } else {
-            let other = others[fault.dice.below(others.len())];
-            if fault.dice.chance(BOTH_WAYS) {
+            let other = others[fault.rng.below(others.len())];
+            if fault.rng.chance(BOTH_WAYS) {
                 (vec![(victim, other), (other, victim)], "one, both ways")
             } else {
                 (vec![(victim, other)], "one, one way")
             }
         };
         let make = if alone { Slowness::bad } else { Slowness::busy };
-        let slow = make(&mut fault.dice);
+        let slow = make(&mut fault.rng);
         let Slowness { delay_ms, jitter_ms, loss, .. } = slow;
         let most_ms = delay_ms + jitter_ms;
         record.what =
@@ -107,7 +107,7 @@ impl Stage<'_> {
         record.healed_ms = self.board.ms();
     }
 
-    /// Converts seats to the numbers of the nodes that have them now.
+    /// Converts node indexes to the numbers of the nodes that have them now.
     fn by_number(&self, links: &[Link]) -> Vec<Link> {
         let cluster = self.nemesis.cluster();
         links.iter().map(|(from, to)| (cluster.id(*from), cluster.id(*to))).collect()

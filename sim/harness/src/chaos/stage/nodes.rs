@@ -6,7 +6,7 @@ use super::{COPIED_WITHIN_MS, NONE, READY_WITHIN_MS, Stage};
 use crate::chaos::cpu_limit::CpuLimit;
 use crate::demo::Failure;
 use crate::nodes::partitions::Partitions;
-use api::client::Failure as Answer;
+use api::client::Failure as Response;
 use proto::NodeId;
 use rustix::process::Signal;
 use std::sync::atomic::Ordering;
@@ -17,16 +17,16 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 impl Stage<'_> {
     /// Restarts a node, and waits until it is ready. Returns the problem if it is not.
-    async fn revive(&self, seat: usize) -> Result<Option<String>, Failure> {
-        self.nemesis.cluster().spawn(seat)?;
-        Ok(self.ready(seat).await)
+    async fn revive(&self, node_index: usize) -> Result<Option<String>, Failure> {
+        self.nemesis.cluster().spawn(node_index)?;
+        Ok(self.ready(node_index).await)
     }
 
-    async fn ready(&self, seat: usize) -> Option<String> {
-        let ready = self.nemesis.ready_within(seat, self.client, READY_WITHIN_MS).await;
-        self.locator.set_away(seat, false);
+    async fn ready(&self, node_index: usize) -> Option<String> {
+        let ready = self.nemesis.ready_within(node_index, self.client, READY_WITHIN_MS).await;
+        self.locator.set_away(node_index, false);
         let says = ready.err()?;
-        let node = self.nemesis.cluster().name(seat);
+        let node = self.nemesis.cluster().name(node_index);
         Some(format!("{node} was not ready within {} s: {says}", READY_WITHIN_MS / 1000))
     }
 
@@ -37,20 +37,22 @@ impl Stage<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) -> Result<(), Failure> {
-        let seat = self.victim(partitions, &mut fault);
-        let led = self.met(&[seat], partitions, record);
-        self.nemesis.remember(seat, self.client).await;
-        self.locator.set_away(seat, true);
+        let node_index = self.victim(partitions, &mut fault);
+        let led = self.met(&[node_index], partitions, record);
+        self.nemesis.remember(node_index, self.client).await;
+        self.locator.set_away(node_index, true);
         record.at_ms = self.board.ms();
-        let killed = self.nemesis.kill(seat);
-        let seats = self.others(&[seat]);
-        let mut dice = fault.dice.fork();
-        let (takeover, back) =
-            tokio::join!(self.probes.first_successes(&led, &seats, killed, &mut dice), async {
+        let killed = self.nemesis.kill(node_index);
+        let node_indexes = self.others(&[node_index]);
+        let mut rng = fault.rng.fork();
+        let (takeover, back) = tokio::join!(
+            self.probes.first_successes(&led, &node_indexes, killed, &mut rng),
+            async {
                 tokio::time::sleep(fault.lasts).await;
                 record.healed_ms = self.board.ms();
-                self.revive(seat).await
-            });
+                self.revive(node_index).await
+            }
+        );
         record.takeover = takeover;
         record.wrong.extend(back?);
         Ok(())
@@ -63,25 +65,27 @@ impl Stage<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) {
-        let seat = self.victim(partitions, &mut fault);
-        let led = self.met(&[seat], partitions, record);
-        self.locator.set_away(seat, true);
+        let node_index = self.victim(partitions, &mut fault);
+        let led = self.met(&[node_index], partitions, record);
+        self.locator.set_away(node_index, true);
         record.at_ms = self.board.ms();
         let paused = self.nemesis.clock.mono();
-        if !self.nemesis.cluster().signal(seat, Signal::STOP) {
+        if !self.nemesis.cluster().signal(node_index, Signal::STOP) {
             record.skipped = Some("the node is not running".into());
-            self.locator.set_away(seat, false);
+            self.locator.set_away(node_index, false);
             return;
         }
-        let seats = self.others(&[seat]);
-        let mut dice = fault.dice.fork();
-        let (takeover, healed_ms) =
-            tokio::join!(self.probes.first_successes(&led, &seats, paused, &mut dice), async {
+        let node_indexes = self.others(&[node_index]);
+        let mut rng = fault.rng.fork();
+        let (takeover, healed_ms) = tokio::join!(
+            self.probes.first_successes(&led, &node_indexes, paused, &mut rng),
+            async {
                 tokio::time::sleep(fault.lasts).await;
-                self.nemesis.cluster().signal(seat, Signal::CONT);
-                self.locator.set_away(seat, false);
+                self.nemesis.cluster().signal(node_index, Signal::CONT);
+                self.locator.set_away(node_index, false);
                 self.board.ms()
-            });
+            }
+        );
         (record.takeover, record.healed_ms) = (takeover, healed_ms);
     }
 
@@ -92,33 +96,35 @@ impl Stage<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) -> Result<(), Failure> {
-        let all = self.nemesis.seats();
+        let all = self.nemesis.node_count();
         let many = if fault.kind == Kind::KillAll { all } else { all / 2 + 1 };
-        let seats = fault.dice.sample(all, many);
-        let _led = self.met(&seats, partitions, record);
-        for seat in &seats {
-            self.nemesis.remember(*seat, self.client).await;
-            self.locator.set_away(*seat, true);
+        let node_indexes = fault.rng.sample(all, many);
+        let _led = self.met(&node_indexes, partitions, record);
+        for node_index in &node_indexes {
+            self.nemesis.remember(*node_index, self.client).await;
+            self.locator.set_away(*node_index, true);
         }
         record.at_ms = self.board.ms();
-        self.nemesis.cluster().kill_these(&seats);
+        self.nemesis.cluster().kill_these(&node_indexes);
         tokio::time::sleep(fault.lasts).await;
-        for seat in &seats {
-            self.nemesis.cluster().spawn(*seat)?;
+        for node_index in &node_indexes {
+            self.nemesis.cluster().spawn(*node_index)?;
         }
         record.healed_ms = self.board.ms();
         let started = self.nemesis.clock.mono();
-        let mut dice = fault.dice.fork();
-        let doors = self.others(&[]);
+        let mut rng = fault.rng.fork();
+        let addresses = self.others(&[]);
         let groups = self.probes.groups();
-        let (takeover, wrong) =
-            tokio::join!(self.probes.first_successes(&groups, &doors, started, &mut dice), async {
+        let (takeover, wrong) = tokio::join!(
+            self.probes.first_successes(&groups, &addresses, started, &mut rng),
+            async {
                 let mut wrong = Vec::new();
-                for seat in &seats {
-                    wrong.extend(self.ready(*seat).await);
+                for node_index in &node_indexes {
+                    wrong.extend(self.ready(*node_index).await);
                 }
                 wrong
-            });
+            }
+        );
         record.takeover = takeover;
         record.wrong.extend(wrong);
         Ok(())
@@ -136,20 +142,20 @@ impl Stage<'_> {
             record.skipped = Some(lacking);
             return Ok(());
         }
-        let seat = self.victim(partitions, &mut fault);
-        let led = self.met(&[seat], partitions, record);
-        self.nemesis.remember(seat, self.client).await;
-        self.locator.set_away(seat, true);
+        let node_index = self.victim(partitions, &mut fault);
+        let led = self.met(&[node_index], partitions, record);
+        self.nemesis.remember(node_index, self.client).await;
+        self.locator.set_away(node_index, true);
         record.at_ms = self.board.ms();
         let lost = self.nemesis.clock.mono();
-        self.nemesis.cluster().replace(seat)?;
-        record.what = format!("-> {}", self.nemesis.cluster().name(seat));
+        self.nemesis.cluster().replace(node_index)?;
+        record.what = format!("-> {}", self.nemesis.cluster().name(node_index));
         record.healed_ms = self.board.ms();
-        let seats = self.others(&[seat]);
-        let mut dice = fault.dice.fork();
+        let node_indexes = self.others(&[node_index]);
+        let mut rng = fault.rng.fork();
         let (takeover, wrong) = tokio::join!(
-            self.probes.first_successes(&led, &seats, lost, &mut dice),
-            self.ready(seat)
+            self.probes.first_successes(&led, &node_indexes, lost, &mut rng),
+            self.ready(node_index)
         );
         record.takeover = takeover;
         record.wrong.extend(wrong);
@@ -163,31 +169,31 @@ impl Stage<'_> {
     }
 
     /// Adds a new node. An old one hands everything over and stops for good, and the new one gets
-    /// its seat.
+    /// its node index.
     pub(super) async fn join_drain(
         &self,
         mut fault: Fault,
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) -> Result<(), Failure> {
-        let seat = self.victim(partitions, &mut fault);
-        let _led = self.met(&[seat], partitions, record);
-        let newcomer = self.nemesis.cluster().welcome(seat)?;
+        let node_index = self.victim(partitions, &mut fault);
+        let _led = self.met(&[node_index], partitions, record);
+        let newcomer = self.nemesis.cluster().welcome(node_index)?;
         record.what = format!("-> {newcomer}");
         let joined = async {
             self.guest_ready().await?;
             self.settled(&newcomer, true).await?;
-            let old = self.nemesis.cluster().id(seat);
+            let old = self.nemesis.cluster().id(node_index);
             let drain = self.client.api.drain(NodeId(old as u64));
-            let told = self.client.ask(drain, &mut fault.dice).await;
-            told.map_err(|answer: Answer| format!("drain: {answer}"))?;
+            let told = self.client.send(drain, &mut fault.rng).await;
+            told.map_err(|response: Response| format!("drain: {response}"))?;
             self.settled(&format!("n{old}"), false).await
         };
         match joined.await {
             Ok(()) => {
-                self.locator.set_away(seat, true);
-                self.nemesis.cluster().seat_guest(seat)?;
-                self.locator.set_away(seat, false);
+                self.locator.set_away(node_index, true);
+                self.nemesis.cluster().promote_guest(node_index)?;
+                self.locator.set_away(node_index, false);
             }
             Err(wrong) => {
                 record.wrong.push(wrong);
@@ -214,8 +220,8 @@ impl Stage<'_> {
     async fn guest_ready(&self) -> Result<(), String> {
         let began = self.nemesis.clock.mono();
         loop {
-            let door = self.nemesis.cluster().guest().ok_or("the new node is gone")?;
-            let Err(says) = self.client.text_at(door, "/readyz").await else { return Ok(()) };
+            let address = self.nemesis.cluster().guest().ok_or("the new node is gone")?;
+            let Err(says) = self.client.text_at(address, "/readyz").await else { return Ok(()) };
             if self.nemesis.clock.mono().since(began) > READY_WITHIN_MS {
                 let s = READY_WITHIN_MS / 1000;
                 return Err(format!("the new node was not ready within {s} s: {says}"));
@@ -235,28 +241,28 @@ impl Stage<'_> {
             record.skipped = Some("no small disk is mounted".into());
             return Ok(());
         };
-        let seat = disk.seat;
-        let led = self.met(&[seat], partitions, record);
-        self.board.may_end.store(seat, Ordering::Relaxed);
-        self.locator.set_away(seat, true);
+        let node_index = disk.node_index;
+        let led = self.met(&[node_index], partitions, record);
+        self.board.may_end.store(node_index, Ordering::Relaxed);
+        self.locator.set_away(node_index, true);
         record.at_ms = self.board.ms();
         let began = self.nemesis.clock.mono();
         if let Err(error) = disk.fill() {
             record.skipped = Some(format!("{error}"));
             self.board.may_end.store(NONE, Ordering::Relaxed);
-            self.locator.set_away(seat, false);
+            self.locator.set_away(node_index, false);
             return Ok(());
         }
-        let seats = self.others(&[seat]);
-        let mut dice = fault.dice.fork();
+        let node_indexes = self.others(&[node_index]);
+        let mut rng = fault.rng.fork();
         let full = async {
             tokio::time::sleep(fault.lasts).await;
-            let stopped = self.nemesis.cluster().process(seat).is_none();
+            let stopped = self.nemesis.cluster().process(node_index).is_none();
             let cleared = disk.clear();
             record.healed_ms = self.board.ms();
-            (cleared, stopped, self.revive(seat).await)
+            (cleared, stopped, self.revive(node_index).await)
         };
-        let takeover = self.probes.first_successes(&led, &seats, began, &mut dice);
+        let takeover = self.probes.first_successes(&led, &node_indexes, began, &mut rng);
         let (takeover, (cleared, stopped, back)) = tokio::join!(takeover, full);
         self.board.may_end.store(NONE, Ordering::Relaxed);
         record.takeover = takeover;
@@ -273,11 +279,11 @@ impl Stage<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) {
-        let seat = self.victim(partitions, &mut fault);
-        let _led = self.met(&[seat], partitions, record);
+        let node_index = self.victim(partitions, &mut fault);
+        let _led = self.met(&[node_index], partitions, record);
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let core = fault.dice.below(cores);
-        let Some(process) = self.nemesis.cluster().process(seat) else {
+        let core = fault.rng.below(cores);
+        let Some(process) = self.nemesis.cluster().process(node_index) else {
             record.skipped = Some("the node is not running".into());
             return;
         };

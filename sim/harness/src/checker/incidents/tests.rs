@@ -1,4 +1,4 @@
-//! Each law of emergencies has a run that breaks it, and one run breaks none.
+//! Each invariant of emergencies has a run that violates it, and one run violates none.
 
 use super::*;
 use crate::history::Read;
@@ -12,26 +12,28 @@ fn id(n: u128) -> IncidentId {
 
 /// The history and the records of a test.
 struct Run {
-    seen: Vec<Seen>,
+    seen: Vec<Observation>,
     at_end: IncidentsAtEnd,
 }
 
 impl Run {
-    fn see(&mut self, at_ms: u64, what: IncidentSeen) {
-        self.seen.push(Seen { at_ms, what: What::Incident(what) });
+    fn see(&mut self, at_ms: u64, operation: IncidentObservation) {
+        self.seen.push(Observation { at_ms, operation: Operation::Incident(operation) });
         self.seen.sort_by_key(|seen| seen.at_ms);
     }
 
-    /// Adds a tap that is answered after 50 ms. The phone knows of all earlier closings.
+    /// Adds a tap that gets its response after 50 ms. The phone knows of all earlier closings.
     fn tap(&mut self, incident: IncidentId, entry: u32, at_ms: u64) {
-        let reopens = self.seen.iter().any(|Seen { at_ms: earlier_ms, what }| {
-            let What::Incident(IncidentSeen::CloseAcked { incident: closed, .. }) = what else {
+        let reopens = self.seen.iter().any(|Observation { at_ms: earlier_ms, operation }| {
+            let Operation::Incident(IncidentObservation::CloseAcked { incident: closed, .. }) =
+                operation
+            else {
                 return false;
             };
             *closed == incident && *earlier_ms < at_ms
         });
-        self.see(at_ms, IncidentSeen::Tapped { incident, entry, reopens });
-        self.see(at_ms + 50, IncidentSeen::TapAcked { incident, entry });
+        self.see(at_ms, IncidentObservation::Tapped { incident, entry, reopens });
+        self.see(at_ms + 50, IncidentObservation::TapAcked { incident, entry });
     }
 
     fn alarm(&mut self, incident: IncidentId, round: u32, at_ms: u64) {
@@ -39,8 +41,8 @@ impl Run {
     }
 
     fn close(&mut self, incident: IncidentId, taps: u32, at_ms: u64) {
-        self.see(at_ms, IncidentSeen::CloseAsked { incident, taps });
-        self.see(at_ms + 20, IncidentSeen::CloseAcked { incident, taps });
+        self.see(at_ms, IncidentObservation::CloseRequested { incident, taps });
+        self.see(at_ms + 20, IncidentObservation::CloseAcked { incident, taps });
     }
 
     /// Sets what a node shows of an incident.
@@ -55,14 +57,17 @@ impl Run {
     }
 
     fn verdict(&self) -> Vec<String> {
-        let violations = judge_incidents(&self.seen, &self.at_end);
-        violations.iter().map(|violation| format!("{}: {violation}", violation.law())).collect()
+        let violations = check_incidents(&self.seen, &self.at_end);
+        violations
+            .iter()
+            .map(|violation| format!("{}: {violation}", violation.invariant()))
+            .collect()
     }
 
-    /// Checks that only this law is broken, and that a text contains all these parts.
-    fn is_guilty_of(&self, law: IncidentLaw, parts: &[&str]) {
+    /// Checks that only this invariant is violated, and that a text contains all these parts.
+    fn is_guilty_of(&self, invariant: IncidentInvariant, parts: &[&str]) {
         let verdict = self.verdict();
-        let name = format!("{}: ", law.as_str());
+        let name = format!("{}: ", invariant.as_str());
         assert!(
             !verdict.is_empty() && verdict.iter().all(|it| it.starts_with(&name)),
             "{verdict:?}"
@@ -76,7 +81,7 @@ impl Run {
 fn clean() -> Run {
     let mut run = Run { seen: vec![], at_end: IncidentsAtEnd::default() };
     let mut reach = Reach::default();
-    (0..3).for_each(|seat| reach.served(seat, 0, 60_000));
+    (0..3).for_each(|node_index| reach.served(node_index, 0, 60_000));
     run.at_end.reach = reach;
     for (incident, at_ms) in [(id(1), 1_000), (id(2), 2_000)] {
         run.tap(incident, 0, at_ms);
@@ -87,26 +92,26 @@ fn clean() -> Run {
             run.shows(node, incident, 1, trail);
         }
     }
-    run.see(1_600, IncidentSeen::Broke { incident: id(1), entries: vec![0, 1] });
-    run.see(15_000, IncidentSeen::Forgot { incident: id(2), entries: 4 });
+    run.see(1_600, IncidentObservation::Broke { incident: id(1), entries: vec![0, 1] });
+    run.see(15_000, IncidentObservation::Forgot { incident: id(2), entries: 4 });
     run
 }
 
 #[test]
 fn a_clean_run_is_acquitted() {
     assert_eq!(clean().verdict(), [""; 0]);
-    assert_eq!(judge_incidents(&[], &IncidentsAtEnd::default()), []);
+    assert_eq!(check_incidents(&[], &IncidentsAtEnd::default()), []);
 }
 
 #[test]
-fn a_tap_without_an_answer_is_found_while_a_node_serves() {
+fn a_tap_without_a_response_is_found_while_a_node_serves() {
     let mut run = clean();
     run.seen.retain(|seen| {
-        !matches!(&seen.what, What::Incident(IncidentSeen::TapAcked { incident, .. }) if *incident == id(2))
+        !matches!(&seen.operation, Operation::Incident(IncidentObservation::TapAcked { incident, .. }) if *incident == id(2))
     });
-    run.is_guilty_of(IncidentLaw::Accepted, &[&id(2).to_string(), "never", "4000 ms"]);
-    run.see(4_001, IncidentSeen::TapAcked { incident: id(2), entry: 0 });
-    run.is_guilty_of(IncidentLaw::Accepted, &["at 4001 ms"]);
+    run.is_guilty_of(IncidentInvariant::Accepted, &[&id(2).to_string(), "never", "4000 ms"]);
+    run.see(4_001, IncidentObservation::TapAcked { incident: id(2), entry: 0 });
+    run.is_guilty_of(IncidentInvariant::Accepted, &["at 4001 ms"]);
     // No node served for two seconds until 8 s.
     run.at_end.reach = Reach::default();
     run.at_end.reach.served(0, 0, 3_900);
@@ -118,27 +123,29 @@ fn a_tap_without_an_answer_is_found_while_a_node_serves() {
 fn an_entry_that_two_disks_had_must_be_there() {
     let mut run = clean();
     NODES.iter().for_each(|node| run.shows(node, id(1), 1, &[0]));
-    run.is_guilty_of(IncidentLaw::Durable, &[&id(1).to_string(), "n2", "[1]"]);
+    run.is_guilty_of(IncidentInvariant::Durable, &[&id(1).to_string(), "n2", "[1]"]);
 }
 
 #[test]
 fn a_trail_with_a_gap_and_a_phone_that_never_finished_are_found() {
     let mut run = clean();
     NODES.iter().for_each(|node| run.shows(node, id(2), 1, &[0, 1, 3]));
-    run.is_guilty_of(IncidentLaw::Complete, &[&id(2).to_string(), "of 4 entries", "[2]"]);
+    run.is_guilty_of(IncidentInvariant::Complete, &[&id(2).to_string(), "of 4 entries", "[2]"]);
     let mut run = clean();
-    run.seen.retain(|seen| !matches!(&seen.what, What::Incident(IncidentSeen::Forgot { .. })));
-    run.is_guilty_of(IncidentLaw::Complete, &[&id(2).to_string(), "could not finish"]);
+    run.seen.retain(|seen| {
+        !matches!(&seen.operation, Operation::Incident(IncidentObservation::Forgot { .. }))
+    });
+    run.is_guilty_of(IncidentInvariant::Complete, &[&id(2).to_string(), "could not finish"]);
 }
 
 #[test]
 fn the_centre_gets_an_emergency_or_agents_call() {
     let mut run = clean();
     run.at_end.alarms.retain(|alarm| alarm.incident != id(1));
-    run.is_guilty_of(IncidentLaw::Delivered, &[&id(1).to_string(), "at 1000 ms", "8000 ms"]);
+    run.is_guilty_of(IncidentInvariant::Delivered, &[&id(1).to_string(), "at 1000 ms", "8000 ms"]);
     run.alarm(id(1), 0, 8_001);
-    run.is_guilty_of(IncidentLaw::Delivered, &["8000 ms"]);
-    run.see(7_500, IncidentSeen::TaskShown { incident: id(1) });
+    run.is_guilty_of(IncidentInvariant::Delivered, &["8000 ms"]);
+    run.see(7_500, IncidentObservation::TaskShown { incident: id(1) });
     assert_eq!(run.verdict(), [""; 0]);
 }
 
@@ -148,11 +155,11 @@ fn a_tap_after_the_closing_informs_the_centre_again_and_nothing_else_does() {
     run.tap(id(1), 2, 20_000);
     run.close(id(1), 2, 40_000);
     NODES.iter().for_each(|node| run.shows(node, id(1), 2, &[0, 1, 2]));
-    run.is_guilty_of(IncidentLaw::Delivered, &["at 20000 ms", "27000 ms"]);
+    run.is_guilty_of(IncidentInvariant::Delivered, &["at 20000 ms", "27000 ms"]);
     run.alarm(id(1), 1, 20_100);
     assert_eq!(run.verdict(), [""; 0]);
     run.alarm(id(2), 3, 20_200);
-    run.is_guilty_of(IncidentLaw::Delivered, &[&id(2).to_string(), "round 3"]);
+    run.is_guilty_of(IncidentInvariant::Delivered, &[&id(2).to_string(), "round 3"]);
 }
 
 #[test]
@@ -170,12 +177,15 @@ fn nodes_that_differ_are_found() {
     if let Some(Read::Is(shown)) = run.at_end.nodes.get_mut("n3") {
         shown.get_mut(&id(1)).unwrap().others = 1;
     }
-    run.is_guilty_of(IncidentLaw::Merged, &["2 other entries on n1", "1 other entries on n3"]);
+    run.is_guilty_of(
+        IncidentInvariant::Merged,
+        &["2 other entries on n1", "1 other entries on n3"],
+    );
     if let Some(Read::Is(shown)) = run.at_end.nodes.get_mut("n3") {
         shown.remove(&id(1));
     }
-    run.is_guilty_of(IncidentLaw::Merged, &["missing on n3"]);
-    run.at_end.nodes.insert("n3".into(), Read::NoAnswer);
+    run.is_guilty_of(IncidentInvariant::Merged, &["missing on n3"]);
+    run.at_end.nodes.insert("n3".into(), Read::NoResponse);
     assert!(run.verdict()[0].contains("the emergencies of n3"), "{:?}", run.verdict());
 }
 
@@ -185,19 +195,19 @@ fn only_an_agent_who_knew_every_tap_closes_an_incident() {
     // The caller pressed the button again while the agent was closing it.
     run.tap(id(2), 4, 13_900);
     NODES.iter().for_each(|node| run.shows(node, id(2), 2, &[0, 1, 2, 3]));
-    run.is_guilty_of(IncidentLaw::ClosedByPeople, &[&id(2).to_string(), "2 taps", "knew 1"]);
+    run.is_guilty_of(IncidentInvariant::ClosedByPeople, &[&id(2).to_string(), "2 taps", "knew 1"]);
     let mut run = clean();
     for shown in run.at_end.nodes.values_mut() {
         if let Read::Is(shown) = shown {
             shown.get_mut(&id(1)).unwrap().state = IncidentState::Open;
         }
     }
-    run.is_guilty_of(IncidentLaw::ClosedByPeople, &[&id(1).to_string(), "Open", "closed it"]);
+    run.is_guilty_of(IncidentInvariant::ClosedByPeople, &[&id(1).to_string(), "Open", "closed it"]);
 }
 
 #[test]
 fn a_driver_who_learns_of_it_is_found() {
     let mut run = clean();
-    run.see(3, IncidentSeen::Leaked { what: "a message to driver 7".into() });
-    run.is_guilty_of(IncidentLaw::Private, &["driver 7"]);
+    run.see(3, IncidentObservation::Leaked { what: "a message to driver 7".into() });
+    run.is_guilty_of(IncidentInvariant::Private, &["driver 7"]);
 }

@@ -1,14 +1,14 @@
-//! Each law of payments has a run that breaks it, and one run breaks none.
+//! Each invariant of payments has a run that violates it, and one run violates none.
 
 use super::*;
 use crate::money::Sums;
 use crate::payments::records::{ChargeLine, Statement};
 use crate::payments::{Account, Metadata, NewIntent, TestCard};
-use api::{AccountSum, Books, PartitionBooks, Payment};
+use api::{AccountSum, Accounts, PartitionAccounts, Payment};
 use proto::{BookingId, DriverId, Slot, TripId, WallMs};
 
 fn trip(n: u64) -> TripId {
-    TripId::mint(Slot(1), WallMs(1), n)
+    TripId::generate(Slot(1), WallMs(1), n)
 }
 fn payment(n: u64) -> PaymentId {
     PaymentId::of(trip(n))
@@ -19,19 +19,19 @@ fn euros(minor: u64) -> Money {
 
 /// The history and the records of a test.
 struct Run {
-    seen: Vec<Seen>,
+    seen: Vec<Observation>,
     at_end: PaymentsAtEnd,
 }
 
 impl Run {
-    fn see(&mut self, at_ms: u64, what: PaymentSeen) {
-        self.seen.push(Seen { at_ms, what: What::Payment(what) });
+    fn see(&mut self, at_ms: u64, operation: PaymentObservation) {
+        self.seen.push(Observation { at_ms, operation: Operation::Payment(operation) });
     }
 
     /// Adds a trip over `minor`, of which the driver gets 80 %. It ends at `at_ms` and is paid a
     /// second later.
     fn paid(&mut self, n: u64, minor: u64, at_ms: u64) {
-        self.see(at_ms, PaymentSeen::Billed { trip: trip(n), total: euros(minor) });
+        self.see(at_ms, PaymentObservation::Billed { trip: trip(n), total: euros(minor) });
         self.at_end.bills.insert(trip(n), euros(minor));
         self.at_end.payments.insert(payment(n), Read::Is(shown(n, PaymentStatus::Paid)));
         self.at_end.statement.charges.push(ChargeLine {
@@ -53,10 +53,11 @@ impl Run {
     }
 
     fn post(&mut self, account: &str, sum_minor: i64) {
-        let books = self.at_end.books.get_or_insert(Books { partitions: vec![], partial: false });
+        let accounts =
+            self.at_end.accounts.get_or_insert(Accounts { partitions: vec![], partial: false });
         let account = account.to_owned();
         let sum = AccountSum { account, currency: "EUR".into(), sum_minor };
-        books.partitions.push(PartitionBooks { partition: 1, sums: vec![sum] });
+        accounts.partitions.push(PartitionAccounts { partition: 1, sums: vec![sum] });
     }
 
     fn refunded(&mut self, n: u64, number: u16, minor: u64) {
@@ -69,15 +70,21 @@ impl Run {
         }
     }
 
-    fn books(&mut self, asked_ms: u64, at_ms: u64) {
-        let booking = BookingId::mint(Slot(1), WallMs(1), at_ms);
+    fn accounts(&mut self, sent_ms: u64, at_ms: u64) {
+        let booking = BookingId::generate(Slot(1), WallMs(1), at_ms);
         let rider = RiderId::from_raw(1);
-        self.seen.push(Seen { at_ms, what: What::BookingAcked { booking, rider, asked_ms } });
+        self.seen.push(Observation {
+            at_ms,
+            operation: Operation::BookingAcked { booking, rider, sent_ms },
+        });
     }
 
     fn verdict(&self) -> Vec<String> {
-        let violations = judge_payments(&self.seen, &self.at_end);
-        violations.iter().map(|violation| format!("{}: {violation}", violation.law())).collect()
+        let violations = check_payments(&self.seen, &self.at_end);
+        violations
+            .iter()
+            .map(|violation| format!("{}: {violation}", violation.invariant()))
+            .collect()
     }
 
     /// Checks that there is exactly one violation, and that its text contains all these parts.
@@ -114,7 +121,7 @@ fn clean() -> Run {
     run.paid(1, 1_000, 5_000);
     run.paid(2, 2_000, 6_000);
     run.refunded(2, 1, 500);
-    run.see(9_000, PaymentSeen::Refunded { payment: payment(2), number: 1, minor: 500 });
+    run.see(9_000, PaymentObservation::Refunded { payment: payment(2), number: 1, minor: 500 });
     run
 }
 
@@ -135,7 +142,7 @@ fn a_second_charge_is_found() {
 #[test]
 fn another_amount_than_the_rider_was_told_is_found() {
     let mut run = clean();
-    run.see(7_000, PaymentSeen::Billed { trip: trip(1), total: euros(999) });
+    run.see(7_000, PaymentObservation::Billed { trip: trip(1), total: euros(999) });
     run.is_guilty_of(&["charged once", "1000 EUR", "999 EUR"]);
 }
 
@@ -172,7 +179,7 @@ fn cluster_and_provider_must_agree() {
 
 #[test]
 fn cash_is_known_to_the_cluster_and_never_charged_too() {
-    let cash = |n| PaymentSeen::Cash { trip: trip(n) };
+    let cash = |n| PaymentObservation::Cash { trip: trip(n) };
     let mut run = clean();
     run.see(7_000, cash(1));
     run.is_guilty_of(&["charged once", &payment(1).to_string(), "the driver got cash"]);
@@ -189,10 +196,10 @@ fn refunds_are_made_as_confirmed_and_no_others() {
     let mut run = clean();
     run.refunded(1, 1, 100);
     run.is_guilty_of(&["refunded as confirmed", "never confirmed"]);
-    run.see(9_500, PaymentSeen::RefundUnsettled { payment: payment(1) });
-    assert_eq!(run.verdict(), [""; 0], "without an answer it may have been made");
+    run.see(9_500, PaymentObservation::RefundUnsettled { payment: payment(1) });
+    assert_eq!(run.verdict(), [""; 0], "without a response it may have been made");
     let mut run = clean();
-    run.see(9_500, PaymentSeen::Refunded { payment: payment(1), number: 1, minor: 100 });
+    run.see(9_500, PaymentObservation::Refunded { payment: payment(1), number: 1, minor: 100 });
     run.is_guilty_of(&["refunded as confirmed", "the provider has nothing"]);
     let mut run = clean();
     run.refunded(2, 1, 500);
@@ -208,10 +215,10 @@ fn accounts_that_do_not_balance_are_found() {
     run.post("provider", 1);
     run.is_guilty_of(&["accounts balanced", "2501 EUR", "2500 EUR"]);
     let mut run = clean();
-    run.see(3, PaymentSeen::Unbalanced { what: "partition 7 sums to 5 EUR".into() });
+    run.see(3, PaymentObservation::Unbalanced { what: "partition 7 sums to 5 EUR".into() });
     run.is_guilty_of(&["accounts balanced", "partition 7", "at 3 ms"]);
     let mut run = clean();
-    run.at_end.books = None;
+    run.at_end.accounts = None;
     run.is_guilty_of(&["unreadable", "accounts"]);
 }
 
@@ -230,11 +237,11 @@ fn a_driver_who_is_paid_twice_is_found() {
 fn a_rider_with_a_debt_gets_no_booking() {
     let failed = |run: &mut Run| {
         let rider = RiderId::from_raw(1);
-        run.see(5_100, PaymentSeen::Failed { payment: payment(1), rider });
+        run.see(5_100, PaymentObservation::Failed { payment: payment(1), rider });
     };
     let mut run = clean();
     failed(&mut run);
-    run.books(5_200, 5_300);
+    run.accounts(5_200, 5_300);
     run.is_guilty_of(&[
         "debtors blocked",
         &payment(1).to_string(),
@@ -242,12 +249,12 @@ fn a_rider_with_a_debt_gets_no_booking() {
     ]);
     let mut later = clean();
     failed(&mut later);
-    later.books(5_200, 6_100);
+    later.accounts(5_200, 6_100);
     assert_eq!(later.verdict(), [""; 0], "the card was charged at 6000");
     let mut before = clean();
-    before.books(5_050, 5_300);
+    before.accounts(5_050, 5_300);
     failed(&mut before);
-    assert_eq!(before.verdict(), [""; 0], "the booking was asked for before the answer");
+    assert_eq!(before.verdict(), [""; 0], "the booking was requested before the response");
 }
 
 #[test]

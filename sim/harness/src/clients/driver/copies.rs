@@ -3,7 +3,7 @@
 
 use super::Me;
 use crate::clients::context::ClientContext;
-use crate::history::{PhoneSeen, What};
+use crate::history::{Operation, PhoneObservation};
 use crate::random::SeededRng;
 use api::client::{InMemory, Store, StoreError};
 use base64::Engine as _;
@@ -54,15 +54,15 @@ impl Copies {
     /// the pause that the cluster asks for. Does nothing if the cluster makes no copies.
     pub(super) async fn agree(
         &self,
-        world: &ClientContext,
+        context: &ClientContext,
         driver: DriverId,
     ) -> Result<(), Duration> {
-        let Some(exchanges) = &world.exchanges else { return Ok(()) };
+        let Some(exchanges) = &context.exchanges else { return Ok(()) };
         let _alone = self.exchange.lock().await;
         // The semaphore is never closed.
         let _place = exchanges.acquire().await;
-        let phone = Phone { world, driver, store: &self.store };
-        match Box::pin(world.client.api.back_up(driver, APP, &phone)).await {
+        let phone = Phone { context, driver, store: &self.store };
+        match Box::pin(context.client.api.back_up(driver, APP, &phone)).await {
             Ok(_) => Ok(()),
             Err(error) => Err(Duration::from_millis(error.retry_after_ms().unwrap_or(0))),
         }
@@ -70,26 +70,26 @@ impl Copies {
 }
 
 /// Waits before the next try: as long as the cluster has asked for, and a random time.
-pub(super) async fn pause(asked: Duration, dice: &mut SeededRng) {
-    let more = Duration::from_secs_f64(dice.between(0.0, PAUSE_MS) / 1_000.0);
-    tokio::time::sleep(asked + more).await;
+pub(super) async fn pause(requested: Duration, rng: &mut SeededRng) {
+    let more = Duration::from_secs_f64(rng.between(0.0, PAUSE_MS) / 1_000.0);
+    tokio::time::sleep(requested + more).await;
 }
 
 /// Gets a new copy after each step, until the task is dropped.
-pub(super) async fn keep_current(world: Arc<ClientContext>, me: Arc<Me>, mut dice: SeededRng) {
+pub(super) async fn keep_current(context: Arc<ClientContext>, me: Arc<Me>, mut rng: SeededRng) {
     let mut steps = me.copies.steps.subscribe();
     // The sender lives as long as `me`.
     while steps.changed().await.is_ok() {
         for _ in 0..TRIES_MAX {
-            let Err(asked) = me.copies.agree(&world, me.id).await else { break };
-            pause(asked, &mut dice).await;
+            let Err(requested) = me.copies.agree(&context, me.id).await else { break };
+            pause(requested, &mut rng).await;
         }
     }
 }
 
 /// The store of a phone. Each new copy is in the history.
 struct Phone<'a> {
-    world: &'a ClientContext,
+    context: &'a ClientContext,
     driver: DriverId,
     store: &'a InMemory,
 }
@@ -111,7 +111,7 @@ impl Store for Phone<'_> {
             let step = key.version.last().map_or(0, |(step, _)| step);
             let sealed = URL_SAFE_NO_PAD.decode(value).unwrap_or_default();
             let readable = sealed.windows(RIDER.len()).any(|part| part == RIDER);
-            self.world.history.note(What::Phone(PhoneSeen::Stored {
+            self.context.history.note(Operation::Phone(PhoneObservation::Stored {
                 trip,
                 driver: self.driver,
                 step,

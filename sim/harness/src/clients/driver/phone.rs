@@ -6,28 +6,29 @@ use super::Me;
 use super::arrival::arrive;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
-use crate::history::{IncidentSeen, Shown, What};
+use crate::clients::network::Connection;
+use crate::history::{IncidentObservation, Operation, Shown};
 use crate::random::SeededRng;
-use api::{DriverMessage, Offer, Trip};
-use futures_util::{SinkExt, StreamExt};
-use proto::TripId;
+use api::{DriverMessage, Fix, NextRide, Offer, Trip};
+use futures_util::{FutureExt, SinkExt, StreamExt};
 use proto::units::Point;
+use proto::{OfferId, TripId};
+use serde::Deserialize;
 use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, timeout};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
-use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async_with_config};
+use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 /// Timeout for opening a WebSocket, in real time.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest pause before the next node is tried. It is random, so that the thousand phones of a
 /// killed node do not reconnect in the same millisecond.
 const REDIAL_MS: f64 = 300.0;
-/// The pause grows with each node in a row that does not answer, up to this many times. While a
+/// The pause grows with each node in a row that does not respond, up to this many times. While a
 /// whole region is down, thousands of phones would otherwise keep the machine busy.
 const REDIAL_TIMES_MAX: u32 = 10;
 
@@ -39,76 +40,86 @@ const FRAME_MAX_BYTES: usize = 64 << 10;
 /// The beginning of the id of an emergency. No message to a driver may have one.
 const INCIDENT: &str = "sos_";
 
-type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
+type Socket = WebSocketStream<Box<dyn Connection>>;
 
 /// Runs a phone until its task is dropped.
 pub(in crate::clients::driver) async fn carry(
-    world: Arc<ClientContext>,
+    context: Arc<ClientContext>,
     me: Arc<Me>,
-    mut dice: SeededRng,
+    mut rng: SeededRng,
     jobs: mpsc::Sender<Trip>,
 ) {
     let mut last = None;
     let mut cursor = None;
-    let mut region = world.region.number();
+    let mut region = context.region.number();
     let mut refused: u32 = 0;
     loop {
-        if world.region.number() != region {
-            region = world.region.number();
-            Box::pin(arrive(&world, &me, &mut dice, &jobs)).await;
+        if context.region.number() != region {
+            region = context.region.number();
+            Box::pin(arrive(&context, &me, &mut rng, &jobs)).await;
             // It is a place in a log of the last region.
             cursor = None;
         }
-        let node = dice.other_than(world.doors.seats(), last);
+        let node = rng.other_than(context.addresses.node_count(), last);
         last = Some(node);
         refused += 1;
-        if let Some(socket) = dial(&world, &me, node, cursor.as_deref()).await {
+        if let Some(socket) = dial(&context, &me, node, cursor.as_deref()).await {
             refused = 0;
-            world.tally.sockets.up();
-            talk(&world, &me, (node, socket), &mut cursor, &mut dice, &jobs).await;
-            world.tally.sockets.down();
-            world.tally.sockets_lost.up();
+            context.counters.sockets.up();
+            print_message(&context, &me, (node, socket), &mut cursor, &mut rng, &jobs).await;
+            context.counters.sockets.down();
+            context.counters.sockets_lost.up();
         }
         let times = refused.clamp(1, REDIAL_TIMES_MAX);
-        let pause_s = dice.between(0.0, REDIAL_MS * f64::from(times)) / 1000.0;
+        let pause_s = rng.between(0.0, REDIAL_MS * f64::from(times)) / 1000.0;
         tokio::select! {
             () = tokio::time::sleep(Duration::from_secs_f64(pause_s)) => {}
-            () = world.region.other_than(region) => {}
+            () = context.region.other_than(region) => {}
         }
     }
 }
 
-async fn dial(world: &ClientContext, me: &Me, node: usize, cursor: Option<&str>) -> Option<Socket> {
+async fn dial(
+    context: &ClientContext,
+    me: &Me,
+    node: usize,
+    cursor: Option<&str>,
+) -> Option<Socket> {
     let cursor = cursor.map_or_else(String::new, |cursor| format!("?cursor={cursor}"));
-    let url = format!("ws://{}/v1/drivers/{}/stream{cursor}", world.doors.at(node), me.id);
+    let address = context.addresses.at(node);
+    let url = format!("ws://{address}/v1/drivers/{}/stream{cursor}", me.id);
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER_BYTES)
         .max_message_size(Some(FRAME_MAX_BYTES))
         .max_frame_size(Some(FRAME_MAX_BYTES));
-    let dialled = timeout(DIAL_TIMEOUT, connect_async_with_config(url, Some(config), true)).await;
-    let (socket, _response) = dialled.ok()?.ok()?;
+    let opening = async {
+        let stream = context.client.network.connect(address).await.ok()?;
+        client_async_with_config(url, stream, Some(config)).await.ok()
+    };
+    let (socket, _response) = timeout(DIAL_TIMEOUT, opening).await.ok()??;
     Some(socket)
 }
 
 /// Sends positions and handles messages until the connection drops. Updates the cursor.
-async fn talk(
-    world: &Arc<ClientContext>,
+async fn print_message(
+    context: &Arc<ClientContext>,
     me: &Arc<Me>,
     (node, mut socket): (usize, Socket),
     cursor: &mut Option<String>,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
     jobs: &mpsc::Sender<Trip>,
 ) {
-    let mut ticks = tokio::time::interval(world.ping_period);
+    let mut ticks = tokio::time::interval(context.ping_period);
     // After a delay, one position replaces all that were missed: sending all of them would only add
     // load.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut frame = String::new();
+    let mut silent = Duration::ZERO;
     loop {
         tokio::select! {
-            received = socket.next() => match received {
+            received = socket.next().inspect(|_| silent = Duration::ZERO) => match received {
                 Some(Ok(Message::Text(text))) => {
-                    if let Some(next) = hear(world, me, &text, dice, jobs) {
+                    if let Some(next) = hear(context, me, &text, rng, jobs) {
                         *cursor = Some(next);
                     }
                 }
@@ -118,12 +129,16 @@ async fn talk(
                 Some(Ok(Message::Close(_)) | Err(_)) | None => return,
             },
             _ = ticks.tick() => {
-                write_ping(&mut frame, me.position(world.pace.now()), world.pace.wall().0);
+                silent += context.ping_period;
+                if silent > context.habits.silence_max {
+                    return;
+                }
+                write_ping(&mut frame, me.position(context.pace.now()), context.pace.wall().0);
                 if socket.send(Message::text(frame.as_str())).await.is_err() {
                     return;
                 }
-                world.tally.pings.up();
-                world.tally.pings_to[node].up();
+                context.counters.pings.up();
+                context.counters.pings_to[node].up();
             }
         }
     }
@@ -141,74 +156,42 @@ fn write_ping(frame: &mut String, at: Point, ts: u64) {
 
 /// Handles a message. Returns its cursor.
 fn hear(
-    world: &Arc<ClientContext>,
+    context: &Arc<ClientContext>,
     me: &Arc<Me>,
     text: &str,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
     jobs: &mpsc::Sender<Trip>,
 ) -> Option<String> {
     if text.contains(INCIDENT) {
         let what = format!("a message to driver {}: {text}", me.id);
-        world.history.note(What::Incident(IncidentSeen::Leaked { what }));
+        context.history.note(Operation::Incident(IncidentObservation::Leaked { what }));
     }
     let down = match serde_json::from_str::<DriverMessage>(text) {
         Ok(down) => down,
         Err(error) => {
-            world.tally.outcome("unreadable frame");
+            context.counters.outcome("unreadable frame");
             let code = "UNREADABLE".into();
             let detail = format!("{error}: {text}");
-            world.history.note(What::Refused { request: "socket".into(), code, detail });
+            context.history.note(Operation::Refused { request: "socket".into(), code, detail });
             return None;
         }
     };
     let cursor = down.cursor().map(ToOwned::to_owned);
     match down {
-        DriverMessage::Offer { offer, cursor: _ } => {
-            if !me.is_news(offer.offer_id) {
-                return cursor;
-            }
-            world.tally.offers.up();
-            world.tally.offer_way.add(world.pace.wall().0.saturating_sub(offer.created_at_ms));
-            let driver = me.id;
-            let booking = offer.booking_id;
-            world.history.note(What::OfferSeen { offer: offer.offer_id, booking, driver });
-            if let Ok(hand) = Arc::clone(&me.answering).try_acquire_owned() {
-                let world = Arc::clone(world);
-                let me = Arc::clone(me);
-                let mut dice = dice.fork();
-                let jobs = jobs.clone();
-                tokio::spawn(async move {
-                    answer(&world, &me, *offer, dice.fork(), &jobs).await;
-                    drop(hand);
-                    // The answer to the accept may be lost, but a message has named the trip.
-                    if let Some(trip) = me.unknown_trip() {
-                        adopt(&world, &me, trip, dice, &jobs).await;
-                    }
-                });
-            }
+        DriverMessage::Offer { offer, .. } | DriverMessage::NextOffer { offer, .. } => {
+            on_offer(context, me, *offer, rng, jobs)
         }
         DriverMessage::Trip { trip_id, status, .. } if status.is_over() => {
             me.copies.expire();
             me.called_off.send_replace(Some(trip_id));
         }
-        // An unknown trip: the answer to the accept was lost for good. But while an accept is still
-        // under way, its answer will bring the trip.
-        DriverMessage::Trip { trip_id, .. } => {
-            me.hear_of(trip_id);
-            let idle = me.answering.available_permits() == crate::clients::driver::ANSWERS_MAX;
-            if idle && let Some(trip) = me.unknown_trip() {
-                let world = Arc::clone(world);
-                let me = Arc::clone(me);
-                let dice = dice.fork();
-                let jobs = jobs.clone();
-                tokio::spawn(async move { adopt(&world, &me, trip, dice, &jobs).await });
-            }
-        }
+        // An unknown trip: the response to the accept was lost for good. But while an accept is still
+        // under way, its response will bring the trip.
+        DriverMessage::Trip { trip_id, .. } => on_trip(context, me, trip_id, rng, jobs),
         DriverMessage::Error { code, detail: _ } => {
-            world.tally.outcome(&format!("socket error {code}"))
+            context.counters.outcome(&format!("socket error {code}"))
         }
         DriverMessage::Hello { .. }
-        | DriverMessage::NextOffer { .. }
         | DriverMessage::OfferEnded { .. }
         | DriverMessage::OffDuty { .. }
         | DriverMessage::Cursor { .. }
@@ -217,76 +200,179 @@ fn hear(
     cursor
 }
 
-/// Accepts or declines an offer after a short delay, and retries until there is a final answer.
-async fn answer(
-    world: &ClientContext,
-    me: &Me,
-    offer: Offer,
-    mut dice: SeededRng,
-    jobs: &mpsc::Sender<Trip>,
+/// Runs a phone without a WebSocket until its task is dropped. No request is retried: the next pass
+/// sends a newer one.
+pub(super) async fn poll(
+    context: Arc<ClientContext>,
+    me: Arc<Me>,
+    mut rng: SeededRng,
+    jobs: mpsc::Sender<Trip>,
 ) {
-    let (least_ms, most_ms) = world.habits.think_ms;
-    let think_s = dice.between(least_ms as f64, most_ms as f64) / 1000.0 / world.habits.speed;
-    let came_at = world.client.mono();
-    tokio::time::sleep(Duration::from_secs_f64(think_s)).await;
-    let id = offer.offer_id;
-    // An answer is useless once the offer has expired.
-    let left_ms = offer.expires_in_ms.saturating_sub(world.client.mono().since(came_at));
-    if left_ms == 0 {
-        return;
-    }
-    if !dice.chance(world.habits.acceptance) {
-        // The result does not matter: the offer is declined, or was over before.
-        let call = world.client.api.decline(me.id, id).within_ms(left_ms);
-        let _answer = world.client.ask(call, &mut dice).await;
-        return;
-    }
-    let call = world.client.api.accept(me.id, id).within_ms(left_ms);
-    let name = call.name();
-    let asked_ms = world.history.now_ms();
-    match world.client.ask(call, &mut dice).await {
-        Ok(trip) => {
-            world.tally.assigned.up();
-            world.tally.decision_took.add(world.history.now_ms().saturating_sub(asked_ms));
-            let shown = Shown::trip(asked_ms, trip.trip_id, &(&trip).into());
-            world.history.note(What::Shown(shown));
-            let booking = trip.booking_id;
-            let driver = trip.driver_id;
-            world.history.note(What::AcceptAcked {
-                offer: id,
-                booking,
-                trip: trip.trip_id,
-                driver,
-            });
-            take(world, me, trip, jobs);
+    let api = &context.client.api;
+    let within_ms = u64::try_from(context.ping_period.as_millis()).unwrap_or(u64::MAX);
+    let mut region = context.region.number();
+    loop {
+        if context.region.number() != region {
+            region = context.region.number();
+            Box::pin(arrive(&context, &me, &mut rng, &jobs)).await;
         }
-        // The offer expired, or another driver got the ride. If there was no final answer, the
-        // driver may have a trip. Then a message names it, now or later.
-        Err(failure) => world.history.note(seen(name, &failure)),
+        let fix = Fix::at(me.position(context.pace.now()), context.pace.wall());
+        let (_applied, offers, driver) = tokio::join!(
+            api.ping(me.id, fix).within_ms(within_ms).into_future(),
+            api.offers(me.id).within_ms(within_ms).into_future(),
+            api.driver(me.id).within_ms(within_ms).into_future(),
+        );
+        if let Some(trip) = driver.ok().and_then(|driver| driver.current_trip_id) {
+            on_trip(&context, &me, trip, &mut rng, &jobs);
+        }
+        for offer in offers.into_iter().flat_map(|offers| offers.offers) {
+            on_offer(&context, &me, offer, &mut rng, &jobs);
+        }
+        tokio::time::sleep(context.ping_period).await;
     }
 }
 
-async fn adopt(
-    world: &ClientContext,
-    me: &Me,
-    trip: TripId,
-    mut dice: SeededRng,
+/// Responds to an offer in a task, unless it is a repeat.
+fn on_offer(
+    context: &Arc<ClientContext>,
+    me: &Arc<Me>,
+    offer: Offer,
+    rng: &mut SeededRng,
     jobs: &mpsc::Sender<Trip>,
 ) {
-    if let Ok(trip) = world.client.ask(world.client.api.trip(trip), &mut dice).await
+    if !me.is_news(offer.offer_id) {
+        return;
+    }
+    context.counters.offers.up();
+    context.counters.offer_way.add(context.pace.wall().0.saturating_sub(offer.created_at_ms));
+    let booking = offer.booking_id;
+    context.history.note(Operation::OfferSeen { offer: offer.offer_id, booking, driver: me.id });
+    let Ok(hand) = Arc::clone(&me.responding).try_acquire_owned() else { return };
+    let context = Arc::clone(context);
+    let me = Arc::clone(me);
+    let mut rng = rng.fork();
+    let jobs = jobs.clone();
+    tokio::spawn(async move {
+        respond(&context, &me, offer, rng.fork(), &jobs).await;
+        drop(hand);
+        // The response to the accept may be lost, but a message has named the trip.
+        if let Some(trip) = me.unknown_trip() {
+            adopt(&context, &me, trip, rng, &jobs).await;
+        }
+    });
+}
+
+/// Looks at a trip that the cluster names, if it is new. While an accept is under way, its response
+/// will bring the trip.
+fn on_trip(
+    context: &Arc<ClientContext>,
+    me: &Arc<Me>,
+    trip: TripId,
+    rng: &mut SeededRng,
+    jobs: &mpsc::Sender<Trip>,
+) {
+    me.hear_of(trip);
+    if me.responding.available_permits() == super::RESPONSES_MAX
+        && let Some(trip) = me.unknown_trip()
+    {
+        let context = Arc::clone(context);
+        let me = Arc::clone(me);
+        let rng = rng.fork();
+        let jobs = jobs.clone();
+        tokio::spawn(async move { adopt(&context, &me, trip, rng, &jobs).await });
+    }
+}
+
+/// The response to an accept.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Accepted {
+    Now(Box<Trip>),
+    Next(NextRide),
+}
+
+/// Accepts or declines an offer after a short delay, and retries until there is a final response.
+async fn respond(
+    context: &ClientContext,
+    me: &Me,
+    offer: Offer,
+    mut rng: SeededRng,
+    jobs: &mpsc::Sender<Trip>,
+) {
+    let ClientContext { client, counters, habits, history, .. } = context;
+    let (least_ms, most_ms) = habits.think_ms;
+    let think_s = rng.between(least_ms as f64, most_ms as f64) / 1000.0 / habits.speed;
+    let came_at = client.mono();
+    tokio::time::sleep(Duration::from_secs_f64(think_s)).await;
+    let id = offer.offer_id;
+    // A response is useless once the offer has expired.
+    let left_ms = offer.expires_in_ms.saturating_sub(client.mono().since(came_at));
+    if left_ms == 0 || rng.chance(habits.ignoring) {
+        return;
+    }
+    let may_decline = || !habits.declines_once || context.declined.lock().insert(offer.booking_id);
+    if !rng.chance(habits.acceptance) && may_decline() {
+        // The result does not matter: the offer is declined, or was over before.
+        let _response =
+            client.send(client.api.decline(me.id, id).within_ms(left_ms), &mut rng).await;
+        return;
+    }
+    let call = client.api.accept(me.id, id).within_ms(left_ms).read_as::<Accepted>();
+    let name = call.name();
+    let sent_ms = history.now_ms();
+    match client.send(call, &mut rng).await {
+        Ok(Accepted::Now(trip)) => {
+            counters.decision_took.add(history.now_ms().saturating_sub(sent_ms));
+            history.note(Operation::Shown(Shown::trip(sent_ms, trip.trip_id, &(&*trip).into())));
+            note_assigned(context, id, &trip);
+            take(context, me, *trip, jobs);
+        }
+        Ok(Accepted::Next(next)) => {
+            *me.promised.lock() = Some((id, next.booking_id));
+            if rng.chance(habits.driver_cancels) {
+                // It is refused if the ride has become a trip meanwhile.
+                let _response = client.send(client.api.decline(me.id, id), &mut rng).await;
+            }
+        }
+        // The offer expired, or another driver got the ride. If there was no final response, the
+        // driver may have a trip. Then a message names it, now or later.
+        Err(failure) => history.note(seen(name, &failure)),
+    }
+}
+
+fn note_assigned(context: &ClientContext, offer: OfferId, trip: &Trip) {
+    context.counters.assigned.up();
+    let Trip { booking_id: booking, trip_id: trip, driver_id: driver, .. } = *trip;
+    context.history.note(Operation::AcceptAcked { offer, booking, trip, driver });
+}
+
+/// Takes a trip that no response to an accept has brought: it was lost, or this is a next ride.
+async fn adopt(
+    context: &ClientContext,
+    me: &Me,
+    trip: TripId,
+    mut rng: SeededRng,
+    jobs: &mpsc::Sender<Trip>,
+) {
+    if let Ok(trip) = context.client.send(context.client.api.trip(trip), &mut rng).await
         && !trip.status.is_over()
         && trip.driver_id == me.id
     {
-        take(world, me, trip, jobs);
+        let promised = me.promised.lock().take_if(|(_, booking)| *booking == trip.booking_id);
+        if let Some((offer, _)) = promised {
+            context.counters.next_rides.up();
+            note_assigned(context, offer, &trip);
+        }
+        take(context, me, trip, jobs);
     }
 }
 
 /// Hands a new trip to the car. If the queue is full, the history already shows the mistake of the
 /// cluster.
-fn take(world: &ClientContext, me: &Me, trip: Trip, jobs: &mpsc::Sender<Trip>) {
+fn take(context: &ClientContext, me: &Me, trip: Trip, jobs: &mpsc::Sender<Trip>) {
     if me.is_new_trip(trip.trip_id) {
         me.copies.expire();
-        world.region.found_driver(trip.booking_id);
+        context.region.found_driver(trip.booking_id);
         let _full = jobs.try_send(trip);
     }
 }

@@ -8,9 +8,10 @@ use crate::city::pace::CityMs;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
 use crate::clients::payments::CASH;
-use crate::history::{PaymentSeen, Shown, Step, What};
+use crate::history::{Operation, PaymentObservation, Shown, Step};
 use crate::money::Money;
 use crate::random::SeededRng;
+use api::client::Party;
 use api::{Trip, TripStatus};
 use proto::TripId;
 use proto::units::Point;
@@ -18,28 +19,31 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
+/// The longest drive or wait while a run winds down.
+const HURRIED: Duration = Duration::from_millis(600);
+
 /// A trip that cannot go on: it was cancelled or refused, or its state is unknown.
 struct Over;
 
 /// Drives the received trips, one after the other, until the task is dropped.
 pub(in crate::clients::driver) async fn hold(
-    world: Arc<ClientContext>,
+    context: Arc<ClientContext>,
     me: Arc<Me>,
-    mut dice: SeededRng,
+    mut rng: SeededRng,
     mut to_drive: mpsc::Receiver<Trip>,
 ) {
     while let Some(trip) = to_drive.recv().await {
-        world.tally.on_trip.up();
+        context.counters.on_trip.up();
         me.set_current(Some(trip.trip_id));
-        let driven = Box::pin(drive_on(&world, &me, trip, &mut dice)).await;
+        let driven = Box::pin(drive_on(&context, &me, trip, &mut rng)).await;
         me.set_current(None);
-        world.tally.on_trip.down();
+        context.counters.on_trip.down();
         match driven {
-            Ok(()) => world.tally.completed.up(),
+            Ok(()) => context.counters.completed.up(),
             // The car stops at its current position.
             Err(Over) => {
-                let here = me.position(world.pace.now());
-                me.drive(Arc::new(crate::city::travel::Leg::at_rest(here)), world.pace.now());
+                let here = me.position(context.pace.now());
+                me.drive(Arc::new(crate::city::travel::Leg::at_rest(here)), context.pace.now());
             }
         }
     }
@@ -47,26 +51,26 @@ pub(in crate::clients::driver) async fn hold(
 
 /// Drives a trip. If the region is lost meanwhile, the car goes on with what the next one knows.
 async fn drive_on(
-    world: &ClientContext,
+    context: &ClientContext,
     me: &Me,
     mut trip: Trip,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
 ) -> Result<(), Over> {
     loop {
-        let region = world.region.number();
-        let driven = drive(world, me, &trip, dice).await;
-        if driven.is_ok() || world.region.number() == region {
+        let region = context.region.number();
+        let driven = drive(context, me, &trip, rng).await;
+        if driven.is_ok() || context.region.number() == region {
             return driven;
         }
-        trip = trip_after(world, me, trip.trip_id, dice).await.ok_or(Over)?;
+        trip = trip_after(context, me, trip.trip_id, rng).await.ok_or(Over)?;
     }
 }
 
 async fn drive(
-    world: &ClientContext,
+    context: &ClientContext,
     me: &Me,
     trip: &Trip,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
 ) -> Result<(), Over> {
     let (Ok(pickup), Ok(destination)) = (trip.pickup.at.point(), trip.destination.at.point())
     else {
@@ -75,53 +79,68 @@ async fn drive(
     let id = trip.trip_id;
     // An adopted trip may be further along. Steps that are done are not repeated.
     if matches!(trip.status, TripStatus::DriverAssigned) {
-        stay(world, me, id, 0, dice).await?;
-        go(world, me, id, pickup).await?;
-        step(world, me, id, Step::Arrive, dice).await?;
+        let may_cancel = context.may_cancel() && !*context.winding_down.borrow();
+        if may_cancel && rng.chance(context.habits.driver_cancels) {
+            cancel(context, me, trip, rng).await;
+            return Err(Over);
+        }
+        stay(context, me, id, 0, rng).await?;
+        go(context, me, id, pickup).await?;
+        step(context, me, id, Step::Arrive, rng).await?;
     }
     if matches!(trip.status, TripStatus::DriverAssigned | TripStatus::DriverArrived) {
-        stay(world, me, id, 1, dice).await?;
-        rest(world, me, id, world.habits.boarding_ms).await?;
-        step(world, me, id, Step::Start, dice).await?;
+        stay(context, me, id, 1, rng).await?;
+        rest(context, me, id, context.habits.boarding_ms).await?;
+        step(context, me, id, Step::Start, rng).await?;
     }
-    stay(world, me, id, 2, dice).await?;
-    go(world, me, id, destination).await?;
-    rest(world, me, id, world.habits.boarding_ms).await?;
-    step(world, me, id, Step::End, dice).await
+    stay(context, me, id, 2, rng).await?;
+    go(context, me, id, destination).await?;
+    rest(context, me, id, context.habits.boarding_ms).await?;
+    step(context, me, id, Step::End, rng).await
+}
+
+async fn cancel(context: &ClientContext, me: &Me, trip: &Trip, rng: &mut SeededRng) {
+    let booking = trip.booking_id;
+    context.history.note(Operation::CancelRequested { booking });
+    let call = context.client.api.cancel_trip(Party::Driver(me.id), trip.trip_id, "a flat tyre");
+    if context.client.send(call, rng).await.is_ok() {
+        context.history.note(Operation::CancelAcked { booking });
+    }
+    me.copies.expire();
 }
 
 /// Drives to a place.
-async fn go(world: &ClientContext, me: &Me, trip: TripId, to: Point) -> Result<(), Over> {
-    let left = world.pace.now();
-    let leg = world.roads.leg(me.position(left), to);
+async fn go(context: &ClientContext, me: &Me, trip: TripId, to: Point) -> Result<(), Over> {
+    let left = context.pace.now();
+    let leg = context.roads.leg(me.position(left), to);
     let reached_ms = leg.duration_ms();
     me.drive(leg, left);
-    unless_called_off(world, me, trip, CityMs(left.0 + reached_ms)).await
+    unless_called_off(context, me, trip, CityMs(left.0 + reached_ms)).await
 }
 
 /// Waits at the current position.
-async fn rest(world: &ClientContext, me: &Me, trip: TripId, city_ms: u64) -> Result<(), Over> {
-    unless_called_off(world, me, trip, CityMs(world.pace.now().0 + city_ms)).await
+async fn rest(context: &ClientContext, me: &Me, trip: TripId, city_ms: u64) -> Result<(), Over> {
+    unless_called_off(context, me, trip, CityMs(context.pace.now().0 + city_ms)).await
 }
 
 /// In a run with a crowd of trips, stays at one of the stages until the region is lost. Then the
 /// trips go on one after the other.
 async fn stay(
-    world: &ClientContext,
+    context: &ClientContext,
     me: &Me,
     trip: TripId,
     stage: u128,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
 ) -> Result<(), Over> {
-    let region = world.region.number();
-    if !world.region.keeps(trip, stage) {
+    let region = context.region.number();
+    if !context.region.keeps(trip, stage) {
         return Ok(());
     }
-    let going_on = Duration::from_secs_f64(dice.between(0.0, world.region.going_on_s()));
+    let going_on = Duration::from_secs_f64(rng.between(0.0, context.region.going_on_s()));
     let mut called_off = me.called_off.subscribe();
     tokio::select! {
         () = async {
-            world.region.other_than(region).await;
+            context.region.other_than(region).await;
             tokio::time::sleep(going_on).await;
         } => Ok(()),
         _ = called_off.wait_for(|off| *off == Some(trip)) => Err(Over),
@@ -129,54 +148,62 @@ async fn stay(
 }
 
 async fn unless_called_off(
-    world: &ClientContext,
+    context: &ClientContext,
     me: &Me,
     trip: TripId,
     until: CityMs,
 ) -> Result<(), Over> {
+    let hurried = async {
+        // The sender lives as long as the context.
+        drop(context.winding_down.subscribe().wait_for(|winds_down| *winds_down).await);
+        tokio::time::sleep(HURRIED).await;
+    };
     let mut called_off = me.called_off.subscribe();
     tokio::select! {
-        () = world.pace.until(until) => Ok(()),
+        () = context.pace.until(until) => Ok(()),
+        () = hurried => Ok(()),
         _ = called_off.wait_for(|off| *off == Some(trip)) => Err(Over),
     }
 }
 
 /// Sends a step of the trip to the cluster.
 async fn step(
-    world: &ClientContext,
+    context: &ClientContext,
     me: &Me,
     trip: TripId,
     step: Step,
-    dice: &mut SeededRng,
+    rng: &mut SeededRng,
 ) -> Result<(), Over> {
     let driver = me.id;
-    let api = &world.client.api;
+    let api = &context.client.api;
     let call = match step {
         Step::Arrive => api.arrive(driver, trip),
         Step::Start => api.start(driver, trip, None),
         Step::End => api.end(driver, trip, None),
     };
     let name = call.name();
-    let asked_ms = world.history.now_ms();
-    world.history.note(What::StepAsked { trip, driver, step });
-    match world.client.ask(call, dice).await {
+    let sent_ms = context.history.now_ms();
+    context.history.note(Operation::StepRequested { trip, driver, step });
+    match context.client.send(call, rng).await {
         Ok(now) => {
-            world.history.note(What::Shown(Shown::trip(asked_ms, trip, &(&now).into())));
-            world.history.note(What::StepAcked { trip, driver, step });
+            context.history.note(Operation::Shown(Shown::trip(sent_ms, trip, &(&now).into())));
+            context.history.note(Operation::StepAcked { trip, driver, step });
             me.copies.expire();
             if let Some(fare) = now.fare.filter(|fare| fare.total_minor > 0) {
                 let total = Money { minor: fare.total_minor, currency: fare.currency };
-                world.history.note(What::Payment(PaymentSeen::Billed { trip, total }));
-                if let Some(payments) = &world.payments
+                context
+                    .history
+                    .note(Operation::Payment(PaymentObservation::Billed { trip, total }));
+                if let Some(payments) = &context.payments
                     && now.payment_method.as_deref() == Some(CASH)
                 {
-                    payments.collect(driver, trip, dice).await;
+                    payments.collect(driver, trip, rng).await;
                 }
             }
             Ok(())
         }
         Err(failure) => {
-            world.history.note(seen(name, &failure));
+            context.history.note(seen(name, &failure));
             Err(Over)
         }
     }

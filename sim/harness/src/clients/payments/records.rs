@@ -3,11 +3,11 @@
 use super::{AT_END_MS, LOOK_EVERY, Payments};
 use crate::clients::past_trips::past_trips;
 use crate::clients::readback::read_all;
-use crate::history::{PaymentSeen, Read};
+use crate::history::{PaymentObservation, Read};
 use crate::money::{Money, Sums};
 use crate::payments::records::{Earnings, PaymentsAtEnd, Statement, total, unbalanced};
 use crate::random::SeededRng;
-use api::{Books, DriverBalances, PastTrip, Payment, PaymentStatus};
+use api::{Accounts, DriverBalances, PastTrip, Payment, PaymentStatus};
 use futures_util::stream::{self, StreamExt};
 use proto::units::Clock;
 use proto::{DriverId, PaymentId};
@@ -55,12 +55,12 @@ pub(crate) async fn read_payments(
                 payment.status != PaymentStatus::Processing && payment.refunded_minor == made;
             (!done).then_some(*id)
         }));
-        at_end.books = payments.books(seed).await;
-        let agreed = |books: &Books| {
-            total(books, "transfers").is_zero()
-                && total(books, "provider") == at_end.statement.balance()
+        at_end.accounts = payments.accounts(seed).await;
+        let agreed = |accounts: &Accounts| {
+            total(accounts, "transfers").is_zero()
+                && total(accounts, "provider") == at_end.statement.balance()
         };
-        let at_rest = open.is_empty() && at_end.books.as_ref().is_some_and(agreed);
+        let at_rest = open.is_empty() && at_end.accounts.as_ref().is_some_and(agreed);
         if at_rest || clock.mono().since(began) >= AT_END_MS {
             break;
         }
@@ -91,7 +91,7 @@ pub(crate) async fn read_payments(
         let read = match read {
             Read::Is(balances) => Read::Is(Earnings { earned, balances }),
             Read::Missing(why) => Read::Missing(why),
-            Read::NoAnswer => Read::NoAnswer,
+            Read::NoResponse => Read::NoResponse,
         };
         (driver, read)
     };
@@ -110,19 +110,17 @@ impl Payments {
     fn statement(&self, clock: &dyn Clock) -> Statement {
         // Both clocks are those of this process.
         let ahead_ms = clock.wall().0.saturating_sub(self.history.now_ms());
-        let emulator = self.provider.emulator();
-        let disturbed = |payment: &str| emulator.was_disturbed(payment);
-        Statement::of(emulator.account(), |at| at.0.saturating_sub(ahead_ms), disturbed)
+        self.provider.statement(ahead_ms)
     }
 
-    /// Returns the accounts of all partitions. `None` if some partition did not answer. Records
+    /// Returns the accounts of all partitions. `None` if some partition did not respond. Records
     /// accounts that do not sum to zero.
-    pub(crate) async fn books(&self, seed: u64) -> Option<Books> {
-        let mut dice = SeededRng::of(seed, &format!("books at {}", self.history.now_ms()));
-        let books = self.client.ask(self.client.api.books(), &mut dice).await.ok()?;
-        for what in unbalanced(&books) {
-            self.note(PaymentSeen::Unbalanced { what });
+    pub(crate) async fn accounts(&self, seed: u64) -> Option<Accounts> {
+        let mut rng = SeededRng::of(seed, &format!("books at {}", self.history.now_ms()));
+        let accounts = self.client.send(self.client.api.accounts(), &mut rng).await.ok()?;
+        for what in unbalanced(&accounts) {
+            self.note(PaymentObservation::Unbalanced { what });
         }
-        (!books.partial).then_some(books)
+        (!accounts.partial).then_some(accounts)
     }
 }

@@ -3,7 +3,7 @@
 mod proxy;
 
 use super::*;
-use crate::checker::{Violation, judge};
+use crate::checker::{Violation, check};
 use crate::city::pace::CityMs;
 use crate::city::synthetic;
 use crate::city::synthetic::Plan;
@@ -59,11 +59,11 @@ async fn played_by(fault: Fault, habits: Habits, steady: Option<ConstantLoad>) -
     let node = start_node(&city, directory.path()).await;
     let nodes = NodeAddresses::new(vec![proxy::serve(node.http(), fault).await]);
     let history = Arc::new(History::begin(Arc::clone(&clock)));
-    let tally = Arc::new(ClientCounters::new(1));
+    let counters = Arc::new(ClientCounters::new(1));
     let workload = Workload::new(
         nodes,
         Arc::clone(&history),
-        Arc::clone(&tally),
+        Arc::clone(&counters),
         Arc::clone(&clock),
         habits,
         plan.seed,
@@ -83,7 +83,7 @@ async fn played_by(fault: Fault, habits: Habits, steady: Option<ConstantLoad>) -
         ping_period_ms: 250,
         assumption: city.roads.assumption(),
         split_cells: vec![],
-        planted: None,
+        seeded: None,
     };
     let open = workload.open(city, &people).await.unwrap();
     let (close, closing) = watch::channel(false);
@@ -98,18 +98,18 @@ async fn played_by(fault: Fault, habits: Habits, steady: Option<ConstantLoad>) -
     run.requests = usize::try_from(ended.rides).unwrap();
     let seen = history.read();
     let at_end = read_back(&client, &seen, plan.seed).await;
-    let counters = Counters::parse(&client.text_of(0, "/metrics").await.unwrap());
+    let node_counters = Counters::parse(&client.text_of(0, "/metrics").await.unwrap());
     Box::pin(node.stop()).await;
-    let violations = judge(&seen, &at_end);
+    let violations = check(&seen, &at_end);
     Report::of(Sources {
         run,
         ended,
         harm: Harm::default(),
         habits,
-        tally: &tally,
+        counters: &counters,
         seen: &seen,
         at_end: &at_end,
-        counters: &counters,
+        node_counters: &node_counters,
         references: vec![],
         violations,
     })
@@ -173,7 +173,7 @@ async fn riders_whom_an_overloaded_cluster_refuses_have_an_answer() {
     for (fault, unanswered) in [(overloaded, 0), (unknown, 30)] {
         let report = played(fault, fast()).await;
         assert_eq!(report.service.by_state["NEVER_ACKED"], 30, "{}", report.table());
-        let never = |v: &&Violation| matches!(v, Violation::NeverAnswered { .. });
+        let never = |v: &&Violation| matches!(v, Violation::NeverResponded { .. });
         let never = report.violations.iter().filter(never).count();
         assert_eq!(never, unanswered, "{fault:?}");
         assert_eq!(report.violations.len(), never, "{}", report.table());

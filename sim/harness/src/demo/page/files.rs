@@ -1,5 +1,5 @@
-//! Serves the console's files from a directory, for `--console-dir`. They are read for each request,
-//! so a developer sees an edit after a reload, without a build.
+//! Serves the console's files from a directory, for `--console-dir`. They are read for each
+//! request, so a developer sees an edit after a reload, without a build.
 
 use super::proxy::{Proxy, refusal};
 use axum::body::Body;

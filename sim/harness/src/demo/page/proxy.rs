@@ -1,5 +1,5 @@
-//! Forwards requests to a living node, and the answers as they arrive. If a node fails before it
-//! answers, the next one is asked.
+//! Forwards requests to a living node, and the responses as they arrive. If a node fails before it
+//! responds, the next one is tried.
 
 use crate::clients::addresses::NodeAddresses;
 use api::Problem;
@@ -23,8 +23,8 @@ const BODY_MAX: usize = 2 << 20;
 const CONFIG_MAX: usize = 64 << 10;
 /// How long it may take to open a connection. On one machine it takes less than a millisecond.
 const CONNECT_WITHIN: Duration = Duration::from_millis(500);
-/// How long a node may take until its answer begins. A node itself gives up after ten seconds.
-const ANSWER_WITHIN: Duration = Duration::from_secs(12);
+/// How long a node may take until its response begins. A node itself gives up after ten seconds.
+const RESPONSE_WITHIN: Duration = Duration::from_secs(12);
 /// When a refused client may try again, in milliseconds.
 const RETRY_MS: u32 = 1_000;
 
@@ -40,7 +40,7 @@ const NOT_FORWARDED: [&str; 9] = [
     "transfer-encoding",
     "upgrade",
 ];
-/// Headers of answers that concern a single connection.
+/// Headers of responses that concern a single connection.
 const NOT_RETURNED: [&str; 5] =
     ["connection", "keep-alive", "trailer", "transfer-encoding", "upgrade"];
 
@@ -50,11 +50,11 @@ pub(super) struct Proxy {
     http: reqwest::Client,
     /// `None` until the nodes are started.
     nodes: OnceLock<NodeAddresses>,
-    /// The seat of the node that answered last.
+    /// The node index of the node that responded last.
     last: AtomicUsize,
 }
 
-/// Why there is no answer.
+/// Why there is no response.
 enum Lost {
     /// The node did not get the request.
     NotSent,
@@ -79,39 +79,39 @@ impl Proxy {
         let _has_some = self.nodes.set(nodes);
     }
 
-    /// Returns the answer of a living node. The node that answered last is asked first.
+    /// Returns the response of a living node. The node that responded last is tried first.
     pub(super) async fn forward(&self, parts: Parts, body: Body) -> Response {
         let Ok(body) = to_bytes(body, BODY_MAX).await else {
             let detail = "the body is longer than 2 MiB, or did not arrive; nothing was forwarded";
             return refusal(StatusCode::PAYLOAD_TOO_LARGE, Code::TooLarge, detail);
         };
         let may_repeat = parts.method.is_safe() || parts.headers.contains_key("idempotency-key");
-        let seats = self.nodes.get().map_or(0, NodeAddresses::seats);
+        let node_indexes = self.nodes.get().map_or(0, NodeAddresses::node_count);
         let first = self.last.load(Ordering::Relaxed);
-        for turn in 0..seats {
-            let seat = (first + turn) % seats;
-            let Some(node) = self.nodes.get().map(|nodes| nodes.at(seat)) else { break };
-            match self.ask(node, &parts, body.clone()).await {
+        for turn in 0..node_indexes {
+            let node_index = (first + turn) % node_indexes;
+            let Some(node) = self.nodes.get().map(|nodes| nodes.at(node_index)) else { break };
+            match self.request(node, &parts, body.clone()).await {
                 // A starting node has no page yet, but another one may have it.
-                Ok(answer)
-                    if answer.status() == StatusCode::SERVICE_UNAVAILABLE
+                Ok(response)
+                    if response.status() == StatusCode::SERVICE_UNAVAILABLE
                         && parts.uri.path().starts_with("/console") => {}
-                Ok(answer) => {
-                    self.last.store(seat, Ordering::Relaxed);
-                    return returned(parts.uri.path(), answer).await;
+                Ok(response) => {
+                    self.last.store(node_index, Ordering::Relaxed);
+                    return returned(parts.uri.path(), response).await;
                 }
                 Err(Lost::Sent) if !may_repeat => {
-                    let detail = "the node died before it answered; the change may have happened";
+                    let detail = "the node died before it responded; the change may have happened";
                     return refusal(StatusCode::SERVICE_UNAVAILABLE, Code::Retry, detail);
                 }
                 Err(Lost::Sent | Lost::NotSent) => {}
             }
         }
-        let detail = "no node of the demo answers; try again in a second";
+        let detail = "no node of the demo responds; try again in a second";
         refusal(StatusCode::SERVICE_UNAVAILABLE, Code::NotReady, detail)
     }
 
-    async fn ask(
+    async fn request(
         &self,
         node: SocketAddr,
         parts: &Parts,
@@ -123,18 +123,18 @@ impl Proxy {
             headers.remove(name);
         }
         let request = self.http.request(parts.method.clone(), format!("http://{node}{path}"));
-        match timeout(ANSWER_WITHIN, request.headers(headers).body(body).send()).await {
-            Ok(Ok(answer)) => Ok(answer),
+        match timeout(RESPONSE_WITHIN, request.headers(headers).body(body).send()).await {
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(error)) if error.is_connect() || error.is_builder() => Err(Lost::NotSent),
             Ok(Err(_)) | Err(_) => Err(Lost::Sent),
         }
     }
 }
 
-/// Returns a node's answer for the browser. The body follows as it arrives.
-async fn returned(path: &str, answer: reqwest::Response) -> Response {
-    let answer: axum::http::Response<reqwest::Body> = answer.into();
-    let (mut head, body) = answer.into_parts();
+/// Returns a node's response for the browser. The body follows as it arrives.
+async fn returned(path: &str, response: reqwest::Response) -> Response {
+    let response: axum::http::Response<reqwest::Body> = response.into();
+    let (mut head, body) = response.into_parts();
     for name in NOT_RETURNED {
         head.headers.remove(name);
     }
@@ -148,7 +148,7 @@ async fn returned(path: &str, answer: reqwest::Response) -> Response {
 /// Returns the configuration of the page, changed so that it shows the demo.
 async fn in_demo(mut head: response::Parts, body: Body) -> Response {
     let Ok(text) = to_bytes(body, CONFIG_MAX).await else {
-        let detail = "the node died during its answer; try again";
+        let detail = "the node died during its response; try again";
         return refusal(StatusCode::SERVICE_UNAVAILABLE, Code::Retry, detail);
     };
     let Ok(mut config) = serde_json::from_slice::<Map<String, Value>>(&text) else {

@@ -15,7 +15,7 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
 
-/// Fails a test whose answer does not arrive as a stream.
+/// Fails a test whose response does not arrive as a stream.
 const SOON: Duration = Duration::from_secs(10);
 
 /// Serves a router at a free port.
@@ -63,8 +63,8 @@ fn request(page: &Page, method: reqwest::Method, path: &str) -> reqwest::Request
 }
 
 async fn read(page: &Page, path: &str) -> (u16, Value) {
-    let answer = request(page, reqwest::Method::GET, path).send().await.unwrap();
-    (answer.status().as_u16(), answer.json().await.unwrap())
+    let response = request(page, reqwest::Method::GET, path).send().await.unwrap();
+    (response.status().as_u16(), response.json().await.unwrap())
 }
 
 #[tokio::test]
@@ -84,10 +84,10 @@ async fn only_the_page_itself_and_local_programs_reach_the_nodes() {
         ("host", elsewhere.as_str(), 403),
         ("x-forwarded-for", "203.0.113.9", 403),
     ] {
-        let asked = request(&page, reqwest::Method::GET, "/v1/cluster").header(name, value);
-        let answer = asked.send().await.unwrap();
-        assert_eq!(answer.status().as_u16(), status, "{name}: {value}");
-        let body: Value = answer.json().await.unwrap();
+        let requested = request(&page, reqwest::Method::GET, "/v1/cluster").header(name, value);
+        let response = requested.send().await.unwrap();
+        assert_eq!(response.status().as_u16(), status, "{name}: {value}");
+        let body: Value = response.json().await.unwrap();
         if status == 200 {
             assert_eq!(body, json!({ "host": node.to_string(), "origin": false }), "{name}");
         } else {
@@ -95,13 +95,13 @@ async fn only_the_page_itself_and_local_programs_reach_the_nodes() {
         }
     }
     let foreign = request(&page, reqwest::Method::GET, "/demo/events");
-    let answer = foreign.header("origin", "https://evil.example").send().await.unwrap();
-    assert_eq!(answer.status().as_u16(), 403);
+    let response = foreign.header("origin", "https://evil.example").send().await.unwrap();
+    assert_eq!(response.status().as_u16(), 403);
     assert!(!page.timeline().was_open());
 }
 
 #[tokio::test]
-async fn an_answer_arrives_piece_by_piece() {
+async fn a_response_arrives_piece_by_piece() {
     let (pieces, to_send) = mpsc::channel::<&'static str>(1);
     let to_send = Arc::new(Mutex::new(to_send));
     let live = move || {
@@ -112,30 +112,30 @@ async fn an_answer_arrives_piece_by_piece() {
         std::future::ready(Body::from_stream(pieces))
     };
     let page = page_of(&[node_with(Router::new().route("/v1/live", get(live))).await]).await;
-    let mut answer = request(&page, reqwest::Method::GET, "/v1/live").send().await.unwrap();
+    let mut response = request(&page, reqwest::Method::GET, "/v1/live").send().await.unwrap();
     for piece in ["event: extent", "event: cars"] {
         pieces.send(piece).await.unwrap();
-        let arrived = timeout(SOON, answer.chunk()).await.expect("it is not held back").unwrap();
+        let arrived = timeout(SOON, response.chunk()).await.expect("it is not held back").unwrap();
         assert_eq!(arrived.unwrap(), piece.as_bytes());
     }
     drop(pieces);
-    assert_eq!(timeout(SOON, answer.chunk()).await.unwrap().unwrap(), None);
+    assert_eq!(timeout(SOON, response.chunk()).await.unwrap().unwrap(), None);
 }
 
 #[tokio::test]
-async fn another_node_answers_for_a_dead_one_and_without_any_the_page_says_when_to_return() {
+async fn another_node_responds_for_a_dead_one_and_without_any_the_page_says_when_to_return() {
     let config = async || Json(json!({ "build": "1a2b3c4d", "demo": false, "streets": true }));
     let node = node_with(Router::new().route("/console/config.json", get(config))).await;
     let page = page_of(&[dead_node().await, dying_node().await, node]).await;
     let expected = json!({ "build": "1a2b3c4d", "demo": true, "streets": true });
     assert_eq!(read(&page, "/console/config.json").await, (200, expected));
     for page in [page_of(&[]).await, page_of(&[dead_node().await]).await] {
-        let answer = request(&page, reqwest::Method::GET, "/console/").send().await.unwrap();
-        assert_eq!(answer.status().as_u16(), 503);
+        let response = request(&page, reqwest::Method::GET, "/console/").send().await.unwrap();
+        assert_eq!(response.status().as_u16(), 503);
         for name in ["retry-after", "refresh"] {
-            assert_eq!(answer.headers()[name], "1", "{name}");
+            assert_eq!(response.headers()[name], "1", "{name}");
         }
-        let problem: Value = answer.json().await.unwrap();
+        let problem: Value = response.json().await.unwrap();
         assert_eq!((&problem["code"], &problem["retryable"]), (&json!("NOT_READY"), &json!(true)));
     }
 }
@@ -149,11 +149,11 @@ async fn a_change_that_may_have_happened_is_repeated_only_with_its_key() {
     let node = node_with(Router::new().route("/v1/bookings", post(book))).await;
     let page = page_of(&[dying_node().await, node]).await;
     let sent = || request(&page, reqwest::Method::POST, "/v1/bookings").body("a ride");
-    let answer = sent().send().await.unwrap();
-    assert_eq!(answer.status().as_u16(), 503);
-    assert_eq!(answer.json::<Value>().await.unwrap()["code"], "RETRY");
-    let answer = sent().header("idempotency-key", "k1").send().await.unwrap();
-    let body: Value = answer.json().await.unwrap();
+    let response = sent().send().await.unwrap();
+    assert_eq!(response.status().as_u16(), 503);
+    assert_eq!(response.json::<Value>().await.unwrap()["code"], "RETRY");
+    let response = sent().header("idempotency-key", "k1").send().await.unwrap();
+    let body: Value = response.json().await.unwrap();
     assert_eq!(body, json!({ "key": "k1", "body": "a ride" }));
 }
 
@@ -205,15 +205,15 @@ async fn a_tab_that_opens_late_gets_all_events_of_the_run() {
     timeline.start(40.0, &[vec!["n1".to_owned()]], "a town");
     timeline.failover("n1", &FirstSuccess { group: 7, after_ms: None });
     timeline.failover("n1", &FirstSuccess { group: 8, after_ms: Some(830) });
-    let mut answer = request(&page, reqwest::Method::GET, "/demo/events").send().await.unwrap();
-    assert_eq!(answer.headers()["content-type"], "text/event-stream");
+    let mut response = request(&page, reqwest::Method::GET, "/demo/events").send().await.unwrap();
+    assert_eq!(response.headers()["content-type"], "text/event-stream");
     let mut text = String::new();
     while text.matches("\n\n").count() < 2 {
-        let piece = timeout(SOON, answer.chunk()).await.unwrap().unwrap().unwrap();
+        let piece = timeout(SOON, response.chunk()).await.unwrap().unwrap().unwrap();
         text.push_str(std::str::from_utf8(&piece).unwrap());
     }
     let events: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("event: ")).collect();
-    // A partition that does not answer has no event.
+    // A partition that does not respond has no event.
     assert_eq!(events, ["start", "failover"], "{text}");
     assert!(text.contains(r#""partition":8,"node":"n1","gap_ms":830"#), "{text}");
     assert!(timeline.was_open());

@@ -1,5 +1,5 @@
 //! The events of a run for `GET /demo/events`: what was done to the nodes, how long their
-//! partitions did not answer, the progress of the riders, and the final table. A tab that opens
+//! partitions did not respond, the progress of the riders, and the final table. A tab that opens
 //! late gets all earlier events first.
 //!
 //! Each event has `event: NAME` and a line of JSON. All times are in milliseconds since 1970.
@@ -197,7 +197,7 @@ impl Timeline {
         self.add(&Data::Fault { at_ms: self.now_ms(), kind, node, text });
     }
 
-    /// A partition of a lost node answers again. One that does not answer has no event.
+    /// A partition of a lost node responds again. One that does not respond has no event.
     pub(in crate::demo) fn failover(&self, node: &str, first: &FirstSuccess) {
         if let FirstSuccess { group: partition, after_ms: Some(gap_ms) } = *first {
             self.add(&Data::Failover { at_ms: self.now_ms(), partition, node, gap_ms });
@@ -208,19 +208,19 @@ impl Timeline {
     /// bookings, if they are planned.
     pub(in crate::demo) async fn follow(
         &self,
-        tally: &ClientCounters,
+        counters: &ClientCounters,
         of: Option<u64>,
     ) -> Infallible {
         let mut ticks = tokio::time::interval(PROGRESS_EVERY);
         loop {
             ticks.tick().await;
-            self.progress(tally, of);
+            self.progress(counters, of);
         }
     }
 
     /// Records the progress of the riders once.
-    pub(in crate::demo) fn progress(&self, tally: &ClientCounters, of: Option<u64>) {
-        let ClientCounters { booked, assigned, on_trip, completed, rides, .. } = tally;
+    pub(in crate::demo) fn progress(&self, counters: &ClientCounters, of: Option<u64>) {
+        let ClientCounters { booked, assigned, on_trip, completed, rides, .. } = counters;
         self.add(&Data::Progress {
             at_ms: self.now_ms(),
             booked: booked.get(),
@@ -299,7 +299,7 @@ impl Tab {
     async fn next(mut self) -> Option<(Result<sse::Event, Infallible>, Self)> {
         loop {
             if self.has_end {
-                // The connection asks for more only after it has taken the last event.
+                // The connection polls for more only after it has taken the last event.
                 self.awaits_end = None;
             }
             let found = self.timeline.events.lock().first_from(self.next);

@@ -47,13 +47,13 @@ impl SealKeys {
     pub(super) async fn copy_to(&self, second: &Nemesis) -> io::Result<()> {
         let [[_, from], [_, to]] = [&self.first, &self.second];
         std::fs::copy(from, to)?;
-        for seat in 0..second.seats() {
-            second.cluster().signal(seat, Signal::HUP);
+        for node_index in 0..second.node_count() {
+            second.cluster().signal(node_index, Signal::HUP);
         }
         for _ in 0..LOOKS_MAX {
             let logs = second.cluster().logs();
             let texts = logs.iter().filter_map(|log| std::fs::read_to_string(log).ok());
-            if texts.filter(|text| text.contains(TAKEN)).count() == second.seats() {
+            if texts.filter(|text| text.contains(TAKEN)).count() == second.node_count() {
                 return Ok(());
             }
             tokio::time::sleep(LOOK_EVERY).await;

@@ -26,7 +26,7 @@ pub(super) struct Stage<'a> {
     pub(super) regions: &'a Regions,
     pub(super) region: &'a RegionInUse,
     pub(super) client: &'a Client,
-    pub(super) tally: &'a ClientCounters,
+    pub(super) counters: &'a ClientCounters,
     pub(super) history: &'a History,
     pub(super) voice: &'a Voice,
     pub(super) timeline: &'a Timeline,
@@ -57,16 +57,16 @@ impl Stage<'_> {
         known: api::Regions,
         mut office: Office,
     ) -> Result<Loss, Failure> {
-        let Regions { first, second, doors, keys } = self.regions;
+        let Regions { first, second, addresses, keys } = self.regions;
         self.until_due(&office).await;
         if keys.differ() {
             self.repair_keys().await;
         }
         let drill = self.drilled().await;
-        for seat in 0..first.seats() {
-            first.remember(seat, self.client).await;
+        for node_index in 0..first.node_count() {
+            first.remember(node_index, self.client).await;
         }
-        self.tally.set_stable(false);
+        self.counters.set_stable(false);
         let lost = first.clock.mono();
         first.cluster().lose_all()?;
         let text = "region 1 has lost all nodes and disks";
@@ -74,7 +74,7 @@ impl Stage<'_> {
         for node in Regions::names(1, first) {
             self.timeline.fault(FaultKind::DiskLost, &node, text);
         }
-        let next = second.doors();
+        let next = second.addresses();
         let take = async {
             office.take(&next).await?;
             let taken = second.clock.mono();
@@ -86,12 +86,12 @@ impl Stage<'_> {
         let leave = async {
             let left = left_by_phone(self.driver, known, Arc::clone(&first.clock)).await;
             left.map_err(WorkloadError::from)?;
-            self.region.move_on((doors, &next), self.history);
+            self.region.move_on((addresses, &next), self.history);
             self.voice.say("the phones of drivers and riders have moved to region 2");
             Ok::<_, Failure>(())
         };
         let (taken, ()) = tokio::try_join!(take, leave)?;
-        self.tally.set_stable(true);
+        self.counters.set_stable(true);
         Ok(Loss { lost, taken, drill })
     }
 
@@ -125,7 +125,7 @@ impl Stage<'_> {
         if self.crowd == 0 {
             let early = self.demand / 8;
             tokio::time::sleep(early).await;
-            office.drill(&self.regions.doors).await;
+            office.drill(&self.regions.addresses).await;
             tokio::time::sleep((self.demand / 2).saturating_sub(early)).await;
             return;
         }
@@ -133,7 +133,7 @@ impl Stage<'_> {
         let mut quiet = 0;
         while under_way < self.crowd as u64 && quiet < QUIET_LOOKS_MAX {
             tokio::time::sleep(LOOK_EVERY).await;
-            let now = self.tally.on_trip.get();
+            let now = self.counters.on_trip.get();
             quiet = if now > under_way { 0 } else { quiet + 1 };
             under_way = now;
         }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// The city that both regions can serve.
 const CITY: u16 = 1;
-/// How long phones are asked for their copies in a drill, in seconds; a minute in a real city.
+/// How long phones are queried for their copies in a drill, in seconds; a minute in a real city.
 const DRILL_S: u32 = 3;
 /// How often a request is sent, to one node after the other. With the pauses that is half a minute.
 const TRIES_MAX: usize = 150;
@@ -23,14 +23,14 @@ const PAUSE: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(super) struct Office {
     http: reqwest::Client,
-    dice: SeededRng,
+    rng: SeededRng,
 }
 
 impl Office {
     pub(super) fn new(seed: u64) -> Result<Self, WorkloadError> {
         let http = reqwest::Client::builder().no_proxy().timeout(TRY_WITHIN).build();
         let http = http.map_err(BuildError::from)?;
-        Ok(Self { http, dice: SeededRng::of(seed, "operator") })
+        Ok(Self { http, rng: SeededRng::of(seed, "operator") })
     }
 
     /// Tells both regions where the nodes are, and that region 1 serves the city first. Returns the
@@ -75,16 +75,18 @@ impl Office {
         path: &str,
         body: &[u8],
     ) -> Result<(), WorkloadError> {
-        let key = self.dice.key().to_string();
+        let key = self.rng.key().to_string();
         let mut last = (0, String::new());
         for turn in 0..TRIES_MAX {
-            let node = nodes.at(turn % nodes.seats());
+            let node = nodes.at(turn % nodes.node_count());
             let request = self.http.request(method.clone(), format!("http://{node}{path}"));
             let request = request.header("idempotency-key", &key);
             let request = request.header(CONTENT_TYPE, "application/json").body(body.to_vec());
             last = match request.send().await {
-                Ok(answer) if answer.status().is_success() => return Ok(()),
-                Ok(answer) => (answer.status().as_u16(), answer.text().await.unwrap_or_default()),
+                Ok(response) if response.status().is_success() => return Ok(()),
+                Ok(response) => {
+                    (response.status().as_u16(), response.text().await.unwrap_or_default())
+                }
                 Err(error) => (0, error.to_string()),
             };
             tokio::time::sleep(PAUSE).await;

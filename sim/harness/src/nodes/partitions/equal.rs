@@ -30,7 +30,8 @@ impl Equality {
                 let first = self.first.entry((*group, applied));
                 let (theirs, other) = first.or_insert_with(|| (digest.clone(), node.clone()));
                 if theirs != digest {
-                    let differ = format!("group {group} at {applied}: {other} and {node} differ");
+                    let differ =
+                        format!("partition {group} at {applied}: {other} and {node} differ");
                     self.differing.insert(differ);
                 }
             }
@@ -92,6 +93,6 @@ mod tests {
         let mut equality = Equality::default();
         equality.look(&said([(5, "a"), (6, "b"), (6, "b")]));
         equality.look(&said([(6, "c"), (7, "d"), (7, "d")]));
-        assert_eq!(equality.differing(), ["group 7 at 6: n2 and n1 differ"]);
+        assert_eq!(equality.differing(), ["partition 7 at 6: n2 and n1 differ"]);
     }
 }

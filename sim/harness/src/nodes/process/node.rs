@@ -1,7 +1,7 @@
 //! One node: its disk, its log and its process. The demo, the chaos tests and the process tests all
 //! start their nodes with this.
 
-use super::{ClusterError, Ground, KillOnDrop, Place, Plan};
+use super::{ClusterError, KillOnDrop, Place, Plan, Sandbox};
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -34,11 +34,11 @@ impl Node {
 
     /// Creates a node with an empty disk. It does not run yet.
     pub(super) fn new(
-        (id, seat): (usize, usize),
+        (id, node_index): (usize, usize),
         directory: &Path,
-        ground: &mut dyn Ground,
+        sandbox: &mut dyn Sandbox,
     ) -> Result<Self, ClusterError> {
-        let place = ground.settle(id, seat).map_err(|source| ClusterError::Prepare {
+        let place = sandbox.settle(id, node_index).map_err(|source| ClusterError::Prepare {
             what: format!("find addresses and a disk for node n{id}"),
             source,
         })?;
@@ -54,9 +54,13 @@ impl Node {
         format!("n{}", self.id)
     }
 
-    /// Starts the plan's program on a ground.
-    pub(super) fn launch(&mut self, plan: &Plan, ground: &dyn Ground) -> Result<(), ClusterError> {
-        let mut command = ground.command(self.id, &plan.program);
+    /// Starts the plan's program in a sandbox.
+    pub(super) fn launch(
+        &mut self,
+        plan: &Plan,
+        sandbox: &dyn Sandbox,
+    ) -> Result<(), ClusterError> {
+        let mut command = sandbox.command(self.id, &plan.program);
         // Variables for another node on this machine do not apply here, except those of its log.
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();

@@ -1,5 +1,5 @@
 //! Where nodes run: their addresses, and how a program is started there. Loopback is enough for
-//! most runs. To cut links, nodes need another ground.
+//! most runs. To cut links, nodes need another sandbox.
 
 use crate::nodes::ports;
 use std::net::SocketAddr;
@@ -32,9 +32,9 @@ impl Place {
 }
 
 /// Provides addresses and disks for nodes.
-pub(crate) trait Ground: Send + fmt::Debug {
-    /// Provides a place for a new node that will have this seat.
-    fn settle(&mut self, id: usize, seat: usize) -> io::Result<Place>;
+pub(crate) trait Sandbox: Send + fmt::Debug {
+    /// Provides a place for a new node that will have this node index.
+    fn settle(&mut self, id: usize, node_index: usize) -> io::Result<Place>;
     /// Releases the place of a node that will not return.
     fn leave(&mut self, id: usize);
     /// Creates the command that runs a program as this node. The process id must be that of the
@@ -57,8 +57,8 @@ impl Loopback {
     }
 }
 
-impl Ground for Loopback {
-    fn settle(&mut self, _id: usize, _seat: usize) -> io::Result<Place> {
+impl Sandbox for Loopback {
+    fn settle(&mut self, _id: usize, _node_index: usize) -> io::Result<Place> {
         let http = self.port()?;
         let peer = self.port()?;
         let edge = self.port()?;

@@ -55,16 +55,16 @@ fn all_nodes_get_one_seed_list_and_come_back_with_the_same_flags() {
 fn a_lost_disk_brings_a_node_that_never_was_there() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(plan(&fixture("parrot.sh"), dir.path())).unwrap();
-    let doors = cluster.doors().clone();
-    let before = [doors.at(0), doors.at(1)];
+    let addresses = cluster.addresses().clone();
+    let before = [addresses.at(0), addresses.at(1)];
     std::fs::write(dir.path().join("n2/precious"), "entries").unwrap();
     cluster.replace(1).unwrap();
     let first = read_until(&dir.path().join("n3.log"), 1);
-    let founder = cluster.nodes[0].place.peer;
-    assert!(first.starts_with(&format!("node --seeds {founder},")), "{first}");
+    let initial_node = cluster.nodes[0].place.peer;
+    assert!(first.starts_with(&format!("node --seeds {initial_node},")), "{first}");
     assert!(!dir.path().join("n2").exists() && dir.path().join("n3").is_dir());
     assert_eq!(cluster.living(), ["n1", "n3"]);
-    assert!(doors.at(0) == before[0] && doors.at(1) != before[1], "{doors:?}");
+    assert!(addresses.at(0) == before[0] && addresses.at(1) != before[1], "{addresses:?}");
     // After a restart it has the same flags.
     cluster.kill(1);
     assert_eq!(cluster.living(), ["n1"]);

@@ -28,12 +28,12 @@ impl Desk {
         self.emulator.handle(&request, self.now)
     }
 
-    fn ask(&mut self, method: &str, path: &str, form: &str) -> (u16, Value) {
-        answer(&self.send(method, path, form, None))
+    fn request(&mut self, method: &str, path: &str, form: &str) -> (u16, Value) {
+        respond(&self.send(method, path, form, None))
     }
 
     fn post(&mut self, path: &str, form: &str) -> Value {
-        let (status, body) = self.ask("POST", path, form);
+        let (status, body) = self.request("POST", path, form);
         assert_eq!(status, 200, "{path} {form}: {body}");
         body
     }
@@ -43,7 +43,7 @@ impl Desk {
         let path = format!("/v1/{path}");
         let form = form.to_owned();
         let request = Request { method: "POST".into(), path, form, ..Request::default() };
-        answer(&self.emulator.handle(&request, self.now))
+        respond(&self.emulator.handle(&request, self.now))
     }
 
     /// Saves a card. Returns the customer and the card.
@@ -60,7 +60,8 @@ impl Desk {
         if saved["status"] == "requires_action" {
             self.tap(&confirm, &format!("client_secret={secret}"));
         }
-        let (_, setup) = self.ask("GET", &format!("setup_intents/{id}"), "expand[]=payment_method");
+        let (_, setup) =
+            self.request("GET", &format!("setup_intents/{id}"), "expand[]=payment_method");
         assert_eq!(setup["status"], "succeeded");
         assert_eq!(setup["payment_method"]["card"]["last4"], number[12..]);
         (customer, text(&setup["payment_method"], "id"))
@@ -75,10 +76,10 @@ impl Desk {
     }
 }
 
-fn answer(handled: &Handled) -> (u16, Value) {
+fn respond(handled: &Handled) -> (u16, Value) {
     match &handled.reply {
-        Reply::Answer { status, body, .. } => (*status, serde_json::from_str(body).unwrap()),
-        other @ (Reply::Closed | Reply::Silence) => panic!("no answer: {other:?}"),
+        Reply::Response { status, body, .. } => (*status, serde_json::from_str(body).unwrap()),
+        other @ (Reply::Closed | Reply::Silence) => panic!("no response: {other:?}"),
     }
 }
 
@@ -95,17 +96,17 @@ fn a_saved_card_is_charged_once_and_refunded_to_the_last_cent() {
     assert_eq!((&paid["status"], &paid["amount_received"]), (&json!("succeeded"), &json!(1186)));
     assert_eq!(paid["metadata"]["payment"], "pay_1");
     for again in ["confirm", "cancel"] {
-        let (status, refused) = desk.ask("POST", &format!("payment_intents/{id}/{again}"), "");
+        let (status, refused) = desk.request("POST", &format!("payment_intents/{id}/{again}"), "");
         assert_eq!((status, &refused["error"]["payment_intent"]["status"]), (400, &paid["status"]));
         assert_eq!(refused["error"]["code"], "payment_intent_unexpected_state");
     }
     let refund = format!("payment_intent={id}&amount=1000&metadata[refund]=1");
     assert_eq!(desk.post("refunds", &refund)["status"], "succeeded");
-    assert_eq!(desk.ask("POST", "refunds", &refund).0, 400, "more than the rest");
+    assert_eq!(desk.request("POST", "refunds", &refund).0, 400, "more than the rest");
     assert_eq!(desk.post("refunds", &format!("payment_intent={id}"))["amount"], 186);
-    let (_, none) = desk.ask("POST", "refunds", &refund);
+    let (_, none) = desk.request("POST", "refunds", &refund);
     assert_eq!(none["error"]["code"], "charge_already_refunded");
-    let (_, refunds) = desk.ask("GET", "refunds", &format!("payment_intent={id}&limit=1"));
+    let (_, refunds) = desk.request("GET", "refunds", &format!("payment_intent={id}&limit=1"));
     assert_eq!((&refunds["data"][0]["amount"], &refunds["has_more"]), (&json!(186), &json!(true)));
 }
 
@@ -115,12 +116,12 @@ fn a_declined_card_pays_at_the_second_attempt() {
     let card = desk.saved(TestCard::DeclinedAtFirst);
     let id = desk.intent(&card);
     let confirm = format!("payment_intents/{id}/confirm");
-    let (status, declined) = desk.ask("POST", &confirm, "off_session=true");
+    let (status, declined) = desk.request("POST", &confirm, "off_session=true");
     assert_eq!((status, &declined["error"]["code"]), (402, &json!("card_declined")));
     let intent = &declined["error"]["payment_intent"];
     assert_eq!(intent["status"], "requires_payment_method");
     assert_eq!(intent["last_payment_error"]["decline_code"], "insufficient_funds");
-    assert_eq!(desk.ask("POST", &confirm, "").0, 400, "it has no card any more");
+    assert_eq!(desk.request("POST", &confirm, "").0, 400, "it has no card any more");
     let updated =
         desk.post(&format!("payment_intents/{id}"), &format!("payment_method={}", card.1));
     assert_eq!(updated["last_payment_error"], Value::Null);
@@ -133,14 +134,14 @@ fn who_must_authenticate_does_so_in_the_app() {
     let card = desk.saved(TestCard::Authenticated);
     let id = desk.intent(&card);
     let confirm = format!("payment_intents/{id}/confirm");
-    let (status, absent) = desk.ask("POST", &confirm, "off_session=true");
+    let (status, absent) = desk.request("POST", &confirm, "off_session=true");
     assert_eq!((status, &absent["error"]["code"]), (402, &json!("authentication_required")));
     desk.post(&format!("payment_intents/{id}"), &format!("payment_method={}", card.1));
-    let asked = desk.post(&confirm, "");
-    assert_eq!(asked["status"], "requires_action");
+    let requested = desk.post(&confirm, "");
+    assert_eq!(requested["status"], "requires_action");
     let authenticate = format!("payment_intents/{id}/_authenticate");
     assert_eq!(desk.tap(&authenticate, "client_secret=wrong&success=true").0, 401);
-    let secret = text(&asked, "client_secret");
+    let secret = text(&requested, "client_secret");
     let (_, paid) = desk.tap(&authenticate, &format!("client_secret={secret}&success=true"));
     assert_eq!(paid["status"], "succeeded");
 }
@@ -155,27 +156,27 @@ fn a_card_that_cannot_be_saved_and_a_wrong_key_are_refused() {
     let path = format!("setup_intents/{}/confirm", text(&setup, "id"));
     assert_eq!(desk.tap(&path, &form).0, 402);
     assert_eq!(desk.tap("customers", "").0, 401, "an app may not create customers");
-    assert_eq!(desk.ask("GET", "payment_intents/pi_1", "").0, 404);
-    assert_eq!(desk.ask("GET", "nothing", "").0, 404);
-    let (status, odd) = desk.ask("POST", "payment_intents", "amount=1&currency=eur&amuont=2");
+    assert_eq!(desk.request("GET", "payment_intents/pi_1", "").0, 404);
+    assert_eq!(desk.request("GET", "nothing", "").0, 404);
+    let (status, odd) = desk.request("POST", "payment_intents", "amount=1&currency=eur&amuont=2");
     assert_eq!((status, &odd["error"]["code"]), (400, &json!("parameter_unknown")));
 }
 
 #[test]
-fn an_idempotency_key_repeats_its_answer_until_it_is_forgotten() {
+fn an_idempotency_key_repeats_its_response_until_it_is_forgotten() {
     let mut desk = Desk::new();
     let form = "amount=1186&currency=eur";
-    let first = answer(&desk.send("POST", "payment_intents", form, Some("pay_1 1")));
+    let first = respond(&desk.send("POST", "payment_intents", form, Some("pay_1 1")));
     let again = desk.send("POST", "payment_intents", form, Some("pay_1 1"));
-    assert!(matches!(again.reply, Reply::Answer { replayed: true, .. }));
-    assert_eq!(answer(&again), first);
+    assert!(matches!(again.reply, Reply::Response { replayed: true, .. }));
+    assert_eq!(respond(&again), first);
     let other = desk.send("POST", "payment_intents", "amount=1&currency=eur", Some("pay_1 1"));
-    let (status, other) = answer(&other);
+    let (status, other) = respond(&other);
     assert_eq!((status, &other["error"]["type"]), (400, &json!("idempotency_error")));
     let faults = Faults { forgets_keys: true, ..Faults::default() };
     desk.emulator.set_faults(faults, desk.now);
     desk.now = desk.now.plus_ms(FORGOTTEN_MS);
-    let later = answer(&desk.send("POST", "payment_intents", form, Some("pay_1 1")));
+    let later = respond(&desk.send("POST", "payment_intents", form, Some("pay_1 1")));
     assert_ne!(later.1["id"], first.1["id"], "another intent, because the key was forgotten");
 }
 
@@ -184,17 +185,17 @@ fn a_500_is_repeated_for_its_key_and_a_new_key_succeeds() {
     let mut desk = Desk::new();
     desk.emulator.set_faults(Faults { error: 1.0, ..Faults::default() }, desk.now);
     let form = "amount=1186&currency=eur&metadata[payment]=pay_9";
-    assert_eq!(answer(&desk.send("POST", "payment_intents", form, Some("a"))).0, 500);
+    assert_eq!(respond(&desk.send("POST", "payment_intents", form, Some("a"))).0, 500);
     desk.emulator.set_faults(Faults::default(), desk.now);
-    assert_eq!(answer(&desk.send("POST", "payment_intents", form, Some("a"))).0, 500);
-    assert_eq!(answer(&desk.send("POST", "payment_intents", form, Some("b"))).0, 200);
+    assert_eq!(respond(&desk.send("POST", "payment_intents", form, Some("a"))).0, 500);
+    assert_eq!(respond(&desk.send("POST", "payment_intents", form, Some("b"))).0, 200);
     assert!(desk.emulator.was_disturbed("pay_9") && !desk.emulator.was_disturbed("pay_1"));
 }
 
 #[test]
-fn a_lost_answer_has_charged_and_a_lost_request_has_not() {
+fn a_lost_response_has_charged_and_a_lost_request_has_not() {
     for (faults, status) in [
-        (Faults { answer_lost: 1.0, ..Faults::default() }, IntentStatus::Succeeded),
+        (Faults { response_lost: 1.0, ..Faults::default() }, IntentStatus::Succeeded),
         (Faults { request_lost: 1.0, ..Faults::default() }, IntentStatus::RequiresConfirmation),
     ] {
         let mut desk = Desk::new();
@@ -221,14 +222,15 @@ fn lists_go_back_in_time_page_by_page() {
         data.iter().map(|intent| intent["amount"].as_u64().unwrap()).collect()
     };
     let within = "created[gte]=2&created[lt]=5&limit=2";
-    let (_, first) = desk.ask("GET", "payment_intents", within);
+    let (_, first) = desk.request("GET", "payment_intents", within);
     assert_eq!((amounts(&first), &first["has_more"]), (vec![4, 3], &json!(true)));
     let after = text(&first["data"][1], "id");
-    let (_, rest) = desk.ask("GET", "payment_intents", &format!("{within}&starting_after={after}"));
+    let (_, rest) =
+        desk.request("GET", "payment_intents", &format!("{within}&starting_after={after}"));
     assert_eq!((amounts(&rest), &rest["has_more"]), (vec![2], &json!(false)));
     let card = desk.saved(TestCard::Pays);
     desk.intent(&card);
-    let (_, own) = desk.ask("GET", "payment_intents", &format!("customer={}", card.0));
+    let (_, own) = desk.request("GET", "payment_intents", &format!("customer={}", card.0));
     assert_eq!(amounts(&own), vec![1_186]);
 }
 
@@ -239,9 +241,10 @@ fn a_charge_is_listed_on_its_own_day() {
     let id = desk.intent(&card);
     desk.now = WallMs(90_000_000);
     desk.post(&format!("payment_intents/{id}/confirm"), "");
-    let (_, before) = desk.ask("GET", "charges", "created[lt]=90000");
+    let (_, before) = desk.request("GET", "charges", "created[lt]=90000");
     assert_eq!(before["data"], json!([]));
-    let (_, later) = desk.ask("GET", "charges", "created[gte]=90000&expand[]=data.payment_intent");
+    let (_, later) =
+        desk.request("GET", "charges", "created[gte]=90000&expand[]=data.payment_intent");
     let charge = &later["data"][0];
     assert_eq!((&charge["payment_intent"], &charge["amount"]), (&json!(id), &json!(1186)));
     assert_eq!(charge["metadata"]["payment"], "pay_1");

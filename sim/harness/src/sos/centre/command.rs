@@ -20,11 +20,11 @@ pub struct CentreArgs {
     #[arg(long, default_value = "127.0.0.1:9900", value_name = "IP:PORT")]
     pub listen: SocketAddr,
 
-    /// How long an answer takes, in milliseconds.
+    /// How long a response takes, in milliseconds.
     #[arg(long, default_value_t = 0, value_name = "MS", value_parser = clap::value_parser!(u64).range(0..=60_000))]
-    pub answer_ms: u64,
+    pub response_ms: u64,
 
-    /// Fail, delay or drop one answer in ten.
+    /// Fail, delay or drop one response in ten.
     #[arg(long)]
     pub faults: bool,
 
@@ -47,19 +47,19 @@ pub async fn run_centre(
     args: CentreArgs,
     clock: Arc<dyn Clock>,
 ) -> Result<Infallible, ListenError> {
-    let CentreArgs { listen, answer_ms, faults, seed } = args;
+    let CentreArgs { listen, response_ms, faults, seed } = args;
     let mut centre = DispatchCentre::new(seed);
-    centre.set_answer_ms(answer_ms);
+    centre.set_response_ms(response_ms);
     if faults {
         centre.set_faults(CentreFaults::ONE_IN_TEN);
     }
     let server = CentreServer::start(centre, listen, clock, tell).await?;
-    roads::talk(server.settings().trim_end());
+    roads::print_message(server.settings().trim_end());
     std::future::pending().await
 }
 
 fn tell(details: &IncidentDetails) {
-    // Nobody reads any more. The centre still answers.
+    // Nobody reads any more. The centre still responds.
     let _closed = roads::print(&line(details));
 }
 

@@ -5,7 +5,7 @@ use proto::IncidentId;
 use proto::units::MonoMs;
 use std::collections::BTreeMap;
 
-/// How long a late answer takes. Nodes wait for 3 s.
+/// How long a late response takes. Nodes wait for 3 s.
 const LATE_MS: u64 = 4_000;
 /// The action in the keys of requests for a dispatch centre.
 const INFORM: &str = "inform_centre";
@@ -13,16 +13,16 @@ const INFORM: &str = "inform_centre";
 /// The probabilities of faults, for each request. By default there is none.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct CentreFaults {
-    /// The request is answered with a 503, and has no effect.
+    /// The request gets a 503, and has no effect.
     pub fails: f64,
-    /// The request is executed, and answered when no node waits any more.
+    /// The request is executed, and gets its response when no node waits any more.
     pub late: f64,
-    /// The request is executed, and not answered.
+    /// The request is executed, and gets no response.
     pub lost: f64,
 }
 
 impl CentreFaults {
-    /// One answer in ten is none.
+    /// One response in ten fails.
     pub const ONE_IN_TEN: Self = Self { fails: 0.04, late: 0.03, lost: 0.03 };
 }
 
@@ -41,14 +41,14 @@ pub struct Alarm {
 /// What happens to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CentreReply {
-    /// It is answered.
-    Answer {
+    /// It gets a response.
+    Response {
         /// The HTTP status.
         status: u16,
         /// When, in milliseconds from now.
         after_ms: u64,
     },
-    /// The connection stays open without an answer.
+    /// The connection stays open without a response.
     Silence,
 }
 
@@ -56,8 +56,8 @@ pub enum CentreReply {
 #[derive(Debug)]
 pub struct DispatchCentre {
     faults: CentreFaults,
-    answer_ms: u64,
-    dice: SeededRng,
+    response_ms: u64,
+    rng: SeededRng,
     /// By idempotency key. It grows with the run: some 200 bytes for each emergency.
     alarms: BTreeMap<String, Alarm>,
 }
@@ -67,8 +67,8 @@ impl DispatchCentre {
     pub fn new(seed: u64) -> Self {
         Self {
             faults: CentreFaults::default(),
-            answer_ms: 0,
-            dice: SeededRng::of(seed, "dispatch centre"),
+            response_ms: 0,
+            rng: SeededRng::of(seed, "dispatch centre"),
             alarms: BTreeMap::new(),
         }
     }
@@ -78,9 +78,9 @@ impl DispatchCentre {
         self.faults = faults;
     }
 
-    /// Sets how long an answer takes without a fault.
-    pub const fn set_answer_ms(&mut self, answer_ms: u64) {
-        self.answer_ms = answer_ms;
+    /// Sets how long a response takes without a fault.
+    pub const fn set_response_ms(&mut self, response_ms: u64) {
+        self.response_ms = response_ms;
     }
 
     /// Returns everything that it has taken over.
@@ -91,21 +91,21 @@ impl DispatchCentre {
     /// Handles a request about an incident. A repeated key has no effect.
     pub fn receive(&mut self, key: &str, incident: IncidentId, now: MonoMs) -> CentreReply {
         let Some(round) = round_of(key, incident) else {
-            return CentreReply::Answer { status: 400, after_ms: self.answer_ms };
+            return CentreReply::Response { status: 400, after_ms: self.response_ms };
         };
         let CentreFaults { fails, late, lost } = self.faults;
-        let drawn = self.dice.between(0.0, 1.0);
+        let drawn = self.rng.between(0.0, 1.0);
         if drawn < fails {
-            return CentreReply::Answer { status: 503, after_ms: self.answer_ms };
+            return CentreReply::Response { status: 503, after_ms: self.response_ms };
         }
         let new = Alarm { incident, round, at: now, requests: 0 };
         self.alarms.entry(key.to_owned()).or_insert(new).requests += 1;
         if drawn < fails + late {
-            CentreReply::Answer { status: 200, after_ms: LATE_MS }
+            CentreReply::Response { status: 200, after_ms: LATE_MS }
         } else if drawn < fails + late + lost {
             CentreReply::Silence
         } else {
-            CentreReply::Answer { status: 200, after_ms: self.answer_ms }
+            CentreReply::Response { status: 200, after_ms: self.response_ms }
         }
     }
 }
@@ -134,8 +134,8 @@ mod tests {
     #[test]
     fn a_repeated_key_is_one_alarm_and_a_new_round_is_another() {
         let mut centre = DispatchCentre::new(1);
-        centre.set_answer_ms(5);
-        let fine = CentreReply::Answer { status: 200, after_ms: 5 };
+        centre.set_response_ms(5);
+        let fine = CentreReply::Response { status: 200, after_ms: 5 };
         for (round, at) in [(0, 10), (0, 20), (1, 30)] {
             assert_eq!(centre.receive(&key(round), INCIDENT, MonoMs(at)), fine);
         }
@@ -150,20 +150,20 @@ mod tests {
         let support = format!("{INCIDENT}/inform_support/eve/0");
         for (key, incident) in [(key(0), other), (support, INCIDENT), ("x".into(), INCIDENT)] {
             let reply = centre.receive(&key, incident, MonoMs(1));
-            assert_eq!(reply, CentreReply::Answer { status: 400, after_ms: 0 }, "{key}");
+            assert_eq!(reply, CentreReply::Response { status: 400, after_ms: 0 }, "{key}");
         }
         assert_eq!(centre.alarms().count(), 0);
     }
 
     #[test]
-    fn one_answer_in_ten_is_none_and_only_a_failure_has_no_effect() {
+    fn one_response_in_ten_fails_and_only_a_failure_has_no_effect() {
         let mut centre = DispatchCentre::new(1);
         centre.set_faults(CentreFaults::ONE_IN_TEN);
         let replies: Vec<CentreReply> =
             (0..2_000).map(|round| centre.receive(&key(round), INCIDENT, MonoMs(1))).collect();
         let count = |wanted: CentreReply| replies.iter().filter(|it| **it == wanted).count();
-        let fine = count(CentreReply::Answer { status: 200, after_ms: 0 });
-        let failed = count(CentreReply::Answer { status: 503, after_ms: 0 });
+        let fine = count(CentreReply::Response { status: 200, after_ms: 0 });
+        let failed = count(CentreReply::Response { status: 503, after_ms: 0 });
         assert!((1_740..1_860).contains(&fine), "{fine}");
         assert!(failed > 40 && count(CentreReply::Silence) > 30, "{failed}");
         assert_eq!(centre.alarms().count(), 2_000 - failed);

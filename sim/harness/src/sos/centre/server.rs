@@ -56,8 +56,8 @@ impl CentreServer {
         let address = listener.local_addr().map_err(listen)?;
         let shared = Arc::new(Shared { centre: Mutex::new(centre), clock, tell });
         let mut task = JoinSet::new();
-        let answering = Arc::clone(&shared);
-        task.spawn(serve(listener, move |request| Arc::clone(&answering).answer(request)));
+        let responding = Arc::clone(&shared);
+        task.spawn(serve(listener, move |request| Arc::clone(&responding).respond(request)));
         Ok(Self { shared, address, _task: task })
     }
 
@@ -75,7 +75,7 @@ impl CentreServer {
 }
 
 impl Shared {
-    async fn answer(
+    async fn respond(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
     ) -> Result<Response<Body>, Lost> {
@@ -89,9 +89,9 @@ impl Shared {
                 let incident = details.incident.incident_id;
                 self.centre.lock().receive(key.unwrap_or_default(), incident, arrived)
             }
-            Err(_) => CentreReply::Answer { status: 400, after_ms: 0 },
+            Err(_) => CentreReply::Response { status: 400, after_ms: 0 },
         };
-        let CentreReply::Answer { status, after_ms } = reply else {
+        let CentreReply::Response { status, after_ms } = reply else {
             tokio::time::sleep(SILENCE).await;
             return Err(Lost);
         };

@@ -1,10 +1,10 @@
-//! Deliberate bugs, one at a time. Tests and simulations use them to show that they would catch
-//! such a bug. Only tests and builds with the feature `plant` contain them; elsewhere every check
-//! is a constant `false`.
+//! Seeded bugs, one at a time. Tests and simulations use them to show that they would catch
+//! such a bug. Only tests and builds with the feature `seeded-bugs` contain them; elsewhere every
+//! check is a constant `false`.
 
-/// A deliberate bug.
+/// A seeded bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
+pub enum SeededBug {
     /// A leader counts an append as acknowledged before its followers have replied.
     AckBeforeQuorum,
     /// A write is reported as durable before the sync.
@@ -26,33 +26,33 @@ pub enum Fault {
     StampOwnLevel,
     /// A leader stamps commands with the time of its own clock, even if that is wrong.
     StampOwnTime,
-    /// A node that acts as the leader answers reads without confirmation by a quorum.
+    /// A node that acts as the leader serves reads without confirmation by a quorum.
     ReadWithoutBarrier,
 }
 
-/// The deliberate bug of a ledger, if any.
+/// The seeded bug of a ledger, if any.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Faults(#[cfg(any(test, feature = "plant"))] pub(crate) Option<Fault>);
+pub struct SeededBugs(#[cfg(any(test, feature = "seeded-bugs"))] pub(crate) Option<SeededBug>);
 
-impl Faults {
+impl SeededBugs {
     /// The names that select a bug.
-    pub const NAMES: &[(&str, Fault)] = &[
-        ("ack-before-quorum", Fault::AckBeforeQuorum),
-        ("ack-before-sync", Fault::AckBeforeSync),
-        ("vote-not-written", Fault::VoteNotWritten),
-        ("vote-overtakes", Fault::VoteOvertakes),
-        ("wiped-is-known", Fault::WipedIsKnown),
-        ("bootstrap-with-majority", Fault::BootstrapWithMajority),
-        ("purge-above-snapshot", Fault::PurgeAboveSnapshot),
-        ("read-without-barrier", Fault::ReadWithoutBarrier),
+    pub const NAMES: &[(&str, SeededBug)] = &[
+        ("ack-before-quorum", SeededBug::AckBeforeQuorum),
+        ("ack-before-sync", SeededBug::AckBeforeSync),
+        ("vote-not-written", SeededBug::VoteNotWritten),
+        ("vote-overtakes", SeededBug::VoteOvertakes),
+        ("wiped-is-known", SeededBug::WipedIsKnown),
+        ("bootstrap-with-majority", SeededBug::BootstrapWithMajority),
+        ("purge-above-snapshot", SeededBug::PurgeAboveSnapshot),
+        ("read-without-barrier", SeededBug::ReadWithoutBarrier),
     ];
 
     /// Returns the bug with that name. `None` if the name is unknown or this build contains no
     /// bugs.
     pub fn named(name: &str) -> Option<Self> {
-        #[cfg(any(test, feature = "plant"))]
+        #[cfg(any(test, feature = "seeded-bugs"))]
         return Self::NAMES.iter().find(|(known, _)| *known == name).map(|(_, it)| Self(Some(*it)));
-        #[cfg(not(any(test, feature = "plant")))]
+        #[cfg(not(any(test, feature = "seeded-bugs")))]
         {
             let _unknown = name;
             None
@@ -60,13 +60,13 @@ impl Faults {
     }
 
     /// Returns true if the bug is active.
-    #[cfg(any(test, feature = "plant"))]
-    pub(crate) fn make(self, fault: Fault) -> bool {
-        self.0 == Some(fault)
+    #[cfg(any(test, feature = "seeded-bugs"))]
+    pub(crate) fn has(self, bug: SeededBug) -> bool {
+        self.0 == Some(bug)
     }
     /// Returns true if the bug is active.
-    #[cfg(not(any(test, feature = "plant")))]
-    pub(crate) const fn make(self, _: Fault) -> bool {
+    #[cfg(not(any(test, feature = "seeded-bugs")))]
+    pub(crate) const fn has(self, _: SeededBug) -> bool {
         false
     }
 }

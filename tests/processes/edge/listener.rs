@@ -1,10 +1,10 @@
 //! Access to the edge listener: which clients may connect, for how long, and what each may send.
 
-use super::{HANGS_UP_WITHIN, Raw, answers, applied, code_of, frame_of, near, ping};
+use super::{HANGS_UP_WITHIN, Raw, applied, code_of, frame_of, near, ping, responses};
 use crate::nodes::{Cluster, eventually};
 use crate::people::SQUARE;
 use crate::tokens::{self, Issuer};
-use api::client::edge::{Answer, EdgeClient, EdgeError};
+use api::client::edge::{EdgeClient, EdgeError, Response};
 use proto::edge::{self, CONNECTION, HEADER_BYTES, Hello, Kind, Refused};
 use proto::{Code, DriverId, RiderId};
 use std::time::Duration;
@@ -56,15 +56,15 @@ async fn a_driver_has_two_connections_and_sends_what_a_phone_sends() {
     let (mut sender, mut receiver) = edge.split();
     let many = |count| frame_of(9, &[ping(dee, SQUARE)].repeat(count));
     sender.send_encoded(&many(101), 1).await.unwrap();
-    let (_, answer) = receiver.next().await.unwrap();
-    let Answer::Refused(refused) = answer else { panic!("{answer:?}") };
+    let (_, response) = receiver.next().await.unwrap();
+    let Response::Refused(refused) = response else { panic!("{response:?}") };
     assert_eq!(refused.code(), Some(Code::TooLarge));
     let mut taken = 0;
     let refused = loop {
         sender.send_encoded(&many(100), 1).await.unwrap();
         match receiver.next().await.unwrap() {
-            (9, Answer::Pinged(_)) if taken < 8 => taken += 1,
-            (9, Answer::Refused(refused)) => break refused,
+            (9, Response::Pinged(_)) if taken < 8 => taken += 1,
+            (9, Response::Refused(refused)) => break refused,
             other => panic!("{other:?} after {taken}"),
         }
     };
@@ -114,7 +114,7 @@ async fn strangers_take_no_places_of_gateways_and_a_full_house_says_so() {
 }
 
 #[tokio::test]
-async fn what_comes_with_hello_is_answered_at_once() {
+async fn what_comes_with_hello_gets_a_response_at_once() {
     let cluster = Cluster::start(1, &[]).await;
     let mut in_time = false;
     for attempt in 0..4 {
@@ -128,9 +128,9 @@ async fn what_comes_with_hello_is_answered_at_once() {
         let Ok(read) = quick else { continue };
         read.unwrap();
         in_time = true;
-        assert_eq!(answers(&heard[HEADER_BYTES + 16..]), [(2, Ok(applied(1)))]);
+        assert_eq!(responses(&heard[HEADER_BYTES + 16..]), [(2, Ok(applied(1)))]);
     }
-    // A node that reads again before it answers would wait for a second, since no more bytes come.
+    // A node that reads again before it responds would wait for a second, since no more bytes come.
     assert!(in_time);
 }
 
@@ -142,7 +142,7 @@ async fn a_connection_ends_with_its_token() {
     let raw = Raw::welcomed(cluster.edge(1), &issuer.token_for(5, "gateway", None)).await;
     let heard = raw.end(&frame, Duration::from_secs(20)).await;
     let end = (CONNECTION, Err(Code::Unauthenticated));
-    assert_eq!(answers(&heard), [(1, Ok(applied(1))), end]);
+    assert_eq!(responses(&heard), [(1, Ok(applied(1))), end]);
 }
 
 #[tokio::test]
@@ -180,7 +180,7 @@ async fn a_connection_of_which_nothing_is_taken_ends_also_if_it_is_not_silent() 
     };
     let (silent, refused, ()) = tokio::join!(silent, refused, alive);
     let end = (CONNECTION, Err(Code::BadRequest));
-    assert_eq!(answers(&silent), [end]);
-    let refused = answers(&refused);
+    assert_eq!(responses(&silent), [end]);
+    let refused = responses(&refused);
     assert_eq!((refused.first(), refused.last()), (Some(&(5, end.1)), Some(&end)));
 }

@@ -1,5 +1,5 @@
 //! Notifications: pushes, SMS and mails for people whose apps are closed. The services are fakes
-//! that answer as the real ones do, except for the mail server.
+//! that respond as the real ones do, except for the mail server.
 
 use crate::nodes::{Cluster, PHONE, eventually, free_address};
 use crate::people::SQUARE;
@@ -33,11 +33,11 @@ const GOOGLE_ACCOUNT: &str =
 /// The token of an app that was removed from its phone.
 const DEAD: &str = "dead-token";
 
-/// A notice that a service has taken.
+/// A notification that a service has taken.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Taken {
+struct Delivered {
     to: String,
-    /// The kind of notice, with the offer or booking that it is about. For an SMS, its text.
+    /// The kind of notification, with the offer or booking that it is about. For an SMS, its text.
     what: String,
 }
 
@@ -45,8 +45,8 @@ struct Taken {
 #[derive(Clone)]
 struct Services {
     at: SocketAddr,
-    journal: Arc<Mutex<Vec<Taken>>>,
-    /// While true, no notice gets an answer.
+    journal: Arc<Mutex<Vec<Delivered>>>,
+    /// While true, no notification gets a response.
     hangs: Arc<AtomicBool>,
 }
 
@@ -100,11 +100,11 @@ impl Services {
     }
 
     fn take(&self, to: String, what: String) {
-        self.journal.lock().push(Taken { to, what });
+        self.journal.lock().push(Delivered { to, what });
     }
 
     /// Returns what the services have taken so far, in order of the recipients.
-    fn taken(&self) -> Vec<Taken> {
+    fn taken(&self) -> Vec<Delivered> {
         let mut taken = self.journal.lock().clone();
         taken.sort();
         taken
@@ -210,7 +210,7 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let rider = cluster.rider_at(2, "ada").await;
     let set = async |what: String, body: Value| {
-        cluster.ask(cluster.any(), &what).json(&body).send().await.expect(200).json
+        cluster.request(cluster.any(), &what).json(&body).send().await.expect(200).json
     };
     let apple = json!({ "kind": "apns", "token": "ab01", "app": "com.example.drivers" });
     set(format!("PUT /v1/drivers/{driver}/devices/phone"), apple).await;
@@ -221,19 +221,19 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
     let mail = json!({ "mail": "ada@example.com" });
     set(format!("PUT /v1/riders/{rider}/contact"), mail).await;
 
-    // Each node gets the same requests, as from a phone that hears no answer.
+    // Each node gets the same requests, as from a phone that receives no response.
     let booking = cluster.book(&rider, SQUARE).await;
     let offer = cluster.offer_before(&driver).await["offer_id"].as_str().unwrap().to_owned();
     let mut trip = String::new();
     for node in 1..=3 {
-        let accept = cluster.ask(node, "POST /v1/trips/accept").driver(&driver).key("yes");
+        let accept = cluster.request(node, "POST /v1/trips/accept").driver(&driver).key("yes");
         let accepted = accept.json(&json!({ "offer_id": offer })).send().await.expect(201);
         trip = accepted.text("trip_id");
     }
     for step in ["start", "end"] {
         for node in 1..=3 {
             let what = format!("POST /v1/trips/{trip}/{step}");
-            let step = cluster.ask(node, &what).driver(&driver).key(step).json(&json!({}));
+            let step = cluster.request(node, &what).driver(&driver).key(step).json(&json!({}));
             step.send().await.expect(200);
         }
     }
@@ -243,8 +243,8 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
         ("live", format!("started {booking}")),
         ("live", format!("completed {booking}")),
     ]);
-    let sms = |taken: &Taken| taken.to == "+49305550142" && taken.what.starts_with("dee ");
-    eventually("the services have taken all notices", async || {
+    let sms = |taken: &Delivered| taken.to == "+49305550142" && taken.what.starts_with("dee ");
+    eventually("the services have taken all notifications", async || {
         (services.taken().len() > expected.len()).then_some(())
     })
     .await;
@@ -272,7 +272,7 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
     let trip = cluster.accept(&driver).await;
     cluster.step(&driver, &trip, &["start", "end"]).await;
     cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
-    assert_eq!(services.taken(), taken, "no notice came twice");
+    assert_eq!(services.taken(), taken, "no notification came twice");
 }
 
 #[tokio::test]
@@ -287,7 +287,7 @@ async fn a_receipt_arrives_although_the_mail_server_was_down_and_a_node_died() {
     knows(&cluster, "mail").await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let rider = cluster.rider_at(2, "ada").await;
-    let contact = cluster.ask(1, &format!("PUT /v1/riders/{rider}/contact"));
+    let contact = cluster.request(1, &format!("PUT /v1/riders/{rider}/contact"));
     contact.json(&json!({ "mail": "ada@example.com" })).send().await.expect(200);
 
     mails.stop();
@@ -307,7 +307,7 @@ async fn a_receipt_arrives_although_the_mail_server_was_down_and_a_node_died() {
     cluster.restart(sender).await;
 
     // A mailbox can recognise a repeated receipt.
-    let again = cluster.ask(cluster.any(), "PUT /v1/sinks/mail/cursor");
+    let again = cluster.request(cluster.any(), "PUT /v1/sinks/mail/cursor");
     again.json(&json!({ "at_ms": 0 })).send().await.expect(200);
     let receipts = eventually("the receipt comes again", async || {
         Some(mails.mails(&trip)).filter(|receipts| receipts.len() > 1)
@@ -338,10 +338,10 @@ async fn support_gets_an_emergency_by_push_sms_and_mail() {
 
     let incident = IncidentId::from_raw(3).to_string();
     let tap = json!({ "entries": [{ "n": 0, "raised": { "lat": SQUARE.0, "lng": SQUARE.1 } }] });
-    cluster.ask(1, &format!("POST /v1/sos/{incident}")).json(&tap).send().await.expect(201);
+    cluster.request(1, &format!("POST /v1/sos/{incident}")).json(&tap).send().await.expect(201);
     for (to, words) in [("eves-phone", "emergency"), ("+15550199", "Emergency")] {
         let words = format!("{words} {incident}");
-        let is_it = |taken: &Taken| taken.to == to && taken.what.starts_with(&words);
+        let is_it = |taken: &Delivered| taken.to == to && taken.what.starts_with(&words);
         let has_it = async || services.taken().iter().any(is_it).then_some(());
         eventually(&format!("{to} is informed"), has_it).await;
     }
@@ -360,7 +360,7 @@ async fn sms_reach_numbers_as_people_write_them_and_no_client_spends_more_than_t
     let file = NamedTempFile::new().unwrap();
     fs::write(&file, json!({ "sms": sms }).to_string()).unwrap();
     let cluster = Cluster::start(1, &["--channels", file.path().to_str().unwrap()]).await;
-    let send = async |what: &str, body: Value| cluster.ask(1, what).json(&body).send().await;
+    let send = async |what: &str, body: Value| cluster.request(1, what).json(&body).send().await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let rider = cluster.rider_at(1, "ada").await;
     send(&format!("PATCH /v1/riders/{rider}"), json!({ "phone": "(202) 555-0100" }))

@@ -1,6 +1,8 @@
-//! Tests of the surge table: from bookings on a node to the answers of its API.
+//! Tests of the surge table: from bookings on a node to the responses of its API.
 
-use crate::support::{accept, ask, driver, get, insist, rider, solo_by, text, until, wish};
+use crate::support::{
+    accept, driver, get, insist, new_booking, request, rider, solo_by, text, until,
+};
 use node::clock::SystemClock;
 use proto::units::Clock;
 use proto::{MonoMs, WallMs};
@@ -33,14 +35,15 @@ impl Clock for Hands {
 
 /// Returns true if a node has served a request of this kind.
 async fn served(at: SocketAddr, what: &str) -> bool {
-    let metrics = ask(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
+    let metrics = request(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
     metrics.contains(&format!("hansom_asks_total{{ask=\"{what}\""))
 }
 
 /// Returns what a rider is shown for a sedan at the busy place.
 async fn shown(at: SocketAddr, rider: &str) -> Value {
     let me = [("x-user-id", rider)];
-    let (status, quotes) = insist(at, "POST", "/v1/quotes", &me, wish(40.7501, -73.98)).await;
+    let (status, quotes) =
+        insist(at, "POST", "/v1/quotes", &me, new_booking(40.7501, -73.98)).await;
     assert_eq!(status, 200, "{quotes}");
     let mut rides = quotes["rides"].as_array().unwrap().iter();
     rides.find(|ride| ride["vehicle_type"] == "SEDAN").unwrap().clone()
@@ -48,7 +51,7 @@ async fn shown(at: SocketAddr, rider: &str) -> Value {
 
 /// Books a sedan there at the price that the rider was shown.
 async fn book(at: SocketAddr, rider: &str, shown: &Value) -> (u16, Value) {
-    let mut body = wish(40.7501, -73.98);
+    let mut body = new_booking(40.7501, -73.98);
     body["quote"] = shown["quote"].clone();
     insist(at, "POST", "/v1/bookings", &[("x-user-id", rider)], body).await
 }
@@ -76,7 +79,7 @@ async fn riders_without_a_car_make_a_hotspot_and_surge_in_the_next_minute() {
     for rider in &riders {
         let me = [("x-user-id", rider.as_str())];
         let (status, booking) =
-            insist(at, "POST", "/v1/bookings", &me, wish(40.7501, -73.98)).await;
+            insist(at, "POST", "/v1/bookings", &me, new_booking(40.7501, -73.98)).await;
         assert_eq!(status, 201, "{booking}");
     }
     accept(at, &driver).await;
@@ -126,8 +129,8 @@ async fn riders_without_a_car_make_a_hotspot_and_surge_in_the_next_minute() {
     assert_eq!((status, &booking["surge_multiplier"]), (201, &json!(1.2)), "{booking}");
 
     let ida = rider(at, "ida").await;
-    let keyed = [("x-user-id", ida.as_str()), ("idempotency-key", "an answer that is lost")];
-    let repeated = || insist(at, "POST", "/v1/bookings", &keyed, wish(40.7501, -73.98));
+    let keyed = [("x-user-id", ida.as_str()), ("idempotency-key", "a response that is lost")];
+    let repeated = || insist(at, "POST", "/v1/bookings", &keyed, new_booking(40.7501, -73.98));
     let (status, refused) = repeated().await;
     assert_eq!((status, &refused["quote"]["surge"]), (409, &json!(1.2)), "{refused}");
 

@@ -1,7 +1,7 @@
-//! Tests that each mistake that can be planted is detected. It needs the feature `plant`, and takes
+//! Tests that each seeded bug is detected. It needs the feature `seeded-bugs`, and takes
 //! too long for CI:
 //!
-//!     cargo t-sim --features plant --test it planted -- --nocapture
+//!     cargo t-sim --features seeded-bugs --test it seeded_bug -- --nocapture
 
 use std::process::Command;
 
@@ -9,9 +9,9 @@ use std::process::Command;
 const WITHIN: &str = "1..40";
 
 #[test]
-fn each_planted_mistake_is_found_by_a_storm_that_finds_nothing_without_it() {
+fn each_seeded_bug_is_found_by_a_run_that_finds_nothing_without_it() {
     let command = env!("CARGO_BIN_EXE_sim-cluster");
-    let told = Command::new(command).args(["--plant", "all", "--seeds", WITHIN]).output();
+    let told = Command::new(command).args(["--seeded-bug", "all", "--seeds", WITHIN]).output();
     let told = told.expect("the command runs");
     let text = String::from_utf8_lossy(&told.stdout);
     println!("{text}");

@@ -1,8 +1,9 @@
-//! Scripts for notifications: the commands of `payment`, and the notices that follow from each.
+//! Scripts for notifications: the commands of `payment`, and the notifications that follow from
+//! each.
 
 use super::names::shorten;
 use super::payment::Stage;
-use actors::notifications::{Draft, Records, Source, notices, sources};
+use actors::notifications::{Draft, Records, Source, notifications, sources};
 use proto::codec;
 use proto::machine::Applied;
 use proto::record::Key;
@@ -18,7 +19,7 @@ pub(crate) fn interpret(lines: &[&str]) -> Vec<Vec<String>> {
     lines.iter().map(step).collect()
 }
 
-/// Returns the notices after a command, or its refusal.
+/// Returns the notifications after a command, or its refusal.
 fn tell(stage: &Stage, applied: &Applied) -> Vec<String> {
     let outcome: Outcome = codec::decode(&applied.outcome).unwrap();
     if let Err(code) = outcome {
@@ -27,7 +28,9 @@ fn tell(stage: &Stage, applied: &Applied) -> Vec<String> {
     let events = applied.events.iter().map(|event| codec::decode(event).unwrap());
     let events: Vec<Event> = events.collect();
     let told = sources(&events).into_iter();
-    told.flat_map(|(n, source)| notices(&events[n], &records(stage, source))).map(brief).collect()
+    told.flat_map(|(n, source)| notifications(&events[n], &records(stage, source)))
+        .map(brief)
+        .collect()
 }
 
 fn records(stage: &Stage, source: Source) -> Records {
@@ -42,13 +45,13 @@ fn records(stage: &Stage, source: Source) -> Records {
     }
 }
 
-/// Formats a notice in one line.
+/// Formats a notification in one line.
 fn brief(draft: Draft) -> String {
-    let Draft { to, way, message, values, valid_ms, topic, if_away, .. } = draft;
+    let Draft { to, medium, message, values, valid_ms, topic, if_away, .. } = draft;
     assert!(values.keys().copied().eq(message.values().iter().copied()), "{message:?} {values:?}");
     let away = if if_away { " if away" } else { "" };
     let topic = topic.map_or(String::new(), |topic| format!(", topic {topic}"));
     let valid_s = valid_ms / 1_000;
     let name = message.name();
-    shorten(format!("{way:?} to {to}{away}, {valid_s} s{topic}: {name} {values:?}"))
+    shorten(format!("{medium:?} to {to}{away}, {valid_s} s{topic}: {name} {values:?}"))
 }

@@ -1,0 +1,128 @@
+//! The network of the clients. It carries the requests of the shipped client over turmoil's streams,
+//! and checks every response on the way. Each request has a connection of its own, so HTTP/1.1 takes
+//! only a few lines.
+
+use crate::invariants::Violation;
+use crate::invariants::responses::{self, Said};
+use crate::world::libc_overrides;
+use api::client::{NoResponse, Stream, Transport};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use http::{Request, Response};
+use parking_lot::Mutex;
+use serde_json::Value;
+use sim_harness::clients::network::{Connection, Network};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use turmoil::net::TcpStream;
+
+/// What all clients of a run have sent and received.
+#[derive(Debug, Default)]
+pub struct Traffic {
+    /// Number of successful requests.
+    pub ok: u64,
+    /// Number of requests that were finally refused.
+    pub rejected: u64,
+    /// Number of tries that asked for a retry or got no response.
+    pub retries: u64,
+    /// Responses that asked for a retry, with their times.
+    pub told_to: Vec<(Duration, String)>,
+    /// Responses that no node may give.
+    pub violations: Vec<Violation>,
+    /// Whether clients use another region than at first.
+    pub have_moved: bool,
+}
+
+/// The transport of clients.
+#[derive(Debug, Clone, Default)]
+pub struct ClientNetwork {
+    pub traffic: Arc<Mutex<Traffic>>,
+    /// Set for honest riders and drivers, who may get few refusals. It says whether drivers may
+    /// accept next rides.
+    pub honest: Option<bool>,
+}
+
+impl ClientNetwork {
+    /// Sends a request once, and checks its response.
+    pub async fn exchange(
+        &self,
+        request: Request<Bytes>,
+    ) -> Result<(Response<Bytes>, Said), NoResponse> {
+        let name = format!("{} {}", request.method(), request.uri());
+        let path = (request.method() == "POST").then(|| request.uri().path().to_owned());
+        let response = exchange(request).await?;
+        let is_problem = !response.status().is_success();
+        let problem = is_problem.then(|| serde_json::from_slice(response.body()).ok()).flatten();
+        let problem: Value = problem.unwrap_or_default();
+        let mut traffic = self.traffic.lock();
+        let said = responses::said(&name, response.status().as_u16(), &problem);
+        let said = said.map_err(|odd| traffic.violations.push(odd)).unwrap_or(Said::Retry);
+        traffic.ok += u64::from(said == Said::Ok);
+        if let (Said::Rejected, Some(next_rides), Some(path)) = (said, self.honest, path) {
+            let odd = responses::of_honest_client(&path, &problem, next_rides, traffic.have_moved);
+            traffic.violations.extend(odd);
+        }
+        Ok((response, said))
+    }
+}
+
+impl Transport for ClientNetwork {
+    fn send(&self, request: Request<Bytes>) -> BoxFuture<'_, Result<Response<Stream>, NoResponse>> {
+        Box::pin(async move {
+            let name = format!("{} {}", request.method(), request.uri());
+            // It is taken back after a final response, so that a try that times out counts too.
+            self.traffic.lock().retries += 1;
+            let (response, said) = self.exchange(request).await?;
+            let mut traffic = self.traffic.lock();
+            if said == Said::Retry {
+                let told = format!("{name}: {}", String::from_utf8_lossy(response.body()));
+                tracing::debug!(told, "retrying");
+                traffic.told_to.push((libc_overrides::now(), told));
+            } else {
+                traffic.retries -= 1;
+                traffic.rejected += u64::from(said == Said::Rejected);
+            }
+            Ok(response.map(|body| Stream::new(futures_util::stream::iter([Ok(body)]))))
+        })
+    }
+}
+
+impl Network for ClientNetwork {
+    fn transport(self: Arc<Self>) -> Option<Arc<dyn Transport>> {
+        Some(self)
+    }
+    fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Connection>>> {
+        Box::pin(async move { Ok(Box::new(TcpStream::connect(to).await?) as Box<dyn Connection>) })
+    }
+}
+
+/// Sends a request to the address in its URI, and reads the whole response.
+pub async fn exchange(request: Request<Bytes>) -> Result<Response<Bytes>, NoResponse> {
+    let (parts, body) = request.into_parts();
+    let host = parts.uri.authority().and_then(|host| host.as_str().parse::<SocketAddr>().ok());
+    let (host, path) = host.zip(parts.uri.path_and_query()).ok_or(NoResponse::Nowhere)?;
+    let mut head =
+        format!("{} {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n", parts.method);
+    for (name, value) in &parts.headers {
+        head += &format!("{name}: {}\r\n", value.to_str().unwrap_or_default());
+    }
+    head += &format!("content-length: {}\r\n\r\n", body.len());
+    let mut stream = TcpStream::connect(host).await.map_err(|_| NoResponse::NoConnection)?;
+    stream.write_all(&[head.as_bytes(), &body].concat()).await.map_err(|_| NoResponse::Lost)?;
+    let mut text = String::new();
+    stream.read_to_string(&mut text).await.map_err(|_| NoResponse::Lost)?;
+    parse(&text).ok_or(NoResponse::Lost)
+}
+
+/// Parses a response. `None` if it is incomplete.
+fn parse(text: &str) -> Option<Response<Bytes>> {
+    let (head, body) = text.split_once("\r\n\r\n")?;
+    let start = Response::builder().status(head.split(' ').nth(1)?);
+    let headers = head.lines().skip(1).filter_map(|line| line.split_once(": "));
+    let response = headers.fold(start, |response, (name, value)| response.header(name, value));
+    let response = response.body(Bytes::from(body.to_owned())).ok()?;
+    (*response.headers().get("content-length")? == body.len().to_string()).then_some(response)
+}

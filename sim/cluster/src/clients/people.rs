@@ -1,0 +1,152 @@
+//! The riders and drivers of a run. They are those of the demo and of chaos
+//! ([`sim_harness::clients::population`]), in a town of 600 m where a ride takes a few seconds.
+
+use super::network::ClientNetwork;
+use super::office::home_of;
+use super::phone::{Lines, Party, get_once};
+use super::{CORNER, City, Workload, id, settled};
+use crate::plan::schedule::Schedule;
+use crate::world::clock::TrueClock;
+use crate::world::nodes::Cluster;
+use proto::{DriverId, Point, RiderId};
+use serde_json::json;
+use sim_harness::city::Request;
+use sim_harness::city::pace::CityMs;
+use sim_harness::city::travel::Routes;
+use sim_harness::clients::context::Habits;
+use sim_harness::clients::counters::ClientCounters;
+use sim_harness::clients::payments::PaymentProvider;
+use sim_harness::clients::population::{Population, Setup};
+use sim_harness::history::{History, Operation};
+use sim_harness::random::SeededRng;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// Bookings of each rider in a quiet city, one after the other.
+pub const RIDES: usize = 2;
+/// In one of this many runs with faults, drivers are slow. A cluster that takes busy drivers for free
+/// ones then has time to show it.
+const SLOW_IN: u64 = 5;
+
+/// Creates the riders and drivers for a plan.
+pub(super) fn population(
+    (seed, plan, workload): (u64, &Schedule, Workload),
+    (lines, cluster): (&Lines, &Cluster),
+    history: Arc<History>,
+    counters: Arc<ClientCounters>,
+) -> Population {
+    let quiet = Habits {
+        think_ms: (100, 1_500),
+        acceptance: 0.7,
+        declines_once: true,
+        boarding_ms: 150,
+        ping_ms: 500,
+        reads_price_ms: 2_000,
+        payment_trouble_one_in: 4,
+        silence_max: Duration::from_secs(4),
+        ..Habits::usual(1.0)
+    };
+    let habits = match workload {
+        Workload::Quiet => quiet,
+        Workload::Chaotic | Workload::Rush => Habits {
+            think_ms: (50, 900),
+            acceptance: 0.88,
+            declines_once: false,
+            ignoring: 0.08,
+            driver_cancels: 0.08,
+            rider_cancels: 0.2,
+            ..quiet
+        },
+    };
+    // Slow cars leave time for a change of the driver, for a next ride, or for the loss of a region.
+    let is_slow = plan.changes || plan.nexts || plan.regions > 1 || seed.is_multiple_of(SLOW_IN);
+    let speed_mps = if is_slow && workload == Workload::Chaotic { 170.0 } else { 600.0 };
+    let setup = Setup {
+        seed,
+        addresses: lines.addresses.clone(),
+        network: Arc::new(ClientNetwork { honest: Some(plan.nexts), ..lines.network.clone() }),
+        clock: Arc::new(TrueClock),
+        history,
+        counters,
+        habits,
+        routes: Routes::straight(speed_mps, 1.0),
+        try_ms: lines.rules.try_ms(),
+        provider: cluster
+            .provider()
+            .map(|provider| Arc::clone(provider) as Arc<dyn PaymentProvider>),
+        loses_region: plan.regions > 1,
+    };
+    Population::new(setup).expect("it has a transport")
+}
+
+/// Returns a random place at most 300 m north or south, and east or west, of [`CORNER`].
+fn point(rng: &mut SeededRng) -> Point {
+    // A hundred-thousandth of a degree is about a metre.
+    let mut near = |degrees: f64| degrees + (rng.below(600) as f64 - 300.0) / 100_000.0;
+    Point::from_degrees(near(CORNER.0), near(CORNER.1)).expect("a place on earth")
+}
+
+/// Lets riders pay by card and in cash, and waits until all nodes know it.
+pub(super) async fn accept_payments(city: &City) {
+    let mut phone = city.phone("treasurer");
+    let policy = settled("reading the policy", phone.get("/v1/policy").await);
+    let set = json!({ "payment_methods": ["CARD", "CASH"] });
+    let change = json!({ "version": policy["version"], "set": set });
+    settled("accepting cards", phone.send("PATCH", "/v1/policy", change).await);
+    for node in city.cluster.running() {
+        super::until("a node accepts cards", async || {
+            let (_, view) = get_once(node, "/v1/policy").await.ok()?;
+            (view["policy"]["payment_methods"] == set["payment_methods"]).then_some(())
+        })
+        .await;
+    }
+}
+
+/// Registers a driver and lets them work until this task is aborted. Every other one has no
+/// WebSocket, except in a rush hour.
+pub(super) async fn drive(city: Rc<City>, n: usize) {
+    let name = format!("driver {n}");
+    let mut phone = city.phone(&name);
+    let mut body = json!({
+        "name": name, "external_id": name, "kyc_verified": true,
+        "vehicle": { "type": "SEDAN", "seats": 4, "capabilities": [], "plate": format!("{n}") },
+    });
+    if city.plan.office {
+        body["city_id"] = json!(home_of(n));
+    }
+    let me: DriverId = id(&city.register(&mut phone, "/v1/drivers", body).await, "driver_id");
+    phone.sign_in(Party::Driver(me.to_string()));
+    city.history.note(Operation::DriverAcked { driver: me });
+    settled("going online", phone.post(&format!("/v1/drivers/{me}/online"), json!({})).await);
+    let polls = n % 2 == 1 && city.workload != Workload::Rush;
+    let mut tasks = JoinSet::new();
+    city.people.drive(me, point(&mut SeededRng::of(city.seed, &name)), polls, &mut tasks);
+    while let Some(ended) = tasks.join_next().await {
+        ended.expect("no task of a driver panics");
+    }
+}
+
+/// Runs a rider until the city closes. In a quiet city, until their last booking ends.
+pub(super) async fn ride(city: Rc<City>, n: usize) {
+    let name = format!("rider {n}");
+    let body = json!({ "name": name, "external_id": name });
+    let me: RiderId =
+        id(&city.register(&mut city.phone(&name), "/v1/riders", body).await, "rider_id");
+    let mut rng = SeededRng::of(city.seed, &name);
+    city.people.save_card(me, &mut rng).await.expect("a card is saved");
+    for rides in 0.. {
+        let is_over = match city.workload {
+            Workload::Quiet => rides == RIDES,
+            Workload::Chaotic | Workload::Rush => city.is_closing(),
+        };
+        if is_over {
+            return;
+        }
+        sleep(rng.ms(200..2_500)).await;
+        let request = Request { at: CityMs(0), pickup: point(&mut rng), dropoff: point(&mut rng) };
+        city.people.ride(me, request, rng.fork()).await;
+    }
+}
