@@ -116,9 +116,9 @@ pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &RegionTrip, now: WallMs)
         RegionTrip::Over(_) => Step::Finish { delete: others(None) },
         RegionTrip::UnderWay(ours) => {
             let is_news = |key: &BackupKey| !key.over && !ours.has(&key.version);
-            let requests =
+            let needs_copies =
                 live.is_empty() || !ended.is_empty() || live.iter().any(|key| is_news(key));
-            if requests && phone.values.is_none() {
+            if needs_copies && phone.values.is_none() {
                 return Step::Get;
             }
             if let Some(from) = latest(&|key| key.over) {

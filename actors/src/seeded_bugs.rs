@@ -1,11 +1,11 @@
-//! Seeded bugs: known mistakes that a test build makes on purpose, to prove that the checkers
-//! find them. Without the feature `seeded-bugs`, [`SeededBugs::make`] is always false, and the
+//! Seeded bugs: known bugs that a test build makes on purpose, to prove that the checkers
+//! find them. Without the feature `seeded-bugs`, [`SeededBugs::has`] is always false, and the
 //! compiler removes the code behind it.
 
 /// A seeded bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeededBug {
-    /// The offer timer frees a driver that has accepted. This is the classic mistake of a lock with
+    /// The offer timer frees a driver that has accepted. This is the classic bug of a lock with
     /// a time limit.
     TtlFreesTaken,
     /// A release frees the driver from any offer, not only from the one that it names.
@@ -17,7 +17,7 @@ pub enum SeededBug {
     /// A booking orders its offers by a hash that differs between replicas.
     HashOrder,
     /// A payment intent is confirmed before its reference is committed. Each try has another
-    /// idempotency key, because the same key would return the same intent and hide the mistake.
+    /// idempotency key, because the same key would return the same intent and hide the bug.
     ConfirmBeforeCommit,
     /// A refund is repeated without a look-up, with another idempotency key.
     RefundWithoutLookUp,
@@ -76,11 +76,11 @@ impl SeededBugs {
         ("sos-ack-before-sync", SeededBug::SosAckBeforeSync),
         ("sos-close-ignores-taps", SeededBug::SosCloseIgnoresTaps),
         ("sos-no-takeover", SeededBug::SosNoTakeover),
-        ("cursor-without-answer", SeededBug::CursorWithoutResponse),
+        ("cursor-without-response", SeededBug::CursorWithoutResponse),
         ("phone-wins", SeededBug::PhoneWins),
         ("refusal-not-stored", SeededBug::RefusalNotStored),
         ("restore-revives", SeededBug::RestoreRevives),
-        ("notices-twice", SeededBug::NotificationsTwice),
+        ("notifications-twice", SeededBug::NotificationsTwice),
         ("view-shows-moved", SeededBug::ViewShowsMoved),
         ("no-top-speed", SeededBug::NoTopSpeed),
         ("earnings-not-held", SeededBug::EarningsNotHeld),
@@ -103,12 +103,12 @@ impl SeededBugs {
         }
     }
 
-    /// Returns true if the mistake should be made.
+    /// Returns true if the bug should be made.
     #[cfg(feature = "seeded-bugs")]
     pub fn has(self, bug: SeededBug) -> bool {
         self.0 == Some(bug)
     }
-    /// Returns true if the mistake should be made.
+    /// Returns true if the bug should be made.
     #[cfg(not(feature = "seeded-bugs"))]
     pub const fn has(self, _: SeededBug) -> bool {
         false

@@ -42,7 +42,6 @@ pub type IsOwn = fn(&Response) -> bool;
 /// A response, maybe of a proxy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Response {
-    /// The HTTP status.
     pub status: u16,
     /// The body. Null if it is not JSON, is too long, or got lost.
     pub json: Value,

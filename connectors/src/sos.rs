@@ -1,8 +1,7 @@
 //! The adapter for dispatch centres with an HTTP interface, and for other systems that take the
 //! same requests. Most centres need a gateway that translates them.
 
-use crate::http_client;
-use crate::http_client::Caller;
+use crate::http_client::{self, Caller};
 use crate::notifications::{Channel, Delivered, Failed, Notification, http};
 use crate::secret::Secret;
 use futures_util::future::BoxFuture;

@@ -101,7 +101,6 @@ pub struct Parts {
     pub facts: Facts,
     /// The configuration that applies on all nodes.
     pub documents: Documents,
-    /// Estimates driving times.
     pub eta: Arc<dyn Eta>,
     /// The streets of the city, if the node has them.
     pub roads: Option<Arc<Roads>>,
@@ -122,7 +121,6 @@ pub struct Parts {
     /// The event streams of riders and drivers at this node.
     pub streams: Arc<Streams>,
     pub clock: Arc<dyn Clock>,
-    /// The source of random numbers.
     pub rng: Arc<dyn RandomSource>,
     /// Counters and histograms.
     pub metrics: Arc<Metrics>,
@@ -155,6 +153,6 @@ pub struct Parts {
     pub rates: Rates,
     /// One permit for each request in progress.
     pub in_flight: Semaphore,
-    /// Deliberate faults. None are set outside tests.
+    /// None are set outside tests.
     pub seeded_bugs: SeededBugs,
 }

@@ -253,6 +253,7 @@ impl Refusal {
 /// A refusal as received. A newer build may send a code that this one does not know. If that made
 /// the reply unreadable, the connection would end, with all other calls on it.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(Serialize))]
 struct ReceivedRefusal {
     /// The position in [`Code::ALL`].
     code: u32,
@@ -280,7 +281,7 @@ impl From<Code> for Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{NodeId, codec};
+    use crate::codec;
     use std::collections::BTreeSet;
 
     #[test]
@@ -310,7 +311,8 @@ mod tests {
     #[test]
     fn a_refusal_of_a_newer_build_is_read_although_its_code_is_unknown() {
         let received = |code: u32, retry_after_ms: Option<u32>| {
-            let sent = (code, "why", None::<NodeId>, None::<RegionId>, retry_after_ms);
+            let detail = "why".to_owned();
+            let sent = ReceivedRefusal { code, detail, owner: None, region: None, retry_after_ms };
             codec::decode::<Refusal>(&codec::encode(&sent)).unwrap().code
         };
         assert_eq!(received(u32::MAX, None), Code::BadPeer);

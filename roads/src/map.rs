@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_invented_town_is_the_same_for_the_same_dice() {
+    fn the_invented_town_is_the_same_for_the_same_seed() {
         let town = |seed| Map::invented(8, &mut ChaCha8Rng::seed_from_u64(seed));
         assert_eq!(town(1), town(1));
         assert_ne!(town(1), town(2));

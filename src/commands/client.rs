@@ -124,7 +124,7 @@ enum Command {
         #[arg(long, value_parser = args::rider)]
         rider: RiderId,
         #[command(flatten)]
-        new_booking: BookingArgs,
+        booking: BookingArgs,
         #[command(flatten)]
         keyed: Keyed,
     },

@@ -22,7 +22,6 @@ use sim_harness::sos::centre::{CentreArgs, run_centre};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::process::ExitCode;
-use std::sync::Arc;
 use texts::{accepted, brief, details, table};
 
 /// How long `raise` waits for the list of listeners, in milliseconds. The nodes of --node are as
@@ -215,7 +214,7 @@ async fn run(SosArgs { command, reaching }: SosArgs) -> Result<String, CommandEr
         }
         #[cfg(feature = "tools")]
         SosCommand::Centre(args) => {
-            let Err(error) = run_centre(args, Arc::new(context.clock.clone())).await;
+            let Err(error) = run_centre(args, std::sync::Arc::new(context.clock.clone())).await;
             Err(CommandError::Sentence(error.to_string()))
         }
     }

@@ -87,8 +87,8 @@ async fn requested(cluster: &Cluster) -> u64 {
     let mut sum = 0;
     for node in cluster.running() {
         let metrics = cluster.get(node, "/metrics").await.expect(200);
-        let requests = "hansom_asks_total{ask=\"GetMapView\"";
-        let lines = metrics.text.lines().filter(|line| line.starts_with(requests));
+        let series = "hansom_asks_total{ask=\"GetMapView\"";
+        let lines = metrics.text.lines().filter(|line| line.starts_with(series));
         let counts = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
         sum += counts.sum::<u64>();
     }

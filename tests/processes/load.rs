@@ -17,7 +17,7 @@ pub(crate) const CLIENTS: usize = 4;
 const PACE: Duration = Duration::from_millis(80);
 /// Every fifth rider of a client also books. No driver is on duty, so a booking searches for a
 /// minute.
-const ACCOUNTS: usize = 5;
+const BOOKS_ONE_IN: usize = 5;
 /// Pause before a request is repeated at another node.
 const AGAIN: Duration = Duration::from_millis(20);
 /// Timeout of a request. A node that does not respond was killed.
@@ -109,7 +109,7 @@ impl Load {
                         .key("book");
                     request.json(&booking_body(SQUARE))
                 };
-                if n % ACCOUNTS == 0 { Some(self.insist(client + n, book).await) } else { None }
+                if n % BOOKS_ONE_IN == 0 { Some(self.insist(client + n, book).await) } else { None }
             };
             let booking = booking.await;
             self.acked.borrow_mut().push(Acked { name, rider, booking });

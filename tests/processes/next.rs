@@ -52,7 +52,7 @@ async fn cancel(cluster: &Cluster, rider: &str, booking: &str) {
     cluster.post(&path, By::Rider(rider), &body).await.expect(200);
 }
 
-async fn requested(flags: &[&str]) -> Offered {
+async fn offer_next_ride(flags: &[&str]) -> Offered {
     let cluster = Cluster::start(3, flags).await;
     let ada = cluster.rider_at(3, "ada").await;
     let cal = cluster.rider_at(3, "cal").await;
@@ -138,61 +138,61 @@ impl Offered {
 
 #[tokio::test]
 async fn a_next_ride_survives_the_death_of_the_bookings_node_during_the_current_ride() {
-    let mut requested = requested(PATIENT).await;
-    requested.promised().await;
-    requested.cluster.kill(ITS);
-    requested.goes_on().await;
+    let mut setup = offer_next_ride(PATIENT).await;
+    setup.promised().await;
+    setup.cluster.kill(ITS);
+    setup.goes_on().await;
 }
 
 #[tokio::test]
 async fn a_next_ride_survives_the_death_of_the_drivers_node_during_the_current_ride() {
-    let mut requested = requested(PATIENT).await;
-    requested.promised().await;
-    requested.cluster.kill(BUSY_DRIVERS_NODE);
-    requested.goes_on().await;
+    let mut setup = offer_next_ride(PATIENT).await;
+    setup.promised().await;
+    setup.cluster.kill(BUSY_DRIVERS_NODE);
+    setup.goes_on().await;
 }
 
 #[tokio::test]
 async fn a_rider_who_cancels_frees_the_driver_of_the_next_ride_and_the_phone_is_told() {
-    let requested = requested(PATIENT).await;
-    let mut phone = Phone::open(&requested.cluster, 3, &requested.busy).await;
+    let setup = offer_next_ride(PATIENT).await;
+    let mut phone = Phone::open(&setup.cluster, 3, &setup.busy).await;
     let shown = phone.wait_for("next_offer").await;
-    let offer = &requested.offer["offer_id"];
+    let offer = &setup.offer["offer_id"];
     assert_eq!((&shown["offer_id"], &shown["accepted"]), (offer, &json!(false)));
-    requested.promised().await;
-    cancel(&requested.cluster, &requested.bob, &requested.booking).await;
+    setup.promised().await;
+    cancel(&setup.cluster, &setup.bob, &setup.booking).await;
     let ended = phone.wait_for("offer_ended").await;
     assert_eq!((&ended["offer_id"], &ended["reason"]), (offer, &json!("WITHDRAWN")));
-    requested.cluster.becomes(&requested.driver(), "next_booking_id", Value::Null).await;
-    requested.accept().await.expect(202);
-    requested.cluster.step(&requested.busy, &requested.trip, &["end"]).await;
-    requested.cluster.becomes(&requested.driver(), "can_accept_bookings", true).await;
+    setup.cluster.becomes(&setup.driver(), "next_booking_id", Value::Null).await;
+    setup.accept().await.expect(202);
+    setup.cluster.step(&setup.busy, &setup.trip, &["end"]).await;
+    setup.cluster.becomes(&setup.driver(), "can_accept_bookings", true).await;
 }
 
 #[tokio::test]
 async fn a_booking_whose_driver_does_not_come_in_time_looks_on() {
-    let requested = requested(IMPATIENT).await;
-    requested.accept().await.expect(202);
-    requested.looks_on().await;
+    let setup = offer_next_ride(IMPATIENT).await;
+    setup.accept().await.expect(202);
+    setup.looks_on().await;
 }
 
 #[tokio::test]
 async fn a_driver_may_give_up_a_next_ride_and_the_booking_searches_again() {
-    let requested = requested(PATIENT).await;
-    requested.promised().await;
-    let path = format!("/v1/offers/{}/decline", requested.offer["offer_id"].as_str().unwrap());
-    requested.cluster.post(&path, By::Driver(&requested.busy), &json!({})).await.expect(200);
-    requested.looks_on().await;
+    let setup = offer_next_ride(PATIENT).await;
+    setup.promised().await;
+    let path = format!("/v1/offers/{}/decline", setup.offer["offer_id"].as_str().unwrap());
+    setup.cluster.post(&path, By::Driver(&setup.busy), &json!({})).await.expect(200);
+    setup.looks_on().await;
 }
 
 #[tokio::test]
 async fn a_driver_who_loses_the_verification_completes_the_current_ride_only() {
-    let requested = requested(PATIENT).await;
-    requested.promised().await;
-    let Offered { cluster, busy, trip, .. } = &requested;
-    let unverify = cluster.request(cluster.any(), &format!("DELETE {}/kyc", requested.driver()));
+    let setup = offer_next_ride(PATIENT).await;
+    setup.promised().await;
+    let Offered { cluster, busy, trip, .. } = &setup;
+    let unverify = cluster.request(cluster.any(), &format!("DELETE {}/kyc", setup.driver()));
     unverify.send().await.expect(200);
-    cluster.becomes(&requested.driver(), "next_booking_id", Value::Null).await;
+    cluster.becomes(&setup.driver(), "next_booking_id", Value::Null).await;
     cluster.step(busy, trip, &["end"]).await;
-    cluster.becomes(&requested.driver(), "status", "offline").await;
+    cluster.becomes(&setup.driver(), "status", "offline").await;
 }

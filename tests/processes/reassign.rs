@@ -35,7 +35,7 @@ struct Offered {
     offer: Value,
 }
 
-async fn requested() -> Offered {
+async fn offer_to_better_driver() -> Offered {
     let cluster = Cluster::start(3, FLAGS).await;
     let rider = cluster.rider_at(HOME, "ada").await;
     let far = cluster.free_driver_at(1, "dee", north_of(SQUARE, FAR_M)).await;
@@ -83,15 +83,15 @@ impl Offered {
 
 #[tokio::test]
 async fn a_booking_changes_to_a_nearer_driver_and_both_phones_are_told() {
-    let requested = requested().await;
-    let mut phone = Phone::open(&requested.cluster, 1, &requested.far).await;
-    let mut stream = Follower::open(&requested.cluster, 3, &requested.booking, None).await;
+    let offered = offer_to_better_driver().await;
+    let mut phone = Phone::open(&offered.cluster, 1, &offered.far).await;
+    let mut stream = Follower::open(&offered.cluster, 3, &offered.booking, None).await;
     stream.until("booking SNAPSHOT").await;
-    let trip = requested.accept().await.expect(201).text("trip_id");
+    let trip = offered.accept().await.expect(201).text("trip_id");
     let told = stream.until("booking REASSIGNED").await;
     assert_eq!(
         (&told.data["driver_id"], &told.data["trip_id"]),
-        (&json!(requested.near), &json!(trip)),
+        (&json!(offered.near), &json!(trip)),
         "{told:?}"
     );
     stream.until("trip DRIVER_ASSIGNED").await;
@@ -106,36 +106,36 @@ async fn a_booking_changes_to_a_nearer_driver_and_both_phones_are_told() {
     };
     assert_eq!(
         (&told["trip_id"], &told["by"], &told["reason"]),
-        (&json!(requested.trip), &json!("SYSTEM"), &json!("REASSIGNED"))
+        (&json!(offered.trip), &json!("SYSTEM"), &json!("REASSIGNED"))
     );
     // The booking keeps this trip until the ride is completed.
-    requested.has_changed_to(&trip).await;
+    offered.has_changed_to(&trip).await;
 }
 
 #[tokio::test]
 async fn the_change_is_made_though_its_node_dies_before_it_has_decided() {
-    let mut requested = requested().await;
-    requested.cluster.kill(HOME);
-    let trip = requested.accept().await.expect(201).text("trip_id");
-    requested.has_changed_to(&trip).await;
+    let mut offered = offer_to_better_driver().await;
+    offered.cluster.kill(HOME);
+    let trip = offered.accept().await.expect(201).text("trip_id");
+    offered.has_changed_to(&trip).await;
 }
 
 #[tokio::test]
 async fn the_change_is_finished_though_its_node_dies_when_it_has_decided() {
-    let mut requested = requested().await;
-    let trip = requested.accept().await.expect(201).text("trip_id");
-    requested.cluster.kill(HOME);
-    requested.has_changed_to(&trip).await;
+    let mut offered = offer_to_better_driver().await;
+    let trip = offered.accept().await.expect(201).text("trip_id");
+    offered.cluster.kill(HOME);
+    offered.has_changed_to(&trip).await;
 }
 
 #[tokio::test]
 async fn a_driver_who_has_arrived_keeps_the_rider() {
-    let requested = requested().await;
-    requested.cluster.step(&requested.far, &requested.trip, &["arrive"]).await;
+    let offered = offer_to_better_driver().await;
+    offered.cluster.step(&offered.far, &offered.trip, &["arrive"]).await;
     // The offer is either withdrawn at once, or the accept is refused.
-    let refused = requested.accept().await;
+    let refused = offered.accept().await;
     assert!([409, 410].contains(&refused.status), "{}", refused.text);
-    let Offered { cluster, booking, far, trip, near, .. } = requested;
+    let Offered { cluster, booking, far, trip, near, .. } = offered;
     let path = format!("/v1/bookings/{booking}");
     let kept = cluster.get(cluster.any(), &path).await.expect(200).json;
     assert_eq!((&kept["driver_id"], &kept["trip_id"]), (&json!(far), &json!(trip)));

@@ -100,8 +100,8 @@ impl Machine {
         let trip = ours.clone();
         let moved = EventKind::TripMoved { from: Some(from), to, by };
         effects.changed(Key::Trip(trip.id), (from != to).then_some(moved).into_iter().collect());
-        let requests = |booking: &Booking| booking::pending(booking).next().is_some();
-        if self.bookings.get(&trip.booking).is_some_and(requests) {
+        let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
+        if self.bookings.get(&trip.booking).is_some_and(has_pending) {
             self.on_booking(at, trip.booking, effects, |booking, events| {
                 booking::follow(booking, to, by, "", events);
                 Ok(())

@@ -1,4 +1,4 @@
-//! The change that each command makes. A short one is here, with the call of the register that
+//! The change that each command makes. A short one is here, with the call of the core that
 //! evaluates its guards. A longer one is in the module of its subject, beside this one.
 
 use super::{Effects, Machine};

@@ -1,4 +1,4 @@
-//! Invariants between the registers.
+//! Invariants between the records.
 
 use super::Machine;
 use crate::rides::booking::{self, reassign};
@@ -10,7 +10,7 @@ use proto::{PaymentId, Slot};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Machine {
-    /// Asserts the invariants between the registers, after every command.
+    /// Asserts the invariants between the records, after every command.
     ///
     /// # Panics
     /// If one is violated. That is a bug, never a client's mistake.
@@ -44,10 +44,10 @@ impl Machine {
                 let created = &self.trips[&trip];
                 assert_eq!((created.booking, created.driver), (booking.id, driver), "{booking:?}");
                 assert!(!created.state.is_over(), "{trip} is over, but its booking is not");
-                let requests = pending > 0;
+                let has_pending = pending > 0;
                 assert!(pending <= 1, "{booking:?} has several pending offers");
                 assert!(
-                    !requests || created.state == TripState::Assigned,
+                    !has_pending || created.state == TripState::Assigned,
                     "{booking:?} still asks"
                 );
             }

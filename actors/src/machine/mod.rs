@@ -1,6 +1,6 @@
 //! The replicated state of a partition: its riders, drivers, bookings and trips.
 //!
-//! This module is the one place where a command becomes a change. Each register evaluates its own
+//! This module is the one place where a command becomes a change. Each core evaluates its own
 //! guards. This module only finds the entities, keeps related ones consistent, and returns the
 //! changed keys to the ledger.
 //!
@@ -81,14 +81,14 @@ struct Effects {
 }
 
 impl Effects {
-    fn changed(&mut self, subject: Key, what: Vec<EventKind>) {
+    fn changed(&mut self, subject: Key, events: Vec<EventKind>) {
         self.changed.insert(subject);
-        self.events.extend(what.into_iter().map(|what| Event { subject, what }));
+        self.events.extend(events.into_iter().map(|what| Event { subject, what }));
     }
 }
 
 impl Machine {
-    /// Returns an empty partition that makes the given mistakes. Only tests pass any.
+    /// Returns an empty partition that makes the given bugs. Only tests pass any.
     pub fn with_seeded_bugs(seeded_bugs: SeededBugs) -> Self {
         Self { seeded_bugs, ..Self::default() }
     }
@@ -220,8 +220,8 @@ impl Machine {
                 // An assigned booking with a pending offer waits for the response of the other
                 // driver. A promised booking waits for its driver, but only for a limited time.
                 let promised = matches!(booking.state, BookingState::Promised { .. });
-                let requests = booking::pending(booking).next().is_some();
-                booking.state.is_searching() || promised || requests
+                let has_pending = booking::pending(booking).next().is_some();
+                booking.state.is_searching() || promised || has_pending
             }),
             // The leader adds live positions to the distance of a trip that is under way.
             Key::Trip(id) => self.trips.get(&id).is_some_and(|trip| {

@@ -2,8 +2,7 @@
 //! it: the rider's debts, and the accounts of the slot.
 
 use super::{Effects, Machine};
-use crate::payments::accounts;
-use crate::payments::accounts::Posting;
+use crate::payments::accounts::{self, Posting};
 use crate::payments::{earnings, payment};
 use crate::rides::driver;
 use crate::seeded_bugs::SeededBug;

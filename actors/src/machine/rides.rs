@@ -137,8 +137,8 @@ impl Machine {
         if ended || matches!(step, TripStep::Cash { .. }) {
             self.open_payment(at, &trip, effects);
         }
-        let requests = |booking: &Booking| booking::pending(booking).next().is_some();
-        if !ended && !self.bookings.get(&trip.booking).is_some_and(requests) {
+        let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
+        if !ended && !self.bookings.get(&trip.booking).is_some_and(has_pending) {
             return Ok(Entity::Trip(Box::new(trip)));
         }
         let why = trip.transitions.last().map_or(String::new(), |last| last.reason.clone());
@@ -241,8 +241,8 @@ impl Machine {
     }
 }
 
-/// The mistake that [`SeededBug::HashOrder`] injects.
-#[expect(clippy::disallowed_types, reason = "the injected mistake needs a random order")]
+/// The bug that [`SeededBug::HashOrder`] injects.
+#[expect(clippy::disallowed_types, reason = "the bug needs a random order")]
 fn in_hash_order(booking: &mut Booking) {
     use std::hash::BuildHasher;
     let state = std::hash::RandomState::new();

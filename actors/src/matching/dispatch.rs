@@ -254,10 +254,10 @@ impl Dispatch {
     /// Returns the booking's priority for a driver that would arrive after `arrival_ms`. It is in
     /// milliseconds of pickup time, and higher wins.
     pub fn priority_ms(&self, now: MonoMs, arrival_ms: u64) -> i64 {
-        cost::priority_ms(&self.policy, self.requests(now), arrival_ms)
+        cost::priority_ms(&self.policy, self.factors(now), arrival_ms)
     }
 
-    fn requests(&self, now: MonoMs) -> BookingFactors {
+    fn factors(&self, now: MonoMs) -> BookingFactors {
         BookingFactors {
             age_ms: self.age_ms(now),
             crowd: self.crowd,
@@ -331,7 +331,7 @@ impl Dispatch {
             && self.flight.under_way() < UNDER_WAY_MAX
             && self.rounds_lost < self.rounds_max()
             && let Some(next) =
-                self.candidates.iter().position(|it| !self.flight.requests(it.driver))
+                self.candidates.iter().position(|it| !self.flight.has_request_to(it.driver))
         {
             let candidate = self.candidates.remove(next);
             let priority_ms = self.priority_ms(now, u64::from(candidate.eta_s) * 1_000);

@@ -1,6 +1,6 @@
 //! Queue zones: at an airport, drivers are offered bookings in order of arrival, not by distance.
 //!
-//! * This file: the register. The order is one record in the partition of the zone's id. So the
+//! * This file: the record. The order is one record in the partition of the zone's id. So the
 //!   order of arrival is the order of one log, and it survives every failure that the log survives.
 //! * [`zone`](crate::policy::zone): the areas that are queue zones. They are a value of the policy.
 //! * [`tracker`]: the leader's view of the drivers in a zone, and the steps that follow from it:

@@ -1,4 +1,4 @@
-//! The register of contacts: mail address, emergency contacts, and devices for pushes.
+//! The contacts of a rider or driver: mail address, emergency contacts, and devices for pushes.
 
 use proto::record::notifications::{Contacts, ContactsChange, DEVICES_MAX, Device};
 

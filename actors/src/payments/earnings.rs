@@ -10,8 +10,7 @@
 //!
 //! Each function returns the posting that the caller adds to the accounts.
 
-use crate::payments::accounts;
-use crate::payments::accounts::Posting;
+use crate::payments::accounts::{self, Posting};
 use proto::record::Driver;
 use proto::record::payments::{Account, Adjustment, AdjustmentKind, BalanceChange, Hold};
 use proto::record::pricing::fare::Currency;

@@ -1,4 +1,4 @@
-//! Charges and refunds are decided here. The payment register has one payment for each charged
+//! Charges and refunds are decided here. A partition has one payment for each charged
 //! trip, and its refunds.
 //!
 //! | state | charged | declined, current attempt | pay again | write off |

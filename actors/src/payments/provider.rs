@@ -83,7 +83,6 @@ pub struct IntentRef {
 pub struct NewIntent {
     /// The payment. The provider returns it with the intent, in events and statements.
     pub payment: PaymentId,
-    /// The idempotency key.
     pub key: String,
     /// The amount.
     pub minor: u64,
@@ -134,7 +133,6 @@ pub struct NewRefund {
     pub payment: PaymentId,
     /// The number of the refund, from 1.
     pub number: u16,
-    /// The idempotency key.
     pub key: String,
     /// The amount.
     pub minor: u64,

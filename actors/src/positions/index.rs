@@ -113,7 +113,6 @@ pub struct Counts {
 /// The last known position of a driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fix {
-    /// The position.
     pub point: Point,
     /// The phone's time of the measurement.
     pub at: WallMs,

@@ -1,4 +1,4 @@
-//! The booking register. It decides which driver gets the ride. An accepted offer counts only once
+//! The state machine of a booking. It decides which driver gets the ride. An accepted offer counts only once
 //! the booking has assigned its driver, and that decision never changes.
 //!
 //! ```text

@@ -1,20 +1,20 @@
-//! The driver register: the only lock in the system.
+//! The state machine of a driver: the only lock in the system.
 //!
-//! A driver is free, held by one offer, or taken by one. The register holds at most one, so a
-//! driver cannot be on two trips. Beside a trip it may hold a second offer, `next`, for the ride
+//! A driver is free, has an offer (*offered*), or has *accepted* one. The record holds at most one,
+//! so a driver cannot be on two trips. Beside a trip it may hold a second offer, `next`, for the ride
 //! after it. That ride has no trip before the first one has ended.
 //!
-//! A timer frees a driver that is *held*. Only the booking's response or the trip's end frees one
-//! that is *taken*. Every command names its offer. A command that arrives late, twice or out of
+//! A timer frees a driver in the state *offered*. Only the booking's response or the trip's end frees
+//! one who has *accepted*. Every command names its offer. A command that arrives late, twice or out of
 //! order finds the offer in `outcomes` and changes nothing.
 //!
 //! ```text
-//!            Hold             Accept            Confirm
-//!   free ----------> held --------------> taken --------> taken, with its trip
-//!     ^               |                     |                   |
-//!     +- ExpireHold --+                     |                   |
-//!     +- Decline -----+                     |                   |
-//!     +- Release -----+-------- Release ----+----- Release -----+
+//!            Hold               Accept             Confirm
+//!   free ----------> offered -----------> accepted --------> accepted, with its trip
+//!     ^                 |                    |                   |
+//!     +-- ExpireHold ---+                    |                   |
+//!     +-- Decline ------+                    |                   |
+//!     +-- Release ------+------ Release -----+----- Release -----+
 //! ```
 //!
 //! `next` goes through the same states: in by `HoldNext` and `Accept`, out by `ExpireHold`,

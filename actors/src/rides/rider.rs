@@ -1,4 +1,4 @@
-//! The rider register: one active booking at a time.
+//! The state machine of a rider: one active booking at a time.
 
 use crate::payments::payment;
 use proto::record::events::event::EventKind;

@@ -1,4 +1,4 @@
-//! The trip register: a table of steps, and the parties that may take them.
+//! The state machine of a trip: a table of steps, and the parties that may take them.
 //!
 //! | from \ step | arrive | start | pause | resume | end | cancel |
 //! |---|---|---|---|---|---|---|

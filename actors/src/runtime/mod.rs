@@ -126,9 +126,7 @@ pub struct RuntimeDeps {
     /// Measures the stages of dispatches.
     pub stages: Arc<dyn stages::Stages>,
     pub clock: Arc<dyn Clock>,
-    /// Estimates driving times.
     pub eta: Arc<dyn eta::Eta>,
-    /// The source of randomness.
     pub rng: Arc<dyn RandomSource>,
     /// The current policy, which an operator may change at any time. A decision that is made at
     /// once reads it only once. A search keeps the policy that it began with.

@@ -218,7 +218,7 @@ impl Cell {
 
     /// Requests the availability of those drivers whose last confirmation is too old. A cell that
     /// this node no longer keeps must not claim the drivers that it has handed over. If the request
-    /// queue is full, the cell requests the driver again soon.
+    /// queue is full, the cell checks the driver again soon.
     fn verify(&self, runtime: &Runtime, state: &mut State, now: MonoMs) {
         let requested = if state.whose.is_kept() { SWEEP_MAX } else { 0 };
         for (driver, at) in state.supply.unverified(now, requested) {

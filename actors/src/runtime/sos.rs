@@ -118,7 +118,7 @@ impl Runtime {
         let command = Command::AskRider { trip: trip.id, sign };
         if self.propose::<Trip>(None, command).await.is_ok() {
             let now = self.deps().clock.mono();
-            self.0.trips.checks.with(trip.id, |check| check.requested(sign, now));
+            self.0.trips.checks.with(trip.id, |check| check.note_asked(sign, now));
             self.0.counters.safety_questions.add(1);
         }
     }
@@ -188,7 +188,7 @@ mod tests {
     async fn a_question_stays_open_until_support_knows_that_the_rider_needs_help() {
         let checks = Checks::default();
         let trip = TripId::from_raw(1);
-        checks.with(trip, |check| check.requested(Sign::Detour, MonoMs(0)));
+        checks.with(trip, |check| check.note_asked(Sign::Detour, MonoMs(0)));
         let full: Result<(), Refusal> = Err(Code::Overloaded.into());
         assert!(checks.end_after(trip, ready(full)).await.is_err());
         assert_eq!((checks.asked_for(trip), checks.open()), (Some(Sign::Detour), vec![trip]));

@@ -100,7 +100,7 @@ pub struct Check {
 
 impl Check {
     /// Returns what is due. `car` is where the car was last seen, if anywhere, and `response_ms`
-    /// how long the rider has to answer. Returns the same again until [`Check::requested`] or
+    /// how long the rider has to answer. Returns the same again until [`Check::note_asked`] or
     /// [`Check::end`].
     pub fn due(
         &mut self,
@@ -159,7 +159,7 @@ impl Check {
     }
 
     /// Notes that the app asks the rider, unless they have answered already.
-    pub fn requested(&mut self, sign: Sign, at: MonoMs) {
+    pub fn note_asked(&mut self, sign: Sign, at: MonoMs) {
         if self.question == Question::NotAsked {
             self.question = Question::Asked { sign, at };
         }

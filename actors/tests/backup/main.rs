@@ -53,7 +53,7 @@ struct Model {
     phone: Phone,
     /// The region that the phone uses.
     uses: usize,
-    /// The number of the next region that is founded.
+    /// The number of the next region that is bootstrapped.
     next: u16,
     seeded_bugs: SeededBugs,
     rng: ChaCha8Rng,
@@ -139,7 +139,7 @@ impl Model {
         Ok(())
     }
 
-    /// Starts a region that is down. Without its disks, it is founded again under a new number.
+    /// Starts a region that is down. Without its disks, it is bootstrapped again under a new number.
     fn bring_back(&mut self, place: usize) {
         if self.regions[place].is_up {
             return;
@@ -166,7 +166,7 @@ impl Model {
         self.regions[place].read::<Rider>(Key::Rider(rider))?.active
     }
 
-    /// Books a ride, or goes on with the rider's search, and asks a driver.
+    /// Books a ride, or goes on with the rider's search, and offers it to a driver.
     fn ride(&mut self, place: usize, rider: RiderId, driver: DriverId) -> Result<(), String> {
         for command in register(rider, driver) {
             let _known = self.commit(place, command)?;
@@ -318,7 +318,7 @@ fn no_trip_of_a_phone_is_lost_or_revived() {
 
 #[cfg(feature = "seeded-bugs")]
 #[test]
-fn each_mistake_of_a_restoration_is_found() {
+fn each_seeded_bug_of_a_restoration_is_found() {
     for name in ["phone-wins", "refusal-not-stored", "restore-revives"] {
         let seeded_bugs = SeededBugs::named(name).unwrap();
         let found = (0..SEEDS).find_map(|seed| run(seed, seeded_bugs).err());

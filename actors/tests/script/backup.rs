@@ -49,7 +49,7 @@ impl Stage {
         let at = WallMs(words[0].strip_suffix("ms").unwrap().parse().unwrap());
         let region = RegionId::new(2).unwrap();
         let command = match &words[1..] {
-            // All disks of the region are lost, and it is founded again.
+            // All disks of the region are lost, and it is bootstrapped again.
             ["lose"] => {
                 self.machine = Machine::default();
                 self.stored = Stored::default();

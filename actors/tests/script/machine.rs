@@ -60,7 +60,7 @@ pub(super) fn apply(
     if words[0] == "show" {
         return Err(vec![show(machine, words[1])]);
     }
-    if words[0] == "markets" {
+    if words[0] == "surges" {
         return Err(surge_tables(machine));
     }
     if words[0] == "conduct" {
@@ -171,7 +171,7 @@ fn parse(
             top_speed_kmh: 0,
         },
         ["released", name] => Command::Released { trip: trip(name) },
-        ["market", city, minute, riders] => {
+        ["surge", city, minute, riders] => {
             let row = SurgeRow {
                 kind: proto::record::VehicleType::Sedan,
                 area: 7,
@@ -406,7 +406,7 @@ fn brief(entity: &Entity) -> String {
             let drivers = queue.places.iter().map(|place| place.driver.to_string());
             format!("{} [{}]", queue.zone, drivers.collect::<Vec<_>>().join(" "))
         }
-        Entity::Kept(key) => format!("answered before: {key:?}"),
+        Entity::Kept(key) => format!("responded before: {key:?}"),
         Entity::Payment(payment) => super::payment::brief(payment),
         Entity::Refunds(refunds) => super::payment::brief_refunds(refunds),
         Entity::Contacts(contacts) => {

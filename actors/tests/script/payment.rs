@@ -50,7 +50,7 @@ impl Stage {
         let idempotency =
             key.map(|place| Idempotency { key: number(place + 1), body: number(place + 2) });
         match &words[1..key.unwrap_or(words.len())] {
-            ["books"] => Err(self.accounts()),
+            ["accounts"] => Err(self.accounts()),
             ["debts", who] => Err(vec![self.debts(who)]),
             ["balance", who] => {
                 let driver: Driver = self.read(Key::Driver(driver(who)));

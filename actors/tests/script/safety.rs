@@ -37,7 +37,7 @@ fn step(stage: &mut Stage, check: &mut Check, line: &str) -> Vec<String> {
     match check.due(&ride, car, MonoMs(ms), WallMs(ms), RESPONSE_MS) {
         None => vec!["nothing".to_owned()],
         Some(Due::Question(sign)) => {
-            check.requested(sign, MonoMs(ms));
+            check.note_asked(sign, MonoMs(ms));
             vec![format!("ask the rider: {sign:?}")]
         }
         Some(Due::Alarm(sign)) => vec![format!("tell support: {sign:?}")],

@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_comes_back_before_he_was_told_to() {
+    fn no_retry_comes_before_the_pause_that_the_response_asked_for() {
         for chance in 0..200 {
             let pause = pause_ms(1, 100, Some(200), chance);
             assert!((200..=250).contains(&pause), "{pause}");

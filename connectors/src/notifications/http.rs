@@ -1,8 +1,7 @@
 //! What the services with an HTTP API have in common.
 
 use super::{Failed, Notification};
-use crate::http_client;
-use crate::http_client::{Caller, IsOwn, NoResponse, Response, Verdict};
+use crate::http_client::{self, Caller, IsOwn, NoResponse, Response, Verdict};
 use proto::WallMs;
 use reqwest::{Client, ClientBuilder, Url};
 use serde_json::{Value, json};

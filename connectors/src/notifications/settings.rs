@@ -19,20 +19,13 @@ pub enum BadChannels {
     },
     /// The file does not have the fields of services.
     #[error("{path} does not describe services for notifications: line {line}, column {column}")]
-    Syntax {
-        path: String,
-        /// The line of the error.
-        line: usize,
-        /// The column of the error.
-        column: usize,
-    },
+    Syntax { path: String, line: usize, column: usize },
     /// A value is not valid.
     #[error("{path}, {service}: {problem}")]
     Value {
         path: String,
         /// The part of the file.
         service: &'static str,
-        /// What is wrong.
         problem: &'static str,
     },
 }

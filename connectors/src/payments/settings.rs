@@ -41,20 +41,13 @@ pub enum BadSettings {
     },
     /// The file is not a list of services.
     #[error("{path} is not a JSON list of providers: line {line}, column {column}")]
-    Syntax {
-        path: String,
-        /// The line of the error.
-        line: usize,
-        /// The column of the error.
-        column: usize,
-    },
+    Syntax { path: String, line: usize, column: usize },
     /// A value is not valid.
     #[error("{path}, provider {number}: {problem}")]
     Value {
         path: String,
         /// The number of the service, from 1.
         number: usize,
-        /// What is wrong.
         problem: &'static str,
     },
     /// There are no or too many services.

@@ -15,8 +15,7 @@
 
 use super::seconds;
 use super::settings::Settings;
-use crate::http_client;
-use crate::http_client::{Caller, NoResponse, Response, Verdict};
+use crate::http_client::{self, Caller, NoResponse, Response, Verdict};
 use actors::payments::provider::{
     Intent, IntentState, NewIntent, NewRefund, Payer, ProviderError, Setup, StatementKind,
     StatementLine, StatementPage, StatementQuery,

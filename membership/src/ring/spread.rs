@@ -40,7 +40,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_has_more_than_his_part_rounded_up() {
+    fn no_node_has_more_than_its_part_rounded_up() {
         for first in 0..200u64 {
             let keys: Vec<u64> = (first * 7..first * 7 + 7).collect();
             let even = counts(&ring(&[1, 1, 1]).spread(&keys));

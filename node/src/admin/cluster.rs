@@ -13,9 +13,11 @@ use h3o::CellIndex;
 use ledger::replicated::{CLUSTER_GROUP, Splits};
 use ledger::{Ledger, Replicated};
 use membership::{Membership, View};
+use proto::code::Refusal;
 use proto::envelope::Route;
 use proto::ids::IdError;
-use proto::{BookingId, DriverId, NodeId, OfferId, Point, RiderId, Slot, TripId, ZoneId};
+use proto::machine::Level;
+use proto::{BookingId, Code, DriverId, NodeId, OfferId, Point, RiderId, Slot, TripId, ZoneId};
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -25,7 +27,6 @@ const UNLED_MAX_MS: u64 = 3_000;
 
 /// What this node knows of its cluster.
 pub struct Facts {
-    /// The name of the cluster.
     pub cluster: String,
     /// The live members.
     pub membership: Membership,
@@ -104,6 +105,24 @@ impl Facts {
             missing.join(", ")
         );
         Err([vec![sees], self.discovery.problems()].concat().join("; "))
+    }
+
+    /// Refuses a request that needs the feature level `needed`, while a rolling upgrade is under way.
+    /// Call it before a new field is set or a new command is sent, because a replica of the older
+    /// build could not read them.
+    ///
+    /// # Errors
+    ///
+    /// `NOT_READY` until every node knows that level. The client repeats the request.
+    pub fn require(&self, needed: Level) -> Result<(), Refusal> {
+        let agreed = self.ledger.known().borrow().cluster.level;
+        if agreed >= needed {
+            return Ok(());
+        }
+        let detail = format!(
+            "this needs feature level {needed}, and the cluster has {agreed}: upgrade all its nodes"
+        );
+        Err(Refusal::new(Code::NotReady, detail))
     }
 
     /// Returns the cluster as this node knows it.

@@ -19,24 +19,15 @@ pub struct KeyMark(u64);
 pub enum BadKeys {
     /// The file can't be read.
     #[error("cannot read {path}: {source}")]
-    File {
-        path: PathBuf,
-        /// The reason.
-        source: std::io::Error,
-    },
+    File { path: PathBuf, source: std::io::Error },
     /// The URL does not return a document.
     #[error("cannot read {url}: {why}")]
-    Url {
-        url: String,
-        /// The reason.
-        why: String,
-    },
+    Url { url: String, why: String },
     /// The document is not a JWK set.
     #[error("{from} is not a JWK set: {source}")]
     Syntax {
         /// The file or the URL.
         from: String,
-        /// The reason.
         source: serde_json::Error,
     },
     /// A key can't be used.
@@ -45,7 +36,6 @@ pub enum BadKeys {
         /// The file or the URL.
         from: String,
         kid: String,
-        /// The reason.
         why: String,
     },
 }

@@ -1,8 +1,7 @@
 //! Copies of trips on drivers' phones.
 
 use crate::App;
-use crate::backup::validate;
-use crate::backup::views;
+use crate::backup::{validate, views};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::response::{Reply, show};

@@ -47,7 +47,6 @@ impl ConfigError {
 /// A checked configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// The name of the cluster.
     pub cluster: String,
     /// The region of this cluster.
     pub region: RegionId,

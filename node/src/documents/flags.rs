@@ -47,7 +47,7 @@ pub(crate) async fn flags(
     sent: Result<JsonBody<FlagRequest>, Problem>,
 ) -> Reply {
     let book = app.documents.current().policy.load_full();
-    match requested(&app, &book, call, sent) {
+    match subject_of(&app, &book, call, sent) {
         Ok((subject, person)) => etag::show(&headers, &all(book.flags(), &subject, person)),
         Err(problem) => invalid(None, problem),
     }
@@ -74,7 +74,7 @@ pub(crate) async fn flag(
     sent: Result<JsonBody<FlagRequest>, Problem>,
 ) -> Reply {
     let book = app.documents.current().policy.load_full();
-    let (subject, person) = match requested(&app, &book, call, sent) {
+    let (subject, person) = match subject_of(&app, &book, call, sent) {
         Ok(requested) => requested,
         Err(problem) => return invalid(Some(key), problem),
     };
@@ -93,7 +93,7 @@ pub(crate) async fn flag(
 }
 
 /// Returns what the rules test, and the hash of the person's id.
-fn requested(
+fn subject_of(
     app: &App,
     book: &Rulebook,
     call: Result<RequestContext, Problem>,

@@ -1,12 +1,10 @@
 //! The kinds of documents. To add one, add a row to [`KINDS`], and a field to [`Current`] for its
 //! value.
 
-use crate::config::policy_document;
-use crate::config::policy_document::PolicyBody;
+use crate::config::policy_document::{self, PolicyBody};
 use crate::documents::drill::{self, LastDrill};
 use crate::documents::regions::{RegionTable, wrong_region};
-use crate::documents::texts::notifications;
-use crate::documents::texts::{self, Texts};
+use crate::documents::texts::{self, Texts, notifications};
 use crate::input::language::Language;
 use actors::policy::city::{Cities, City};
 use actors::policy::flags::{Flag, Flags};

@@ -47,7 +47,6 @@ pub enum BadSinks {
         path: String,
         /// The number of the sink, from 1.
         number: usize,
-        /// What is wrong.
         problem: String,
     },
 }

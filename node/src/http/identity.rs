@@ -270,7 +270,7 @@ impl Identity {
     }
 
     /// Checks whether the caller may get prices: drivers book no rides.
-    pub(crate) fn accounts(self) -> Result<(), Problem> {
+    pub(crate) fn may_book(self) -> Result<(), Problem> {
         let may = matches!(self, Self::Rider(_)) || self.acts_for_others();
         permit(may, "only gateways and operators act for riders")
     }

@@ -1,5 +1,5 @@
 //! Which endpoints each job in the office may call. The table denies by default, so a new endpoint
-//! is closed to all jobs until it gets a row. Emergencies are not in it: `http::sos` admits support
+//! is closed to all jobs until it gets a row. Emergencies are not in it: `sos::endpoints` admits support
 //! and dispatchers.
 
 use crate::auth::Job;

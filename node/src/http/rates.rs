@@ -222,24 +222,21 @@ mod tests {
         let clock = Arc::new(ManualClock::default());
         let rates = rates(&clock);
         let dee = DriverId::of_name("dee");
-        let requests = || rates.admit_backup(dee).map_err(|it| (it.code, it.retry_after_ms));
+        let admit = || rates.admit_backup(dee).map_err(|it| (it.code, it.retry_after_ms));
         let refused = |after_ms| Err((Code::RateLimited, Some(spread(after_ms, dee))));
-        let burst = || (0..BACKUPS_AT_ONCE.get()).all(|_| requests() == Ok(()));
+        let burst = || (0..BACKUPS_AT_ONCE.get()).all(|_| admit() == Ok(()));
         assert!(burst());
-        assert_eq!(requests(), refused(30_000));
+        assert_eq!(admit(), refused(30_000));
         assert_eq!(rates.admit_backup(DriverId::of_name("eve")), Ok(()));
         // Refused requests do not count. So a phone that waits as long as it was told is served.
         clock.0.store(7_000, Ordering::Relaxed);
-        assert_eq!(requests(), refused(23_000));
+        assert_eq!(admit(), refused(23_000));
         clock.0.store(30_000, Ordering::Relaxed);
-        assert_eq!(
-            [requests(), requests(), requests(), requests()],
-            [Ok(()), Ok(()), Ok(()), refused(30_000)]
-        );
+        assert_eq!([admit(), admit(), admit(), admit()], [Ok(()), Ok(()), Ok(()), refused(30_000)]);
         // After two minutes without a request, the phone has its whole burst again.
         clock.0.store(150_000, Ordering::Relaxed);
         assert!(burst());
-        assert_eq!(requests(), refused(30_000));
+        assert_eq!(admit(), refused(30_000));
     }
 
     #[test]

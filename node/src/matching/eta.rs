@@ -46,19 +46,19 @@ struct OnRoads {
 
 impl Eta for OnRoads {
     fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
-        let mut responses = StraightLine.to_one(policy, from, to);
+        let mut estimates = StraightLine.to_one(policy, from, to);
         // `from` is usually empty where drivers are scarce.
         if from.is_empty() || !policy.roads_eta {
-            return responses;
+            return estimates;
         }
-        let Ok(to) = self.roads.snap(to) else { return responses };
+        let Ok(to) = self.roads.snap(to) else { return estimates };
         let snapped = from.iter().map(|place| self.roads.snap(*place).ok());
         let (places, on): (Vec<usize>, Vec<Snap>) =
             snapped.enumerate().filter_map(|(place, snap)| Some((place, snap?))).unzip();
         for (place, ms) in places.into_iter().zip(self.roads.many_to_one(&on, &to)) {
-            responses[place] = ms;
+            estimates[place] = ms;
         }
-        responses
+        estimates
     }
 
     fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive {

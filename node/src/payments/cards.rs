@@ -1,12 +1,11 @@
 //! The saved cards of riders. The app gives the card to the payment service, so no node ever sees
 //! its number.
 
-use crate::App;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Reply, show};
-use crate::people;
+use crate::{App, people};
 use actors::payments::provider::{ProviderError, Setup};
 use api::{CardSetup, Empty, Rider, SavedCard};
 use axum::Json;

@@ -6,8 +6,7 @@ use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Reply, show};
-use crate::payments::validate;
-use crate::payments::views;
+use crate::payments::{validate, views};
 use crate::router::Served;
 use actors::payments::payment::is_charged;
 use api::{Empty, NewRefund, Payment, PaymentStatus, Refund};
@@ -65,7 +64,7 @@ pub(crate) async fn payment(
     call: RequestContext,
     Id(payment): Id<PaymentId>,
 ) -> Reply {
-    call.acts_as().accounts()?;
+    call.acts_as().may_book()?;
     show(StatusCode::OK, read(&app, &call, payment).await, shown(&call))
 }
 
@@ -110,7 +109,7 @@ pub(crate) async fn look_up(
     call: RequestContext,
     Id(payment): Id<PaymentId>,
 ) -> Reply {
-    call.acts_as().accounts()?;
+    call.acts_as().may_book()?;
     read(&app, &call, payment).await.value()?;
     app.rates.admit_provider_call(call.identity(), call.acts_as())?;
     let context = call.context().within_ms(PROVIDER_WITHIN_MS);

@@ -6,8 +6,7 @@ use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Reply, show};
 use crate::http::stale::{self, Freshness};
-use crate::people::validate;
-use crate::people::validate::Newcomer;
+use crate::people::validate::{self, Newcomer};
 use crate::people::views;
 use crate::regions::redirect;
 use api::{

@@ -64,7 +64,7 @@ pub(crate) async fn quote(
     call: RequestContext,
     sent: JsonBody<NewQuote>,
 ) -> Reply {
-    call.identity().accounts()?;
+    call.identity().may_book()?;
     app.documents.ready()?;
     let rider = call.only_rider();
     let NewQuote { pickup, destination, seats, capabilities } = sent.value;

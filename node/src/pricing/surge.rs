@@ -8,8 +8,7 @@
 use crate::router::NodeRouter;
 use actors::geo::cell_of;
 use actors::policy::Policy;
-use actors::pricing::surge;
-use actors::pricing::surge::MINUTE_MS;
+use actors::pricing::surge::{self, MINUTE_MS};
 use h3o::Resolution;
 use parking_lot::Mutex;
 use proto::code::Refusal;

@@ -180,11 +180,11 @@ impl RegionService {
                 continue;
             }
             let others = self.read_others(LEARN_WITHIN).await;
-            let responses = |region: &RegionId| others.get(region).is_some_and(Option::is_some);
+            let responds = |region: &RegionId| others.get(region).is_some_and(Option::is_some);
             let mut by_region: BTreeMap<RegionId, Vec<NamedTrip>> = BTreeMap::new();
             let trips = self.trips_under_way().await.into_iter();
             for (driver, city, trip) in trips.filter(|(_, city, _)| moving.contains(city)) {
-                for region in table.after(self.region, city).into_iter().filter(responses) {
+                for region in table.after(self.region, city).into_iter().filter(responds) {
                     let named = NamedTrip { driver, trip, copy: None };
                     by_region.entry(region).or_default().push(named);
                 }

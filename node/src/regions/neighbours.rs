@@ -172,17 +172,17 @@ mod tests {
     async fn bytes_are_counted_if_a_node_responds() {
         let metrics: Arc<Metrics> = Arc::default();
         let neighbours = neighbours(Arc::clone(&metrics));
-        let responses = node(StatusCode::OK, "answer").await;
+        let responding = node(StatusCode::OK, "response").await;
         let place = |node: String| RegionPlace { nodes: vec![node], phones: Vec::new() };
         // Nothing listens at port 1.
         let silent = neighbours.send(&place("127.0.0.1:1".to_owned()), b"lost").await;
         assert!(matches!(silent, Err(NoResponse::Silent(_))), "{silent:?}");
-        let response = neighbours.send(&place(responses), b"sealed trips").await;
-        assert_eq!(response, Ok(b"answer".to_vec()));
+        let response = neighbours.send(&place(responding), b"sealed trips").await;
+        assert_eq!(response, Ok(b"response".to_vec()));
         let text = metrics.text();
         for (path, direction, bytes) in [
             (TRIPS_PATH, "sent", b"sealed trips".len()),
-            (TRIPS_PATH, "received", b"answer".len()),
+            (TRIPS_PATH, "received", b"response".len()),
             (REGIONS_PATH, "received", 0),
         ] {
             let labels = format!(r#"path="{path}",direction="{direction}""#);

@@ -3,16 +3,15 @@
 //! All parts are found at the same time. Each has a deadline, so a partition without a leader
 //! delays the response only a little, and hides only the parts that need it.
 
-use crate::App;
 use crate::documents::flags;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::{Problem, title};
 use crate::http::response::Reply;
 use crate::input::place;
-use crate::people;
 use crate::pricing::quotes::{Here, cars_near, is_open, priced, tier_of};
 use crate::rides::views;
+use crate::{App, people};
 use actors::geo::{Drive, distance_m};
 use actors::policy::RideOrder;
 use actors::policy::rulebook::Rulebook;

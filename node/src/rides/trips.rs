@@ -1,12 +1,10 @@
 //! Replies of drivers to offers, and the steps of a trip.
 
-use crate::App;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::response::{Reply, show, show_as};
-use crate::people;
-use crate::rides::validate;
-use crate::rides::{fares, views};
+use crate::rides::{fares, validate, views};
+use crate::{App, people};
 use api::{
     Acceptance, Driver, Empty, NextRide, Offers, Trip, TripCancellation, TripCash, TripEnd,
     TripStart,

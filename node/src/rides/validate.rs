@@ -2,8 +2,7 @@
 
 use crate::http::problem::Problem;
 use crate::input::place::{Checked, Spot, place};
-use crate::input::position;
-use crate::input::position::MILLISECONDS_FROM;
+use crate::input::position::{self, MILLISECONDS_FROM};
 use crate::input::ride::need;
 use crate::input::text::{self, reason};
 use crate::people::views::initiator;

@@ -37,7 +37,7 @@ impl NodeRouter {
             }
             let around = Envelope { deadline_ms, ..envelope.clone() };
             match self.pool.call(member.id, member.peer, around).await {
-                Ok(reply) if !reaches_him_no_more(&reply, to) => {
+                Ok(reply) if !is_unreachable(&reply, to) => {
                     self.metrics.detours.inc();
                     return Ok(reply);
                 }
@@ -49,7 +49,7 @@ impl NodeRouter {
 }
 
 /// Returns true if the relay can't reach the owner either.
-fn reaches_him_no_more(reply: &Reply, to: NodeId) -> bool {
+fn is_unreachable(reply: &Reply, to: NodeId) -> bool {
     let refusal = reply.result.as_ref().err();
     refusal.is_some_and(|refusal| refusal.code == Code::Retry && refusal.owner == Some(to))
 }

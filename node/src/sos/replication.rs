@@ -1,5 +1,5 @@
-//! Replicates incidents without consensus. An incident is a grow-only set of entries (a CRDT), so
-//! any node can accept one during a network partition. Every node stores every incident.
+//! Replicates emergency incidents without consensus. An incident is a grow-only set of entries (a
+//! CRDT), so any node can accept one during a network partition. Every node stores every incident.
 //!
 //! New entries are pushed to all live members at once, and anti-entropy replication repairs gaps:
 //! each node compares its incidents with those of each live member every two seconds, and fetches

@@ -37,20 +37,10 @@ pub enum BadSosSettings {
     },
     /// The file has a wrong form.
     #[error("{path} is not valid: line {line}, column {column}; see docs/emergencies.md")]
-    Syntax {
-        path: String,
-        /// The line of the error.
-        line: usize,
-        /// The column of the error.
-        column: usize,
-    },
+    Syntax { path: String, line: usize, column: usize },
     /// A value is not valid.
     #[error("{path}: {problem}")]
-    Value {
-        path: String,
-        /// What is wrong.
-        problem: String,
-    },
+    Value { path: String, problem: String },
 }
 
 /// The settings, checked.

@@ -24,7 +24,6 @@ pub enum StartError {
     /// The data directory can't be created.
     #[error("cannot create the data directory {dir}")]
     DataDir {
-        /// The directory.
         dir: PathBuf,
         /// The error of the operating system.
         #[source]
@@ -57,7 +56,6 @@ pub enum StartError {
     /// The data directory belongs to another node, or is in use.
     #[error("cannot open the data directory {dir}")]
     Directory {
-        /// The directory.
         dir: PathBuf,
         /// The reason.
         #[source]

@@ -28,10 +28,9 @@ use crate::startup::emergency::Emergency;
 pub(crate) use crate::startup::error::StartError;
 use crate::startup::join::Joined;
 use crate::startup::listeners::{address, bind};
-use crate::startup::metrics;
 use crate::startup::parts::{Listeners, NodeParts, SCRAPERS_MAX};
 use crate::startup::stores::{count_start, open_explanations, open_stores};
-use crate::startup::{routes, starting};
+use crate::startup::{metrics, routes, starting};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::traces::Traces;
 use actors::payments::provider::Provider;
@@ -303,7 +302,7 @@ fn assemble(
         rng: Arc::clone(&rng),
         metrics: Arc::clone(&metrics),
     });
-    tasks.spawn(monitor.must_run("notices", notifier.run(committed)));
+    tasks.spawn(monitor.must_run("notifications", notifier.run(committed)));
     let parts = Arc::new(NodeParts {
         config,
         clock,

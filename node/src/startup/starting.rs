@@ -4,8 +4,7 @@
 
 use crate::http::problem::Problem;
 use crate::peer::discovery::Discovery;
-use crate::sos::endpoints;
-use crate::sos::endpoints::SosApp;
+use crate::sos::endpoints::{self, SosApp};
 use api::Readiness;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};

@@ -196,28 +196,28 @@ impl City {
     }
 
     /// Sends a change for ada. Returns the status, and the code of a refusal.
-    async fn requests(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
+    async fn change(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
         insist(self.at, method, path, &[("x-user-id", &self.ada)], body).await
     }
 
     async fn save_card(&self) {
         let path = format!("/v1/riders/{}/card", self.ada);
-        let (status, setup) = self.requests("POST", &path, Value::Null).await;
+        let (status, setup) = self.change("POST", &path, Value::Null).await;
         assert_eq!((status, &setup["client_secret"]), (201, &json!("secret")));
-        let early = self.requests("PUT", &path, json!({ "setup": "seti_2" })).await;
+        let early = self.change("PUT", &path, json!({ "setup": "seti_2" })).await;
         assert_eq!((early.0, &early.1["code"]), (409, &json!("CARD_NOT_READY")));
-        let (status, ada) = self.requests("PUT", &path, json!({ "setup": setup["setup"] })).await;
+        let (status, ada) = self.change("PUT", &path, json!({ "setup": setup["setup"] })).await;
         assert_eq!((status, &ada["card"]["last4"]), (200, &json!("4242")));
     }
 
     async fn book(&self) -> (u16, Value) {
-        self.requests("POST", "/v1/bookings", new_booking(HERE.0, HERE.1)).await
+        self.change("POST", "/v1/bookings", new_booking(HERE.0, HERE.1)).await
     }
 
     async fn book_in_cash(&self) -> (u16, Value) {
         let mut new_booking = new_booking(HERE.0, HERE.1);
         new_booking["payment_method"] = "CASH".into();
-        self.requests("POST", "/v1/bookings", new_booking).await
+        self.change("POST", "/v1/bookings", new_booking).await
     }
 
     /// Drives ada, who pays by card. Returns the ended trip.
@@ -271,7 +271,7 @@ async fn a_rider_whose_card_the_service_refuses_is_not_asked_to_try_again() {
     let city = City::start().await;
     city.bank.0.lock().refuses = true;
     let path = format!("/v1/riders/{}/card", city.ada);
-    let (status, problem) = city.requests("POST", &path, Value::Null).await;
+    let (status, problem) = city.change("POST", &path, Value::Null).await;
     let said = (status, &problem["code"], &problem["retryable"]);
     assert_eq!(said, (409, &json!("CARD_NOT_READY"), &json!(false)), "{problem}");
     city.node.stop().await;
@@ -408,15 +408,15 @@ async fn after_a_decline_the_rider_pays_before_the_next_booking() {
         let seen = insist(city.at, method, &path, &[("x-user-id", &bob)], Value::Null).await;
         assert_eq!(seen.0, 403, "another rider does not see {}", seen.1);
     }
-    let (status, declined) = city.requests("POST", &pay, json!({})).await;
+    let (status, declined) = city.change("POST", &pay, json!({})).await;
     assert_eq!((status, &declined["status"]), (200, &json!("FAILED")));
 
     city.bank.0.lock().declines = false;
     // The response to this charge is lost, so the payment may still be processing.
-    assert_eq!(city.requests("POST", &pay, json!({})).await.0, 200);
+    assert_eq!(city.change("POST", &pay, json!({})).await.0, 200);
     city.payment(&trip, "PAID").await;
     assert_eq!(city.bank.0.lock().charges.len(), 1);
-    let (status, problem) = city.requests("POST", &pay, json!({})).await;
+    let (status, problem) = city.change("POST", &pay, json!({})).await;
     assert_eq!((status, &problem["code"]), (409, &json!("PAYMENT_SETTLED")));
     assert_eq!(city.book().await.0, 201);
     city.node.stop().await;
@@ -431,12 +431,12 @@ async fn a_lost_response_after_an_authentication_delays_the_result_by_seconds() 
     let (payment, _) = city.payment(&trip, "FAILED").await;
     city.bank.0.lock().declines = false;
     city.bank.0.lock().authenticates = true;
-    let (status, requested) = city.requests("POST", &format!("{payment}/pay"), json!({})).await;
+    let (status, requested) = city.change("POST", &format!("{payment}/pay"), json!({})).await;
     assert_eq!((status, &requested["client_secret"]), (200, &json!("secret")), "{requested}");
 
     city.bank.0.lock().intents[0].1 = IntentState::Succeeded;
     city.bank.0.lock().loses_look_up = true;
-    let (status, shown) = city.requests("POST", &format!("{payment}/look-up"), json!({})).await;
+    let (status, shown) = city.change("POST", &format!("{payment}/look-up"), json!({})).await;
     assert_eq!((status, &shown["status"]), (200, &json!("PROCESSING")), "{shown}");
     // While the payer authenticates, the node itself looks every five minutes only.
     city.payment(&trip, "PAID").await;
@@ -451,10 +451,10 @@ async fn a_rider_who_has_removed_the_declined_card_pays_with_a_new_one() {
     let trip = city.ride().await;
     let (payment, _) = city.payment(&trip, "FAILED").await;
     let card = format!("/v1/riders/{}/card", city.ada);
-    assert_eq!(city.requests("DELETE", &card, Value::Null).await.0, 200);
+    assert_eq!(city.change("DELETE", &card, Value::Null).await.0, 200);
     city.save_card().await;
     city.bank.0.lock().declines = false;
-    assert_eq!(city.requests("POST", &format!("{payment}/pay"), json!({})).await.0, 200);
+    assert_eq!(city.change("POST", &format!("{payment}/pay"), json!({})).await.0, 200);
     city.payment(&trip, "PAID").await;
     assert_eq!(city.bank.0.lock().charges.len(), 1);
     city.node.stop().await;
@@ -533,7 +533,7 @@ async fn a_rider_who_does_not_pay_in_cash_pays_by_card_before_the_next_booking()
     let (status, problem) = city.book_in_cash().await;
     assert_eq!((status, &problem["code"]), (402, &json!("PAYMENT_DUE")));
     assert!(city.bank.0.lock().intents.is_empty(), "a driver's word charges no card");
-    assert_eq!(city.requests("POST", &format!("{payment}/pay"), json!({})).await.0, 200);
+    assert_eq!(city.change("POST", &format!("{payment}/pay"), json!({})).await.0, 200);
     city.payment(&unpaid, "PAID").await;
     assert_eq!(city.book_in_cash().await.0, 201);
     city.node.stop().await;
@@ -615,7 +615,7 @@ async fn the_card_of_the_booking_pays_although_the_rider_has_removed_it() {
     city.save_card().await;
     assert_eq!(city.book().await.0, 201);
     let card = format!("/v1/riders/{}/card", city.ada);
-    assert_eq!(city.requests("DELETE", &card, Value::Null).await.0, 200);
+    assert_eq!(city.change("DELETE", &card, Value::Null).await.0, 200);
     let trip = city.drive().await;
     city.payment(&trip, "PAID").await;
     assert_eq!(city.bank.0.lock().charges, [trip["fare"]["total_minor"].as_u64().unwrap()]);

@@ -137,7 +137,7 @@ pub(super) fn run(args: &Args) -> Result<(), Failure> {
 
 /// Number of positions from the start to the end of one drive that the roads learn from. It is a
 /// minute of Porto's trips, so that waits at traffic lights count.
-const HOP_FIXES: usize = 4;
+const HOP_POSITIONS: usize = 4;
 /// The fewest trips that give a meaningful result.
 const TRIPS_MIN: usize = 4;
 
@@ -150,9 +150,9 @@ fn factor(trips: &[Trip], estimate: Estimate) -> f64 {
 
 /// Passes a trip to the roads as observed drives. Returns how many drives they could learn from.
 fn teach(roads: &Roads, trip: &Trip, every_s: u32) -> usize {
-    let took_ms = u64::from(every_s) * 1_000 * HOP_FIXES as u64;
-    let hops = trip.positions.windows(HOP_FIXES + 1).step_by(HOP_FIXES);
-    hops.filter(|hop| roads.observe(hop[0], hop[HOP_FIXES], took_ms).is_ok()).count()
+    let took_ms = u64::from(every_s) * 1_000 * HOP_POSITIONS as u64;
+    let hops = trip.positions.windows(HOP_POSITIONS + 1).step_by(HOP_POSITIONS);
+    hops.filter(|hop| roads.observe(hop[0], hop[HOP_POSITIONS], took_ms).is_ok()).count()
 }
 
 /// Reads the usable trips.
@@ -252,7 +252,7 @@ fn text(found: &Evaluation) -> String {
     format!(
         "{read} trips read, {too_short} too short, {off_road} off the roads; the median trip took {median_trip_s:.0} s.\n\
          Factors and learned times come from the even trips (the first, the third, ...). A factor is\n\
-         the median of real time over estimate. The roads learned from {learned} drives of {HOP_FIXES}\n\
+         the median of real time over estimate. The roads learned from {learned} drives of {HOP_POSITIONS}\n\
          positions each. Best fit: --time-pct {time_pct:.0}\n{table}"
     )
 }

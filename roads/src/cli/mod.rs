@@ -5,6 +5,7 @@ mod check;
 mod eta;
 mod eval;
 mod make;
+pub(crate) mod output;
 
 use crate::build::BuildError;
 use crate::file::FileError;
@@ -104,7 +105,7 @@ pub fn run(command: Command, clock: &dyn Clock) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            crate::output::print_message(format_args!("hansom roads: {failure}"));
+            crate::cli::output::print_message(format_args!("hansom roads: {failure}"));
             ExitCode::FAILURE
         }
     }
@@ -117,7 +118,7 @@ fn print_result<T: serde::Serialize>(
     text: impl FnOnce() -> String,
 ) -> Result<(), Failure> {
     let text = if json { serde_json::to_string_pretty(value)? } else { text() };
-    Ok(crate::output::print(&format!("{text}\n"))?)
+    Ok(crate::cli::output::print(&format!("{text}\n"))?)
 }
 
 /// Returns a progress bar on stderr. It is hidden if stderr is not a terminal.

@@ -123,7 +123,7 @@ impl Streets<'_> {
         let sources: Vec<_> = ours.iter().map(End::head_start).collect();
         let targets: Vec<_> = theirs.iter().flatten().map(|end| end.state).collect();
         let mut between = request(&sources, &targets).into_iter();
-        let mut responses = Vec::with_capacity(many.len());
+        let mut results = Vec::with_capacity(many.len());
         for (place, ends) in many.iter().zip(&theirs) {
             let direct = match direction {
                 Direction::Out => self.direct(one, place),
@@ -133,8 +133,8 @@ impl Streets<'_> {
             let through = ends.iter().zip(&mut between);
             let through_ms = through.map(|(end, ms)| end.total_ms(ms)).min();
             let best_ms = direct_ms.into_iter().chain(through_ms).min();
-            responses.push(best_ms.map_or(u64::MAX, |ms| ms % u64::from(GATE_MS)));
+            results.push(best_ms.map_or(u64::MAX, |ms| ms % u64::from(GATE_MS)));
         }
-        responses
+        results
     }
 }

@@ -182,7 +182,7 @@ impl Args {
         None
     }
 
-    /// The mistakes to search for.
+    /// The bugs to search for.
     fn seeded(&self) -> Vec<SeededBug> {
         match self.seeded_bug() {
             Some("all") => ALL.into(),
@@ -285,7 +285,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Searches for each of these mistakes until a run detects it. Prints the number of seeds that this
+/// Searches for each of these bugs until a run detects it. Prints the number of seeds that this
 /// took, and the violations.
 fn seeded_bugs(args: &Args, wanted: &[SeededBug], seeds: &RangeInclusive<u64>) -> io::Result<bool> {
     let mut missed = 0;

@@ -77,7 +77,6 @@ pub struct Swept {
 /// The comparison of one fleet with one set of disturbances.
 #[derive(Debug, Clone, Serialize)]
 pub struct Table {
-    /// Number of cars.
     pub cars: usize,
     /// Name of the set of disturbances.
     pub world: String,

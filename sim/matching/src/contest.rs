@@ -1,7 +1,6 @@
 //! The contenders, and one run of a contender.
 
-use super::baselines;
-use super::shipped_policy;
+use super::{baselines, shipped_policy};
 use crate::baselines::{Reference, Rule};
 use crate::city::Request;
 use crate::fleet::Fleet;

@@ -71,7 +71,6 @@ pub enum CompareError {
     Report {
         /// The directory.
         path: std::path::PathBuf,
-        /// The system's error.
         source: std::io::Error,
     },
 }

@@ -11,9 +11,8 @@
 use crate::city::Request;
 use crate::random_draws::{ACCEPTED_MAX, Draws};
 use actors::geo;
-use actors::pricing::surge;
+use actors::pricing::surge::{self, Census, Limits, SURGE_MAX_BP, Smoothed};
 pub use actors::pricing::surge::{COUNT_AT_MS, MINUTE_MS};
-use actors::pricing::surge::{Census, Limits, SURGE_MAX_BP, Smoothed};
 use h3o::{CellIndex, Resolution};
 use proto::Point;
 use proto::record::pricing::fare::ONE_BP;

@@ -69,10 +69,9 @@ pub(super) async fn run(
             let call = client.quote(args.rider, &args.ride());
             context.show(call, tables::quotes).await.map_err(CommandError::repeatable)
         }
-        Command::Book { rider, new_booking, keyed } => {
-            context
-                .change(client.book(rider, &new_booking.new_booking()), keyed, tables::booking)
-                .await
+        Command::Book { rider, booking, keyed } => {
+            let call = client.book(rider, &booking.new_booking());
+            context.change(call, keyed, tables::booking).await
         }
         Command::Offers { driver, wait } => offers(context, driver, wait).await,
         Command::Accept(args) => {

@@ -50,21 +50,21 @@ pub struct BookingFactors {
 
 /// Returns true if the driver would be offered the booking as their next ride. Their current ride
 /// must end soon enough for the policy, and a booking whose promise has lapsed gets no second one.
-pub fn binds(policy: &Policy, prospect: &Prospect, requests: BookingFactors) -> bool {
+pub fn binds(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> bool {
     let within = 1..=u64::from(policy.next_within_ms);
-    within.contains(&prospect.free_in_ms) && !requests.promise_lapsed
+    within.contains(&prospect.free_in_ms) && !factors.promise_lapsed
 }
 
 /// Checks whether the driver may be offered to a booking, or counted on by it.
-pub fn fits(policy: &Policy, prospect: &Prospect, requests: BookingFactors) -> Result<(), Filter> {
-    let BookingFactors { age_ms, .. } = requests;
+pub fn fits(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> Result<(), Filter> {
+    let BookingFactors { age_ms, .. } = factors;
     let counted_on =
         prospect.free_in_ms <= policy.soon_ms.into() && may_wait(policy, prospect, age_ms);
     // A promised driver stops the booking's clock, so the booking cannot expire meanwhile.
-    if prospect.free_in_ms > 0 && !counted_on && !binds(policy, prospect, requests) {
+    if prospect.free_in_ms > 0 && !counted_on && !binds(policy, prospect, factors) {
         return Err(Filter::Busy);
     }
-    let cap_ms = cap_ms(policy, requests);
+    let cap_ms = cap_ms(policy, factors);
     let within_ms = within_ms(policy, age_ms);
     if prospect.eta_ms > cap_ms || arrival_ms(policy, prospect) > within_ms {
         return Err(Filter::PickupCap);
@@ -73,8 +73,8 @@ pub fn fits(policy: &Policy, prospect: &Prospect, requests: BookingFactors) -> R
 }
 
 /// Returns the maximum driving time to the pickup, in milliseconds.
-fn cap_ms(policy: &Policy, requests: BookingFactors) -> u64 {
-    let pct = policy.attempt_cap_pct[usize::from(requests.attempt).clamp(1, ATTEMPTS) - 1];
+fn cap_ms(policy: &Policy, factors: BookingFactors) -> u64 {
+    let pct = policy.attempt_cap_pct[usize::from(factors.attempt).clamp(1, ATTEMPTS) - 1];
     u64::from(policy.pickup_cap_ms) * u64::from(pct) / 100
 }
 
@@ -88,9 +88,9 @@ pub fn within_ms(policy: &Policy, age_ms: u32) -> u64 {
 
 /// Returns how long a yielded driver may take to a booking that no free driver can reach, in
 /// milliseconds. `None` if the booking must not request one.
-pub fn appeal_ms(policy: &Policy, requests: BookingFactors) -> Option<u64> {
-    let may = policy.yield_ms > 0 && counts_as_stranded(policy, requests);
-    may.then(|| cap_ms(policy, requests).min(within_ms(policy, requests.age_ms)))
+pub fn appeal_ms(policy: &Policy, factors: BookingFactors) -> Option<u64> {
+    let may = policy.yield_ms > 0 && counts_as_stranded(policy, factors);
+    may.then(|| cap_ms(policy, factors).min(within_ms(policy, factors.age_ms)))
 }
 
 /// Returns true if the driver's current ride ends before a booking of this age expires.
@@ -130,25 +130,25 @@ fn credit_ms(policy: &Policy, prospect: &Prospect) -> u64 {
 /// It is a share of the waiting time minus a share of the ride. It is higher if this driver may be
 /// the last chance, or if no other driver can come. Long rides lower it, because where cars are
 /// scarce, the driver is missing elsewhere for as long.
-pub fn priority_ms(policy: &Policy, requests: BookingFactors, arrival_ms: u64) -> i64 {
-    let weight = match is_crowded(policy, requests.crowd) {
+pub fn priority_ms(policy: &Policy, factors: BookingFactors, arrival_ms: u64) -> i64 {
+    let weight = match is_crowded(policy, factors.crowd) {
         true => policy.crowded_age_weight_pct,
         false => policy.age_weight_pct,
     };
-    share(requests.age_ms.into(), weight) - share(requests.ride_ms, policy.ride_weight_pct)
-        + last_chance_ms(policy, requests, arrival_ms)
-        + stranded_ms(policy, requests)
+    share(factors.age_ms.into(), weight) - share(factors.ride_ms, policy.ride_weight_pct)
+        + last_chance_ms(policy, factors, arrival_ms)
+        + stranded_ms(policy, factors)
 }
 
 /// Returns the priority of a booking that no free driver could reach in time.
-fn stranded_ms(policy: &Policy, requests: BookingFactors) -> i64 {
-    if counts_as_stranded(policy, requests) { policy.stranded_ms.into() } else { 0 }
+fn stranded_ms(policy: &Policy, factors: BookingFactors) -> i64 {
+    if counts_as_stranded(policy, factors) { policy.stranded_ms.into() } else { 0 }
 }
 
 /// Returns true if a booking is stranded and few others wait. Then the others can get another
 /// driver. If many wait, few of them can.
-fn counts_as_stranded(policy: &Policy, requests: BookingFactors) -> bool {
-    requests.stranded && !is_part_waiting(policy, requests.crowd, CROWD_PARTS)
+fn counts_as_stranded(policy: &Policy, factors: BookingFactors) -> bool {
+    factors.stranded && !is_part_waiting(policy, factors.crowd, CROWD_PARTS)
 }
 
 /// Returns the priority of a booking that has hardly any time left for another driver, if this one
@@ -156,11 +156,11 @@ fn counts_as_stranded(policy: &Policy, requests: BookingFactors) -> bool {
 ///
 /// It is 0 if many bookings wait nearby. Then some rider gets no car in any case, and a rider with
 /// a new booking waits less for the same car.
-fn last_chance_ms(policy: &Policy, requests: BookingFactors, arrival_ms: u64) -> i64 {
-    if is_crowded(policy, requests.crowd) {
+fn last_chance_ms(policy: &Policy, factors: BookingFactors, arrival_ms: u64) -> i64 {
+    if is_crowded(policy, factors.crowd) {
         return 0;
     }
-    let age_ms = u64::from(requests.age_ms);
+    let age_ms = u64::from(factors.age_ms);
     let (time_ms, over_ms) = match policy.pickup_within_ms {
         0 => (policy.booking_ttl_ms, age_ms),
         within_ms => (within_ms, age_ms.saturating_add(arrival_ms)),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     /// A booking that waits with `waiting` others, of a hundred in all.
-    fn requests(age_ms: u32, waiting: u32) -> BookingFactors {
+    fn factors(age_ms: u32, waiting: u32) -> BookingFactors {
         BookingFactors {
             age_ms,
             crowd: Crowd { recent: 100 - u32::try_from(SERVED_BEFORE).unwrap(), waiting },
@@ -225,10 +225,10 @@ mod tests {
     fn by_default_the_cost_is_the_pickup_time_and_nobody_who_is_busy_fits() {
         let policy = Policy { soon_ms: 0, ..Policy::default() };
         assert_eq!(cost_ms(&policy, &prospect(90_000)), 90_000);
-        assert_eq!(fits(&policy, &prospect(300_000), requests(u32::MAX, 9)), Ok(()));
-        assert_eq!(fits(&policy, &prospect(300_001), requests(0, 0)), Err(Filter::PickupCap));
+        assert_eq!(fits(&policy, &prospect(300_000), factors(u32::MAX, 9)), Ok(()));
+        assert_eq!(fits(&policy, &prospect(300_001), factors(0, 0)), Err(Filter::PickupCap));
         let busy = Prospect { free_in_ms: 1, ..prospect(0) };
-        assert_eq!(fits(&policy, &busy, requests(0, 0)), Err(Filter::Busy));
+        assert_eq!(fits(&policy, &busy, factors(0, 0)), Err(Filter::Busy));
         assert_eq!(ending_m(&policy), 0);
     }
 
@@ -237,8 +237,8 @@ mod tests {
         let policy = Policy { soon_ms: 30_000, soon_margin_ms: 5_000, ..Policy::default() };
         let soon = |free_in_ms| Prospect { free_in_ms, ..prospect(40_000) };
         assert_eq!(cost_ms(&policy, &soon(30_000)), 75_000);
-        assert_eq!(fits(&policy, &soon(30_000), requests(0, 0)), Ok(()));
-        assert_eq!(fits(&policy, &soon(30_001), requests(0, 0)), Err(Filter::Busy));
+        assert_eq!(fits(&policy, &soon(30_000), factors(0, 0)), Ok(()));
+        assert_eq!(fits(&policy, &soon(30_001), factors(0, 0)), Err(Filter::Busy));
         // 6 m/s with 30 % of detour are 138 m in half a minute. The search doubles that.
         assert_eq!(ending_m(&policy), 276);
     }
@@ -247,9 +247,9 @@ mod tests {
     fn one_who_may_be_bound_fits_however_late_the_booking_is_unless_it_was_let_down() {
         let policy = Policy { soon_ms: 0, next_within_ms: 60_000, ..Policy::default() };
         let next = |free_in_ms| Prospect { free_in_ms, ..prospect(40_000) };
-        assert_eq!(fits(&policy, &next(60_000), requests(59_000, 0)), Ok(()));
-        assert_eq!(fits(&policy, &next(60_001), requests(0, 0)), Err(Filter::Busy));
-        let promise_lapsed = BookingFactors { promise_lapsed: true, ..requests(0, 0) };
+        assert_eq!(fits(&policy, &next(60_000), factors(59_000, 0)), Ok(()));
+        assert_eq!(fits(&policy, &next(60_001), factors(0, 0)), Err(Filter::Busy));
+        let promise_lapsed = BookingFactors { promise_lapsed: true, ..factors(0, 0) };
         assert_eq!(fits(&policy, &next(60_000), promise_lapsed), Err(Filter::Busy));
         assert_eq!(ending_m(&policy), 553);
     }
@@ -263,7 +263,7 @@ mod tests {
             ..Policy::default()
         };
         let favour = |age_ms, ride_ms| {
-            priority_ms(&policy, BookingFactors { ride_ms, ..requests(age_ms, 3) }, 0)
+            priority_ms(&policy, BookingFactors { ride_ms, ..factors(age_ms, 3) }, 0)
         };
         assert_eq!([favour(60_000, 0), favour(0, 600_000)], [30_000, -60_000]);
         assert_eq!(favour(60_000, 600_000), -30_000);
@@ -278,15 +278,15 @@ mod tests {
             crowded_pct: 10,
             ..Policy::default()
         };
-        let speaks = |age_ms, arrival_ms| last_chance_ms(&policy, requests(age_ms, 9), arrival_ms);
+        let speaks = |age_ms, arrival_ms| last_chance_ms(&policy, factors(age_ms, 9), arrival_ms);
         // The last 99 of 300 s count, and each second counts twice.
         assert_eq!([speaks(0, 201_000), speaks(100_000, 101_000)], [0, 0]);
         assert_eq!([speaks(0, 202_000), speaks(100_000, 150_000)], [2_000, 98_000]);
         assert_eq!([speaks(0, 300_000), speaks(400_000, 0)], [198_000, 198_000]);
-        assert_eq!(last_chance_ms(&policy, requests(100_000, 10), 150_000), 0, "many others wait");
+        assert_eq!(last_chance_ms(&policy, factors(100_000, 10), 150_000), 0, "many others wait");
         // If pickups have no time limit, the time to find a driver counts.
         let policy = Policy { pickup_within_ms: 0, booking_ttl_ms: 60_000, ..policy };
-        let speaks = |age_ms| last_chance_ms(&policy, requests(age_ms, 9), 500_000);
+        let speaks = |age_ms| last_chance_ms(&policy, factors(age_ms, 9), 500_000);
         assert_eq!([speaks(40_200), speaks(50_200), speaks(60_000)], [0, 20_000, 39_600]);
     }
 
@@ -294,7 +294,7 @@ mod tests {
     fn to_be_stranded_speaks_for_a_booking_where_few_others_wait() {
         let policy = Policy { stranded_ms: 300_000, crowded_pct: 30, ..Policy::default() };
         let favour = |stranded, waiting| {
-            priority_ms(&policy, BookingFactors { stranded, ..requests(0, waiting) }, 0)
+            priority_ms(&policy, BookingFactors { stranded, ..factors(0, waiting) }, 0)
         };
         let favours = [favour(true, 9), favour(true, 10), favour(false, 0)];
         assert_eq!(favours, [300_000, 0, 0]);
@@ -309,11 +309,11 @@ mod tests {
             ..Policy::default()
         };
         let stranded =
-            |age_ms, waiting| BookingFactors { stranded: true, ..requests(age_ms, waiting) };
+            |age_ms, waiting| BookingFactors { stranded: true, ..factors(age_ms, waiting) };
         let appeals = [(0, 9), (100_000, 9), (0, 10)]
             .map(|(age_ms, waiting)| appeal_ms(&policy, stranded(age_ms, waiting)));
         assert_eq!(appeals, [Some(250_000), Some(150_000), None]);
-        assert_eq!(appeal_ms(&policy, requests(0, 9)), None, "a free driver could come");
+        assert_eq!(appeal_ms(&policy, factors(0, 9)), None, "a free driver could come");
         let off = Policy { yield_ms: 0, ..policy };
         assert_eq!(appeal_ms(&off, stranded(0, 0)), None);
     }
@@ -344,10 +344,10 @@ mod tests {
     #[test]
     fn no_rider_is_promised_a_car_that_comes_too_late() {
         let policy = Policy { pickup_within_ms: 300_000, ..Policy::default() };
-        assert_eq!(fits(&policy, &prospect(60_000), requests(240_000, 0)), Ok(()));
-        assert_eq!(fits(&policy, &prospect(60_001), requests(240_000, 0)), Err(Filter::PickupCap));
+        assert_eq!(fits(&policy, &prospect(60_000), factors(240_000, 0)), Ok(()));
+        assert_eq!(fits(&policy, &prospect(60_001), factors(240_000, 0)), Err(Filter::PickupCap));
         assert_eq!(
-            fits(&policy, &prospect(0), requests(300_001, 0)),
+            fits(&policy, &prospect(0), factors(300_001, 0)),
             Ok(()),
             "already at the pickup"
         );
@@ -357,7 +357,7 @@ mod tests {
     fn an_early_attempt_has_a_lower_cap() {
         let policy = Policy { attempt_cap_pct: [40, 100, 100], ..Policy::default() };
         let fits = |eta_ms, attempt| {
-            fits(&policy, &prospect(eta_ms), BookingFactors { attempt, ..requests(0, 0) })
+            fits(&policy, &prospect(eta_ms), BookingFactors { attempt, ..factors(0, 0) })
         };
         assert_eq!([fits(120_000, 1), fits(300_000, 2), fits(300_000, 3)], [Ok(()); 3]);
         assert_eq!([fits(120_001, 1), fits(300_001, 2)], [Err(Filter::PickupCap); 2]);
@@ -374,7 +374,7 @@ mod tests {
         };
         let favour = |recent, waiting| {
             let crowd = Crowd { recent, waiting };
-            priority_ms(&policy, BookingFactors { crowd, ..requests(100_000, 0) }, 0)
+            priority_ms(&policy, BookingFactors { crowd, ..factors(100_000, 0) }, 0)
         };
         for size in [10, 100, 100_000] {
             assert_eq!(

@@ -46,7 +46,7 @@ impl Flight {
     }
 
     /// Returns true if the driver is being claimed, or their offer is being recorded.
-    pub(super) fn requests(&self, driver: DriverId) -> bool {
+    pub(super) fn has_request_to(&self, driver: DriverId) -> bool {
         self.claiming.contains_key(&driver) || self.starting.contains_key(&driver)
     }
 

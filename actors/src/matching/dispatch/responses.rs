@@ -91,7 +91,7 @@ impl Dispatch {
 
     /// Requests that another booking yield its driver, if no free driver can come.
     fn appeal(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
-        let within_ms = cost::appeal_ms(&self.policy, self.requests(now));
+        let within_ms = cost::appeal_ms(&self.policy, self.factors(now));
         if let Some(within_ms) = within_ms.filter(|_| !self.appeals && self.flight.nothing_out()) {
             self.appeals = true;
             out.push(Effect::RequestYield { within_ms, but_not: self.appealed.clone() });
@@ -120,10 +120,10 @@ impl Dispatch {
             return Err(Filter::Silent);
         }
         if !self.queued {
-            cost::fits(&self.policy, prospect, self.requests(now))?;
+            cost::fits(&self.policy, prospect, self.factors(now))?;
         }
         let awaited = self.awaited.get(&driver);
-        let binds = cost::binds(&self.policy, prospect, self.requests(now));
+        let binds = cost::binds(&self.policy, prospect, self.factors(now));
         let awaited = awaited.filter(|_| !binds);
         if prospect.free_in_ms > 0 && awaited.is_some_and(|since| self.was_due(now, *since)) {
             return Err(Filter::Busy);

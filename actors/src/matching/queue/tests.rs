@@ -1,4 +1,4 @@
-//! Compares the register and [`tracker`] with a plain list that sees all events. Single cases test
+//! Compares the record and [`tracker`] with a plain list that sees all events. Single cases test
 //! the selection of the next driver.
 
 use super::*;
@@ -89,7 +89,7 @@ enum Event {
     Stands(usize, DriverStatus),
     Refuses(usize),
     Waits(u64),
-    /// The leader crashes. The next one has the register only.
+    /// The leader crashes. The next one has the record only.
     Kill,
 }
 
@@ -198,7 +198,7 @@ impl Model {
         self.cars.iter_mut().for_each(|car| car.changed = false);
     }
 
-    /// The register receives each step twice, which can happen.
+    /// The record receives each step twice, which can happen.
     fn move_on(&mut self) {
         let now = MonoMs(self.now);
         for each in self.watch.steps(&self.queue, &RULES) {
@@ -427,7 +427,7 @@ fn a_record_that_does_not_come_is_waited_for_and_not_for_ever() {
 }
 
 #[test]
-fn nobody_is_absent_because_the_keeper_or_a_cell_is_late() {
+fn nobody_is_absent_because_the_tracker_or_a_cell_is_late() {
     let mut three = Three::new();
     (0..3).for_each(|n| three.sees(500, n, true));
     let late = 500 + 10 * RULES.grace_ms;

@@ -1,5 +1,5 @@
 //! The leader's view of one queue. It turns positions of cars and drivers' records into steps of
-//! the register, and selects the next driver for a booking. It is soft state. A new leader begins
+//! the record, and selects the next driver for a booking. It is soft state. A new leader begins
 //! with the order alone, and assumes for a while that all drivers are still in the zone.
 //!
 //! A driver *comes* when a cell reports them in the zone, free. A driver *leaves* when their record
@@ -54,7 +54,6 @@ pub struct Rules {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SeenDriver {
     pub driver: DriverId,
-    /// The position.
     pub point: Point,
     /// The phone's time of the measurement.
     pub at: WallMs,
@@ -207,7 +206,7 @@ pub struct QueueTracker {
 }
 
 impl QueueTracker {
-    /// Adjusts the known drivers to the places in the register.
+    /// Adjusts the known drivers to the places in the record.
     pub fn follow(&mut self, queue: &Queue, now: MonoMs) {
         let here: BTreeSet<DriverId> = queue.places.iter().map(|place| place.driver).collect();
         let gone = self.known.iter().filter(|(driver, _)| !here.contains(*driver));
@@ -282,7 +281,7 @@ impl QueueTracker {
         }
     }
 
-    /// Returns the next steps of the register, at most [`STEPS_MAX`]. Departures and refusals come
+    /// Returns the next steps of the record, at most [`STEPS_MAX`]. Departures and refusals come
     /// first, in the order of the queue. Arrivals follow in the order in which the drivers were
     /// first seen.
     pub fn steps(&self, queue: &Queue, rules: &Rules) -> Vec<QueueStep> {

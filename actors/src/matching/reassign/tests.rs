@@ -76,7 +76,7 @@ impl Run {
     }
 
     /// Runs a search up to the offer to this driver.
-    fn requests(&mut self, driver: u64) -> Vec<Effect> {
+    fn offers_to(&mut self, driver: u64) -> Vec<Effect> {
         let id = DriverId::from_raw(driver);
         assert_eq!(self.after(30_000, Event::Tick), [Effect::Look { yields: false }]);
         let seen = seen(200_000, vec![prospect(driver, 10_000, 0)]);
@@ -94,7 +94,7 @@ fn it_looks_claims_offers_and_waits_for_one_response_at_a_time() {
     assert_eq!(out, [Effect::WakeAt(MonoMs(30_000))], "the first driver stays for a while");
     assert_eq!(run.after(29_999, Event::Tick), []);
     run.now = MonoMs(0);
-    let requested = run.requests(3);
+    let requested = run.offers_to(3);
     assert!(matches!(requested[..], [Effect::Hold(_), Effect::WakeAt(_)]), "{requested:?}");
     assert_eq!(run.after(5_000, Event::Tick), [], "only one offer at a time");
     let id = offer(3).id;
@@ -111,7 +111,7 @@ fn it_looks_claims_offers_and_waits_for_one_response_at_a_time() {
 fn an_offer_without_a_response_ends_and_frees_nobody() {
     for response in [None, Some(HoldResponse::Busy), Some(HoldResponse::Held)] {
         let (mut run, _) = Run::begin(Start::default());
-        run.requests(3);
+        run.offers_to(3);
         let mut out = run.after(5, Event::Held(offer(3).id, response));
         if response == Some(HoldResponse::Held) {
             out = run.after(17_000, Event::Tick);
@@ -123,7 +123,7 @@ fn an_offer_without_a_response_ends_and_frees_nobody() {
 #[test]
 fn only_a_booking_that_keeps_its_driver_frees_who_was_asked() {
     let (mut run, _) = Run::begin(Start::default());
-    run.requests(3);
+    run.offers_to(3);
     let Offer { id, driver, .. } = offer(3);
     assert_eq!(run.after(1, Event::Kept), [Effect::Release(driver, id), Effect::Finish]);
     assert_eq!(run.after(1, Event::Tick), []);

@@ -14,7 +14,6 @@ pub const SEARCH_LOAD: u64 = 16;
 /// are not counted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AreaCounts {
-    /// Number of drivers.
     pub drivers: u32,
     /// Number of drivers with a pending offer or a booking.
     pub busy: u32,

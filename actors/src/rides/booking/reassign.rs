@@ -42,11 +42,11 @@ pub fn reassign(
     let on_the_way = trip.filter(|trip| trip.id == has && trip.state == TripState::Assigned);
     let since = on_the_way.and_then(|trip| trip.transitions.first()).map(|birth| birth.at);
     let rested = since.is_some_and(|since| at.since(since) >= limits.rest_ms.into());
-    let requests = booking.offers.iter().any(|(_, state)| is_pending(*state));
+    let has_pending = booking.offers.iter().any(|(_, state)| is_pending(*state));
     let requested = booking.offers.iter().any(|(known, _)| known.driver == offer.driver)
         || booking.passed_over.contains(&offer.driver);
     let full = changes(booking) >= limits.max.into() || booking.offers.len() >= OFFERS_MAX;
-    if !rested || requests || requested || full || offer.attempt <= booking.attempt {
+    if !rested || has_pending || requested || full || offer.attempt <= booking.attempt {
         return Err(Code::OfferExpired);
     }
     booking.attempt = offer.attempt;

@@ -224,9 +224,9 @@ impl Runtime {
         let view = deps.membership.view();
         let mut by_node: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
         for ring_key in &request.ring_keys {
-            let keepers = view.cell_owners(*ring_key, deps.cell_replicas);
+            let owners = view.cell_owners(*ring_key, deps.cell_replicas);
             by_node
-                .entry(keepers.into_iter().find(|node| *node != request.node)?)
+                .entry(owners.into_iter().find(|node| *node != request.node)?)
                 .or_default()
                 .push(*ring_key);
         }

@@ -1,8 +1,7 @@
 //! Requests the availability of drivers from their partitions, for all cells of this node. What the
 //! cells request within a short time is sent together, sorted by the partitions' nodes.
 
-use crate::runtime::positions;
-use crate::runtime::{Runtime, RuntimeDeps};
+use crate::runtime::{Runtime, RuntimeDeps, positions};
 use futures_util::future::join_all;
 use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{AvailabilityReply, GetAvailability};

@@ -79,10 +79,10 @@ impl CellActor {
         let deps = self.runtime.deps();
         let view = deps.membership.view();
         let now = deps.clock.mono();
-        let keepers = view.cell_owners(self.cell.ring_key, deps.cell_replicas);
+        let owners = view.cell_owners(self.cell.ring_key, deps.cell_replicas);
         let valid = is_key(&view, self.cell.ring_key);
-        let owns = valid && keepers.first() == Some(&deps.node);
-        let keeps = valid && keepers.contains(&deps.node);
+        let owns = valid && owners.first() == Some(&deps.node);
+        let keeps = valid && owners.contains(&deps.node);
         let AfterCheck { hands_on, leaves } = self.cell.state.lock().whose.look(owns, keeps, now);
         if hands_on {
             let runtime = self.runtime.clone();
@@ -147,7 +147,7 @@ mod tests {
         assert!(whose.is_new(MonoMs(COUNTED_MS)));
         whose.look(true, true, MonoMs(COUNTED_MS));
         assert!(!whose.is_new(MonoMs(1_000 + COUNTED_MS)));
-        // As the keeper of a copy, the node counts no riders.
+        // As the holder of a copy, the node counts no riders.
         whose.look(false, true, MonoMs(400_000));
         assert!(whose.is_new(MonoMs(900_000)));
         whose.look(true, true, MonoMs(900_000));

@@ -182,7 +182,7 @@ impl Actor for BookingActor {
                     myself.send_after(pause, || Message::Recover);
                 }
                 Err(refusal) => {
-                    warn!(booking = %self.id, %refusal, "failed to take_up a booking");
+                    warn!(booking = %self.id, %refusal, "failed to recover a booking");
                     self.runtime.0.bookings.actors.retire(self.id, &myself);
                 }
             },

@@ -1,5 +1,5 @@
 //! The driver actor: the only writer of a registered driver's record. It collects claims, runs the
-//! offer timer, and completes accepts. Once the record says *taken*, it calls the booking until the
+//! offer timer, and completes accepts. Once the record says *accepted*, it calls the booking until the
 //! booking gives a definite response, however long that takes.
 
 mod accepts;
@@ -435,13 +435,13 @@ impl DriverActor {
         if deciding == Some(offer.id) {
             return;
         }
-        let requests = if driver.is_next(offer.id) {
+        let request = if driver.is_next(offer.id) {
             BookingRequest::about_next(offer.id, state.promised, self.runtime.deps().clock.mono())
         } else {
             Some(BookingRequest::Trip(driver.card()))
         };
-        let Some(requests) = requests else { return };
-        self.decide(myself, offer.booking, offer.id, requests);
+        let Some(request) = request else { return };
+        self.decide(myself, offer.booking, offer.id, request);
         // Callers that wait for the outcome of another offer must retry.
         let waiters = state.deciding.replace((offer.id, Vec::new()));
         for to in waiters.into_iter().flat_map(|(_, waiters)| waiters) {

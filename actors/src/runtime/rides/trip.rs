@@ -149,7 +149,7 @@ impl Actor for TripActor {
                     self.runtime.0.trips.actors.retire(self.id, &myself);
                 }
                 Err(refusal) => {
-                    warn!(trip = %self.id, %refusal, "failed to take_up a trip, retrying");
+                    warn!(trip = %self.id, %refusal, "failed to recover a trip, retrying");
                     let pause = Duration::from_millis(REDRIVE_MAX_MS);
                     myself.send_after(pause, || Message::Recover);
                 }

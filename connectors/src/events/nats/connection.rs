@@ -2,8 +2,7 @@
 
 use super::Servers;
 use crate::events::{SinkError, failed};
-use crate::stream;
-use crate::stream::BoxStream;
+use crate::stream::{self, BoxStream};
 use rustls::pki_types::ServerName;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -61,7 +61,7 @@ impl Service {
     }
 
     /// Sets the next responses.
-    fn responses(&self, responses: impl IntoIterator<Item = (u16, Value)>) {
+    fn responds_with(&self, responses: impl IntoIterator<Item = (u16, Value)>) {
         self.responses.lock().extend(responses);
     }
 
@@ -107,7 +107,8 @@ fn new_intent(currency: &str) -> NewIntent {
 #[tokio::test]
 async fn an_intent_is_created_with_a_key_and_confirmed() {
     let service = Service::start().await;
-    service.responses([(200, intent_in("requires_confirmation")), (200, intent_in("succeeded"))]);
+    service
+        .responds_with([(200, intent_in("requires_confirmation")), (200, intent_in("succeeded"))]);
     let created = service.stripe.create(&new_intent("EUR")).await.unwrap();
     assert_eq!((created.reference.as_str(), created.state), ("pi_1", IntentState::Ready));
     let charged = service.stripe.confirm("pi_1", Payer::Absent).await.unwrap();
@@ -131,7 +132,7 @@ async fn a_payment_that_another_region_has_charged_is_not_charged_again() {
     charged["metadata"]["payment"] = payment().to_string().into();
     let list = |data: Vec<Value>| (200, json!({ "has_more": false, "data": data }));
     let other = intent_in("requires_confirmation");
-    service.responses([reused(), list(vec![other, charged]), reused(), list(Vec::new())]);
+    service.responds_with([reused(), list(vec![other, charged]), reused(), list(Vec::new())]);
     let found = service.stripe.create(&new_intent("EUR")).await.unwrap();
     assert_eq!((found.reference.as_str(), found.state), ("pi_1", IntentState::Succeeded));
     let refused = ProviderError::Refused("status 400: no".to_owned());
@@ -149,7 +150,7 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
         body["error"]["payment_intent"] = intent_in(status);
         (400, body)
     };
-    service.responses([
+    service.responds_with([
         (402, declined("card_declined")),
         (402, declined("authentication_required")),
         (402, json!({ "error": { "type": "card_error", "code": "card_declined" } })),
@@ -176,7 +177,7 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
     );
     assert_eq!(service.requested()[6], "POST /v1/payment_intents/pi_1/confirm");
 
-    service.responses([refused("succeeded"), not_found(), refused("requires_action")]);
+    service.responds_with([refused("succeeded"), not_found(), refused("requires_action")]);
     assert_eq!(stripe.cancel("pi_1").await.unwrap().state, IntentState::Succeeded);
     assert_eq!(stripe.cancel("pi_1").await.unwrap().state, IntentState::Cancelled);
     assert!(matches!(stripe.set_card("pi_1", &card()).await, Err(ProviderError::Refused(_))));
@@ -196,7 +197,7 @@ async fn an_error_says_whether_the_request_can_take_effect() {
         (500, ProviderError::Failed(why(500))),
         (200, unreadable()),
     ] {
-        service.responses([(status, error.clone())]);
+        service.responds_with([(status, error.clone())]);
         assert_eq!(service.stripe.look_up("pi_1").await, Err(expected));
     }
     // The port of a listener that is closed again.
@@ -214,7 +215,7 @@ async fn a_refusal_of_a_proxy_decides_nothing() {
     for response in
         [400, 402, 404, 408, 413].into_iter().flat_map(|it| pages.clone().map(|page| (it, page)))
     {
-        service.responses(std::iter::repeat_n(response.clone(), 5));
+        service.responds_with(std::iter::repeat_n(response.clone(), 5));
         let intent = IntentRef { provider: "stripe".to_owned(), intent: "pi_1".to_owned() };
         let currency = "EUR".parse().unwrap();
         let key = "key".to_owned();
@@ -261,7 +262,7 @@ async fn a_refund_is_found_by_its_number() {
     };
     let list =
         json!({ "has_more": false, "data": [refund("2", "failed"), refund("1", "succeeded")] });
-    service.responses([(200, list.clone()), (200, list), (200, refund("3", "pending"))]);
+    service.responds_with([(200, list.clone()), (200, list), (200, refund("3", "pending"))]);
     let number = |number| service.stripe.look_up_refund("pi_1", payment(), number);
     assert_eq!(number(2).await, Ok(Some(RefundState::Refused)));
     assert_eq!(number(3).await, Ok(None));
@@ -293,7 +294,8 @@ async fn a_rider_uses_only_a_card_that_they_have_saved() {
             "payment_method": { "id": "pm_1", "card": { "brand": "visa", "last4": "4242" } },
         })
     };
-    service.responses([(200, json!({ "id": "cus_1" })), (200, setup("requires_payment_method"))]);
+    service
+        .responds_with([(200, json!({ "id": "cus_1" })), (200, setup("requires_payment_method"))]);
     let started = service.stripe.start_setup(ada, None).await.unwrap();
     assert_eq!(
         (started.reference.as_str(), started.publishable_key.as_str()),
@@ -306,7 +308,7 @@ async fn a_rider_uses_only_a_card_that_they_have_saved() {
     );
     assert_eq!(service.requested(), [customer, start]);
 
-    service.responses([
+    service.responds_with([
         (200, setup("requires_payment_method")),
         (200, setup("succeeded")),
         (200, setup("succeeded")),
@@ -334,7 +336,7 @@ async fn a_statement_has_only_what_succeeded() {
         })
     };
     let data = [charge("succeeded"), charge("failed")];
-    service.responses([(200, json!({ "has_more": true, "data": data }))]);
+    service.responds_with([(200, json!({ "has_more": true, "data": data }))]);
     let query = StatementQuery {
         provider: "stripe".to_owned(),
         of: StatementKind::Charges,
@@ -363,7 +365,7 @@ async fn a_refund_that_was_made_at_the_service_belongs_to_its_payment() {
         "id": "re_1", "status": "succeeded", "amount": 100, "currency": "eur", "metadata": {},
         "payment_intent": { "id": "pi_1", "metadata": { "payment": payment().to_string() } },
     });
-    service.responses([(200, json!({ "has_more": false, "data": [refund] }))]);
+    service.responds_with([(200, json!({ "has_more": false, "data": [refund] }))]);
     let query = StatementQuery {
         provider: "stripe".to_owned(),
         of: StatementKind::Refunds,

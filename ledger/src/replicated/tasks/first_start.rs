@@ -1,9 +1,8 @@
 //! Starts the Raft groups of a new cluster. Only its initial nodes do this, once.
 
-use crate::replicated::Replicated;
-use crate::replicated::origin;
 use crate::replicated::raft::log::StoredLog;
 use crate::replicated::settings::LedgerFailure;
+use crate::replicated::{Replicated, origin};
 use proto::NodeId;
 use std::time::Duration;
 

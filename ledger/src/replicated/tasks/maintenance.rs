@@ -540,7 +540,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_votes_before_he_has_caught_up() {
+    fn no_replica_votes_before_it_has_caught_up() {
         let voters = nodes([1, 2, 3]);
         let learners = nodes([4]);
         let members = Membership { voters, learners, ..Membership::default() };

@@ -42,7 +42,7 @@ impl Issuer {
         tokio::spawn(async move { axum::serve(listener, router).await });
         Self { url, response }
     }
-    fn responses(&self, status: Status, body: String) {
+    fn responds_with(&self, status: Status, body: String) {
         *self.response.lock() = (status, body);
     }
 }
@@ -82,7 +82,7 @@ async fn responses_without_keys_are_refused_with_the_reason() {
         (Status::OK, long, "longer than 262144 bytes"),
         (Status::OK, "<html>".to_owned(), "not a JWK set"),
     ] {
-        issuer.responses(status, body);
+        issuer.responds_with(status, body);
         let error = fetch(&issuer.url).await.unwrap_err().to_string();
         assert!(error.contains(why) && error.contains(issuer.url.as_str()), "{error}");
     }
@@ -105,7 +105,7 @@ async fn the_last_keys_serve_while_the_url_fails_and_after_a_restart() {
         (Status::OK, set(&[])),
         (Status::OK, secret), // all who read the URL could sign
     ] {
-        issuer.responses(status, body);
+        issuer.responds_with(status, body);
         assert!(reader.read().await.is_err());
         assert_eq!(held(&running, FIRST), rider, "the old keys stay");
     }
@@ -115,14 +115,14 @@ async fn the_last_keys_serve_while_the_url_fails_and_after_a_restart() {
     assert_eq!(held(&restarted, FIRST), rider, "the keys come from the disk");
     assert_eq!(restarted.url.as_ref().unwrap().read_at(), running.url.as_ref().unwrap().read_at());
     let mark = restarted.identify(&token(FIRST)).unwrap().key;
-    issuer.responses(Status::OK, set(&[SECOND]));
+    issuer.responds_with(Status::OK, set(&[SECOND]));
     reader.read().await.unwrap();
     assert!(!restarted.has(mark), "the removed key ends its connections");
     assert_eq!(held(&restarted, SECOND), rider);
 
     // The keys of another issuer are not used, nor is a damaged file.
     let other: Url = issuer.url.join("/other").unwrap();
-    issuer.responses(Status::BAD_GATEWAY, String::new());
+    issuer.responds_with(Status::BAD_GATEWAY, String::new());
     assert!(KeyReader::open(&verifier(&other), directory.path()).await.is_err());
     std::fs::write(directory.path().join(FILE), "{").unwrap();
     assert!(KeyReader::open(&verifier(&issuer.url), directory.path()).await.is_err());
@@ -135,12 +135,12 @@ async fn a_token_with_a_new_key_waits_for_the_key() {
     let verifier = verifier(&issuer.url);
     let reader = KeyReader::open(&verifier, directory.path()).await.unwrap().unwrap();
     tokio::spawn(reader.run());
-    issuer.responses(Status::OK, set(&[FIRST, SECOND]));
+    issuer.responds_with(Status::OK, set(&[FIRST, SECOND]));
     let new = token(SECOND);
     let (one, two) = tokio::join!(verifier.identify_or_read(&new), verifier.identify_or_read(&new));
     assert!(one.is_ok() && two.is_ok(), "{one:?} {two:?}");
     // Within the same minute, no token causes another read.
-    issuer.responses(Status::OK, set(&[FIRST]));
+    issuer.responds_with(Status::OK, set(&[FIRST]));
     let unknown = token((FIRST.0, "another key"));
     assert_eq!(verifier.identify_or_read(&unknown).await, Err(BadToken::UnknownKey));
     assert!(verifier.identify(&new).is_ok());

@@ -34,7 +34,7 @@ async fn what_cannot_go_straight_goes_through_a_third_node_once() {
             }
         }
     });
-    let response = response.await.expect("an answer through node 2");
+    let response = response.await.expect("a response through node 2");
     assert_eq!(response.hops, 2);
     assert!(metrics.text().contains("hansom_detours_total 1"), "{}", metrics.text());
 

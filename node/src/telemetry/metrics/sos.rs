@@ -52,8 +52,12 @@ impl Default for SosMetrics {
 
 impl SosMetrics {
     pub(super) fn register(&self, r: &mut Registry) {
-        let responses = self.response_seconds.clone();
-        r.register("sos_answer_seconds", "Time to respond to phones in an emergency", responses);
+        let response_seconds = self.response_seconds.clone();
+        r.register(
+            "sos_answer_seconds",
+            "Time to respond to phones in an emergency",
+            response_seconds,
+        );
         let open = self.open_incidents.clone();
         r.register("sos_open_incidents", "Incidents that are not closed", open);
         let anonymous = self.anonymous_incidents.clone();

@@ -79,7 +79,7 @@ async fn watch(city: &City, phone: &mut Phone, me: DriverId, node: usize) -> io:
         let ping = json!({ "lat": NORTH, "lng": lng, "ts": now_ms() });
         let path = format!("/v1/drivers/{me}/location");
         let to = phone.node();
-        // A lost position is no mistake.
+        // A lost position is no bug.
         let _lost = phone.try_at(to, PING_WITHIN, ("POST", &path, "wanderer", Some(&ping))).await;
     }
     Ok(())

@@ -88,9 +88,7 @@ pub struct Split {
 
 /// The clients of a run, and what they observed.
 pub struct City {
-    /// The seed of the run.
     pub seed: u64,
-    /// The plan of the run.
     pub plan: Rc<Schedule>,
     /// How riders and drivers behave.
     pub workload: Workload,

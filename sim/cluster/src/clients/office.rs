@@ -5,8 +5,7 @@ mod inspector;
 
 use super::prices::{sedan, surge_line, surge_of};
 use super::{CORNER, City, maybe_id, place, settled, text, until};
-use crate::clients::phone::TRY_WITHIN;
-use crate::clients::phone::{NO_RESPONSE, Phone, get_once};
+use crate::clients::phone::{NO_RESPONSE, Phone, TRY_WITHIN, get_once};
 use crate::invariants::Violation;
 use crate::invariants::covered::Checks;
 use crate::world::hosts::name;

@@ -31,7 +31,7 @@ pub const TRY_WITHIN: Duration = Duration::from_secs(4);
 pub enum Rules {
     /// Until the end of the run. The invariants need the outcome of every call.
     ToTheEnd,
-    /// While the call is useful.
+    /// As the shipped client does by default, and no longer than the call is useful.
     Sound,
     /// The seeded bug: for a minute, even if the call is useless by then.
     ForAMinute,
@@ -182,10 +182,12 @@ impl Phone {
             Rules::ForAMinute => now + Duration::from_secs(60),
         };
         let within_ms = until.min(self.lines.until).saturating_sub(now).as_millis();
+        let within_ms = within_ms.try_into().unwrap_or(u64::MAX);
         let call = self.client.request(method.parse().expect("a method"), path, Some(&body));
-        let call = call
-            .keyed(Key(self.rng.bits().into()))
-            .within_ms(within_ms.try_into().unwrap_or(u64::MAX));
+        let mut call = call.keyed(Key(self.rng.bits().into()));
+        if self.lines.rules != Rules::Sound || within_ms < RetryPolicy::default().within_ms {
+            call = call.within_ms(within_ms);
+        }
         let call = match &self.party {
             Party::Driver(id) => call.by(party::Party::Driver(id.parse().expect("a driver's id"))),
             Party::Rider(id) => call.by(party::Party::Rider(id.parse().expect("a rider's id"))),

@@ -1,8 +1,7 @@
 //! Reads the prices that nodes quote.
 
 use super::CORNER;
-use crate::clients::phone::Phone;
-use crate::clients::phone::TRY_WITHIN;
+use crate::clients::phone::{Phone, TRY_WITHIN};
 use crate::world::hosts::name;
 use serde_json::{Value, json};
 use sim_harness::checker::surge::{Line, latitudes};

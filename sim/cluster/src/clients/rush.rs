@@ -8,8 +8,10 @@
 //! consensus, calls between nodes and messages on open sockets cost nothing.
 //!
 //! The arithmetic: 2 riders arrive each second. Each causes some 9 requests, with those of their
-//! driver. That is 18 requests a second, and three nodes serve 30. A phone without a response sends a request
-//! about every 1.3 s. So some 40 pending calls overload the nodes for as long as phones repeat them.
+//! driver. That is 18 requests a second, and three nodes serve 30. A phone without a response sends
+//! a request about every 1.3 s. So some 40 pending calls overload the nodes for as long as phones repeat
+//! them. The shipped client gives up after 5 s. That limit is what ends the overload: its retry budget
+//! only restrains a client with many calls, such as a gateway.
 //!
 //! # Not done
 //! The nodes' own admission control (`actors::load_shedding`) measures how long ready tasks wait. In the

@@ -33,13 +33,12 @@ pub struct Hail {
 /// How many riders were served.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Served {
-    /// Number of riders.
     pub riders: usize,
     /// How many of them got a driver before they left.
     pub served: usize,
 }
 
-/// Counts the riders who arrived after the backlog must be done. `mended` is when all faults ended.
+/// Counts the riders who arrived after the backlog must be done. `repaired` is when all faults ended.
 pub fn count(hails: &[Hail], repaired: Duration) -> Served {
     let after = hails.iter().filter(|hail| hail.at >= repaired + SETTLED_AFTER);
     let in_time = |hail: &&Hail| hail.took.is_some_and(|took| took <= PATIENCE);

@@ -48,25 +48,25 @@ const LONG_GAPS: u32 = 15;
 const CHANGES_IN: u64 = 4;
 /// Seeds modulo 32 of the runs in which drivers may accept their next ride during another. Some
 /// of them have clock jumps, and others have none. None of them is a seed that once found a
-/// mistake.
+/// bug.
 const NEXTS: [u64; 8] = [4, 7, 8, 10, 19, 20, 24, 26];
 /// Seeds modulo 16 of the runs in which riders pay by card. They are odd, because a clock jump of
-/// an hour makes payments overdue. None of them is a seed that once found a mistake.
+/// an hour makes payments overdue. None of them is a seed that once found a bug.
 const PAYS: [u64; 2] = [5, 9];
 /// How much longer such a run may take: a payment is looked up every 10 s.
 const PAYS_MS: u64 = 30_000;
 /// Seeds modulo 32 of the runs with two cities, in which operators change prices and offer
-/// bookings to drivers. None of them is in `NEXTS`, or a seed that once found a mistake.
+/// bookings to drivers. None of them is in `NEXTS`, or a seed that once found a bug.
 const OFFICES: [u64; 4] = [2, 22, 28, 31];
 /// How much longer such a run may take: operators compare the prices of all nodes.
 const OFFICES_MS: u64 = 10_000;
 /// Seeds modulo 64 of the runs in which riders call for help. None of them is in another list, or
-/// a seed that once found a mistake.
+/// a seed that once found a bug.
 const CALLS: [u64; 8] = [15, 18, 32, 35, 38, 43, 46, 59];
 /// How much longer such a run may take: support closes all emergencies, and nodes merge them.
 const CALLS_MS: u64 = 20_000;
 /// Seeds modulo 64 of the runs in which an operator opens the live map. Only the first is in
-/// another list, and none is a seed that once found a mistake.
+/// another list, and none is a seed that once found a bug.
 const MAPS: [u64; 4] = [2, 48, 55, 62];
 /// When the first of two regions is lost, in milliseconds. Then there are trips under way, and the
 /// second region serves for at least 16 s before all faults end.

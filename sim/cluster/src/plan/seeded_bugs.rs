@@ -5,7 +5,7 @@
 use crate::plan::fault::Kind;
 use crate::plan::schedule::{FaultWeights, Scenario, of_kinds, usual};
 
-/// The name of the mistake that phones can make.
+/// The name of the bug that phones can make.
 pub const UNBOUNDED_RETRIES: &str = "retry-without-budget";
 
 /// A seeded bug.
@@ -13,7 +13,7 @@ pub const UNBOUNDED_RETRIES: &str = "retry-without-budget";
 pub struct SeededBug {
     /// The name, for `--seeded-bug`.
     pub name: &'static str,
-    /// A description of the mistake.
+    /// A description of the bug.
     pub what: &'static str,
     /// Kinds of faults that bring it out, besides crashes. If empty, all kinds are used.
     pub kinds: &'static [Kind],
@@ -31,7 +31,7 @@ pub struct SeededBug {
     pub scenario: Scenario,
 }
 
-/// All mistakes.
+/// All bugs.
 pub const ALL: [SeededBug; 29] = [
     bug("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
     bug("ack-before-sync", "a write counts as durable before the sync", POWER),
@@ -48,7 +48,10 @@ pub const ALL: [SeededBug; 29] = [
     paid("confirm-before-commit", "a payment intent is confirmed before it is committed"),
     paid("refund-without-look-up", "a refund is repeated without a look at the provider"),
     paid("release-posts-again", "a repeated release posts the driver's earnings again"),
-    paid("cursor-without-answer", "the cursor of a sink moves although the sink has not responded"),
+    paid(
+        "cursor-without-response",
+        "the cursor of a sink moves although the sink has not responded",
+    ),
     bug("surge-after-off", "prices have surge although an operator has turned it off", &[]),
     bug("quote-ignored", "a booking gets the current price, not the one its rider saw", &[]),
     SeededBug {
@@ -111,11 +114,11 @@ const fn exploited(name: &'static str, what: &'static str) -> SeededBug {
 }
 
 impl SeededBug {
-    /// Returns the mistake with this name.
+    /// Returns the bug with this name.
     pub fn named(name: &str) -> Option<Self> {
         ALL.into_iter().find(|bug| bug.name == name)
     }
-    /// Returns the flags of the same search without the mistake.
+    /// Returns the flags of the same search without the bug.
     pub fn sound(&self) -> Vec<String> {
         let names: Vec<&str> = self.kinds.iter().map(|kind| kind.as_str()).collect();
         let only = if names.is_empty() { vec![] } else { vec!["--only".into(), names.join(",")] };

@@ -15,8 +15,7 @@
 mod rides;
 
 use crate::clients::network::Traffic;
-use crate::clients::phone::Rules;
-use crate::clients::phone::{Lines, Party, Phone, get_once, sos_once, sos_once_as};
+use crate::clients::phone::{Lines, Party, Phone, Rules, get_once, sos_once, sos_once_as};
 use crate::clients::{settled, until};
 use crate::invariants::Violation;
 use crate::invariants::covered::{Done, Happened};

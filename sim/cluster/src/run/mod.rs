@@ -87,9 +87,7 @@ const CENTRE: &[&str] = &["--sos-settings", SETTINGS];
 /// One run to execute.
 #[derive(Debug, Clone)]
 pub struct Job {
-    /// The seed of the run.
     pub seed: u64,
-    /// The plan of the run.
     pub plan: Schedule,
     /// How riders and drivers behave.
     pub workload: Workload,
@@ -158,7 +156,6 @@ pub struct Run {
 /// Violations and figures of a run. Worker processes send it as JSON.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// The seed of the run.
     pub seed: u64,
     /// Number of nodes that bootstrapped the cluster.
     pub initial_nodes: usize,

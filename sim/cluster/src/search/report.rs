@@ -238,7 +238,7 @@ impl Figures {
         if self.violations.len() > SHOWN {
             let rest: Vec<String> =
                 self.violations.keys().skip(SHOWN).map(u64::to_string).collect();
-            let _infallible = writeln!(text, "\nalso broken in seeds {}", rest.join(" "));
+            let _infallible = writeln!(text, "\nalso violated in seeds {}", rest.join(" "));
         }
         for (seed, why) in self.invalid.iter().take(SHOWN) {
             let _infallible = writeln!(text, "seed {seed} is invalid: {}", why.join("; "));
@@ -320,7 +320,7 @@ impl Figures {
         row("takeover, with other faults or without a majority", text(self.disturbed));
         row("time to rest after the last fault", text(self.rest));
         for (invariant, count) in &self.invariants {
-            row(&format!("BROKEN {invariant}"), format!("{count} times"));
+            row(&format!("VIOLATED {invariant}"), format!("{count} times"));
         }
         let verdict = match (self.bound_per_fault, self.bound_per_seed) {
             (Some(fault), Some(seed)) => format!(

@@ -28,7 +28,7 @@ pub struct ResultsFile {
 
 /// Why a file cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum KeepError {
+pub enum ResultsFileError {
     /// Reading or writing failed.
     #[error("cannot read or write {0}: {1}")]
     Io(PathBuf, io::Error),
@@ -41,8 +41,8 @@ pub enum KeepError {
 
 impl ResultsFile {
     /// Opens or creates a file. An incomplete last line is removed, so its seed runs again.
-    pub fn open(path: &Path, flags: &[String]) -> Result<Self, KeepError> {
-        let failed = |error| KeepError::Io(path.to_owned(), error);
+    pub fn open(path: &Path, flags: &[String]) -> Result<Self, ResultsFileError> {
+        let failed = |error| ResultsFileError::Io(path.to_owned(), error);
         let program = std::env::current_exe().and_then(fs::read).map_err(failed)?;
         let owner = Owner { build: frozen_hash(&program), flags: flags.to_owned() };
         let text = match fs::read_to_string(path) {
@@ -59,7 +59,7 @@ impl ResultsFile {
                 writeln!(file, "{}", serde_json::json!(owner)).map_err(failed)?;
             }
             Some(Ok(other)) if other == owner => file.set_len(whole as u64).map_err(failed)?,
-            Some(_) | None => return Err(KeepError::Other(path.to_owned())),
+            Some(_) | None => return Err(ResultsFileError::Other(path.to_owned())),
         }
         let known =
             text[..whole].lines().skip(1).filter_map(|line| serde_json::from_str(line).ok());
@@ -98,6 +98,6 @@ mod tests {
         keep.add(&outcome(5)).expect("room");
         assert_eq!(ResultsFile::open(&path, &[]).expect("the same file").known().len(), 2);
         let other = ResultsFile::open(&path, &["--only".into(), "wipe".into()]);
-        assert!(matches!(other, Err(KeepError::Other(_))), "{other:?}");
+        assert!(matches!(other, Err(ResultsFileError::Other(_))), "{other:?}");
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! * `SIM_SEED=7 cargo t-sim --test it` runs that one seed.
 //! * `SIM_SEEDS=100 ...` runs that many.
-//! * `SIM_FULL=1 ...` runs all seeds that once found a mistake, as `.ci/run --full` does.
+//! * `SIM_FULL=1 ...` runs all seeds that once found a bug, as `.ci/run --full` does.
 //! * `RACES=1000 cargo t-sim --test it races` runs each race that often.
 //! * `SIM_TRACES=<dir> ...` writes traces that differ to that folder, for `diff`.
 
@@ -96,7 +96,7 @@ fn check(seed: u64, run: &Run, workload: Workload) {
     let carried = outcome.done.carried;
     assert!(
         outcome.violations.is_empty() && (workload == Workload::Chaotic || carried == all),
-        "seed {seed}: {carried} bookings carried, broken: {:#?}\n{}\n{}",
+        "seed {seed}: {carried} bookings carried, violations: {:#?}\n{}\n{}",
         outcome.violations,
         run.excerpt(),
         replay(seed),

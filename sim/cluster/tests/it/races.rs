@@ -5,8 +5,7 @@
 use crate::number;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::Rules;
-use sim_cluster::clients::phone::{Lines, Party, Phone, Refused};
+use sim_cluster::clients::phone::{Lines, Party, Phone, Refused, Rules};
 use sim_cluster::clients::{now_ms, open, settled, text, until};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;

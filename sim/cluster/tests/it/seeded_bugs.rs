@@ -1,11 +1,11 @@
 //! Tests that each seeded bug is detected. It needs the feature `seeded-bugs`, and takes
 //! too long for CI:
 //!
-//!     cargo t-sim --features seeded-bugs --test it seeded_bug -- --nocapture
+//!     cargo t-sim --features seeded-bugs --test it seeded_bugs -- --nocapture
 
 use std::process::Command;
 
-/// The seeds in which each mistake must be detected.
+/// The seeds in which each bug must be detected.
 const WITHIN: &str = "1..40";
 
 #[test]

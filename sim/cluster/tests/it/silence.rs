@@ -1,8 +1,7 @@
 //! Drivers whose phones send no positions go off duty.
 
 use serde_json::json;
-use sim_cluster::clients::phone::Rules;
-use sim_cluster::clients::phone::{Lines, Party, Phone};
+use sim_cluster::clients::phone::{Lines, Party, Phone, Rules};
 use sim_cluster::clients::{now_ms, open, settled, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;

@@ -2,8 +2,7 @@
 //! crashes. No rider pays more than they were shown, and a switch ends it.
 
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::Rules;
-use sim_cluster::clients::phone::{Lines, Party, Phone};
+use sim_cluster::clients::phone::{Lines, Party, Phone, Rules};
 use sim_cluster::clients::prices::{sedan, surge_line, surge_of};
 use sim_cluster::clients::{CORNER, now_ms, open, settled, text};
 use sim_cluster::random::SeededRng;

@@ -152,7 +152,7 @@ impl State {
     }
 
     /// Clears facts that can change nothing any more, so that states which differ only in them
-    /// become equal. This is correct for the saga as designed, but not with its mistakes.
+    /// become equal. This is correct for the saga as designed, but not with its bugs.
     pub(crate) fn forget_the_dead(&mut self) {
         // A booking that has finished with an offer never accepts it again.
         for facts in [&mut self.accepted, &mut self.accepted_next, &mut self.promoted] {

@@ -235,27 +235,27 @@ impl Bench<'_> {
         let edges = self.stage.edges();
         let phase = Phase::default();
         let mut window = usize::from(self.args.window);
-        let mut talks = Vec::new();
+        let mut protocols = Vec::new();
         let mut changes = 0.0;
         for (flock, number) in self.flocks(plan).into_iter().zip(0usize..) {
             let (stream, most) = edge::open(edges[number % edges.len()]).await?;
             window = window.min(most);
             changes = if number == 0 { flock.changes_pct() } else { changes };
-            talks.push((stream, Pinging::new(flock, plan.batch, Arc::clone(self.clock))));
+            protocols.push((stream, Pinging::new(flock, plan.batch, Arc::clone(self.clock))));
         }
         let what = plan.name();
-        let manner = self.manner(window, plan.batch, talks.len());
-        let load = Under::load(talks, &manner, &phase, self.clock);
+        let manner = self.manner(window, plan.batch, protocols.len());
+        let load = Under::load(protocols, &manner, &phase, self.clock);
         let applied_before = self.stage.applied().await;
         let lasts = self.args.lasts();
         let span = span(&phase, lasts, self.clock, || self.stage.usage(), &what).await;
-        let (talks, samples) = load.ended().await?;
+        let (protocols, samples) = load.ended().await?;
         let applied_after = self.stage.applied().await;
         let mut fates = Fates::default();
-        talks.iter().for_each(|protocol| fates.add(protocol.fates));
-        self.at = talks.iter().map(|protocol| protocol.flock.at()).max().unwrap_or(self.at);
+        protocols.iter().for_each(|protocol| fates.add(protocol.fates));
+        self.at = protocols.iter().map(|protocol| protocol.flock.at()).max().unwrap_or(self.at);
         let cars = || -> Vec<Car> {
-            talks.iter().flat_map(|protocol| protocol.flock.cars()).copied().collect()
+            protocols.iter().flat_map(|protocol| protocol.flock.cars()).copied().collect()
         };
         let verified = match self.args.verify && last {
             true => Some(verify(&edges, cars(), self.clock).await?),
@@ -284,9 +284,9 @@ impl Bench<'_> {
         usage: impl Fn() -> Usage,
     ) -> Result<(Vec<T>, Row), BenchError> {
         let span = span(phase, self.args.lasts(), self.clock, usage, &what).await;
-        let (talks, samples) = load.ended().await?;
+        let (protocols, samples) = load.ended().await?;
         let row = self.row(what, plan, &samples, span);
-        Ok((talks, row))
+        Ok((protocols, row))
     }
 }
 

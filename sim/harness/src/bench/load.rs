@@ -24,13 +24,13 @@ pub(super) struct Under<T>(JoinSet<Result<Conversation<T>, BenchError>>);
 impl<T: Protocol> Under<T> {
     /// Starts the connections.
     pub(super) fn load(
-        talks: Vec<(TcpStream, T)>,
+        protocols: Vec<(TcpStream, T)>,
         manner: &Manner,
         phase: &Phase,
         clock: &Arc<dyn Clock>,
     ) -> Self {
         let mut all = JoinSet::new();
-        for (stream, protocol) in talks {
+        for (stream, protocol) in protocols {
             all.spawn(converse(stream, protocol, manner.clone(), phase.clone(), Arc::clone(clock)));
         }
         Self(all)
@@ -39,14 +39,14 @@ impl<T: Protocol> Under<T> {
     /// Waits until all connections have ended. Returns their protocol states, and all samples that
     /// count.
     pub(super) async fn ended(mut self) -> Result<(Vec<T>, Vec<Sample>), BenchError> {
-        let mut talks = Vec::new();
+        let mut protocols = Vec::new();
         let mut samples = Vec::new();
         while let Some(done) = self.0.join_next().await {
             let done = done.map_err(|error| BenchError::Protocol(error.to_string())).flatten()?;
-            talks.push(done.protocol);
+            protocols.push(done.protocol);
             samples.extend(done.samples);
         }
-        Ok((talks, samples))
+        Ok((protocols, samples))
     }
 }
 

@@ -61,7 +61,6 @@ pub enum BenchError {
     /// The benchmark failed while nodes were running.
     #[error("{source}\n{tails}")]
     Failed {
-        /// The reason.
         source: Box<BenchError>,
         /// The last lines of each log.
         tails: String,

@@ -271,25 +271,25 @@ impl Bench<'_> {
         moving: bool,
     ) -> Result<(Under<Pinging>, usize), BenchError> {
         let edges = self.stage.edges();
-        let mut talks = Vec::new();
+        let mut protocols = Vec::new();
         let mut window = PING_WINDOW;
         for (flock, number) in std::mem::take(&mut self.flocks).into_iter().zip(0usize..) {
             let (stream, most) = edge::open(edges[number % edges.len()]).await?;
             window = window.min(most);
             let flock = if moving { flock.moving() } else { flock.parked() };
-            talks.push((stream, Pinging::new(flock, BATCH, Arc::clone(self.clock))));
+            protocols.push((stream, Pinging::new(flock, BATCH, Arc::clone(self.clock))));
         }
-        let pingers = talks.len().max(1);
+        let pingers = protocols.len().max(1);
         let per_s = pings_per_s.map(|all| all / BATCH as f64 / pingers as f64);
         let manner = Manner { window, per_s, write_at: WRITE_AT };
-        Ok((Under::load(talks, &manner, phase, self.clock), pingers))
+        Ok((Under::load(protocols, &manner, phase, self.clock), pingers))
     }
 
     /// Ends the pings. Returns how many of those that count were applied.
     async fn take_back(&mut self, load: Under<Pinging>) -> Result<u64, BenchError> {
-        let (talks, _) = load.ended().await?;
-        let applied = talks.iter().map(|protocol| protocol.fates.applied).sum();
-        self.flocks = talks.into_iter().map(|protocol| protocol.flock).collect();
+        let (protocols, _) = load.ended().await?;
+        let applied = protocols.iter().map(|protocol| protocol.fates.applied).sum();
+        self.flocks = protocols.into_iter().map(|protocol| protocol.flock).collect();
         Ok(applied)
     }
 
@@ -304,32 +304,32 @@ impl Bench<'_> {
         let (pinging, _) =
             self.pinging(&phase, Some(pings_per_s), searches_per_s.is_some()).await?;
         let edges = self.stage.edges();
-        let mut talks = Vec::new();
+        let mut protocols = Vec::new();
         let mut window = usize::from(args.window);
         for number in 0..usize::from(args.connections) {
             let (stream, most) = edge::open(edges[number % edges.len()]).await?;
             window = window.min(most);
-            talks.push((stream, self.searching(run, number)));
+            protocols.push((stream, self.searching(run, number)));
         }
         let per_s = searches_per_s.map(|all| f64::from(all) / f64::from(args.connections));
         let manner = Manner { window, per_s, write_at: WRITE_AT };
-        let searching = Under::load(talks, &manner, &phase, self.clock);
+        let searching = Under::load(protocols, &manner, &phase, self.clock);
         let what = match searches_per_s {
             None => "searches without other load".to_owned(),
             Some(all) => format!("{all} searches/s with {} pings/s", args.mixed_pings),
         };
         let lasts = (WARM, Duration::from_secs(args.seconds));
         let span = span(&phase, lasts, self.clock, || self.stage.usage(), &what).await;
-        let (talks, samples) = searching.ended().await?;
+        let (protocols, samples) = searching.ended().await?;
         let applied = self.take_back(pinging).await?;
         self.series.push(Series::of(what.as_str(), &samples));
-        let row = figures(what, &samples, span, applied, &talks);
+        let row = figures(what, &samples, span, applied, &protocols);
         if searches_per_s.is_some() {
             return Ok(row); // cars move while a response is under way
         }
         let cars = self.cars();
         let kept: Vec<SearchResponse> =
-            talks.into_iter().flat_map(|protocol| protocol.kept).collect();
+            protocols.into_iter().flat_map(|protocol| protocol.kept).collect();
         let wrong = wrong(&kept, &cars, args.radius_m, usize::from(args.nearest));
         Ok(Row { compared: kept.len(), wrong, ..row })
     }
@@ -350,10 +350,16 @@ impl Bench<'_> {
     }
 }
 
-fn figures(what: String, samples: &[Sample], span: Span, applied: u64, talks: &[Searching]) -> Row {
+fn figures(
+    what: String,
+    samples: &[Sample],
+    span: Span,
+    applied: u64,
+    protocols: &[Searching],
+) -> Row {
     let a_second = |count: u64| count as f64 * 1e6 / span.lasted_us.max(1) as f64;
-    let responses: u64 = talks.iter().map(|protocol| protocol.responses).sum();
-    let found: u64 = talks.iter().map(|protocol| protocol.found).sum();
+    let responses: u64 = protocols.iter().map(|protocol| protocol.responses).sum();
+    let found: u64 = protocols.iter().map(|protocol| protocol.found).sum();
     let Spread { p50, p95, p99, .. } = took_ms(samples);
     Row {
         what,
@@ -364,7 +370,7 @@ fn figures(what: String, samples: &[Sample], span: Span, applied: u64, talks: &[
         pings_per_s: a_second(applied),
         cpu_us_server: span.server_cpu_us as f64 / samples.len().max(1) as f64,
         found: found as f64 / responses.max(1) as f64,
-        partial: talks.iter().map(|protocol| protocol.partial).sum(),
+        partial: protocols.iter().map(|protocol| protocol.partial).sum(),
         compared: 0,
         wrong: 0,
     }

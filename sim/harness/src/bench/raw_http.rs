@@ -64,12 +64,12 @@ pub(super) fn put(path: &str, headers: &str, body: &str, to: &mut Vec<u8>) {
 }
 
 /// A connection with one request at a time.
-pub(super) struct Line {
+pub(super) struct RawConnection {
     stream: TcpStream,
     heard: Vec<u8>,
 }
 
-impl Line {
+impl RawConnection {
     /// Opens a connection.
     pub(super) async fn open(at: SocketAddr) -> io::Result<Self> {
         let stream = TcpStream::connect(at).await?;

@@ -4,7 +4,7 @@
 use super::BenchError;
 use super::machine::Usage;
 use super::progress::Steps;
-use super::raw_http::Line;
+use super::raw_http::RawConnection;
 use crate::bench::raw_http;
 use crate::clients::client::client_of;
 use crate::demo::raise_file_limit;
@@ -60,8 +60,8 @@ impl Stage {
             edge: true,
         };
         let cluster = Cluster::start(plan)?;
-        let patience = RetryPolicy::default();
-        let client = client_of(cluster.addresses().clone(), patience, clock)
+        let retry_policy = RetryPolicy::default();
+        let client = client_of(cluster.addresses().clone(), retry_policy, clock)
             .map_err(|error| BenchError::Protocol(error.to_string()))?;
         let stage = Self { cluster: Mutex::new(cluster), client, _directory: directory };
         for node_index in 0..nodes {
@@ -152,9 +152,9 @@ impl Stage {
             let steps = steps.clone();
             clerks.spawn(async move {
                 let broken = |source| BenchError::System { what: "register".into(), source };
-                let mut line = Line::open(address).await.map_err(broken)?;
+                let mut connection = RawConnection::open(address).await.map_err(broken)?;
                 for number in (clerk..drivers).step_by(CLERKS) {
-                    register(&mut line, number).await?;
+                    register(&mut connection, number).await?;
                     steps.up();
                 }
                 Ok::<_, BenchError>(())
@@ -172,25 +172,31 @@ fn name(number: usize) -> String {
     format!("bench {number}")
 }
 
-async fn register(line: &mut Line, number: usize) -> Result<(), BenchError> {
+async fn register(connection: &mut RawConnection, number: usize) -> Result<(), BenchError> {
     let name = name(number);
     let driver = DriverId::of_name(&name);
     let mut rng = SeededRng::of(number as u64, "register");
     let body = format!(
         "{{\"name\":\"{name}\",\"external_id\":\"{name}\",\"vehicle\":{{\"type\":\"SEDAN\",\"seats\":4}},\"kyc_verified\":true}}"
     );
-    settle(line, "/v1/drivers", &format!("idempotency-key: {}\r\n", rng.key()), &body).await?;
+    settle(connection, "/v1/drivers", &format!("idempotency-key: {}\r\n", rng.key()), &body)
+        .await?;
     let headers = format!("idempotency-key: {}\r\nx-driver-id: {driver}\r\n", rng.key());
-    settle(line, &format!("/v1/drivers/{driver}/online"), &headers, "{}").await
+    settle(connection, &format!("/v1/drivers/{driver}/online"), &headers, "{}").await
 }
 
 /// Repeats a request until it gets a final response.
-async fn settle(line: &mut Line, path: &str, headers: &str, body: &str) -> Result<(), BenchError> {
+async fn settle(
+    connection: &mut RawConnection,
+    path: &str,
+    headers: &str,
+    body: &str,
+) -> Result<(), BenchError> {
     let mut request = Vec::new();
     raw_http::put(path, headers, body, &mut request);
     let mut last = String::new();
     for _ in 0..TRIES_MAX {
-        let requested = line.request(&request).await;
+        let requested = connection.request(&request).await;
         let broken = |source| BenchError::System { what: format!("request {path}"), source };
         let (status, body) = requested.map_err(broken)?;
         match status {

@@ -109,20 +109,20 @@ async fn seek(
     clock: &Arc<dyn Clock>,
 ) -> Result<Vec<Car>, BenchError> {
     let steps = Steps::new(cars.len() as u64, "searching for every driver at their last position");
-    let mut talks = Vec::new();
+    let mut protocols = Vec::new();
     let mut window = WINDOW;
     for part in cars.chunks(cars.len().div_ceil(CONNECTIONS).max(1)) {
-        let (stream, most) = edge::open(edges[talks.len() % edges.len()]).await?;
+        let (stream, most) = edge::open(edges[protocols.len() % edges.len()]).await?;
         window = window.min(most);
         let missing = Vec::new();
         let steps = steps.clone();
         let seeking =
             Seeking { cars: part.into(), requested: 0, heard: 0, number: 0, missing, steps };
-        talks.push((stream, seeking));
+        protocols.push((stream, seeking));
     }
     let manner = Manner { window, per_s: None, write_at: WRITE_AT };
-    let (talks, _) = Under::load(talks, &manner, &Phase::default(), clock).ended().await?;
-    Ok(talks.into_iter().flat_map(|protocol| protocol.missing).collect())
+    let (protocols, _) = Under::load(protocols, &manner, &Phase::default(), clock).ended().await?;
+    Ok(protocols.into_iter().flat_map(|protocol| protocol.missing).collect())
 }
 
 #[cfg(test)]

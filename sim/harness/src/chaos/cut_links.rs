@@ -89,7 +89,7 @@ fn between(one: &[usize], other: &[usize]) -> Vec<Link> {
 
 fn list(node_indexes: &[usize]) -> String {
     let names: Vec<String> =
-        node_indexes.iter().map(|node_index| format!("node index {}", node_index + 1)).collect();
+        node_indexes.iter().map(|node_index| format!("node {}", node_index + 1)).collect();
     names.join(" ")
 }
 

@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Violation {
     /// The name of the invariant.
     pub invariant: String,
-    /// The evidence.
     pub what: String,
 }
 
@@ -143,7 +142,7 @@ pub(super) fn locations(
             let whose = |what: &str| {
                 let FaultRecord { kind, at_ms, .. } = record;
                 format!(
-                    "node index {} {what} of {kind} at {:.1} s",
+                    "node {} {what} of {kind} at {:.1} s",
                     node_index + 1,
                     *at_ms as f64 / 1000.0
                 )
@@ -294,13 +293,13 @@ mod tests {
         let deaf = looks(|look| look.wrote = !(in_cut(look) && look.node_index == 1));
         let violations = locations(&cut, &deaf, 2);
         assert!(
-            violations.len() == 1 && violations[0].what.starts_with("node index 2 served nothing"),
+            violations.len() == 1 && violations[0].what.starts_with("node 2 served nothing"),
             "{violations:?}"
         );
         let stale = looks(|look| look.found = look.node_index == 1 || look.at_ms < 20_000);
         let violations = locations(&cut, &stale, 2);
         assert!(
-            violations.len() == 1 && violations[0].what.starts_with("node index 1 did not find"),
+            violations.len() == 1 && violations[0].what.starts_with("node 1 did not find"),
             "{violations:?}"
         );
         assert_eq!(locations(&[record(Kind::Kill, 10_000, 20_000)], &deaf, 2), []);

@@ -349,10 +349,8 @@ impl<'a> Operators<'a> {
             for node_index in 0..self.node_indexes.len() {
                 while !self.has(node_index, version).await {
                     if self.client.mono().since(responded) > APPLIES_WITHIN_MS {
-                        let what = format!(
-                            "node index {} lacked version {version} after 2 s",
-                            node_index + 1
-                        );
+                        let what =
+                            format!("node {} lacked version {version} after 2 s", node_index + 1);
                         self.violations.push(Violation::new("documents", what));
                         break;
                     }
@@ -394,7 +392,7 @@ impl<'a> Operators<'a> {
             let sedan = quotes.rides.iter().find(|it| it.vehicle_type == VehicleType::Sedan)?;
             surges.push(sedan.surge);
         }
-        Some(Line { node: format!("node index {}", node_index + 1), surges })
+        Some(Line { node: format!("node {}", node_index + 1), surges })
     }
 
     async fn has(&self, node_index: usize, version: u64) -> bool {
@@ -426,7 +424,7 @@ impl<'a> Operators<'a> {
             let Ok(quotes) = api.quote(RiderId::of_name("operators"), ride).await else { continue };
             if let Some(shown) = quotes.rides.iter().find(|ride| ride.surge > 1.0) {
                 let what =
-                    format!("node index {node_index} shows {} 2 s after it was off", shown.surge);
+                    format!("node {} shows {} 2 s after it was off", node_index + 1, shown.surge);
                 self.violations.push(Violation::new("surge ends", what));
             }
         }

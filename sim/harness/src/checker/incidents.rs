@@ -95,7 +95,7 @@ pub fn check_incidents(observations: &[Observation], at_end: &IncidentsAtEnd) ->
     let mut found = Found(Vec::new());
     let timelines = timelines(observations, &mut found);
     for (incident, timeline) in &timelines {
-        taps_are_responded(*incident, timeline, at_end, &mut found);
+        taps_get_responses(*incident, timeline, at_end, &mut found);
         the_centre_is_informed(*incident, timeline, at_end, &mut found);
         if timeline.durable.is_none() && timeline.complete.is_none() {
             let what = format!("{incident}: its phone could not finish");
@@ -158,7 +158,7 @@ fn timelines(observations: &[Observation], found: &mut Found) -> Timelines {
     timelines
 }
 
-fn taps_are_responded(
+fn taps_get_responses(
     incident: IncidentId,
     timeline: &Timeline,
     at_end: &IncidentsAtEnd,

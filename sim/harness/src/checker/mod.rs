@@ -159,16 +159,9 @@ pub enum Violation {
     /// The cluster could not show a record for a minute.
     Unreadable { record: String },
     /// An invariant of payments.
-    Payment {
-        rule: PaymentInvariant,
-        /// The evidence.
-        what: String,
-    },
+    Payment { rule: PaymentInvariant, what: String },
     /// An invariant of events.
-    Event {
-        /// The evidence.
-        what: String,
-    },
+    Event { what: String },
     /// Invariant 7: a booking has a higher surge than its rider was shown.
     Dearer {
         /// The booking.
@@ -180,17 +173,9 @@ pub enum Violation {
         surge_bp: u32,
     },
     /// An invariant of emergencies.
-    Incident {
-        rule: IncidentInvariant,
-        /// The evidence.
-        what: String,
-    },
+    Incident { rule: IncidentInvariant, what: String },
     /// An invariant of the copies on drivers' phones.
-    Phone {
-        rule: PhoneInvariant,
-        /// The evidence.
-        what: String,
-    },
+    Phone { rule: PhoneInvariant, what: String },
 }
 
 impl Violation {

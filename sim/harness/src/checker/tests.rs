@@ -117,7 +117,7 @@ fn clean() -> Run {
 }
 
 #[test]
-fn a_clean_run_is_acquitted() {
+fn a_clean_run_has_no_violation() {
     assert_eq!(clean().verdict(), Vec::<String>::new());
 }
 

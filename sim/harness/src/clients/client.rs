@@ -71,7 +71,7 @@ impl Client {
     }
 
     /// Sends a request until it gets a final response, or until the call's time is over. The
-    /// idempotency key comes from `dice`.
+    /// idempotency key comes from `rng`.
     pub(crate) async fn send<T: DeserializeOwned + Send>(
         &self,
         call: Call<'_, T>,

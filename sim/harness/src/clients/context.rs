@@ -136,10 +136,7 @@ pub enum WorkloadError {
     },
     /// Hundreds of users were registered, but none belongs to this partition.
     #[error("no registered user belongs to partition {group}")]
-    Nobody {
-        /// The partition.
-        group: u16,
-    },
+    Nobody { group: u16 },
     /// Some drivers' WebSockets did not open.
     #[error("only {open} of {wanted} drivers' WebSockets opened")]
     Sockets {

@@ -115,7 +115,7 @@ pub struct ClientCounters {
     pub requested_apart: Count,
     /// Late requests of such periods. They are not in `late`.
     pub late_apart: Count,
-    /// Tries that were answered with a request to retry.
+    /// Tries whose response said to retry.
     pub retries: Count,
     /// Tries without a response: refused, reset, or timed out.
     pub no_response: Count,
@@ -132,7 +132,7 @@ pub struct ClientCounters {
     pub decision_took: Samples,
     /// Duration of tries that a node refused to execute, because of overload.
     pub refusal_took: Samples,
-    /// Duration of other tries that were answered with a request to retry. Most of them reached the
+    /// Duration of other tries whose response said to retry. Most of them reached the
     /// time limit of a node, so their result is unknown.
     pub retry_took: Samples,
     stable: AtomicBool,

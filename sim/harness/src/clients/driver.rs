@@ -1,7 +1,7 @@
 //! A simulated driver. Its phone sends positions and responds to offers ([`phone`]), and stores copies
 //! of the trips ([`copies`]). Its car carries out the accepted trips ([`trips`]).
 //!
-//! The simulated driver never hides a mistake of the cluster. It accepts every offer, even with a
+//! The simulated driver never hides a bug of the cluster. It accepts every offer, even with a
 //! rider aboard. So an offer that should not exist becomes an accepted trip in the history. If the
 //! driver has several trips, they are driven one after the other.
 
@@ -25,7 +25,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
 /// The most trips that wait for the car. A correct cluster gives one. The others are room for the
-/// mistakes of a broken one, so that they are driven and recorded.
+/// bugs of a broken one, so that they are driven and recorded.
 const TRIPS_MAX: usize = 8;
 /// The most offers that are responded to at the same time, for the same reason.
 const RESPONSES_MAX: usize = 4;

@@ -6,7 +6,6 @@ mod records;
 pub(crate) use records::read_payments;
 
 use crate::clients::client::{Client, client_over};
-use crate::clients::context::Habits;
 use crate::history::{History, Operation, PaymentObservation};
 use crate::payments::records::Statement;
 use crate::payments::{ProviderServer, TestCard};
@@ -40,7 +39,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// After so many reads without a result, the app asks the provider through a node. The bank may
 /// wait for the payer, and the response that said so may be lost.
 const REQUESTED_EVERY: u32 = 4;
-/// The limits of requests that wait for the provider. A node responds them after 8 s at the latest.
+/// The limits of requests that wait for the provider. A node responds to them after 8 s at the latest.
 const RETRY_POLICY: RetryPolicy = RetryPolicy { tries: 50, within_ms: 60_000, try_ms: 10_000 };
 /// The most riders who pay at the same time at the end.
 const PAYERS: usize = 48;
@@ -72,7 +71,7 @@ pub(crate) struct Payments {
     slow: api::client::Client,
     history: Arc<History>,
     provider: Arc<dyn PaymentProvider>,
-    /// See [`Habits::payment_trouble_one_in`].
+    /// See `Habits::payment_trouble_one_in`.
     one_in: usize,
     /// Payments that were not final when their rider last looked.
     open: Mutex<BTreeMap<PaymentId, RiderId>>,
@@ -84,17 +83,10 @@ impl Payments {
         history: Arc<History>,
         provider: Arc<dyn PaymentProvider>,
         clock: Arc<dyn Clock>,
-        habits: Habits,
+        one_in: usize,
     ) -> Result<Self, BuildError> {
         let slow = client_over(&client.network, client.addresses().clone(), RETRY_POLICY, clock)?;
-        Ok(Self {
-            client,
-            slow,
-            history,
-            provider,
-            one_in: habits.payment_trouble_one_in,
-            open: Mutex::default(),
-        })
+        Ok(Self { client, slow, history, provider, one_in, open: Mutex::default() })
     }
 
     fn note(&self, what: PaymentObservation) {

@@ -72,7 +72,7 @@ impl Population {
                 Arc::clone(&history),
                 provider,
                 Arc::clone(&clock),
-                habits,
+                habits.payment_trouble_one_in,
             )
         });
         let context = ClientContext {

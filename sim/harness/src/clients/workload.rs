@@ -162,8 +162,13 @@ impl Workload {
         let Some(provider) = provider else { return Ok(self) };
         let client = self.client.clone();
         let history = Arc::clone(&self.history);
-        let payments =
-            Payments::new(client, history, provider, Arc::clone(&self.clock), self.habits)?;
+        let payments = Payments::new(
+            client,
+            history,
+            provider,
+            Arc::clone(&self.clock),
+            self.habits.payment_trouble_one_in,
+        )?;
         Ok(Self { payments: Some(Arc::new(payments)), ..self })
     }
 

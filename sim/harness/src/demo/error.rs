@@ -17,7 +17,6 @@ pub enum DemoError {
     /// The nodes or the clients failed.
     #[error("{source}\nlogs are in {directory}\n{tails}", directory = directory.display())]
     Failed {
-        /// The reason.
         source: Box<Failure>,
         /// The directory with the logs.
         directory: PathBuf,

@@ -186,7 +186,6 @@ pub enum Operation {
         request: String,
         /// The error code.
         code: String,
-        /// The explanation.
         detail: String,
     },
     /// A request got no final response in time.

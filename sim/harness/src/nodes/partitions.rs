@@ -72,7 +72,6 @@ pub enum Why {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Lacking {
     pub group: u16,
-    /// The reason.
     pub why: Why,
 }
 

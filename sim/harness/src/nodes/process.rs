@@ -27,7 +27,6 @@ const TAIL_LINES: usize = 12;
 pub struct Plan {
     /// Path of the `hansom` binary.
     pub program: PathBuf,
-    /// Number of nodes.
     pub nodes: usize,
     /// Directory for data and logs.
     pub directory: PathBuf,

@@ -52,7 +52,6 @@ impl std::fmt::Debug for Keys {
 pub enum Reply {
     /// A response.
     Response {
-        /// The HTTP status.
         status: u16,
         /// The JSON.
         body: String,

@@ -25,7 +25,6 @@ pub struct ChargeLine {
     pub payment: Option<PaymentId>,
     /// The provider's reference.
     pub intent: String,
-    /// The amount.
     pub money: Money,
     /// When the card was charged, in milliseconds of the run.
     pub at_ms: u64,
@@ -40,7 +39,6 @@ pub struct RefundLine {
     pub payment: Option<PaymentId>,
     /// The number of the refund, if the merchant named one.
     pub number: Option<u16>,
-    /// The amount.
     pub money: Money,
 }
 

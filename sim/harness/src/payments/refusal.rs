@@ -67,7 +67,6 @@ pub enum Refusal {
     Declined {
         /// The id of the payment intent. `None` if the card was to be saved.
         intent: Option<String>,
-        /// The reason.
         why: Decline,
     },
     /// Everything was refunded before.

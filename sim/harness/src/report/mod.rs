@@ -180,7 +180,6 @@ impl Nodes {
 /// The results of a run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Report {
-    /// The settings of the run.
     pub run: Run,
     /// How the run ended, and how long it took.
     pub ended: Ended,
@@ -224,7 +223,6 @@ pub struct Report {
 /// Everything that a report is computed from.
 #[derive(Debug)]
 pub struct Sources<'a> {
-    /// The settings of the run.
     pub run: Run,
     /// How the run ended, and how long it took.
     pub ended: Ended,
@@ -258,8 +256,8 @@ impl Report {
         } else {
             None
         };
-        let acquitted = violations.is_empty() && void.is_none() && ended.stuck_riders == 0;
-        let green = acquitted && harm.wrongs().is_empty();
+        let is_clean = violations.is_empty() && void.is_none() && ended.stuck_riders == 0;
+        let green = is_clean && harm.wrongs().is_empty();
         Self {
             service,
             cities: Vec::new(),

@@ -83,7 +83,6 @@ pub struct Spec {
     pub hours: Hours,
     /// Its width and height, in metres.
     pub size_m: (u32, u32),
-    /// Number of cars.
     pub cars: usize,
     /// Time that the riders of the busiest slot spend in cars, in percent of the time of all cars.
     /// The ways to the riders come on top. With 75, every rider gets a car. With 130, about one in

@@ -44,9 +44,7 @@ impl Row {
 pub struct Place {
     /// Name of the city.
     pub city: String,
-    /// Number of cars.
     pub cars: usize,
-    /// Number of riders.
     pub riders: usize,
     /// The policies, `batch` first.
     pub rows: Vec<Row>,

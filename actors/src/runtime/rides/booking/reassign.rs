@@ -384,7 +384,7 @@ mod tests {
 
     #[test]
     fn a_booking_without_a_driver_comes_first_even_with_a_long_ride() {
-        let requests = BookingFactors {
+        let factors = BookingFactors {
             age_ms: 0,
             crowd: Crowd::default(),
             attempt: 1,
@@ -393,7 +393,7 @@ mod tests {
             stranded: false,
         };
         let policy = Policy { ride_weight_pct: 100, ..Policy::default() };
-        assert!(cost::priority_ms(&policy, requests, 0) > PRIORITY_MS);
+        assert!(cost::priority_ms(&policy, factors, 0) > PRIORITY_MS);
     }
 
     #[test]

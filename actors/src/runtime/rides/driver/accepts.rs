@@ -1,4 +1,4 @@
-//! Completes an accept: once the record says *taken*, the booking is called until it gives a
+//! Completes an accept: once the record says *accepted*, the booking is called until it gives a
 //! definite response.
 
 use super::{DriverActor, Message, State, holds, recover_later, reply};
@@ -91,7 +91,7 @@ impl DriverActor {
             }
         };
         let next = accepted.is_next(offer);
-        let requests =
+        let request =
             if next { BookingRequest::Promise } else { BookingRequest::Trip(accepted.card()) };
         let first_time =
             state.driver.as_ref().is_some_and(|known| known.version < accepted.version);
@@ -116,7 +116,7 @@ impl DriverActor {
             }
             None => {
                 state.deciding = Some((offer, vec![to]));
-                self.decide(myself, booking, offer, requests);
+                self.decide(myself, booking, offer, request);
             }
         }
     }
@@ -127,7 +127,7 @@ impl DriverActor {
         myself: &ActorRef<Message>,
         booking: BookingId,
         offer: OfferId,
-        requests: BookingRequest,
+        request: BookingRequest,
     ) {
         let runtime = self.runtime.clone();
         let driver = self.id;
@@ -137,7 +137,7 @@ impl DriverActor {
             loop {
                 let router = &runtime.deps().router;
                 let context = runtime.background();
-                let decision = match &requests {
+                let decision = match &request {
                     BookingRequest::Trip(card) => {
                         let request = AssignBooking { booking, offer, driver, card: card.clone() };
                         let response = router.request(request, context).await;
@@ -216,7 +216,7 @@ impl DriverActor {
             }
         };
         if let Err(refusal) = stored {
-            // The record still says *taken*, so the booking is called again.
+            // The record still says *accepted*, so the booking is called again.
             recover_later(myself);
             warn!(%driver, %offer, %refusal, "failed to store a booking's response, retrying");
             // The driver is bound already.
@@ -266,7 +266,7 @@ mod tests {
     fn a_booking_that_waits_for_a_driver_is_called_again_after_a_while() {
         let offer = |n| OfferId::generate(Slot(1), WallMs(0), n);
         let confirmed = MonoMs(7);
-        let requests = |of, after_ms| {
+        let request_due = |of, after_ms| {
             BookingRequest::about_next(
                 offer(of),
                 Some((offer(1), confirmed)),
@@ -277,12 +277,12 @@ mod tests {
             BookingRequest::about_next(offer(1), None, confirmed),
             Some(BookingRequest::Promise)
         );
-        assert_eq!(requests(1, PROMISE_CHECK_MS - 1), None);
+        assert_eq!(request_due(1, PROMISE_CHECK_MS - 1), None);
         assert_eq!(
-            requests(1, PROMISE_CHECK_MS),
+            request_due(1, PROMISE_CHECK_MS),
             Some(BookingRequest::StillWaits),
             "it may have given up"
         );
-        assert_eq!(requests(2, 0), Some(BookingRequest::Promise), "another ride");
+        assert_eq!(request_due(2, 0), Some(BookingRequest::Promise), "another ride");
     }
 }

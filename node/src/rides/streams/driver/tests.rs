@@ -412,7 +412,7 @@ fn a_pushed_offer_is_shown_at_once_and_never_again() {
 }
 
 #[test]
-fn who_let_an_offer_pass_is_shown_the_next_though_his_log_was_not_read() {
+fn who_let_an_offer_pass_is_shown_the_next_though_their_log_was_not_read() {
     let expired = Fate::Ended(OfferEnd::Expired, Why::Expired);
     for read in [false, true] {
         let mut world = world(Vec::new());
@@ -442,7 +442,7 @@ fn who_let_an_offer_pass_is_shown_the_next_though_his_log_was_not_read() {
 }
 
 #[test]
-fn who_has_driven_a_ride_to_its_end_is_shown_the_next_though_his_log_was_not_read() {
+fn who_has_driven_a_ride_to_its_end_is_shown_the_next_though_their_log_was_not_read() {
     for read in [false, true] {
         let mut world = world(Vec::new());
         let mut phone = begun(&world);

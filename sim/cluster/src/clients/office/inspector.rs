@@ -1,8 +1,7 @@
 //! An operator who only observes, during all faults. They read lists page by page, look where
 //! riders see parked cars, and let both sides rate a trip twice.
 
-use crate::clients::phone::TRY_WITHIN;
-use crate::clients::phone::{Party, Phone};
+use crate::clients::phone::{Party, Phone, TRY_WITHIN};
 use crate::clients::{CORNER, City, id, ms, now_ms, settled};
 use crate::invariants::Violation;
 use api::{BookingList, Cars};

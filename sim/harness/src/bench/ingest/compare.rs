@@ -9,8 +9,7 @@ use super::super::redis::{self, Commands};
 use super::super::traffic::Flock;
 use super::row::Ratio;
 use super::{Bench, Plan, Row};
-use crate::bench::raw_http;
-use crate::bench::raw_http::{Line, Requests};
+use crate::bench::raw_http::{self, RawConnection, Requests};
 use proto::units::Clock;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,15 +28,15 @@ impl Bench<'_> {
     pub(super) async fn redis(&mut self, plan: Plan, version: &str) -> Result<Row, BenchError> {
         let helper = redis::start().await?;
         let phase = Phase::default();
-        let mut talks = Vec::new();
+        let mut protocols = Vec::new();
         for flock in self.flocks(plan) {
             let broken = |source| BenchError::System { what: "connect to redis".into(), source };
             let stream = TcpStream::connect(helper.at).await.map_err(broken)?;
             stream.set_nodelay(true).map_err(broken)?;
-            talks.push((stream, Commands::new(flock, plan.batch, Arc::clone(self.clock))));
+            protocols.push((stream, Commands::new(flock, plan.batch, Arc::clone(self.clock))));
         }
-        let manner = self.manner(usize::from(self.args.window), plan.batch, talks.len());
-        let load = Under::load(talks, &manner, &phase, self.clock);
+        let manner = self.manner(usize::from(self.args.window), plan.batch, protocols.len());
+        let load = Under::load(protocols, &manner, &phase, self.clock);
         let what = format!("{version}, {} drivers, {} a batch", plan.drivers, plan.batch);
         let (_, row) = self.measured((what, plan), load, &phase, || helper.usage()).await?;
         Ok(row)
@@ -56,24 +55,25 @@ impl Bench<'_> {
             None => self.stage.addresses(),
         };
         let phase = Phase::default();
-        let mut talks = Vec::new();
+        let mut protocols = Vec::new();
         for (flock, number) in self.flocks(plan).into_iter().zip(0usize..) {
             let broken = |source| BenchError::System { what: "connect to a server".into(), source };
-            let line = Line::open(addresses[number % addresses.len()]).await.map_err(broken)?;
+            let connection =
+                RawConnection::open(addresses[number % addresses.len()]).await.map_err(broken)?;
             let next = requests(flock, Arc::clone(self.clock));
-            talks.push((line.stream(), Requests { next, applied: 0, other: 0 }));
+            protocols.push((connection.stream(), Requests { next, applied: 0, other: 0 }));
         }
         let manner = Manner { window: 1, per_s: None, write_at: WRITE_AT };
-        let load = Under::load(talks, &manner, &phase, self.clock);
+        let load = Under::load(protocols, &manner, &phase, self.clock);
         let what = match who {
             Compared::Bare => BARE,
             Compared::Node => NODE,
         };
         let usage = || bare.as_ref().map_or_else(|| self.stage.usage(), Helper::usage);
         let span = super::span(&phase, self.args.lasts(), self.clock, usage, what).await;
-        let (talks, samples) = load.ended().await?;
+        let (protocols, samples) = load.ended().await?;
         self.at = self.clock.wall().max(self.at);
-        let refused = talks.iter().map(|protocol| protocol.other).sum();
+        let refused = protocols.iter().map(|protocol| protocol.other).sum();
         let row = self.row(what.to_owned(), plan, &samples, span);
         Ok(Row { refused, ..row })
     }

@@ -130,15 +130,15 @@ impl Bench<'_> {
         let edges = self.stage.edges()[..victim].to_vec();
         let rate = self.args.rate.unwrap_or(RATE);
         let phase = Phase::default();
-        let mut talks = Vec::new();
+        let mut protocols = Vec::new();
         for (flock, number) in self.flocks(plan).into_iter().zip(0usize..) {
             let (stream, _) = edge::open(edges[number % edges.len()]).await?;
-            talks.push((stream, Pinging::new(flock.parked(), batch, Arc::clone(self.clock))));
+            protocols.push((stream, Pinging::new(flock.parked(), batch, Arc::clone(self.clock))));
         }
-        let frames = (batch * talks.len()).max(1) as f64;
+        let frames = (batch * protocols.len()).max(1) as f64;
         let window = usize::from(self.args.window);
         let manner = Manner { window, per_s: Some(f64::from(rate) / frames), write_at: WRITE_AT };
-        let load = Under::load(talks, &manner, &phase, self.clock);
+        let load = Under::load(protocols, &manner, &phase, self.clock);
         let period_ms = drivers as f64 * 1_000.0 / f64::from(rate);
         let warm = Duration::from_secs_f64(2.0 * period_ms / 1_000.0).max(STAND);
         wait(warm, "killing a node under load: cars stand still").await;
@@ -162,10 +162,10 @@ impl Bench<'_> {
             }
         }
         phase.end();
-        let (talks, samples) = load.ended().await?;
+        let (protocols, samples) = load.ended().await?;
         let mut fates = Fates::default();
-        talks.iter().for_each(|protocol| fates.add(protocol.fates));
-        self.at = talks.iter().map(|protocol| protocol.flock.at()).max().unwrap_or(self.at);
+        protocols.iter().for_each(|protocol| fates.add(protocol.fates));
+        self.at = protocols.iter().map(|protocol| protocol.flock.at()).max().unwrap_or(self.at);
         self.stage.revive(victim).await?;
         let places = after_ms.len() + never;
         let Spread { p50, max, .. } = Spread::of(after_ms);

@@ -14,7 +14,6 @@ use std::fmt::Write as _;
 pub struct Row {
     /// The server and its work.
     pub what: String,
-    /// Number of drivers.
     pub drivers: usize,
     /// Pings in a frame, batch or request.
     pub batch: usize,
@@ -70,7 +69,6 @@ impl Ratio {
 pub struct Report {
     /// The area of the cars.
     pub city: String,
-    /// Number of nodes.
     pub nodes: u8,
     /// Number of connections.
     pub connections: u16,

@@ -7,8 +7,7 @@ use super::super::load::{Under, WRITE_AT, span};
 use super::super::series::Series;
 use super::super::traffic::Area;
 use super::{Bench, PARKED_EVERY_S, Row, WARM, figures};
-use crate::bench::raw_http;
-use crate::bench::raw_http::Line;
+use crate::bench::raw_http::{self, RawConnection};
 use crate::random::SeededRng;
 use std::time::Duration;
 
@@ -109,21 +108,23 @@ impl Bench<'_> {
         let pings_per_s = self.args.drivers as f64 / PARKED_EVERY_S;
         let (pinging, _) = self.pinging(&phase, Some(pings_per_s), false).await?;
         let addresses = self.stage.addresses();
-        let mut talks = Vec::new();
+        let mut protocols = Vec::new();
         for number in 0..call.connections(self.args.connections) {
             let broken = |source| BenchError::System { what: "connect to a node".into(), source };
-            let line = Line::open(addresses[number % addresses.len()]).await.map_err(broken)?;
+            let connection =
+                RawConnection::open(addresses[number % addresses.len()]).await.map_err(broken)?;
             let rng = SeededRng::of(u64::from(run), &format!("{what} {number}"));
-            talks.push((line.stream(), Calls { call, rng, area: Area::city(), partial: 0 }));
+            protocols
+                .push((connection.stream(), Calls { call, rng, area: Area::city(), partial: 0 }));
         }
         let manner = Manner { window: 1, per_s: None, write_at: WRITE_AT };
-        let calling = Under::load(talks, &manner, &phase, self.clock);
+        let calling = Under::load(protocols, &manner, &phase, self.clock);
         let lasts = (WARM, Duration::from_secs(self.args.seconds));
         let span = span(&phase, lasts, self.clock, || self.stage.usage(), what).await;
-        let (talks, samples) = calling.ended().await?;
+        let (protocols, samples) = calling.ended().await?;
         let applied = self.take_back(pinging).await?;
         self.series.push(Series::of(what, &samples));
-        let partial = talks.iter().map(|protocol| protocol.partial).sum();
+        let partial = protocols.iter().map(|protocol| protocol.partial).sum();
         Ok(Row { partial, ..figures(what.to_owned(), &samples, span, applied, &[]) })
     }
 }

@@ -183,7 +183,7 @@ impl ChaosReport {
         let _infallible = writeln!(text, "{kinds}");
         for violations in self.violations.iter().take(SHOWN) {
             let _infallible =
-                writeln!(text, "BROKEN {}: {}", violations.invariant, violations.what);
+                writeln!(text, "VIOLATED {}: {}", violations.invariant, violations.what);
         }
         if self.violations.len() > SHOWN {
             let more = self.violations.len() - SHOWN;

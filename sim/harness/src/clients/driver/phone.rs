@@ -66,7 +66,7 @@ pub(in crate::clients::driver) async fn carry(
         if let Some(socket) = dial(&context, &me, node, cursor.as_deref()).await {
             refused = 0;
             context.counters.sockets.up();
-            print_message(&context, &me, (node, socket), &mut cursor, &mut rng, &jobs).await;
+            run_socket(&context, &me, (node, socket), &mut cursor, &mut rng, &jobs).await;
             context.counters.sockets.down();
             context.counters.sockets_lost.up();
         }
@@ -101,7 +101,7 @@ async fn dial(
 }
 
 /// Sends positions and handles messages until the connection drops. Updates the cursor.
-async fn print_message(
+async fn run_socket(
     context: &Arc<ClientContext>,
     me: &Arc<Me>,
     (node, mut socket): (usize, Socket),
@@ -367,7 +367,7 @@ async fn adopt(
     }
 }
 
-/// Hands a new trip to the car. If the queue is full, the history already shows the mistake of the
+/// Hands a new trip to the car. If the queue is full, the history already shows the bug of the
 /// cluster.
 fn take(context: &ClientContext, me: &Me, trip: Trip, jobs: &mpsc::Sender<Trip>) {
     if me.is_new_trip(trip.trip_id) {

@@ -5,8 +5,7 @@ mod proxy;
 use super::*;
 use crate::checker::{Violation, check};
 use crate::city::pace::CityMs;
-use crate::city::synthetic;
-use crate::city::synthetic::Plan;
+use crate::city::synthetic::{self, Plan};
 use crate::clients::readback::read_back;
 use crate::nodes::flags::Policy;
 use crate::nodes::metrics::Counters;
@@ -121,7 +120,7 @@ fn fast() -> Habits {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_city_is_carried_and_acquitted_although_every_fifth_answer_is_lost() {
+async fn a_city_is_carried_without_violations_although_every_fifth_response_is_lost() {
     let report = played(Fault::LosesResponses, Habits { acceptance: 0.8, ..fast() }).await;
     assert!(report.green, "{}", report.table());
     assert_eq!(report.service.by_state["COMPLETED"], 30, "{}", report.table());

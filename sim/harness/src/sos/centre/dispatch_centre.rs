@@ -43,7 +43,6 @@ pub struct Alarm {
 pub enum CentreReply {
     /// It gets a response.
     Response {
-        /// The HTTP status.
         status: u16,
         /// When, in milliseconds from now.
         after_ms: u64,
