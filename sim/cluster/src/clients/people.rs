@@ -44,6 +44,7 @@ pub(super) fn population(
         declines_once: true,
         boarding_ms: 150,
         ping_ms: 500,
+        quotes_first: plan.office,
         reads_price_ms: 2_000,
         payment_trouble_one_in: 4,
         silence_max: Duration::from_secs(4),

@@ -96,14 +96,27 @@ impl Usage {
     }
 }
 
+/// Returns how often the living threads of a process have left a core, or 0 if it does not exist.
+pub(crate) fn thread_switches(process: u32) -> u64 {
+    let threads =
+        std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
+    let switches = threads.map(|thread| {
+        let status = read_to_string(thread.path().join("status")).unwrap_or_default();
+        let count = |name| field(&status, name).parse::<u64>().unwrap_or(0);
+        count("voluntary_ctxt_switches") + count("nonvoluntary_ctxt_switches")
+    });
+    switches.sum()
+}
+
 /// CPU time of the whole machine since its start, in ticks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Stolen {
+pub(crate) struct CpuTicks {
+    idle: u64,
     stolen: u64,
     all: u64,
 }
 
-impl Stolen {
+impl CpuTicks {
     /// Reads the current values. They are 0 if the system does not show them.
     pub(crate) fn so_far() -> Self {
         Self::parse(&read_to_string("/proc/stat").unwrap_or_default()).unwrap_or_default()
@@ -111,9 +124,17 @@ impl Stolen {
 
     /// Returns the share that the hypervisor gave to other machines since `before`, in percent of
     /// all cores.
-    pub(crate) fn since(&self, before: &Self) -> f64 {
-        let all = self.all.saturating_sub(before.all).max(1);
-        100.0 * self.stolen.saturating_sub(before.stolen) as f64 / all as f64
+    pub(crate) fn stolen_pct(&self, before: &Self) -> f64 {
+        self.pct(before, self.stolen.saturating_sub(before.stolen))
+    }
+
+    /// Returns the share in which nothing ran since `before`, in percent of all cores.
+    pub(crate) fn idle_pct(&self, before: &Self) -> f64 {
+        self.pct(before, self.idle.saturating_sub(before.idle))
+    }
+
+    fn pct(&self, before: &Self, ticks: u64) -> f64 {
+        100.0 * ticks as f64 / self.all.saturating_sub(before.all).max(1) as f64
     }
 
     /// Parses the first line of `/proc/stat`: user, nice, system, idle, iowait, irq, softirq,
@@ -121,7 +142,11 @@ impl Stolen {
     fn parse(stat: &str) -> Option<Self> {
         let ticks = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace().take(8);
         let ticks: Vec<u64> = ticks.filter_map(|ticks| ticks.parse().ok()).collect();
-        Some(Self { stolen: *ticks.get(7)?, all: ticks.iter().sum() })
+        Some(Self {
+            idle: ticks.get(3)? + ticks.get(4)?,
+            stolen: *ticks.get(7)?,
+            all: ticks.iter().sum(),
+        })
     }
 }
 
@@ -140,10 +165,10 @@ mod tests {
 
     #[test]
     fn time_given_to_other_machines_is_a_share_of_all() {
-        let before = Stolen::parse("cpu  10 0 10 70 0 0 0 10 5 0\ncpu0 1").unwrap();
-        let after = Stolen::parse("cpu  20 0 20 130 0 0 0 30 5 0\ncpu0 1").unwrap();
-        assert_eq!(after.since(&before), 20.0);
-        assert_eq!(Stolen::parse("cpu0 1 2 3 4 5 6 7 8"), None);
+        let before = CpuTicks::parse("cpu  10 0 10 70 0 0 0 10 5 0\ncpu0 1").unwrap();
+        let after = CpuTicks::parse("cpu  20 0 20 130 0 0 0 30 5 0\ncpu0 1").unwrap();
+        assert_eq!((after.stolen_pct(&before), after.idle_pct(&before)), (20.0, 60.0));
+        assert_eq!(CpuTicks::parse("cpu0 1 2 3 4 5 6 7 8"), None);
     }
 
     #[test]
@@ -152,6 +177,8 @@ mod tests {
         assert!(machine.cores > 0 && machine.memory_mib > 0, "{machine:?}");
         assert!(machine.line().contains("cores of "));
         assert!(Usage::mine().rss_bytes > 0);
+        std::thread::sleep(std::time::Duration::from_millis(1));
+        assert!(thread_switches(std::process::id()) > 0);
     }
 
     #[test]

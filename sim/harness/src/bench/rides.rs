@@ -5,7 +5,8 @@
 //! A ride is a booking, an offer, an accept, and the steps arrive, start and end, over the API that
 //! phones use. Offers and timeouts have their real length. Only the drives are short, so that some
 //! thousand cars can complete a hundred rides a second. Riders arrive at the given rate, whether or
-//! not earlier ones were served.
+//! not earlier ones were served. They are spread evenly over the town, and the fleet is large enough
+//! for the rate. Otherwise riders run out of near cars before the nodes run out of CPU.
 //!
 //! * `script`: the order of all steps. `search`: chooses the next rate to try. `recovery`: decides
 //!   whether the rate has recovered.
@@ -37,11 +38,13 @@ use crate::demo::{Failure, raise_file_limit, secret};
 use crate::history::History;
 use crate::nodes::process::{Cluster, Plan};
 use crate::report::progress::say;
+use crate::rounding::saturating_u32;
 use proto::Point;
 use proto::units::Clock;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch as channel;
 
 /// The flags of `hansom bench rides`.
@@ -76,9 +79,15 @@ pub struct RidesArgs {
     /// How long the load continues after each disturbance, in seconds. The first 15 do not count.
     #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(45..=3_600))]
     pub recover: u64,
-    /// Number of cars, each with its own WebSocket.
-    #[arg(long, default_value_t = 3_000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=20_000))]
-    pub cars: u32,
+    /// Number of cars, each with its own WebSocket [default: 20 for each ride a second of --rate, and
+    /// at least 4,000]
+    ///
+    /// The search for the capacity ends at one ride a second for 20 cars.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=20_000))]
+    pub cars: Option<u32>,
+    /// Where riders start.
+    #[arg(long, value_enum, default_value_t = Town::Even)]
+    pub town: Town,
     /// Number of nodes.
     #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u8).range(3..=7))]
     pub nodes: u8,
@@ -102,6 +111,23 @@ pub struct RidesArgs {
     pub plot: Option<PathBuf>,
 }
 
+/// Where riders start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Town {
+    /// Anywhere in a town that grows with the fleet. This measures the nodes
+    Even,
+    /// Two thirds at three busy places, which run out of cars. This tests the matching
+    Crowded,
+}
+
+impl RidesArgs {
+    /// Returns the number of cars.
+    fn fleet(&self) -> u32 {
+        let needed = saturating_u32(self.rate.unwrap_or(0.0) * CARS_PER_RIDE_PER_S);
+        self.cars.unwrap_or(needed.clamp(4_000, 20_000))
+    }
+}
+
 fn positive(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(value) if value > 0.0 && value.is_finite() => Ok(value),
@@ -112,6 +138,8 @@ fn positive(text: &str) -> Result<f64, String> {
 /// Speed of the cars in metres a second. A ride keeps a car busy for some ten seconds, because
 /// drives are short.
 const SPEED_MPS: f64 = 30.0;
+/// The fleet for one ride a second. Half of these cars are then free.
+const CARS_PER_RIDE_PER_S: f64 = 20.0;
 /// The nodes' top speed. These cars are five times as fast as those in a city, and so is the limit.
 const TOP_SPEED_KMH: u32 = 5 * 150;
 /// The part of each ride in the invented town that is driven.
@@ -128,6 +156,7 @@ const HABITS: Habits = Habits {
     acceptance: 1.0,
     boarding_ms: 1_000,
     ping_ms: 4_000,
+    ping_period_max: Duration::MAX,
     ..Habits::usual(1.0)
 };
 
@@ -146,6 +175,13 @@ pub struct Cost {
     pub forwards: f64,
     /// Number of frames between the nodes' ledgers.
     pub frames: f64,
+    /// Number of syncs of the write-ahead logs.
+    pub syncs: f64,
+    /// How often a thread of a node left its core.
+    pub switches: f64,
+    /// Time in which nothing ran, in percent of all cores. Nodes batch more on a full machine, so
+    /// the costs of two runs can only be compared at the same rate.
+    pub idle_pct: f64,
 }
 
 /// A disturbance and its effects.
@@ -188,7 +224,11 @@ pub struct Report {
     pub capacity_per_s: f64,
     /// The rate during the disturbances, in rides a second.
     pub held_per_s: f64,
-    /// The cost of a ride.
+    /// CPU time of all nodes before any car has connected, in percent of a core.
+    pub cpu_without_cars_pct: f64,
+    /// CPU time of all nodes while cars send positions and nobody books, in percent of a core.
+    pub cpu_without_rides_pct: f64,
+    /// The cost of a ride. It includes its share of the two figures above.
     pub cost: Cost,
     /// The disturbances.
     pub rows: Vec<Row>,
@@ -227,11 +267,17 @@ impl Report {
             ]
         });
         let Self { nodes, cars, capacity_per_s, held_per_s, cost, .. } = self;
-        let Cost { cpu_ms, client_cpu_ms, commands, reads, forwards, frames } = cost;
+        let Self { cpu_without_cars_pct, cpu_without_rides_pct, .. } = self;
+        let Cost { cpu_ms, client_cpu_ms, commands, reads, forwards, frames, .. } = cost;
+        let Cost { syncs, switches, idle_pct, .. } = cost;
         format!(
             "{nodes} nodes, {cars} cars; capacity {capacity_per_s:.1} rides/s, disturbed at {held_per_s:.1}\n\
-             a ride costs {cpu_ms:.2} ms of the nodes' CPU ({client_cpu_ms:.2} of the clients'), {commands:.1} \
-             commands, {reads:.1} reads, {forwards:.1} forwarded requests, {frames:.1} ledger frames\n{}",
+             the nodes use {cpu_without_cars_pct:.0} % of a core without cars, and \
+             {cpu_without_rides_pct:.0} % with cars but without rides\n\
+             at {held_per_s:.1} rides/s the machine is {idle_pct:.0} % idle, and a ride costs {cpu_ms:.2} ms \
+             of the nodes' CPU ({client_cpu_ms:.2} of the clients'),\n\
+             {commands:.1} commands, {reads:.1} reads, {forwards:.1} forwarded requests, {frames:.1} ledger \
+             frames, {syncs:.1} syncs, {switches:.0} thread switches\n{}",
             table(header, rows)
         )
     }
@@ -279,9 +325,12 @@ fn over_time(seconds: &[Second]) -> Vec<Series> {
 
 /// The invented town, with rides that are a tenth as long.
 fn town(args: &RidesArgs) -> City {
-    let fleet = usize::try_from(args.cars).unwrap_or(usize::MAX);
+    let fleet = usize::try_from(args.fleet()).unwrap_or(usize::MAX);
     let plan = synthetic::Plan { seed: args.seed, fleet, bookings: REQUESTS, window: CityMs(0) };
-    let mut city = synthetic::town(plan);
+    let mut city = match args.town {
+        Town::Even => synthetic::even_town(plan),
+        Town::Crowded => synthetic::town(plan),
+    };
     for Request { pickup, dropoff, .. } in &mut city.requests {
         let part = |from: f64, to: f64| from + (to - from) * DRIVEN;
         let nearer = Point::from_degrees(
@@ -341,9 +390,6 @@ async fn play(
     .arriving(Arrivals { riders, rate: Arc::clone(&rate) });
     let client = workload.client().clone();
     nemesis.all_ready(&client).await?;
-    say(&format!("nodes are ready; registering {} drivers and {riders} riders", args.cars));
-    let people = workload.register(&city).await?;
-    let open = workload.open(city, &people).await?;
     let watch = watch::Watch {
         nemesis,
         client: &client,
@@ -352,13 +398,17 @@ async fn play(
         rate: &rate,
         seconds: parking_lot::Mutex::default(),
     };
+    let cpu_without_cars_pct = watch.cpu_at_rest_pct().await;
+    say(&format!("nodes are ready; registering {} drivers and {riders} riders", args.fleet()));
+    let people = workload.register(&city).await?;
+    let open = workload.open(city, &people).await?;
     let (close, closing) = channel::channel(false);
     let script = script::Script::new(args, &watch);
     let played = async {
         let played = script.play().await;
         rate.set(0.0);
         close.send_replace(true);
-        played
+        played.map(|report| Report { cpu_without_cars_pct, ..report })
     };
     let both = async { tokio::join!(open.run(closing), played) };
     tokio::select! {
@@ -385,6 +435,14 @@ mod tests {
         assert!(Cli::try_parse_from(["x", "--rate", "inf"]).is_err());
         let args = Cli::try_parse_from(["x", "--rate", "2.5", "--disturb", "kill"]).unwrap().args;
         assert_eq!((args.rate, args.disturb), (Some(2.5), vec![Disturbance::Kill]));
+    }
+
+    #[test]
+    fn the_fleet_grows_with_the_rate() {
+        let fleet = |flags: &[&str]| Cli::try_parse_from(flags).unwrap().args.fleet();
+        assert_eq!((fleet(&["x"]), fleet(&["x", "--rate=40"])), (4_000, 4_000));
+        assert_eq!((fleet(&["x", "--rate=450"]), fleet(&["x", "--cars=60"])), (9_000, 60));
+        assert_eq!(HABITS.ping_period(9_000), Duration::from_secs(4));
     }
 
     #[test]

@@ -32,6 +32,10 @@ const SPEED_MPS: f64 = 6.7;
 const DETOUR: f64 = 1.3;
 /// Distance from the centre of the town to its edge.
 const RADIUS_M: f64 = 3_000.0;
+/// The density of the fleet in the even town.
+const CARS_PER_KM2: f64 = 100.0;
+/// The share of the riders who start at a busy place.
+const BUSY_SHARE: f64 = 2.0 / 3.0;
 /// Radius of the busy places.
 const BUSY_M: f64 = 700.0;
 /// Straight-line length of a ride. It is 1 to 7 minutes of driving, so that the last ride does not
@@ -60,10 +64,23 @@ const LINK_MS_PER_M: u32 = 60;
 
 /// Creates the town of a plan, with straight roads.
 pub fn town(plan: Plan) -> City {
+    town_of_size(plan, RADIUS_M, BUSY_SHARE)
+}
+
+/// Creates a town without busy places. Its area grows with the fleet, so a search finds as many cars
+/// in a large one as in a small one.
+pub fn even_town(plan: Plan) -> City {
+    let area_km2 = plan.fleet as f64 / CARS_PER_KM2;
+    town_of_size(plan, 1_000.0 * (area_km2 / std::f64::consts::PI).sqrt(), 0.0)
+}
+
+/// `busy_share` of the riders start at one of the busy places, from 0 to 1.
+fn town_of_size(plan: Plan, radius_m: f64, busy_share: f64) -> City {
     let mut rng = SeededRng::of(plan.seed, "town");
-    let fleet = (0..plan.fleet).map(|_| somewhere(&mut rng, (0.0, 0.0), RADIUS_M)).map(place);
+    let fleet = (0..plan.fleet).map(|_| somewhere(&mut rng, (0.0, 0.0), radius_m)).map(place);
     let fleet = fleet.collect();
-    let mut requests: Vec<Request> = (0..plan.bookings).map(|_| request(&mut rng, plan)).collect();
+    let requests = (0..plan.bookings).map(|_| request(&mut rng, plan, radius_m, busy_share));
+    let mut requests: Vec<Request> = requests.collect();
     requests.sort_by_key(|request| request.at);
     City {
         name: format!("synthetic town, seed {}", plan.seed),
@@ -161,7 +178,7 @@ pub fn on_streets(plan: Plan, roads: Roads) -> City {
     let busy: Vec<Point> = (0..BUSY.len()).map(|_| places.draw()).collect();
     let mut new_booking = |_| {
         let at = CityMs(saturating_round(rng.between(0.0, plan.window.0 as f64)));
-        let crowd = rng.chance(2.0 / 3.0).then(|| busy[rng.below(busy.len())]);
+        let crowd = rng.chance(BUSY_SHARE).then(|| busy[rng.below(busy.len())]);
         let pickup = crowd.and_then(|busy| places.near(busy, BUSY_M));
         let pickup = pickup.unwrap_or_else(|| places.draw());
         let dropoff = places.near(pickup, RIDE_M.1).unwrap_or_else(|| places.draw());
@@ -173,13 +190,13 @@ pub fn on_streets(plan: Plan, roads: Roads) -> City {
     City { name, requests, fleet, roads: Routes::streets(roads), references: Vec::new() }
 }
 
-fn request(rng: &mut SeededRng, plan: Plan) -> Request {
+fn request(rng: &mut SeededRng, plan: Plan, radius_m: f64, busy_share: f64) -> Request {
     let at = CityMs(saturating_round(rng.between(0.0, plan.window.0 as f64)));
-    let from = if rng.chance(2.0 / 3.0) {
+    let from = if rng.chance(busy_share) {
         let busy = BUSY[rng.below(BUSY.len())];
         somewhere(rng, busy, BUSY_M)
     } else {
-        somewhere(rng, (0.0, 0.0), RADIUS_M)
+        somewhere(rng, (0.0, 0.0), radius_m)
     };
     let length_m = rng.between(RIDE_M.0, RIDE_M.1);
     let angle = rng.between(0.0, std::f64::consts::TAU);
@@ -216,6 +233,19 @@ mod tests {
         let two = town(PLAN);
         assert_eq!((&one.requests, &one.fleet), (&two.requests, &two.fleet));
         assert_ne!(town(Plan { seed: 2, ..PLAN }).requests, one.requests);
+    }
+
+    #[test]
+    fn the_even_town_has_the_same_density_of_cars_and_riders_at_any_size() {
+        let middle = place((0.0, 0.0));
+        for fleet in [3_000, 12_000] {
+            let town = even_town(Plan { fleet, bookings: fleet, ..PLAN });
+            let is_near = |at: &Point| metres(*at, middle) < 1_000.0;
+            let cars = town.fleet.iter().copied().filter(is_near).count();
+            let riders = town.requests.iter().map(|it| it.pickup).filter(is_near).count();
+            // 100 on each of 3.14 square kilometres.
+            assert!([cars, riders].iter().all(|it| (260..370).contains(it)), "{cars}, {riders}");
+        }
     }
 
     #[test]

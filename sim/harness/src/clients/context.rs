@@ -72,6 +72,8 @@ pub struct Habits {
     pub boarding_ms: u64,
     /// Interval between the positions of a phone, if the wall clock allows.
     pub ping_ms: u64,
+    /// The longest interval between the positions of a phone, in wall time.
+    pub ping_period_max: Duration,
     /// Whether each booking is declined once at most, so that none expires while there are drivers.
     pub declines_once: bool,
     /// Probability that a driver lets an offer expire.
@@ -80,6 +82,9 @@ pub struct Habits {
     pub driver_cancels: f64,
     /// Probability that a rider cancels a booking within its first seconds, with or without a driver.
     pub rider_cancels: f64,
+    /// Whether riders request a quote before each booking. Otherwise they do so only when a node refuses
+    /// a booking because of its price.
+    pub quotes_first: bool,
     /// The longest time that a rider looks at a price before booking, in wall time.
     pub reads_price_ms: u64,
     /// One card in this many is declined at first, one needs the cardholder's authentication, and one
@@ -99,23 +104,26 @@ impl Habits {
             acceptance: 1.0,
             boarding_ms: 30_000,
             ping_ms: 4_000,
+            ping_period_max: Duration::from_secs(1),
             declines_once: false,
             ignoring: 0.0,
             driver_cancels: 0.0,
             rider_cancels: 0.0,
+            quotes_first: false,
             reads_price_ms: 0,
             payment_trouble_one_in: 20,
             silence_max: Duration::MAX,
         }
     }
 
-    /// Returns the ping interval in wall time. It is scaled with the city, but at most a second, so
-    /// that nodes do not work with older positions. It is also long enough that the whole fleet
-    /// sends less than 3,000 pings a second.
+    /// Returns the ping interval in wall time. It is scaled with the city, and long enough that the
+    /// whole fleet sends less than 3,000 pings a second. It never exceeds `ping_period_max`, so that
+    /// nodes do not work with older positions.
     pub fn ping_period(&self, fleet: usize) -> Duration {
         let scaled_s = self.ping_ms as f64 / 1000.0 / self.speed;
         let crowd_s = fleet as f64 / PINGS_PER_SECOND_MAX;
-        Duration::from_secs_f64(scaled_s.max(crowd_s).clamp(PING_PERIOD_MIN_S, 1.0))
+        let period = Duration::from_secs_f64(scaled_s.max(crowd_s).max(PING_PERIOD_MIN_S));
+        period.min(self.ping_period_max)
     }
 }
 

@@ -164,7 +164,15 @@ async fn book(
     let mut new_booking = NewBooking::sedan(request.pickup, request.dropoff);
     new_booking.payment_method = context.payments.as_ref().and_then(|_| Payments::method(rng));
     let mut shown = None;
+    let mut needs_quote = context.habits.quotes_first;
     for left in (0..PRICES_MAX).rev() {
+        if std::mem::take(&mut needs_quote)
+            && let Some(RideQuote { quote, surge, .. }) =
+                price(context, rider, (request, gives_up_ms), rng).await
+        {
+            new_booking.quote = Some(quote);
+            shown = Some(surge);
+        }
         let call = context.client.api.book(rider, &new_booking).within_ms(gives_up_ms);
         let name = call.name();
         let mut response = context.client.send(call, rng).await;
@@ -202,13 +210,8 @@ async fn book(
             payments.pay_debts(rider, rng).await;
             continue;
         }
-        if left > 0
-            && failure.is(Code::PriceChanged)
-            && let Some(RideQuote { quote, surge, .. }) =
-                price(context, rider, (request, gives_up_ms), rng).await
-        {
-            new_booking.quote = Some(quote);
-            shown = Some(surge);
+        if left > 0 && failure.is(Code::PriceChanged) {
+            needs_quote = true;
             continue;
         }
         let unknown = matches!(failure, Failure::OutcomeUnknown(_));
@@ -228,7 +231,7 @@ async fn book(
     Err(Ride::Ended)
 }
 
-/// Asks for the price of a ride, because it has surge. The rider then books at this price.
+/// Requests a quote. The rider then books at this price.
 async fn price(
     context: &ClientContext,
     rider: RiderId,

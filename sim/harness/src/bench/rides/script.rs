@@ -4,7 +4,7 @@ use super::recovery::{RECOVERS_WITHIN_S, WINDOW_S, rate, worst_window};
 use super::ride_log::{Fared, RideLog};
 use super::search::Search;
 use super::watch::{Second, Watch};
-use super::{Cost, Report, RidesArgs, Row};
+use super::{CARS_PER_RIDE_PER_S, Cost, Report, RidesArgs, Row};
 use crate::demo::Failure;
 use crate::random::SeededRng;
 use crate::report::progress::say;
@@ -30,8 +30,9 @@ pub enum Disturbance {
     Disk,
 }
 
-/// After the rate is changed, the measurement begins after this time.
-const SETTLE: Duration = Duration::from_secs(5);
+/// After the rate is changed, the measurement begins after this time. Before, rides begin but few
+/// end, so they look cheap.
+const SETTLE: Duration = Duration::from_secs(15);
 /// Riders who book at the end of a measurement may still wait. They get this additional time: an
 /// offer takes a second, and a driver considers it for two.
 const RESPONDED_WITHIN: Duration = Duration::from_secs(5);
@@ -69,13 +70,14 @@ impl<'a> Script<'a> {
 
     /// Finds the capacity, measures the cost of a ride, and disturbs the cluster.
     pub(super) async fn play(&self) -> Result<Report, Failure> {
+        let cpu_without_rides_pct = self.watch.cpu_at_rest_pct().await;
         let capacity_per_s = match self.args.rate {
             Some(rate) => rate,
             None => self.capacity().await,
         };
         let held_per_s = capacity_per_s * f64::from(self.args.load) / 100.0;
         self.watch.rate.set(held_per_s);
-        sleep(SETTLE * 2).await;
+        sleep(SETTLE).await;
         let held_from_ms = self.now_ms();
         sleep(Duration::from_secs(WINDOW_S as u64)).await;
         let cost = cost(&self.watch.seconds(), &(held_from_ms..self.now_ms()));
@@ -96,8 +98,17 @@ impl<'a> Script<'a> {
             row(disturbance, &when, (held_per_s, self.args.recover), &log, &seconds)
         });
         let rows = rows.collect();
-        let RidesArgs { nodes, cars, .. } = *self.args;
-        Ok(Report { nodes, cars, capacity_per_s, held_per_s, cost, rows, seconds })
+        Ok(Report {
+            nodes: self.args.nodes,
+            cars: self.args.fleet(),
+            capacity_per_s,
+            held_per_s,
+            cpu_without_rides_pct,
+            cost,
+            rows,
+            seconds,
+            ..Report::default()
+        })
     }
 
     fn now_ms(&self) -> u64 {
@@ -111,7 +122,8 @@ impl<'a> Script<'a> {
 
     /// Finds the highest rate that holds for the full time.
     async fn capacity(&self) -> f64 {
-        let mut search = Search::default();
+        let most_per_s = f64::from(self.args.fleet()) / CARS_PER_RIDE_PER_S;
+        let mut search = Search::up_to(most_per_s);
         let mut log = RideLog::default();
         while let Some(per_s) = search.next() {
             let held = self.holds(per_s, TRY, &mut log).await;
@@ -125,6 +137,11 @@ impl<'a> Script<'a> {
             if held {
                 break;
             }
+        }
+        if search.capacity() >= most_per_s {
+            say(
+                "the fleet is too small for a higher rate; the nodes may carry more with more --cars",
+            );
         }
         search.capacity()
     }
@@ -150,6 +167,7 @@ impl<'a> Script<'a> {
             lasts.as_secs()
         ));
         if !held {
+            say(&why_not(&self.watch.seconds(), &(from_ms..to_ms)));
             self.drain().await;
         }
         held
@@ -239,6 +257,26 @@ fn within<'s>(seconds: &'s [Second], when: &Range<u64>) -> impl Iterator<Item = 
     seconds.iter().filter(move |second| when.contains(&second.at_ms))
 }
 
+/// Returns the mean of a figure within a period.
+fn mean(seconds: &[Second], when: &Range<u64>, of: fn(&Second) -> f64) -> f64 {
+    within(seconds, when).map(of).sum::<f64>() / within(seconds, when).count().max(1) as f64
+}
+
+/// Returns the figures that tell why a rate did not hold. With idle time and many failed claims, the
+/// riders lack cars. Without idle time, the machine is full.
+fn why_not(seconds: &[Second], when: &Range<u64>) -> String {
+    let mean = |of| mean(seconds, when, of);
+    let requested = mean(|second| second.requested as f64).max(f64::MIN_POSITIVE);
+    format!(
+        "  the machine was {:.0} % idle and {:.0} % stolen; a booking had {:.1} failed claims and {:.2} \
+         refusals for overload",
+        mean(|second| second.idle_pct),
+        mean(|second| second.stolen_pct),
+        mean(|second| second.failed_claims) / requested,
+        mean(|second| second.refusals) / requested,
+    )
+}
+
 fn cost(seconds: &[Second], when: &Range<u64>) -> Cost {
     let sum = |of: fn(&Second) -> f64| -> f64 { within(seconds, when).map(of).sum() };
     let rides = sum(|second| second.assigned as f64).max(1.0);
@@ -252,6 +290,9 @@ fn cost(seconds: &[Second], when: &Range<u64>) -> Cost {
         reads: sum(|second| second.reads) / rides,
         forwards: sum(|second| second.forwards) / rides,
         frames: sum(|second| second.frames) / rides,
+        syncs: sum(|second| second.syncs) / rides,
+        switches: sum(|second| second.switches) / rides,
+        idle_pct: mean(seconds, when, |second| second.idle_pct),
     }
 }
 

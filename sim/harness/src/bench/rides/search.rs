@@ -1,7 +1,7 @@
 //! The search for the highest rate that holds. It uses no clock.
 
 /// The first rate that is tried, in rides a second.
-const FIRST_PER_S: f64 = 20.0;
+const FIRST_PER_S: f64 = 50.0;
 /// If a cluster does not hold this rate, its capacity is 0.
 const LEAST_PER_S: f64 = 1.0;
 /// The search ends when the lowest rate that failed is at most this many times the highest that
@@ -9,20 +9,27 @@ const LEAST_PER_S: f64 = 1.0;
 const PRECISION: f64 = 1.1;
 
 /// The state of the search.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Search {
     /// The highest rate that held. 0 if none did.
     held: f64,
     /// The lowest rate that failed.
     failed: Option<f64>,
+    /// No higher rate is tried.
+    most: f64,
 }
 
 impl Search {
+    /// Begins a search among the rates up to `most_per_s`.
+    pub(super) const fn up_to(most_per_s: f64) -> Self {
+        Self { held: 0.0, failed: None, most: most_per_s }
+    }
+
     /// Returns the next rate to try. `None` if the capacity is known.
     pub(super) fn next(&self) -> Option<f64> {
         match self.failed {
-            None if self.held == 0.0 => Some(FIRST_PER_S),
-            None => Some(self.held * 2.0),
+            None if self.held == 0.0 => Some(FIRST_PER_S.min(self.most)),
+            None => (self.held < self.most).then(|| (self.held * 2.0).min(self.most)),
             Some(failed) if self.held == 0.0 => (failed > LEAST_PER_S).then_some(failed / 2.0),
             Some(failed) => (failed > self.held * PRECISION).then(|| (failed * self.held).sqrt()),
         }
@@ -53,9 +60,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn no_rate_is_tried_for_which_the_fleet_is_too_small() {
+        let mut search = Search::up_to(150.0);
+        while let Some(per_s) = search.next() {
+            search.tried(per_s, true);
+        }
+        assert_eq!(search.capacity(), 150.0);
+    }
+
+    #[test]
     fn the_capacity_is_found_to_a_tenth_in_few_tries() {
         for capacity in [1.5, 7.0, 20.0, 93.0, 700.0] {
-            let mut search = Search::default();
+            let mut search = Search::up_to(1_000.0);
             let mut tries = 0;
             while let Some(per_s) = search.next() {
                 search.tried(per_s, per_s <= capacity);
@@ -69,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_cluster_without_capacity_ends_the_search() {
-        let mut search = Search::default();
+        let mut search = Search::up_to(1_000.0);
         while let Some(per_s) = search.next() {
             search.tried(per_s, false);
         }
@@ -78,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_rate_that_held_only_for_a_while_is_lowered() {
-        let mut search = Search { held: 55.0, failed: Some(60.0) };
+        let mut search = Search { held: 55.0, failed: Some(60.0), most: 1_000.0 };
         search.tried(55.0, false);
         assert!((search.capacity() - 50.0).abs() < 1e-9);
     }

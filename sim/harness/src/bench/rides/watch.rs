@@ -1,6 +1,6 @@
 //! Records figures of the nodes, the machine and the clients in each second.
 
-use crate::bench::machine::{Stolen, Usage};
+use crate::bench::machine::{CpuTicks, Usage, thread_switches};
 use crate::clients::arrivals::Rate;
 use crate::clients::client::Client;
 use crate::clients::counters::{ClientCounters, Samples};
@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// Interval of the readings.
 const EVERY: Duration = Duration::from_secs(1);
+/// How long nodes get to come to rest, and how long they are measured then.
+const REST: Duration = Duration::from_secs(5);
 /// A node that does not return its counters within this time is left out.
 const COUNTERS_WITHIN: Duration = Duration::from_millis(500);
 
@@ -49,6 +51,10 @@ pub struct Second {
     /// CPU time that other machines on the same hardware took from this one, in percent of all
     /// cores.
     pub stolen_pct: f64,
+    /// Time in which nothing ran, in percent of all cores.
+    pub idle_pct: f64,
+    /// Memory of the largest node, in MiB.
+    pub memory_mib: u64,
     /// Commands that all nodes committed.
     pub commands: f64,
     /// Linearizable reads.
@@ -57,6 +63,14 @@ pub struct Second {
     pub forwards: f64,
     /// Frames between the nodes' ledgers.
     pub frames: f64,
+    /// Syncs of the nodes' write-ahead logs.
+    pub syncs: f64,
+    /// How often a thread of a node left its core.
+    pub switches: f64,
+    /// Claims on drivers who were busy, or went to another booking.
+    pub failed_claims: f64,
+    /// Requests that nodes refused because of overload.
+    pub refusals: f64,
 }
 
 /// The running totals, from which a [`Second`] has the differences.
@@ -68,9 +82,10 @@ struct Sums {
     assigned: u64,
     tries: BTreeMap<String, u64>,
     processes: Vec<u32>,
-    cpu_us: Vec<u64>,
+    usage: Vec<Usage>,
+    switches: u64,
     client_cpu_us: u64,
-    stolen: Stolen,
+    machine: CpuTicks,
     /// The counters of each node. `None` if it has not responded.
     counted: Vec<Option<Counters>>,
 }
@@ -95,6 +110,14 @@ impl Watch<'_> {
         self.seconds.lock().clone()
     }
 
+    /// Lets the nodes come to rest, and returns the CPU time of all of them then, in percent of a core.
+    pub(super) async fn cpu_at_rest_pct(&self) -> f64 {
+        tokio::time::sleep(REST).await;
+        let before = self.sums().await;
+        tokio::time::sleep(REST).await;
+        self.second(&before, &self.sums().await).cpu_pct.iter().sum()
+    }
+
     /// Reads the figures until it is dropped.
     pub(super) async fn run(&self) -> Infallible {
         let mut before = self.sums().await;
@@ -117,10 +140,11 @@ impl Watch<'_> {
             offers: self.counters.offers.get(),
             assigned: self.counters.assigned.get(),
             tries: self.counters.outcomes(),
-            cpu_us: processes.iter().map(|process| Usage::of(*process).cpu_us).collect(),
+            usage: processes.iter().copied().map(Usage::of).collect(),
+            switches: processes.iter().copied().map(thread_switches).sum(),
             processes,
             client_cpu_us: Usage::mine().cpu_us,
-            stolen: Stolen::so_far(),
+            machine: CpuTicks::so_far(),
             counted,
         }
     }
@@ -143,8 +167,8 @@ impl Watch<'_> {
             grown.filter(|grown| *grown > 0.0).sum()
         };
         let same_nodes = before.processes == now.processes;
-        let cpu = now.cpu_us.iter().enumerate().map(|(node, cpu_us)| {
-            let earlier = if same_nodes { before.cpu_us[node] } else { *cpu_us };
+        let cpu = now.usage.iter().enumerate().map(|(node, Usage { cpu_us, .. })| {
+            let earlier = if same_nodes { before.usage[node].cpu_us } else { *cpu_us };
             pct(cpu_us.saturating_sub(earlier))
         });
         let tries = now.tries.iter().filter_map(|(outcome, count)| {
@@ -164,11 +188,18 @@ impl Watch<'_> {
             tries: tries.collect(),
             cpu_pct: cpu.collect(),
             client_cpu_pct: pct(now.client_cpu_us.saturating_sub(before.client_cpu_us)),
-            stolen_pct: now.stolen.since(&before.stolen),
+            stolen_pct: now.machine.stolen_pct(&before.machine),
+            idle_pct: now.machine.idle_pct(&before.machine),
+            memory_mib: now.usage.iter().map(|node| node.rss_bytes >> 20).max().unwrap_or(0),
             commands: counted("hansom_ledger_commands_total"),
             reads: counted("hansom_ledger_reads_total"),
             forwards: counted("hansom_forwards_total"),
             frames: counted("hansom_ledger_frames_total"),
+            syncs: counted("hansom_journal_syncs_total"),
+            switches: now.switches.saturating_sub(before.switches) as f64,
+            failed_claims: counted("hansom_claims_busy_total")
+                + counted("hansom_claims_lost_total"),
+            refusals: counted("hansom_overloaded_total"),
         }
     }
 }

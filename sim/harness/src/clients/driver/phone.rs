@@ -23,6 +23,8 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
+/// Phones spread their positions over a ping period that is longer than this.
+const SPREAD_ABOVE: Duration = Duration::from_secs(1);
 /// Timeout for opening a WebSocket, in real time.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest pause before the next node is tried. It is random, so that the thousand phones of a
@@ -113,6 +115,10 @@ async fn run_socket(
     // After a delay, one position replaces all that were missed: sending all of them would only add
     // load.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // All phones connect at once. With a long period their positions would arrive in bursts, so the
+    // second one is sent at a random time of the period.
+    let mut phase = (context.ping_period > SPREAD_ABOVE)
+        .then(|| context.ping_period.mul_f64(rng.between(0.0, 1.0)));
     let mut frame = String::new();
     let mut silent = Duration::ZERO;
     loop {
@@ -129,6 +135,9 @@ async fn run_socket(
                 Some(Ok(Message::Close(_)) | Err(_)) | None => return,
             },
             _ = ticks.tick() => {
+                if let Some(phase) = phase.take() {
+                    ticks.reset_after(phase);
+                }
                 silent += context.ping_period;
                 if silent > context.habits.silence_max {
                     return;
