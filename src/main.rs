@@ -61,6 +61,12 @@ fn examples() -> String {
 enum Command {
     /// Run a node, or take one out of its cluster (`hansom node drain`, `hansom node remove`).
     Node(Box<NodeCommand>),
+    #[command(flatten)]
+    Tool(Box<Tool>),
+}
+
+#[derive(Debug, Subcommand)]
+enum Tool {
     /// Show the members of a cluster and what each owns.
     Ring(commands::RingArgs),
     /// Show the owner of an id or a coordinate.
@@ -115,26 +121,37 @@ struct NodeCommand {
 }
 
 fn main() -> ExitCode {
-    if let Err(error) = small_pages() {
-        print_message(format_args!(
-            "hansom: cannot turn off huge pages, this process may use more memory: {error}"
-        ));
-    }
+    use_huge_pages(false);
     let mut command = help::summarized(node::config::lenient(Cli::command()));
     let matches = command.try_get_matches_from_mut(std::env::args_os());
     let matches = matches.unwrap_or_else(|error| help::explained(error, &command).exit());
     let command = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).command;
-    if let Command::Node(_) | Command::Ledger(_) = command
-        && let Err(error) = keep_to_itself()
-    {
+    let opens_data = match &command {
+        Command::Node(_) => true,
+        Command::Tool(tool) => matches!(**tool, Tool::Ledger(_)),
+    };
+    if opens_data && let Err(error) = keep_to_itself() {
         print_message(format_args!("hansom: cannot turn off core dumps of this process: {error}"));
     }
+    let code = match command {
+        Command::Node(node) => match *node {
+            NodeCommand { action: None, args } => {
+                if args.limits.huge_pages {
+                    use_huge_pages(true);
+                }
+                node::run(args) // on threads that it chooses
+            }
+            NodeCommand { action: Some(action), .. } => block_on(commands::change_nodes(action)),
+        },
+        Command::Tool(command) => block_on(run(*command)),
+    };
+    node::telemetry::log::flush();
+    code
+}
+
+fn block_on(command: impl Future<Output = ExitCode>) -> ExitCode {
     match node::startup::threads("work") {
-        Ok(runtime) => {
-            let code = runtime.block_on(run(command));
-            node::telemetry::log::flush();
-            code
-        }
+        Ok(runtime) => runtime.block_on(command),
         Err(error) => {
             print_message(format_args!("hansom: cannot start threads: {error}"));
             ExitCode::FAILURE
@@ -156,51 +173,46 @@ fn keep_to_itself() -> std::io::Result<()> {
     Ok(())
 }
 
-/// Makes the kernel use pages of 4 KiB, also in the processes that this one starts. The consensus
-/// library reserves 3 MB of queues for each partition, and an idle node uses little of them. With
-/// transparent huge pages (2 MiB), which the allocator requests, all of it is resident at once. A
-/// node that has just started then takes 345 MiB instead of 80.
+/// Chooses between pages of 4 KiB and transparent huge pages (2 MiB), also for the processes that this
+/// one starts. The consensus library reserves queues for each partition, and an idle node uses little
+/// of them. With huge pages, which the allocator requests, all of it is resident at once.
 #[cfg(target_os = "linux")]
-fn small_pages() -> std::io::Result<()> {
-    Ok(rustix::thread::disable_transparent_huge_pages(true)?)
+fn use_huge_pages(wanted: bool) {
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(!wanted) {
+        print_message(format_args!("hansom: cannot choose the size of memory pages: {error}"));
+    }
 }
 
 #[cfg(not(target_os = "linux"))]
-fn small_pages() -> std::io::Result<()> {
-    Ok(())
-}
+fn use_huge_pages(_: bool) {}
 
-async fn run(command: Command) -> ExitCode {
+async fn run(command: Tool) -> ExitCode {
     match command {
-        Command::Node(command) => match *command {
-            NodeCommand { action: Some(action), .. } => commands::change_nodes(action).await,
-            NodeCommand { action: None, args } => Box::pin(node::run(args)).await,
-        },
-        Command::Ring(args) => commands::ring(args).await,
-        Command::Lookup(args) => commands::lookup(args).await,
-        Command::Policy(args) => commands::policy(args).await,
-        Command::Documents(args) => commands::documents(args).await,
-        Command::Off(args) => commands::switch(args, true).await,
-        Command::On(args) => commands::switch(args, false).await,
-        Command::Zones(args) => commands::zones(args).await,
-        Command::Region(args) => commands::region(*args).await,
-        Command::Payments(command) => commands::payments(*command).await,
-        Command::Client(args) => commands::client::run(*args).await,
-        Command::Sos(args) => commands::sos(*args).await,
-        Command::Ledger(command) => commands::ledger::run(command),
-        Command::Token(command) => commands::token::run(command),
-        Command::Roads(command) => roads::cli::run(*command, &SystemClock::new()),
+        Tool::Ring(args) => commands::ring(args).await,
+        Tool::Lookup(args) => commands::lookup(args).await,
+        Tool::Policy(args) => commands::policy(args).await,
+        Tool::Documents(args) => commands::documents(args).await,
+        Tool::Off(args) => commands::switch(args, true).await,
+        Tool::On(args) => commands::switch(args, false).await,
+        Tool::Zones(args) => commands::zones(args).await,
+        Tool::Region(args) => commands::region(*args).await,
+        Tool::Payments(command) => commands::payments(*command).await,
+        Tool::Client(args) => commands::client::run(*args).await,
+        Tool::Sos(args) => commands::sos(*args).await,
+        Tool::Ledger(command) => commands::ledger::run(command),
+        Tool::Token(command) => commands::token::run(command),
+        Tool::Roads(command) => roads::cli::run(*command, &SystemClock::new()),
         #[cfg(feature = "tools")]
-        Command::Bench(bench) => bench::run(*bench).await,
+        Tool::Bench(bench) => bench::run(*bench).await,
         #[cfg(feature = "tools")]
-        Command::Demo(args) => {
+        Tool::Demo(args) => {
             let clock = Arc::new(SystemClock::new());
             exit_status("demo", sim_harness::demo::run(*args, clock, node::http::check_local).await)
         }
         #[cfg(feature = "tools")]
-        Command::Compare(args) => compare_policies(&args),
+        Tool::Compare(args) => compare_policies(&args),
         #[cfg(feature = "tools")]
-        Command::Chaos(args) => {
+        Tool::Chaos(args) => {
             exit_status("chaos", sim_harness::chaos::run(*args, Arc::new(SystemClock::new())).await)
         }
     }

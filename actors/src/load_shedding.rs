@@ -175,6 +175,11 @@ impl Default for Overload {
 }
 
 impl Overload {
+    /// Returns true if some new bookings may be refused.
+    pub const fn limits_bookings(&self) -> bool {
+        self.new.limit.is_some()
+    }
+
     /// Counts how long a task that was ready waited before it ran at `now`, in microseconds.
     ///
     /// The next measurement begins after this one, so the windows of an overloaded node last many

@@ -2,6 +2,7 @@
 //! gets the same response before and after.
 #![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
+use actors::machine::idempotency::RESPONSES_MAX;
 use actors::machine::{Machine, system};
 use actors::rides::history::{ENDED_MAX, STAY_MS};
 use proto::machine::{Applied, Level, StateMachine};
@@ -183,30 +184,38 @@ fn a_key_gets_the_same_response_long_after_what_it_was_about_has_left() {
     let by = Initiator::Rider;
     let reason = String::new();
     let command = Command::CancelBooking { booking, by, reason, attempts: Vec::new() };
-    let proposal = codec::encode(&Proposal { idempotency, command });
+    let proposal = codec::encode(&Proposal::new(idempotency, command));
     let first = partition.propose(&proposal);
     assert_eq!(partition.propose(&proposal), first);
     partition.now += STAY_MS + 10;
-    let create = Proposal { idempotency: Some(Idempotency { key: 8, body: 1 }), command: new(2) };
-    partition.propose(&codec::encode(&create)).unwrap();
+    partition.create(2);
     assert!(!partition.holds(1));
     // The machine cannot look up the archived booking's rider. The actor can, and reads the stored
     // response.
     assert_eq!(partition.propose(&proposal), Err(Code::BookingNotFound));
-    let kept = Key::RiderResponse(ada(), 7);
-    let response = partition.machine.read(&kept.to_bytes()).unwrap();
-    assert_eq!(codec::decode::<StoredResponse>(&response).unwrap().outcome, None);
-    let old = &partition.archive[&Key::OldRiderResponse(ada(), 7).to_bytes()];
-    assert_eq!(codec::decode::<Outcome>(old).unwrap(), first);
-    // If the command names the rider, the outcome has the key of the archived response.
-    partition.now += STAY_MS + 10;
-    partition.does(Command::SetDuty { driver: dee(), online: true });
-    let again = partition.propose(&codec::encode(&create));
-    assert_eq!(again, Ok(Entity::Kept(Key::OldRiderResponse(ada(), 8))));
-    // Nobody needs them after a day, but the booking stays.
-    let temporary = partition.archive.keys().filter(|key| partition.machine.is_temporary(key));
-    let temporary: Vec<Key> = temporary.map(|key| Key::from_bytes(key).unwrap()).collect();
-    assert_eq!(temporary, [7, 8].map(|key| Key::OldRiderResponse(ada(), key)));
+    let response = partition.machine.read(&Key::RiderResponse(ada(), 7).to_bytes()).unwrap();
+    assert_eq!(codec::decode::<StoredResponse>(&response).unwrap().outcome, first);
+}
+
+#[test]
+fn a_command_is_not_applied_again_when_its_response_leaves_while_the_repeat_is_on_its_way() {
+    let mut partition = Partition::new();
+    let idempotency = Some(Idempotency { key: 8, body: 1 });
+    let searched_until = Some(WallMs(partition.now));
+    let create = |n| codec::encode(&Proposal { idempotency, command: new(n), searched_until });
+    let first = partition.propose(&create(1));
+    partition.cancel(1);
+    for n in 0..RESPONSES_MAX as u64 {
+        let rider = proto::RiderId::from_raw(1_000 + n);
+        let [register, ..] = samples::register(rider, dee());
+        partition.propose(&codec::encode(&Proposal::new(idempotency, register))).unwrap();
+    }
+    assert_eq!(partition.propose(&create(2)), Err(Code::Retry));
+    assert!(!partition.holds(2));
+    // The next try finds the response in the archive, where it stays for a day.
+    let old = Key::OldRiderResponse(ada(), 8).to_bytes();
+    assert_eq!(codec::decode::<StoredResponse>(&partition.archive[&old]).unwrap().outcome, first);
+    assert!(partition.machine.is_temporary(&old));
 }
 
 /// The ledger deletes temporary records after a day, and keeps all others.
@@ -312,7 +321,6 @@ fn timeless(outcome: Outcome) -> Outcome {
         other @ (Entity::Rider(_)
         | Entity::Driver(_)
         | Entity::Trip(_)
-        | Entity::Kept(_)
         | Entity::Queue(_)
         | Entity::Payment(_)
         | Entity::Refunds(_)

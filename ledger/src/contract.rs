@@ -172,6 +172,13 @@ pub trait Ledger: Send + Sync + 'static {
     /// Returns the position of the newest event on this node's replica.
     fn newest(&self, group: GroupId) -> Result<Cursor, Refused>;
 
+    /// Returns the time of the newest command that this node's replica has applied.
+    fn applied_until(&self, group: GroupId) -> Result<WallMs, Refused>;
+
+    /// Returns a watch that changes when a replica on this node has applied commands. A follower does
+    /// so when the next append or heartbeat tells it of their commit: up to 75 ms after the leader.
+    fn applied(&self) -> watch::Receiver<()>;
+
     /// Returns a watch on the groups that this node leads. A ledger that has stopped leads none.
     fn leadership(&self) -> watch::Receiver<Leadership>;
 

@@ -27,6 +27,7 @@
 //! when the store is opened, with group and key. Nothing is skipped.
 
 mod contract;
+mod pace;
 mod partitions;
 mod peers;
 pub mod replicated;
@@ -40,6 +41,7 @@ pub use contract::{
     BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedEvent, LoggedPage,
     Refused, Term,
 };
+pub use pace::Pace;
 pub use partitions::Partitions;
 pub use peers::{FRAME_MAX, Lane, Peers, Receive, Unreachable};
 pub use replicated::Replicated;

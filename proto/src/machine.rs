@@ -38,7 +38,7 @@ impl fmt::Display for Level {
 pub struct Applied {
     /// The response to the proposer.
     pub outcome: Vec<u8>,
-    /// Keys whose values changed. The ledger reads these values to store them.
+    /// Keys whose values changed. The ledger reads these values for its next snapshot.
     pub changed: Vec<Vec<u8>>,
     /// Events for the event log, in order.
     pub events: Vec<Vec<u8>>,
@@ -54,6 +54,11 @@ pub trait StateMachine: Send + 'static {
     /// Applies one committed command. `at` is the command's own time, and `level` the level at
     /// which it is executed. Neither ever decreases.
     fn apply(&mut self, at: WallMs, level: Level, command: &[u8]) -> Applied;
+
+    /// Does the same where no proposer waits, as on a follower. The outcome may be left empty.
+    fn replay(&mut self, at: WallMs, level: Level, command: &[u8]) -> Applied {
+        self.apply(at, level, command)
+    }
 
     /// Returns the value of a key.
     fn read(&self, key: &[u8]) -> Option<Vec<u8>>;

@@ -55,12 +55,11 @@ enum Cli {
     Node(Box<node::Args>),
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
+fn main() -> ExitCode {
     let Cli::Node(args) = Cli::parse();
     let machine = |seeded_bugs| {
         let this = (Build::this().machine)(seeded_bugs);
         Box::new(Next(this)) as Box<dyn StateMachine>
     };
-    node::run_as(*args, Build { level: LEVEL, machine }).await
+    node::run_as(*args, Build { level: LEVEL, machine })
 }

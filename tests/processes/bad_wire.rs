@@ -163,7 +163,9 @@ async fn greet(
 ) -> (BoxStream, Result<(), HelloError>) {
     let mut stream = Tcp.connect(address).await.unwrap();
     let rng = SeededRandom::from_os().unwrap();
-    match handshake::dial(&mut stream, me, NodeId(expected), &rng).await {
+    match handshake::dial(&mut stream, me, (NodeId(expected), handshake::Priority::Normal), &rng)
+        .await
+    {
         Ok(keys) => (Box::new(Private::new(stream, &keys)), Ok(())),
         Err(error) => (stream, Err(error)),
     }

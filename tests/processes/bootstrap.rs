@@ -1,7 +1,7 @@
 //! Clusters start from a seed list, grow into their replicas, and say why they wait.
 
 use crate::configuration::run;
-use crate::nodes::{ALL_PARTITIONS, Cluster, eventually, hansom, note_seen, within};
+use crate::nodes::{Cluster, MANY_PARTITIONS, eventually, hansom, note_seen, within};
 use crate::people::AssignedRide;
 use serde_json::Value;
 use std::time::Duration;
@@ -118,7 +118,7 @@ async fn three_empty_nodes_start_from_one_list_and_a_ride_survives_the_loss_of_e
 
 #[tokio::test]
 async fn a_single_node_grows_to_three_voters_and_its_rides_survive_its_disk() {
-    let mut cluster = Cluster::unstarted(1, &[ALL_PARTITIONS, WAITING]);
+    let mut cluster = Cluster::unstarted(1, &[MANY_PARTITIONS, WAITING]);
     cluster.set_own_flags(1, &["--single"]);
     cluster.restart(1).await;
     let trip = cluster.finished_ride().await;

@@ -1,7 +1,7 @@
 //! Nodes find each other, and each of them serves all data.
 
 use crate::configuration::run;
-use crate::nodes::{ALL_PARTITIONS, Cluster, eventually, hansom, number};
+use crate::nodes::{Cluster, MANY_PARTITIONS, eventually, hansom, number};
 use crate::people::{At, SQUARE, north_of};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,7 +57,7 @@ async fn one_ring(cluster: &Cluster) -> String {
 
 #[tokio::test]
 async fn three_nodes_form_a_cluster_and_a_fourth_takes_its_share_of_the_cells() {
-    let mut cluster = Cluster::start(3, &[ALL_PARTITIONS]).await;
+    let mut cluster = Cluster::start(3, &[MANY_PARTITIONS]).await;
     let before = owners(&cluster).await;
     let three = one_ring(&cluster).await;
 

@@ -47,8 +47,8 @@ const PROBES: u64 = 12;
 const FRESH_MS: &str = "60000";
 /// The partitions of a cluster, unless its test has the flag. An idle cluster needs CPU for each.
 pub(crate) const PARTITIONS: u16 = 8;
-/// The flag for tests that need as many partitions as a real cluster has.
-pub(crate) const ALL_PARTITIONS: &str = "--partitions=64";
+/// The flag for tests that need as many partitions as a large cluster has.
+pub(crate) const MANY_PARTITIONS: &str = "--partitions=64";
 /// The most characters of a response in the message of a failed wait.
 const SEEN_MAX: usize = 1_000;
 

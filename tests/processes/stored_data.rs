@@ -24,8 +24,8 @@ const ARCHIVE: &str = "data-directory.tar.gz";
 const EXPECTED: &str = "data-directory.json";
 /// One partition has all records, so one snapshot covers them.
 const FLAGS: &[&str] = &["--partitions=1"];
-/// A partition takes a snapshot after this many log entries.
-const SNAPSHOT_ENTRIES: usize = 1_024;
+/// A partition takes a snapshot after this many log entries at most.
+const SNAPSHOT_ENTRIES: usize = 4_096;
 
 /// What the archive contains, as clients see it.
 #[derive(Serialize, Deserialize)]

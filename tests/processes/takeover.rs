@@ -6,7 +6,7 @@
 
 use crate::client::Request;
 use crate::load::Load;
-use crate::nodes::{ALL_PARTITIONS, Cluster, eventually, now};
+use crate::nodes::{Cluster, MANY_PARTITIONS, eventually, now};
 use crate::people::{SQUARE, booking_body, north_of, now_ms};
 use futures_util::future::join_all;
 use serde_json::json;
@@ -52,7 +52,7 @@ fn show(what: &str, mut took: Vec<Duration>) {
 #[tokio::test]
 async fn partitions_of_a_killed_node_are_taken_over_and_given_back() {
     let kills = std::env::var("HANSOM_KILLS").map_or(KILLS, |kills| kills.parse().unwrap());
-    let mut cluster = Cluster::start_alone(3, &[ALL_PARTITIONS]).await;
+    let mut cluster = Cluster::start_alone(3, &[MANY_PARTITIONS]).await;
     let mut reads = Vec::new();
     let mut writes = Vec::new();
     for (round, victim) in (1..=3).cycle().take(kills).enumerate() {
@@ -139,7 +139,7 @@ async fn a_node_without_its_disk_is_replaced_by_a_new_one() {
 
 #[tokio::test]
 async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
-    let mut cluster = Cluster::start_alone(3, &[ALL_PARTITIONS]).await;
+    let mut cluster = Cluster::start_alone(3, &[MANY_PARTITIONS]).await;
     let mut riders = Vec::new();
     for home in 1..=3 {
         riders.push(cluster.rider_at(home, "ada").await);
@@ -212,7 +212,7 @@ async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
 
 #[tokio::test]
 async fn a_leader_that_stood_still_for_ten_seconds_acknowledges_nothing_wrong() {
-    let mut cluster = Cluster::start_alone(3, &[ALL_PARTITIONS]).await;
+    let mut cluster = Cluster::start_alone(3, &[MANY_PARTITIONS]).await;
     let load = Load::during(&mut cluster, async |cluster, load| {
         load.goes_on(60).await;
         let stood = now();

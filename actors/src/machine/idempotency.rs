@@ -5,24 +5,31 @@
 //! with another body is refused. A rider's partition also responds to the drivers of the rider's
 //! trips. Their keys are counted separately, so a driver cannot displace the rider's keys.
 //!
-//! Responses that are older than a few minutes move to the archive. Then this table only has their
-//! location. The archive deletes them after a day.
+//! The table has the newest [`RESPONSES_MAX`] responses of its partition. Older ones move to the
+//! archive, which deletes them after a day. A state machine cannot read the archive, so the proposer
+//! of a command searches it first. The proposal says up to which time it has searched. If a later
+//! response has left the table since, the command is refused with `RETRY`.
 
 use proto::record::Key;
-use proto::record::command::{Entity, Idempotency, Outcome, StoredResponse, is_drivers};
+use proto::record::command::{Idempotency, Outcome, StoredResponse, is_drivers};
 use proto::record::people::party::Party;
 use proto::{Code, WallMs, codec};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Maximum number of stored keys of one party.
 pub const KEYS_MAX: usize = 64;
+/// Maximum number of responses in the table of a partition, at about 2 KB each.
+pub const RESPONSES_MAX: usize = 1_024;
 /// How long a key is stored, in milliseconds: 24 hours.
 pub const RETENTION_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The keys under which the responses to a party are stored. The responses about a booking or a
 /// trip belong to its rider.
-trait ResponseKeys {
+pub trait ResponseKeys {
+    /// Returns the key in the table.
     fn key(self, key: u64) -> Key;
+    /// Returns the key in the archive.
     fn old_key(self, key: u64) -> Key;
 }
 
@@ -49,30 +56,38 @@ pub struct IdempotencyTable {
     order: BTreeMap<(Party, bool), VecDeque<u64>>,
     /// All keys, oldest first.
     by_age: BTreeSet<(WallMs, Party, u64)>,
-    /// The keys whose entity has not moved to the archive, oldest first.
-    at_hand: BTreeSet<(WallMs, Party, u64)>,
 }
 
-/// A response that moves to the archive: the key of the table entry that stays, the key in the
-/// archive, and the encoded outcome.
-pub type PutAway = (Key, Key, Vec<u8>);
+/// Returns what a stored response means for a request with its key: the first outcome, or an error if
+/// the key was used with another body. `None` if the response is too old to count.
+pub fn repeated(response: &StoredResponse, requested: Idempotency, now: WallMs) -> Option<Outcome> {
+    (now.since(response.at) <= RETENTION_MS).then(|| match response.body == requested.body {
+        true => response.outcome.clone(),
+        false => Err(Code::KeyReused),
+    })
+}
+
+/// A response that has left the table.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Evicted {
+    /// Its key in the table.
+    pub key: Key,
+    /// Its key and value in the archive. `None` if it is too old to keep.
+    pub archived: Option<(Key, Vec<u8>)>,
+}
 
 impl IdempotencyTable {
-    /// Returns the first response to this key, or an error if it was used with another body. `None`
-    /// if the key is new.
+    /// Returns the outcome of a repeated request; see [`repeated`]. `None` if the key is new.
     pub fn known(&self, party: Party, requested: Idempotency, now: WallMs) -> Option<Outcome> {
-        let response = self.by_key.get(&(party, requested.key))?;
-        if now.since(response.at) > RETENTION_MS {
-            return None;
-        }
-        Some(match (response.body == requested.body, &response.outcome) {
-            (false, _) => Err(Code::KeyReused),
-            (true, Some(outcome)) => outcome.clone(),
-            (true, None) => Ok(Entity::Kept(party.old_key(requested.key))),
-        })
+        repeated(self.get(party, requested.key)?, requested, now)
     }
 
-    /// Stores a first response, and drops keys that are too old or too many. Returns the changed
+    /// Returns true if a response from after this time may have moved to the archive.
+    pub fn has_evicted_after(&self, time: WallMs) -> bool {
+        self.by_key.len() >= RESPONSES_MAX && self.by_age.first().is_some_and(|(at, ..)| *at > time)
+    }
+
+    /// Stores a first response, and drops the party's oldest if it has too many. Returns the changed
     /// keys.
     pub fn keep(
         &mut self,
@@ -81,81 +96,41 @@ impl IdempotencyTable {
         at: WallMs,
         outcome: &Outcome,
     ) -> Vec<Key> {
-        let response = StoredResponse { body: requested.body, at, outcome: Some(outcome.clone()) };
-        let mut changed = self.put(party, requested.key, response);
-        let Self { by_key, order, by_age, at_hand } = self;
-        let keys = order.entry((party, is_drivers(requested.key))).or_default();
-        while let Some(oldest) = keys.front().copied() {
-            let age_ms =
-                by_key.get(&(party, oldest)).map_or(u64::MAX, |response| at.since(response.at));
-            if keys.len() <= KEYS_MAX && age_ms <= RETENTION_MS {
-                break;
-            }
-            keys.pop_front();
-            if let Some(response) = by_key.remove(&(party, oldest)) {
-                by_age.remove(&(response.at, party, oldest));
-                at_hand.remove(&(response.at, party, oldest));
-            }
-            changed.push(party.key(oldest));
+        let Idempotency { key, body } = requested;
+        self.remove(party, key); // it may be used again after its retention time
+        self.by_age.insert((at, party, key));
+        self.by_key.insert((party, key), StoredResponse { body, at, outcome: outcome.clone() });
+        let keys = self.order.entry((party, is_drivers(key))).or_default();
+        keys.push_back(key);
+        let surplus = keys.front().copied().filter(|_| keys.len() > KEYS_MAX);
+        if let Some(oldest) = surplus {
+            self.remove(party, oldest);
         }
-        changed
+        [key].into_iter().chain(surplus).map(|key| party.key(key)).collect()
     }
 
-    fn put(&mut self, party: Party, key: u64, response: StoredResponse) -> Vec<Key> {
-        self.by_age.insert((response.at, party, key));
-        if matches!(response.outcome, Some(Ok(_))) {
-            self.at_hand.insert((response.at, party, key));
-        }
-        if let Some(old) = self.by_key.insert((party, key), response) {
-            // The key was used again after its retention time. Its position is now the newest.
-            self.by_age.remove(&(old.at, party, key));
-            self.at_hand.remove(&(old.at, party, key));
-            self.order.entry((party, is_drivers(key))).or_default().retain(|known| *known != key);
-        }
-        self.order.entry((party, is_drivers(key))).or_default().push_back(key);
-        vec![party.key(key)]
-    }
-
-    /// Deletes at most `max` responses that are too old, for parties that send no more commands.
-    /// Returns the changed keys.
-    pub fn forget_old(&mut self, now: WallMs, max: usize) -> Vec<Key> {
-        let Self { by_key, order, by_age, at_hand } = self;
-        let mut changed = Vec::new();
-        while changed.len() < max
-            && let Some((at, party, key)) = by_age.first().copied()
-            && now.since(at) > RETENTION_MS
-        {
-            by_age.pop_first();
-            at_hand.remove(&(at, party, key));
-            by_key.remove(&(party, key));
-            let place = (party, is_drivers(key));
-            if let Some(keys) = order.get_mut(&place) {
-                keys.retain(|known| *known != key);
-                if keys.is_empty() {
-                    order.remove(&place);
-                }
-            }
-            changed.push(party.key(key));
-        }
-        changed
-    }
-
-    /// Removes the entities of at most `max` responses that are older than `stay_ms`, and returns
-    /// them for the archive. They are the largest part of a response, and repeated requests come
-    /// within seconds, if at all.
-    pub fn archive_older_than(&mut self, now: WallMs, stay_ms: u64, max: usize) -> Vec<PutAway> {
-        let mut left = Vec::new();
-        while left.len() < max
-            && let Some((at, party, key)) = self.at_hand.first().copied()
-            && now.since(at) >= stay_ms
-        {
-            self.at_hand.pop_first();
-            let response = self.by_key.get_mut(&(party, key));
-            if let Some(outcome) = response.and_then(|response| response.outcome.take()) {
-                left.push((party.key(key), party.old_key(key), codec::encode(&outcome)));
+    fn remove(&mut self, party: Party, key: u64) -> Option<StoredResponse> {
+        let response = self.by_key.remove(&(party, key))?;
+        self.by_age.remove(&(response.at, party, key));
+        if let Entry::Occupied(mut keys) = self.order.entry((party, is_drivers(key))) {
+            keys.get_mut().retain(|known| *known != key);
+            if keys.get().is_empty() {
+                keys.remove();
             }
         }
-        left
+        Some(response)
+    }
+
+    /// Removes the oldest response, if it is too old or the table is too large.
+    pub fn evict(&mut self, now: WallMs) -> Option<Evicted> {
+        let (at, party, key) = self.by_age.first().copied()?;
+        let counts = now.since(at) <= RETENTION_MS;
+        if counts && self.by_key.len() <= RESPONSES_MAX {
+            return None;
+        }
+        let response = self.remove(party, key)?;
+        let archived = counts.then(|| (party.old_key(key), codec::encode(&response)));
+        Some(Evicted { key: party.key(key), archived })
     }
 
     /// Returns a stored response.
@@ -170,12 +145,9 @@ impl IdempotencyTable {
 
     /// Restores a stored response, at its position by time.
     pub fn restore(&mut self, party: Party, key: u64, response: StoredResponse) {
-        let Self { by_key, order, by_age, at_hand } = self;
+        let Self { by_key, order, by_age } = self;
         let at = response.at;
         by_age.insert((at, party, key));
-        if matches!(response.outcome, Some(Ok(_))) {
-            at_hand.insert((at, party, key));
-        }
         by_key.insert((party, key), response);
         let keys = order.entry((party, is_drivers(key))).or_default();
         let place = keys.partition_point(|known| {
@@ -232,13 +204,6 @@ mod tests {
         assert!(responses.known(PARTY, requested(1, 1), WallMs(99)).is_some());
         let late = WallMs(RETENTION_MS + 2);
         assert_eq!(responses.known(PARTY, requested(1, 1), late), None);
-        let dropped = responses.keep(
-            PARTY,
-            requested(99, 1),
-            WallMs(2 * RETENTION_MS),
-            &Err(Code::RiderBusy),
-        );
-        assert_eq!(dropped.len(), 1 + KEYS_MAX);
     }
 
     #[test]
@@ -247,39 +212,29 @@ mod tests {
         for key in 0..5 {
             responses.keep(PARTY, requested(key, 1), WallMs(key), &Err(Code::RiderBusy));
         }
-        assert!(responses.forget_old(WallMs(RETENTION_MS), 9).is_empty());
-        let gone = responses.forget_old(WallMs(RETENTION_MS + 4), 3);
-        assert_eq!(gone, [0, 1, 2].map(|key| PARTY.key(key)));
-        assert_eq!(responses.forget_old(WallMs(2 * RETENTION_MS), 9).len(), 2);
+        assert_eq!(responses.evict(WallMs(RETENTION_MS)), None);
+        let mut gone = |now| std::iter::from_fn(|| responses.evict(now)).collect::<Vec<_>>();
+        let deleted = |key| Evicted { key: PARTY.key(key), archived: None };
+        assert_eq!(gone(WallMs(RETENTION_MS + 3)), [0, 1, 2].map(deleted));
+        assert_eq!(gone(WallMs(2 * RETENTION_MS)), [3, 4].map(deleted));
         assert!(responses.order.is_empty() && responses.keys().next().is_none());
     }
 
     #[test]
-    fn an_older_response_is_found_in_the_archive() {
-        let rider = || {
-            let profile = proto::record::Profile::default();
-            crate::rides::rider::newcomer(RiderId::from_raw(1), None, "ada".into(), profile)
-        };
-        let outcome: Outcome = Ok(Entity::Rider(Box::new(rider())));
+    fn the_oldest_response_of_a_full_table_moves_to_the_archive() {
         let mut responses = IdempotencyTable::default();
-        responses.keep(PARTY, requested(1, 1), WallMs(10), &outcome);
-        responses.keep(PARTY, requested(2, 1), WallMs(11), &Err(Code::RiderBusy));
-        assert!(responses.archive_older_than(WallMs(109), 100, 9).is_empty());
-        let old = Key::OldRiderResponse(RiderId::from_raw(1), 1);
-        let left = responses.archive_older_than(WallMs(200), 100, 9);
-        assert_eq!(left, [(PARTY.key(1), old, codec::encode(&outcome))], "a refusal stays");
-        assert_eq!(
-            responses.known(PARTY, requested(1, 1), WallMs(200)),
-            Some(Ok(Entity::Kept(old)))
-        );
-        assert_eq!(
-            responses.known(PARTY, requested(1, 2), WallMs(200)),
-            Some(Err(Code::KeyReused))
-        );
-        assert!(
-            responses.archive_older_than(WallMs(300), 100, 9).is_empty(),
-            "each response moves once"
-        );
+        let party = |n| Party::Rider(RiderId::from_raw(n));
+        for n in 1..=RESPONSES_MAX as u64 {
+            responses.keep(party(n), requested(7, 1), WallMs(n), &Err(Code::RiderBusy));
+        }
+        let now = WallMs(9_000);
+        assert_eq!(responses.evict(now), None);
+        responses.keep(PARTY, requested(8, 1), now, &Err(Code::RiderBusy));
+        let first = StoredResponse { body: 1, at: WallMs(1), outcome: Err(Code::RiderBusy) };
+        let archived = Some((PARTY.old_key(7), codec::encode(&first)));
+        assert_eq!(responses.evict(now), Some(Evicted { key: PARTY.key(7), archived }));
+        assert_eq!(responses.evict(now), None);
+        assert_eq!([0, 2].map(|time| responses.has_evicted_after(WallMs(time))), [true, false]);
     }
 
     #[test]

@@ -39,6 +39,7 @@ use proto::record::{
 };
 use proto::{BookingId, Code, DriverId, PaymentId, RiderId, Slot, TripId, WallMs, ZoneId, codec};
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter;
 
 /// The state machine of one partition's log.
 #[derive(Debug, Default)]
@@ -95,7 +96,7 @@ impl Machine {
 
     /// Applies one command, or returns the stored response of its idempotency key.
     fn propose(&mut self, at: WallMs, proposal: Proposal, effects: &mut Effects) -> Outcome {
-        let Proposal { idempotency, command } = proposal;
+        let Proposal { idempotency, command, searched_until } = proposal;
         let requested = idempotency.zip(self.party(&command));
         if let Some((requested, party)) = requested
             && let Some(outcome) = self.responses.known(party, requested, at)
@@ -105,6 +106,9 @@ impl Machine {
                 return Err(Code::OfferAlreadyAccepted);
             }
             return outcome;
+        }
+        if searched_until.is_some_and(|time| self.responses.has_evicted_after(time)) {
+            return Err(Code::Retry);
         }
         let outcome = self.command(at, command, effects);
         // A party that does not exist has no table. The refusal of an unauthorized caller is not
@@ -278,7 +282,7 @@ impl Machine {
     }
 
     /// Moves to the archive the bookings that ended long ago or are too many, with their trips, and
-    /// old responses. Deletes the oldest responses.
+    /// responses that are too many. Deletes responses that are too old.
     ///
     /// At most two of each leave per command, so that no command takes long.
     fn archive_expired(&mut self, now: WallMs, effects: &mut Effects) {
@@ -296,12 +300,10 @@ impl Machine {
             }
         }
         self.archive_refunds(now, history::LEAVE_AT_ONCE, effects);
-        let left = self.responses.archive_older_than(now, history::STAY_MS, history::LEAVE_AT_ONCE);
-        for (key, old, outcome) in left {
-            effects.changed.insert(key);
-            effects.archived.push((old, outcome));
+        for evicted in iter::from_fn(|| self.responses.evict(now)).take(history::LEAVE_AT_ONCE) {
+            effects.changed.insert(evicted.key);
+            effects.archived.extend(evicted.archived);
         }
-        effects.changed.extend(self.responses.forget_old(now, history::LEAVE_AT_ONCE));
     }
 
     /// Returns the outcome of a command about an archived booking. An archived booking never
@@ -325,5 +327,5 @@ impl Machine {
 
 /// Encodes a command that the system proposes itself, without an idempotency key.
 pub fn system(command: Command) -> Vec<u8> {
-    codec::encode(&Proposal { idempotency: None, command })
+    codec::encode(&Proposal::new(None, command))
 }

@@ -31,21 +31,30 @@ impl Machine {
         let others = others.chain(cursors);
         entities.chain(self.responses.keys()).chain(of_riders).chain(others)
     }
-}
 
-impl StateMachine for Machine {
-    fn apply(&mut self, at: WallMs, _: Level, command: &[u8]) -> Applied {
+    /// Applies an encoded command, and encodes its outcome if that is wanted.
+    fn execute(&mut self, at: WallMs, command: &[u8], wants_outcome: bool) -> Applied {
         let mut effects = Effects::default();
         let outcome = match codec::decode::<Proposal>(command) {
             Ok(proposal) => self.propose(at, proposal, &mut effects),
             Err(_) => Err(Code::BadRequest),
         };
         Applied {
-            outcome: codec::encode(&outcome),
+            outcome: if wants_outcome { codec::encode(&outcome) } else { Vec::new() },
             changed: effects.changed.into_iter().map(Key::to_bytes).collect(),
             events: effects.events.iter().map(codec::encode).collect(),
             archived: effects.archived.into_iter().map(|(k, v)| (k.to_bytes(), v)).collect(),
         }
+    }
+}
+
+impl StateMachine for Machine {
+    fn apply(&mut self, at: WallMs, _: Level, command: &[u8]) -> Applied {
+        self.execute(at, command, true)
+    }
+
+    fn replay(&mut self, at: WallMs, _: Level, command: &[u8]) -> Applied {
+        self.execute(at, command, false)
     }
 
     fn read(&self, key: &[u8]) -> Option<Vec<u8>> {

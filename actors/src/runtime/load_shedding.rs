@@ -1,31 +1,41 @@
 //! The signal for load shedding. Measures whether this node is overloaded: how long a ready task
-//! waits for a thread, behind all that was ready before it.
+//! waits behind all that was ready before it, on the threads of the actors and then on that of
+//! consensus. Each step of a ride passes both.
 
-use super::Runtime;
+use super::{Runtime, RuntimeDeps, has_responded};
 use crate::load_shedding::{Overload, Work};
 use crate::matching::dispatch::REBID_MS;
 use parking_lot::MutexGuard;
 use proto::code::{Code, RETRY_AFTER_MS, Refusal};
+use proto::record::command::Idempotency;
 use proto::rpc::CreateBooking;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval between measurements.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
+/// With a shorter mean wait than this, in microseconds, half of the measurements are enough.
+const CALM_US: u64 = 2_000;
 
 impl Runtime {
-    /// Measures until the runtime stops. It must run on threads that are not overloaded themselves.
+    /// Measures until the runtime stops. It must run on the thread for consensus.
     pub(crate) async fn measure_lag(self) {
+        let RuntimeDeps { clock, pace, .. } = self.deps();
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
-            let clock = Arc::clone(&self.deps().clock);
+            let is_calm = self.overload().mean_us() < CALM_US;
+            tokio::time::sleep(if is_calm { 2 * LOOK_EVERY } else { LOOK_EVERY }).await;
             let sent_us = clock.precise_us();
-            let Ok(served_us) = self.0.threads.spawn(async move { clock.precise_us() }).await
-            else {
+            // A task from another thread has a queue of its own. The one that it starts waits behind
+            // the other work of its thread.
+            let behind_others = || tokio::spawn(async {});
+            let actors = self.0.threads.spawn(async move { behind_others().await });
+            if actors.await.is_err() || behind_others().await.is_err() {
                 return;
-            };
-            let now = self.deps().clock.mono();
-            self.overload().waited(now, served_us.saturating_sub(sent_us));
+            }
+            // The probe may have waited for the next round, on each of the two threads. The rounds are
+            // a pace apart, so both waits together are one pace on average.
+            let pace_us = u64::try_from(pace.interval().as_micros()).unwrap_or(0);
+            let waited_us = clock.precise_us().saturating_sub(sent_us).saturating_sub(pace_us);
+            self.overload().waited(clock.mono(), waited_us);
         }
     }
 
@@ -43,10 +53,15 @@ impl Runtime {
     /// retry. A repeated request gets its first response, because its booking was admitted before.
     pub(crate) fn may_book(&self, request: &CreateBooking) -> Result<(), Refusal> {
         let now = self.deps().clock.mono();
+        let is_repeated = |requested: Idempotency| {
+            has_responded(&self.deps().partitions, request.rider, requested.key) == Ok(true)
+        };
         // A repetition must not take the place of a new booking.
-        let is_repeated =
-            request.idempotency.is_some_and(|it| self.has_responded(request.rider, it));
-        if is_repeated || self.overload().admits(now, Work::New) {
+        let is_limited = self.overload().limits_bookings();
+        if !is_limited
+            || request.idempotency.is_some_and(is_repeated)
+            || self.overload().admits(now, Work::New)
+        {
             return Ok(());
         }
         self.0.counters.overloaded.add(1);

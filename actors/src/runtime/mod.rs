@@ -32,6 +32,7 @@ pub mod counters;
 pub mod deps;
 mod load_shedding;
 pub mod matching;
+mod notices;
 mod notifications;
 mod payments;
 pub(crate) mod people;
@@ -48,10 +49,10 @@ mod turns;
 
 use crate::runtime::matching::{eta, queue};
 use crate::runtime::people::search;
-use crate::runtime::rides::{booking, driver, trip};
+use crate::runtime::rides::{booking, driver, follow, trip};
 pub use matching::search::{NearbyQuery, NearbyResult};
 pub use positions::pings_by_cell::{CellPings, PingsByCell};
-pub use store::refusal;
+pub use store::{has_responded, refusal};
 
 use crate::load_shedding::Overload;
 use crate::payments::provider::Provider;
@@ -60,18 +61,20 @@ use crate::seeded_bugs::SeededBugs;
 use arc_swap::ArcSwap;
 use counters::Counters;
 use deps::{Alarms, Context, Explanations, Notifications, RandomSource, Router, Sockets, Vault};
+use futures_util::FutureExt;
 use futures_util::stream::{self, StreamExt};
-use ledger::{Leadership, Partitions, TaskMonitor, restarted};
+use ledger::{Leadership, Pace, Partitions, TaskMonitor, restarted};
 use membership::Membership;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
 use proto::record::admin::map::NodeFigures;
 use proto::record::{CityId, Key, Trip};
-use proto::rpc::{ActorRequest, Rpc};
+use proto::rpc::ActorRequest;
 use proto::units::Clock;
 use proto::{BookingId, GroupId, NodeId, OfferId, RegionId, Slot, TripId, WallMs};
 use std::collections::BTreeSet;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -137,6 +140,8 @@ pub struct RuntimeDeps {
     pub cell_replicas: usize,
     /// Threads without long queues, even while the actors are overloaded.
     pub control_runtime: Handle,
+    /// The time that the threads let work collect on purpose. It is no sign of overload.
+    pub pace: Pace,
     /// Gets the tasks that end although the node needs them.
     pub monitor: TaskMonitor,
     /// Returns true if the drivers of a city may be in another region.
@@ -217,9 +222,11 @@ struct Inner {
     queues: queue::Queues,
     scans: search::Scans,
     searches: matching::search::Searches,
+    tails: follow::Tails,
     trips: trip::Trips,
     admission: Arc<Semaphore>,
     turns: turns::Turns,
+    unsent: notices::Unsent,
     overload: Mutex<Overload>,
     counters: Counters,
     /// Survives a panic of [`Runtime::follow_leadership`], as the actors do.
@@ -249,9 +256,11 @@ impl Runtime {
             queues: queue::Queues::default(),
             scans: search::Scans::default(),
             searches: matching::search::Searches::default(),
+            tails: follow::Tails::default(),
             trips: trip::Trips::new(),
             admission: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             turns: turns::Turns::default(),
+            unsent: notices::Unsent::default(),
             overload: Mutex::default(),
             counters: Counters::default(),
             led: Mutex::default(),
@@ -300,6 +309,11 @@ impl Runtime {
             self.0.counters.overloaded.add(1);
             return Err(Code::Overloaded.into());
         };
+        if requests::needs_no_task(&request) && !self.overload().is_behind() {
+            let serving = Box::pin(requests::serve(self, request, 0));
+            let served = AssertUnwindSafe(serving).catch_unwind().await;
+            return served.unwrap_or_else(|_| Err(Refusal::new(Code::Retry, "the request failed")));
+        }
         let (response, responded) = oneshot::channel();
         let runtime = self.clone();
         let came_at = runtime.deps().clock.mono();
@@ -317,7 +331,6 @@ impl Runtime {
             drop(place);
         }));
         let runtime = self.clone();
-        // Uses the threads of the actors, not those reserved for the ledger.
         self.0.threads.spawn(async move {
             let newest_first = runtime.overload().is_behind();
             if let Some(job) = runtime.0.turns.next(newest_first) {
@@ -372,14 +385,6 @@ impl Runtime {
         let RuntimeDeps { node, rng, .. } = self.deps();
         let trace = u128::from(rng.random()) << 64 | u128::from(rng.random());
         Context { trace, subject: Subject::Node(*node), deadline_ms: BACKGROUND_MS }
-    }
-
-    /// Sends a request in a task, once. The caller must not depend on its effect.
-    fn send_once<A: Rpc>(&self, request: A) {
-        let runtime = self.clone();
-        tokio::spawn(async move {
-            let _lost = runtime.deps().router.request(request, runtime.background()).await;
-        });
     }
 
     /// Makes all cells check their owner when the ring or the split table changes.
@@ -516,7 +521,7 @@ impl Runtime {
 mod tests {
     use super::*;
     use ledger::Term;
-    use std::panic::{AssertUnwindSafe, catch_unwind};
+    use std::panic::catch_unwind;
 
     const GROUP: GroupId = GroupId(1);
 

@@ -21,6 +21,28 @@ use proto::rpc::{
 use proto::{DriverId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Returns true for the frequent requests that may end with their caller: they only read, or they
+/// never wait.
+pub(crate) const fn needs_no_task(request: &ActorRequest) -> bool {
+    matches!(
+        request,
+        ActorRequest::GetBooking(_)
+            | ActorRequest::GetTrip(_)
+            | ActorRequest::GetRider(_)
+            | ActorRequest::GetDriver(_)
+            | ActorRequest::Follow(_)
+            | ActorRequest::Search(_)
+            | ActorRequest::Pings(_)
+            | ActorRequest::GetAvailability(_)
+            | ActorRequest::UpdateAvailability(_)
+            | ActorRequest::SetRiderAboard(_)
+            | ActorRequest::TellBooking(_)
+            | ActorRequest::Wake(_)
+            | ActorRequest::Withdraw(_)
+            | ActorRequest::Moved(_)
+    )
+}
+
 /// Serves a request that came at `came_us`, in microseconds since 1970.
 #[expect(clippy::too_many_lines, reason = "a table of all requests")]
 pub(crate) async fn serve(
@@ -244,6 +266,7 @@ pub(crate) async fn serve(
             runtime.take_copies(rpc);
             responder.encode(Ok(()))
         }
+        ActorRequest::Notices(rpc) => rpc.responder().encode(runtime.take_notices(rpc).await),
         ActorRequest::Withdraw(rpc) => {
             let responder = rpc.responder();
             let view = runtime.deps().membership.view();

@@ -3,13 +3,13 @@
 use super::Runtime;
 use crate::admin::listing;
 use crate::machine::Machine;
-use crate::machine::idempotency::RETENTION_MS;
+use crate::machine::idempotency::{RETENTION_MS, ResponseKeys, repeated};
 use crate::notifications;
 use crate::payments::accounts;
 use crate::rides::booking::reassign;
 use crate::seeded_bugs::SeededBug;
 use futures_util::future::join_all;
-use ledger::Refused;
+use ledger::{Partitions, Refused};
 use proto::code::{Code, Refusal};
 use proto::record::admin::list::{ListPage, ListQuery};
 use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, StoredResponse};
@@ -56,6 +56,42 @@ pub(crate) fn piece((key, piece): ledger::Pair) -> Result<(WallMs, TrailPiece), 
     Ok((at, codec::decode(&piece).map_err(malformed)?))
 }
 
+/// Returns a record as this node's replica has applied it, also from the archive.
+fn read_applied<T: DeserializeOwned>(
+    partitions: &Partitions,
+    key: Key,
+) -> Result<Option<T>, Refusal> {
+    let bytes = partitions.ledger().read_stale(partitions.group(key.slot()), &key.to_bytes());
+    bytes.map_err(refusal)?.map(|bytes| codec::decode(&bytes).map_err(malformed)).transpose()
+}
+
+/// The response to an idempotency key, and where it is.
+enum Stored {
+    Live(StoredResponse),
+    Archived(StoredResponse),
+}
+
+/// Searches this node's replica for the response to a key. The archive comes second, because the
+/// response may move there at any moment.
+fn stored_response(
+    partitions: &Partitions,
+    party: Party,
+    key: u64,
+) -> Result<Option<Stored>, Refusal> {
+    match read_applied(partitions, party.key(key))? {
+        Some(response) => Ok(Some(Stored::Live(response))),
+        None => Ok(read_applied(partitions, party.old_key(key))?.map(Stored::Archived)),
+    }
+}
+
+/// Returns true if this node's replica has a response to a rider's idempotency key.
+///
+/// # Errors
+/// If this node has no replica of the rider's partition, or cannot read its archive.
+pub fn has_responded(partitions: &Partitions, rider: RiderId, key: u64) -> Result<bool, Refusal> {
+    Ok(stored_response(partitions, Party::Rider(rider), key)?.is_some())
+}
+
 /// A driver's availability, as this node's replica has it.
 pub(crate) enum LocalAvailability {
     /// This node leads the partition.
@@ -78,6 +114,7 @@ impl Runtime {
     }
 
     /// Does the same for any outcome, and also returns the time that was stamped into the command.
+    /// For a repeated request, that time is later than the first response.
     pub(crate) async fn commit(
         &self,
         idempotency: Option<Idempotency>,
@@ -85,7 +122,27 @@ impl Runtime {
     ) -> Result<(Entity, WallMs), Refusal> {
         let partitions = &self.deps().partitions;
         let group = partitions.group(command.subject().slot());
-        let proposal = Proposal { idempotency, command };
+        let mut proposal = Proposal::new(idempotency, command);
+        if let Some(requested) = idempotency {
+            // The time is read first. Whatever is stored later, the state machine still has, or it
+            // knows that it may have lost it.
+            let mut until = partitions.ledger().applied_until(group).map_err(refusal)?;
+            let party = self.party(proposal.command.subject())?;
+            let stored = party.map(|party| stored_response(partitions, party, requested.key));
+            let now = until.max(self.deps().clock.wall());
+            match stored.transpose()?.flatten() {
+                Some(Stored::Live(response)) if now.since(response.at) <= RETENTION_MS => {
+                    until = WallMs(response.at.0.saturating_sub(1));
+                }
+                Some(Stored::Archived(response)) => {
+                    if let Some(outcome) = repeated(&response, requested, now) {
+                        return Ok((outcome?, response.at.plus_ms(1)));
+                    }
+                }
+                Some(Stored::Live(_)) | None => {}
+            }
+            proposal.searched_until = Some(until);
+        }
         let bytes = codec::encode(&proposal);
         let committed = partitions.ledger().propose(group, bytes).await.map_err(refusal)?;
         if notifications::may_follow(&proposal.command) {
@@ -96,13 +153,28 @@ impl Runtime {
         }
         let outcome: Outcome = codec::decode(&committed.outcome).map_err(malformed)?;
         let outcome = match outcome {
-            Ok(Entity::Kept(key)) => self.read(key, Code::Retry).await?,
             Err(Code::BookingNotFound | Code::TripNotFound) => {
                 self.respond_from_history(committed.at, proposal).await?
             }
             outcome => outcome,
         };
         Ok((outcome?, committed.at))
+    }
+
+    /// Returns the party whose responses include those about a record. `None` if there is no such
+    /// record.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "clients change no other records")]
+    fn party(&self, subject: Key) -> Result<Option<Party>, Refusal> {
+        let partitions = &self.deps().partitions;
+        let rider = match subject {
+            Key::Driver(id) => return Ok(Some(Party::Driver(id))),
+            Key::Rider(id) => Some(id),
+            Key::Booking(_) => read_applied(partitions, subject)?.map(|it: Booking| it.rider),
+            Key::Trip(_) => read_applied(partitions, subject)?.map(|it: Trip| it.rider),
+            Key::Payment(_) => read_applied(partitions, subject)?.map(|it: Payment| it.payer),
+            _ => None,
+        };
+        Ok(rider.map(Party::Rider))
     }
 
     /// Responds to a command about an archived booking. The response is the one stored under its
@@ -113,7 +185,7 @@ impl Runtime {
         at: WallMs,
         proposal: Proposal,
     ) -> Result<Outcome, Refusal> {
-        let Proposal { idempotency, command } = proposal;
+        let Proposal { idempotency, command, .. } = proposal;
         let booking = match command.subject() {
             Key::Booking(id) => id,
             Key::Trip(id) => self.trip(id).await?.booking,
@@ -140,19 +212,12 @@ impl Runtime {
         requested: Idempotency,
         at: WallMs,
     ) -> Result<Option<Outcome>, Refusal> {
-        let response: Option<StoredResponse> =
-            self.find(Key::RiderResponse(rider, requested.key)).await?;
-        let Some(response) = response.filter(|response| at.since(response.at) <= RETENTION_MS)
-        else {
-            return Ok(None);
+        let party = Party::Rider(rider);
+        let response = match self.find(party.key(requested.key)).await? {
+            None => read_applied(&self.deps().partitions, party.old_key(requested.key))?,
+            live => live,
         };
-        Ok(Some(match (response.body == requested.body, response.outcome) {
-            (false, _) => Err(Code::KeyReused),
-            (true, Some(outcome)) => outcome,
-            (true, None) => {
-                self.read(Key::OldRiderResponse(rider, requested.key), Code::Retry).await?
-            }
-        }))
+        Ok(response.and_then(|response| repeated(&response, requested, at)))
     }
 
     /// Returns a page of a partition's live records.
@@ -263,15 +328,7 @@ impl Runtime {
     /// older than what was acknowledged, but never older than an event that the caller has read
     /// here before.
     pub(crate) fn applied<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
-        let partitions = &self.deps().partitions;
-        let group = partitions.group(key.slot());
-        let bytes = partitions.ledger().read_stale(group, &key.to_bytes()).ok()??;
-        codec::decode(&bytes).ok()
-    }
-
-    /// Returns true if this node's replica has a response to a rider's idempotency key.
-    pub(crate) fn has_responded(&self, rider: RiderId, requested: Idempotency) -> bool {
-        self.applied::<StoredResponse>(Key::RiderResponse(rider, requested.key)).is_some()
+        read_applied(&self.deps().partitions, key).ok()?
     }
 
     async fn find<T: DeserializeOwned>(&self, key: Key) -> Result<Option<T>, Refusal> {

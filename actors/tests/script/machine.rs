@@ -83,7 +83,7 @@ pub(super) fn apply(
     }
     let command = parse(words, idempotency, offers);
     let applied =
-        machine.apply(at, Level::KNOWN, &codec::encode(&Proposal { idempotency, command }));
+        machine.apply(at, Level::KNOWN, &codec::encode(&Proposal::new(idempotency, command)));
     machine.check_invariants();
     Ok(applied)
 }
@@ -406,7 +406,6 @@ fn brief(entity: &Entity) -> String {
             let drivers = queue.places.iter().map(|place| place.driver.to_string());
             format!("{} [{}]", queue.zone, drivers.collect::<Vec<_>>().join(" "))
         }
-        Entity::Kept(key) => format!("responded before: {key:?}"),
         Entity::Payment(payment) => super::payment::brief(payment),
         Entity::Refunds(refunds) => super::payment::brief_refunds(refunds),
         Entity::Contacts(contacts) => {

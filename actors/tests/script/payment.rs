@@ -60,7 +60,7 @@ impl Stage {
                 let Some(command) = self.parse(words) else {
                     return apply(&mut self.machine, &mut self.offers, line);
                 };
-                let proposal = codec::encode(&Proposal { idempotency, command });
+                let proposal = codec::encode(&Proposal::new(idempotency, command));
                 let applied = self.machine.apply(at, Level::KNOWN, &proposal);
                 self.machine.check_invariants();
                 for (key, value) in &applied.archived {

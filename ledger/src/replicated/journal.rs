@@ -2,19 +2,26 @@
 //! writer. The writer takes all queued writes, stores them in one batch and syncs once. Only then
 //! does it report them as durable, in order. Nothing is reordered, so a vote is never durable
 //! before an entry that was queued ahead of it.
+//!
+//! A busy node works in rounds; see [`Pace`]. After the first write of a round, the writer waits for a
+//! part of the pace. So the whole round shares one sync (group commit), which ends before the next round.
 
 use super::seeded_bugs::{SeededBug, SeededBugs};
+use crate::pace::Pace;
 use crate::store::{Batch, Pair, Store, StoreError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::sleep;
 
-/// Waiting writes. Each is one append of one group, so this is 16 for each of 64 groups. While the
+/// Waiting writes. Each is one append of one group, so this is 85 for each of 12 groups. While the
 /// queue is full, a group that writes has to wait, without delaying other groups.
 const QUEUE_MAX: usize = 1_024;
 /// Writes in one batch.
 const ROUND_MAX: usize = 1_024;
+/// The writer waits for further writes for the pace divided by this.
+const LINGER_PART: u32 = 4;
 
 /// Called once a write is durable, or has failed for good.
 pub(crate) type Done = Box<dyn FnOnce(Result<(), JournalFailed>) + Send>;
@@ -32,6 +39,8 @@ enum Job {
     },
     /// Acknowledged after everything queued before it is written.
     Read(Read),
+    /// Makes the writer follow a pace from now on.
+    Pace(Pace),
     Stop(oneshot::Sender<()>),
 }
 
@@ -127,6 +136,11 @@ impl Journal {
         (Self { queue, failed, counts }, writer, jobs)
     }
 
+    /// Makes the writer wait for further writes while there is a pace.
+    pub(crate) async fn follow(&self, pace: Pace) -> Result<(), JournalFailed> {
+        self.queue.send(Job::Pace(pace)).await.map_err(|_| JournalFailed)
+    }
+
     /// Queues a write and returns. Calls `done` once the write is durable or has failed.
     pub async fn write(&self, batch: Batch, done: Done) {
         let job = Job::Write { batch, done: Some(done) };
@@ -205,7 +219,14 @@ impl<S: Store> Writer<S> {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
         let mut round = Vec::with_capacity(ROUND_MAX);
         let mut stops = Vec::new();
+        let mut pace = Pace::default();
         while jobs.recv_many(&mut round, ROUND_MAX).await > 0 {
+            let linger = pace.interval() / LINGER_PART;
+            if !linger.is_zero() {
+                sleep(linger).await;
+                let room = ROUND_MAX - round.len();
+                round.extend(std::iter::from_fn(|| jobs.try_recv().ok()).take(room));
+            }
             let mut batch = Batch::default();
             let mut waiting = Vec::new();
             let mut reads = Vec::new();
@@ -216,6 +237,7 @@ impl<S: Store> Writer<S> {
                         waiting.extend(done);
                     }
                     Job::Read(read) => reads.push(read),
+                    Job::Pace(new) => pace = new,
                     Job::Stop(told) => {
                         jobs.close(); // queued jobs are still handled
                         stops.push(told);
@@ -251,7 +273,7 @@ impl<S: Store> Writer<S> {
                 while let Ok(job) = jobs.try_recv() {
                     match job {
                         Job::Write { done: Some(done), .. } => done(Err(JournalFailed)),
-                        Job::Write { done: None, .. } | Job::Read(_) => {}
+                        Job::Write { done: None, .. } | Job::Read(_) | Job::Pace(_) => {}
                         Job::Stop(told) => stops.push(told),
                     }
                 }
@@ -286,7 +308,7 @@ pub(super) async fn sync(store: &mut dyn Store, takes: Duration) -> Result<(), S
         if longer.is_zero() {
             return store.sync();
         }
-        tokio::time::sleep(longer).await;
+        sleep(longer).await;
         waited += longer;
     }
 }

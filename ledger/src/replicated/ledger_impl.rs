@@ -100,6 +100,14 @@ impl Ledger for Replicated {
         Ok(Cursor { index: here.replica.store().size().0, n: u32::MAX })
     }
 
+    fn applied_until(&self, group: GroupId) -> Result<WallMs, Refused> {
+        Ok(self.local_replica(group)?.replica.store().held().state.lazy().progress.at)
+    }
+
+    fn applied(&self) -> watch::Receiver<()> {
+        self.0.means.applied.subscribe()
+    }
+
     fn leadership(&self) -> watch::Receiver<Leadership> {
         self.0.leadership.subscribe()
     }

@@ -68,6 +68,7 @@ use crate::replicated::raft::network::COMMAND_MAX;
 use crate::replicated::shared::{LocalReplica, Shared};
 use crate::store::DiskId;
 use bootstrap::MemberRecord;
+use bytes::Bytes;
 use cluster::Change;
 use messages::{Body, Reply};
 use proto::{GroupId, NodeId, codec};
@@ -191,7 +192,8 @@ impl Replicated {
         let Ok(_room) = self.0.proposals.try_acquire() else { return Err(Refused::Overloaded) };
         let at = self.0.time();
         let level = self.0.level();
-        let stamped = Stamped { at, level, command: command.into() };
+        // The log keeps the command, and the buffer is larger than its content.
+        let stamped = Stamped { at, level, command: Bytes::copy_from_slice(&command) };
         let proposed = tokio::time::timeout(PROPOSE_WITHIN, here.replica.propose(stamped)).await;
         let proposed = proposed.unwrap_or(Err(Refused::Unknown));
         if proposed.is_ok() {

@@ -111,6 +111,7 @@ impl Replicated {
         let new_machine = parts.new_machine;
         let (found, journal, snapshot_journal) =
             read_stores(log, shelf, &pages, simulated, &settings).await?;
+        journal.follow(settings.pace.clone()).await.map_err(|_| OpenReplicatedError::Journal)?;
         let Found { origin, has_begun, tails, kept, shelf } = found;
         let Some(Origin { disk, member: Some((_, member)), .. }) = origin else {
             return Err(OpenReplicatedError::NoMember);
@@ -144,6 +145,7 @@ impl Replicated {
             retention: settings.retention,
             knows: settings.level,
             seeded_bugs: settings.seeded_bugs,
+            applied: watch::Sender::new(()),
         };
         let monitor = TaskMonitor::default();
         let core = Arc::new(Shared {

@@ -2,6 +2,7 @@
 
 use super::seeded_bugs::SeededBugs;
 use crate::contract::Term;
+use crate::pace::Pace;
 use crate::peers::Peers;
 use crate::store::{Pages, StoreError};
 use proto::machine::{Level, StateMachine};
@@ -37,6 +38,8 @@ pub struct Settings {
     pub sync_delay: Duration,
     /// The highest feature level that this build supports.
     pub level: Level,
+    /// The ledger sets this pace, and syncs its log by it. The node's threads follow it too.
+    pub pace: Pace,
 }
 
 /// How much is kept in memory, and how long events are kept at all.
@@ -52,13 +55,14 @@ pub struct Retention {
     pub events_max: usize,
     /// Records and events leave the memory in segments of about this many bytes.
     pub segment_bytes: usize,
-    /// The least number of entries from one snapshot to the next. A large state needs more.
+    /// The entries from one snapshot to the next: at random, half of this number to all of it. A large
+    /// state needs more.
     pub snapshot_entries: u64,
 }
 
 impl Default for Retention {
-    /// A day of events, so that a phone or a feed can be offline overnight. For 64 groups, events
-    /// take at most about 25 MiB of memory, and records in unfinished segments 16 MiB.
+    /// A day of events, so that a phone or a feed can be offline overnight. For each group, events
+    /// take at most about 400 KiB of memory, and records in an unfinished segment 256 KiB.
     fn default() -> Self {
         Self {
             ms: 24 * 60 * 60 * 1000,
@@ -66,7 +70,7 @@ impl Default for Retention {
             wanted_bytes: 256 << 20,
             events_max: 1_000,
             segment_bytes: 256 << 10,
-            snapshot_entries: 1_024,
+            snapshot_entries: 4_096,
         }
     }
 }
@@ -82,6 +86,7 @@ impl Default for Settings {
             seeded_bugs: SeededBugs::default(),
             sync_delay: Duration::ZERO,
             level: Level::KNOWN,
+            pace: Pace::default(),
         }
     }
 }

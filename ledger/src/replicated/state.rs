@@ -1,6 +1,9 @@
-//! One replica's state: the state machine, and a copy of all its values as bytes. The copy makes a
-//! snapshot possible in constant time, a read needs no encoding, and one number compares two
-//! replicas.
+//! One replica's state: the state machine, and a copy of all its values as bytes. With the copy, a
+//! snapshot is written in the background, and one number compares two replicas.
+//!
+//! A ride changes its booking, trip and driver many times within seconds. So the copy is not updated
+//! for each command, but when it is needed (write-back). What it contains then does not depend on when
+//! that was, so replicas need not do it at the same moments.
 
 pub(crate) mod archive;
 pub(super) mod segment_files;
@@ -14,16 +17,23 @@ use crate::replicated::state::snapshot::{SnapshotError, StateSnapshot};
 use crate::replicated::state::values::{Piece, Place, Segment, SegmentId, Values, digest};
 use crate::store::scan_back_to;
 use proto::WallMs;
-use proto::machine::{Level, StateMachine};
+use proto::machine::{Applied, Level, StateMachine};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 
+/// The most changes that wait for a write-back. It then takes about 10 ms, in which the thread for
+/// consensus does nothing else.
+const CHANGED_MAX: usize = 8_192;
+
 /// A replica's state.
 pub(crate) struct State {
     machine: Box<dyn StateMachine>,
+    /// Its values and their digest lack the changes in `changed`.
     snapshot: StateSnapshot,
+    /// The keys whose values have changed since the last write-back. Some are repeated.
+    changed: Vec<Vec<u8>>,
     retention: Retention,
 }
 
@@ -37,28 +47,36 @@ pub(crate) enum EventsAt {
 
 impl State {
     pub(crate) fn new(machine: Box<dyn StateMachine>, retention: Retention) -> Self {
-        Self { machine, snapshot: StateSnapshot::default(), retention }
+        Self { machine, snapshot: StateSnapshot::default(), changed: Vec::new(), retention }
     }
 
     /// Applies a command. Equal commands at equal indexes give equal states on every replica.
     pub(crate) fn apply(&mut self, index: u64, stamped: &Stamped) -> Committed {
-        let StateSnapshot { values, events, archive, progress } = &mut self.snapshot;
+        self.execute(index, stamped, StateMachine::apply)
+    }
+
+    /// Does the same where no proposer waits for the outcome.
+    pub(crate) fn replay(&mut self, index: u64, stamped: &Stamped) {
+        self.execute(index, stamped, StateMachine::replay);
+    }
+
+    fn execute(
+        &mut self,
+        index: u64,
+        stamped: &Stamped,
+        apply: fn(&mut (dyn StateMachine + 'static), WallMs, Level, &[u8]) -> Applied,
+    ) -> Committed {
+        // The digest serves as jitter, so that not all groups write back at the same moment.
+        let jitter =
+            usize::from(self.snapshot.progress.digest.to_le_bytes()[0]) * CHANGED_MAX / 512;
+        if self.changed.len() + jitter >= CHANGED_MAX {
+            self.write_back();
+        }
+        let StateSnapshot { events, archive, progress, .. } = &mut self.snapshot;
         let at = stamped.at.max(progress.at.plus_ms(1));
         let level = stamped.level.max(progress.level);
-        let applied = self.machine.apply(at, level, &stamped.command);
-        for key in applied.changed {
-            let old = values.get(&key);
-            progress.digest = progress.digest.wrapping_sub(old.map_or(0, |old| digest(&key, old)));
-            match self.machine.read(&key) {
-                Some(value) => {
-                    progress.digest = progress.digest.wrapping_add(digest(&key, &value));
-                    values.insert_mut(key, value);
-                }
-                None => {
-                    values.remove_mut(&key);
-                }
-            }
-        }
+        let applied = apply(&mut *self.machine, at, level, &stamped.command);
+        self.changed.extend(applied.changed);
         for (n, event) in (0u32..).zip(applied.events) {
             events.insert_mut((index, n), (at, event));
         }
@@ -70,6 +88,24 @@ impl State {
         (progress.index, progress.at, progress.level) = (index, at, level);
         self.prune(at);
         Committed { index, at, outcome: applied.outcome }
+    }
+
+    /// Copies the values that have changed from the state machine.
+    fn write_back(&mut self) {
+        let StateSnapshot { values, progress, .. } = &mut self.snapshot;
+        self.changed.sort_unstable();
+        self.changed.dedup();
+        for key in self.changed.drain(..) {
+            let old = values.get(&key).map(|old| digest(&key, old));
+            progress.digest = progress.digest.wrapping_sub(old.unwrap_or(0));
+            if let Some(mut value) = self.machine.read(&key) {
+                progress.digest = progress.digest.wrapping_add(digest(&key, &value));
+                value.shrink_to_fit();
+                values.insert_mut(key, value);
+            } else if old.is_some() {
+                values.remove_mut(&key);
+            }
+        }
     }
 
     /// Moves surplus events into segments and drops those that are too old, as well as temporary
@@ -119,14 +155,13 @@ impl State {
 
     /// Returns a value, or a record that the index does not have yet.
     pub(crate) fn read(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let StateSnapshot { values, archive, .. } = &self.snapshot;
-        values.get(key).or_else(|| archive.get(key)).cloned()
+        self.machine.read(key).or_else(|| self.snapshot.archive.get(key).cloned())
     }
 
     /// Returns the last `max` values, and as many records that the index does not have yet. Their
     /// keys begin with `prefix` and are less than `before`.
     pub(crate) fn scan_back(
-        &self,
+        &mut self,
         prefix: &[u8],
         before: Option<&[u8]>,
         max: usize,
@@ -136,7 +171,7 @@ impl State {
             let pairs = values.range(range).rev().take(max);
             pairs.map(|(key, value)| (key.clone(), value.clone())).collect()
         };
-        let StateSnapshot { values, archive, .. } = &self.snapshot;
+        let StateSnapshot { values, archive, .. } = self.current();
         // Values come last, because they replace a record with the same key.
         archive.records().chain([values]).flat_map(last).collect()
     }
@@ -182,9 +217,20 @@ impl State {
         archive.events_before(oldest).map(|segment| segment.bytes).sum()
     }
 
+    /// Returns the current state, without a copy.
+    pub(crate) fn current(&mut self) -> &StateSnapshot {
+        self.write_back();
+        &self.snapshot
+    }
+
+    /// Returns the same without a write-back. Its values and their digest may be out of date.
+    pub(crate) const fn lazy(&self) -> &StateSnapshot {
+        &self.snapshot
+    }
+
     /// Returns a snapshot of the current state.
-    pub(crate) fn snapshot(&self) -> StateSnapshot {
-        self.snapshot.clone()
+    pub(crate) fn snapshot(&mut self) -> StateSnapshot {
+        self.current().clone()
     }
 
     /// Marks a segment as written to disk and its records as indexed.
@@ -204,6 +250,7 @@ impl State {
             self.machine.restore(key, value)?;
         }
         self.snapshot = snapshot.clone();
+        self.changed.clear();
         Ok(())
     }
 }
@@ -370,21 +417,21 @@ mod tests {
             let kind = if n % 4 == 0 { "" } else { "t" };
             state.apply(n, &stamped(n * 10, 1, &format!("+k={kind}{n}")));
         }
-        let left = |state: &State| {
+        let left = |state: &mut State| {
             let page = state.scan_back(b"past/", None, 500);
             let temporary = page.keys().filter(|key| state.machine.is_temporary(key)).count();
             (page.len() - temporary, temporary)
         };
-        assert_eq!(left(&state), (50, 150));
+        assert_eq!(left(&mut state), (50, 150));
         state.apply(201, &stamped(SOME.ms + 3_000, 1, "a=b"));
-        let (lasting, temporary) = left(&state);
+        let (lasting, temporary) = left(&mut state);
         assert_eq!(lasting, 50);
         assert!(temporary < 30, "{temporary} are left, where only some are in no segment yet");
     }
 
     #[test]
     fn records_are_found_and_paged_whether_sealed_or_not() {
-        let state = state(120);
+        let mut state = state(120);
         assert!(state.snapshot().archive().len() > 3);
         let page = state.scan_back(b"past/", None, 500);
         assert_eq!(page.len(), 120);
@@ -394,5 +441,18 @@ mod tests {
         // Each map returns its own last two. The caller cuts the result.
         let last: Vec<_> = page.into_keys().rev().take(2).collect();
         assert_eq!(last, [b"past/00000099", b"past/00000098"]);
+    }
+
+    #[test]
+    fn replicas_agree_whenever_they_write_back() {
+        let (mut eager, mut lazy) = (state(0), state(0));
+        for n in 1..=500 {
+            let command = stamped(n * 10, 1, &format!("k{}={n}", n % 7));
+            eager.apply(n, &command);
+            eager.write_back();
+            lazy.replay(n, &command);
+        }
+        assert_eq!(lazy.read(b"k3"), Some(b"500".to_vec()));
+        assert_eq!(lazy.snapshot().header(), eager.snapshot().header());
     }
 }

@@ -9,10 +9,11 @@
 
 use super::{Batch, Pages, StoreError};
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 
 const VALUE: u8 = b'v';
 const AGE: u8 = b'a';
-/// At most this many values are deleted per put, so that no put takes long. Each put adds only one.
+/// A put deletes at most this many values, and two for each that it adds, so that none takes long.
 const DROPPED_AT_ONCE: usize = 16;
 /// Size of a value's entry besides its key and the value itself, in bytes.
 const OVERHEAD_BYTES: u64 = 32;
@@ -40,27 +41,29 @@ impl Capped {
         Ok(Self { pages, bytes_max, age_max_ms, bytes: Mutex::new(bytes) })
     }
 
-    /// Stores a value at time `now_ms`, replacing an older one. Deletes values that are too old or
-    /// exceed the total size.
-    pub fn put(&self, key: &[u8], now_ms: u64, value: &[u8]) -> Result<(), StoreError> {
+    /// Stores values at time `now_ms`, replacing older ones with their keys. Deletes values that are
+    /// too old or exceed the total size. One write for many values is cheaper than a write for each.
+    pub fn put(&self, values: &BTreeMap<Vec<u8>, Vec<u8>>, now_ms: u64) -> Result<(), StoreError> {
         let mut bytes = self.bytes.lock();
         let mut batch = Batch::default();
         let mut held = *bytes;
-        if let Some(old) = self.pages.get(&value_key(key))? {
-            held = held.saturating_sub(size(key, old.len().saturating_sub(8)));
-            batch.delete(age_key(when(&old), key));
+        for (key, value) in values {
+            if let Some(old) = self.pages.get(&value_key(key))? {
+                held = held.saturating_sub(size(key, old.len().saturating_sub(8)));
+                batch.delete(age_key(when(&old), key));
+            }
+            let added = size(key, value.len());
+            held += added;
+            batch.put(value_key(key), [&now_ms.to_be_bytes()[..], value].concat());
+            batch.put(age_key(now_ms, key), added.to_be_bytes().into());
         }
-        let added = size(key, value.len());
-        held += added;
-        batch.put(value_key(key), [&now_ms.to_be_bytes()[..], value].concat());
-        batch.put(age_key(now_ms, key), added.to_be_bytes().into());
-        for (age, size) in self.pages.scan_back(&[AGE], None, DROPPED_AT_ONCE)? {
+        for (age, size) in self.pages.scan_back(&[AGE], None, DROPPED_AT_ONCE + 2 * values.len())? {
             let Some((put_ms, old)) = split(&age) else { continue };
             let too_old = now_ms.saturating_sub(put_ms) > self.age_max_ms;
             if !too_old && held <= self.bytes_max {
                 break;
             }
-            if old != key {
+            if !values.contains_key(old) {
                 held = held.saturating_sub(size_of(&size));
                 batch.delete(value_key(old));
                 batch.delete(age.clone());
@@ -127,11 +130,15 @@ mod tests {
         Capped::open(Box::new(MemoryPages::default()), bytes_max, age_max_ms).unwrap()
     }
 
+    fn one(key: &[u8], value: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
+        BTreeMap::from([(key.to_vec(), value.to_vec())])
+    }
+
     #[test]
     fn the_oldest_go_when_there_is_too_much() {
         let capped = capped(10 * (3 + 100 + OVERHEAD_BYTES), 1_000_000);
         for n in 0..50_u8 {
-            capped.put(&[7, 7, n], 1_000 + u64::from(n), &[n; 100]).unwrap();
+            capped.put(&one(&[7, 7, n], &[n; 100]), 1_000 + u64::from(n)).unwrap();
         }
         let kept = capped.with_prefix(&[7, 7], 2_000).unwrap();
         let first: Vec<u8> = kept.iter().map(|value| value[0]).collect();
@@ -142,10 +149,10 @@ mod tests {
     #[test]
     fn what_is_too_old_is_neither_told_nor_kept() {
         let capped = capped(1 << 20, 1_000);
-        capped.put(b"one", 5_000, b"x").unwrap();
+        capped.put(&one(b"one", b"x"), 5_000).unwrap();
         assert_eq!(capped.with_prefix(b"o", 6_000).unwrap(), [b"x"]);
         assert!(capped.with_prefix(b"o", 6_001).unwrap().is_empty());
-        capped.put(b"two", 6_001, b"y").unwrap();
+        capped.put(&one(b"two", b"y"), 6_001).unwrap();
         assert_eq!(capped.bytes(), size(b"two", 1));
     }
 
@@ -155,8 +162,8 @@ mod tests {
         let path = directory.path().join("capped");
         let open = || Capped::open(Box::new(SledPages::open(&path).unwrap()), 1 << 20, 1_000);
         let capped = open().unwrap();
-        capped.put(b"key", 10, b"before").unwrap();
-        capped.put(b"key", 20, b"after").unwrap();
+        capped.put(&one(b"key", b"before"), 10).unwrap();
+        capped.put(&one(b"key", b"after"), 20).unwrap();
         assert_eq!(capped.with_prefix(b"key", 30).unwrap(), [b"after"]);
         let bytes = capped.bytes();
         assert_eq!(bytes, size(b"key", 5));

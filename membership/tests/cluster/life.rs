@@ -65,6 +65,37 @@ async fn nobody_is_dropped_from_a_healthy_cluster() {
     }
 }
 
+/// Each member talks to a few others in a round, however many there are. Only its datagrams grow,
+/// because they list all members.
+#[tokio::test(start_paused = true)]
+async fn fifty_members_agree_drop_nobody_and_notice_a_crash() {
+    const SIZE: usize = 50;
+    const CALM_S: usize = 4;
+    let net = Net::default();
+    let mut members = cluster(&net, SIZE as u64).await;
+    let mut watches: Vec<_> = members.values().map(Membership::watch).collect();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    watches.iter_mut().for_each(|views| views.mark_unchanged());
+    net.take_sent();
+    tokio::time::sleep(Duration::from_secs(CALM_S as u64)).await;
+    let (datagrams, bytes) = net.take_sent();
+    let (datagrams, kb) = (datagrams / SIZE / CALM_S, bytes / SIZE / CALM_S / 1_000);
+    let ring = members[&1].view().ring_version();
+    for views in &watches {
+        assert!(!views.has_changed().unwrap() && views.borrow().ring_version() == ring);
+    }
+    let clock = RuntimeClock::start();
+    net.silence(SIZE as u64);
+    members.pop_last();
+    for member in members.values() {
+        until(member, |view| view.members().len() == SIZE - 1).await;
+    }
+    let detected_ms = clock.mono().0;
+    println!("{datagrams} datagrams and {kb} KB a second from each; detected in {detected_ms} ms");
+    assert!(datagrams <= 150 && kb <= 300, "{datagrams} datagrams, {kb} KB");
+    assert!(detected_ms <= 3_000, "{detected_ms}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_stopped_member_need_not_be_detected() {
     let net = Net::default();

@@ -29,6 +29,8 @@ pub(crate) struct Net(Arc<Mutex<Wires>>);
 struct Wires {
     inboxes: BTreeMap<SocketAddr, Inbox>,
     silenced: BTreeSet<SocketAddr>,
+    /// The datagrams that were sent so far, and their bytes.
+    sent: (usize, usize),
 }
 
 impl Net {
@@ -40,6 +42,11 @@ impl Net {
     /// Ends the silence of a member that has run on.
     pub(crate) fn reconnect(&self, id: u64) {
         self.0.lock().silenced.remove(&address(id));
+    }
+
+    /// Returns the number of datagrams that were sent since the last call, and their bytes.
+    pub(crate) fn take_sent(&self) -> (usize, usize) {
+        std::mem::take(&mut self.0.lock().sent)
     }
 
     pub(crate) fn throw(&self, from: SocketAddr, to: u64, datagram: &[u8]) {
@@ -55,7 +62,8 @@ impl Net {
     }
 
     fn deliver(&self, from: SocketAddr, to: SocketAddr, datagram: &[u8]) {
-        let wires = self.0.lock();
+        let mut wires = self.0.lock();
+        wires.sent = (wires.sent.0 + 1, wires.sent.1 + datagram.len());
         if wires.silenced.contains(&from) || wires.silenced.contains(&to) {
             return;
         }

@@ -158,8 +158,9 @@ pub struct Args {
     #[arg(long, env = "HANSOM_ZONE", default_value = "", value_name = "NAME")]
     pub zone: String,
 
-    /// Number of partitions of the durable state. It is fixed when the cluster is bootstrapped
-    /// [default: that of the cluster; 64 for a new one]
+    /// Number of partitions of the durable state. It is fixed when the cluster is bootstrapped. Each
+    /// has one leader, so choose at least as many as there will ever be nodes. Fewer cost less CPU
+    /// [default: that of the cluster; 12 for a new one]
     #[arg(long, env = "HANSOM_PARTITIONS", value_name = "N")]
     pub partitions: Option<u16>,
 

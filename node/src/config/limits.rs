@@ -1,12 +1,27 @@
-//! The limits for clients.
+//! The limits for clients, and for the use of the machine.
 
 use super::ConfigError;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroUsize};
 
 /// The limits, as flags.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 #[command(next_help_heading = "Limits")]
 pub struct Limits {
+    /// Threads for clients and dispatch, 1 to 1024. Consensus and the disk have one more each. Lower
+    /// it if the node shares its machine [default: the cores that the node may use, less one]
+    #[arg(long, env = "HANSOM_THREADS", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_024))]
+    pub threads: Option<u16>,
+
+    /// Longest time for which a busy node lets work collect, in milliseconds, 0 to 30. A change takes
+    /// about three times as long. Less gives faster responses for more CPU. A quiet node never waits.
+    #[arg(long, env = "HANSOM_PACE_MAX_MS", default_value_t = ledger::Pace::USUAL_MAX_MS, value_name = "MS", value_parser = clap::value_parser!(u8).range(..=30))]
+    pub pace_max_ms: u8,
+
+    /// Let the kernel use huge pages (2 MiB). This saves nearly a tenth of the CPU under load, and takes
+    /// about 100 MiB more.
+    #[arg(long, env = "HANSOM_HUGE_PAGES")]
+    pub huge_pages: bool,
+
     /// Largest HTTP body, in bytes. A batch of 1,000 pings has about 130,000.
     #[arg(long, env = "HANSOM_HTTP_BODY_MAX_BYTES", default_value_t = 256 << 10, value_name = "BYTES")]
     pub http_body_max_bytes: usize,
@@ -40,6 +55,14 @@ pub struct Limits {
 const BODY_MAX_MAX: usize = proto::envelope::PAYLOAD_MAX / 2;
 
 impl Limits {
+    /// Returns the number of threads for clients and dispatch. The default regards the CPU quota of a
+    /// container.
+    pub(crate) fn threads(&self) -> NonZeroUsize {
+        let cores = || std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        let count = self.threads.map_or_else(|| cores() - 1, usize::from);
+        NonZeroUsize::new(count).unwrap_or(NonZeroUsize::MIN)
+    }
+
     /// Checks the limits.
     pub(super) fn checked(self) -> Result<Self, ConfigError> {
         if !(1024..=BODY_MAX_MAX).contains(&self.http_body_max_bytes) {

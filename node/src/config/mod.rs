@@ -159,7 +159,7 @@ impl Config {
 }
 
 /// The layout of a cluster that is bootstrapped without `--partitions` and `--replicas`.
-const LAYOUT_DEFAULT: Layout = Layout { partitions: 64, replicas: 3 };
+const LAYOUT_DEFAULT: Layout = Layout { partitions: 12, replicas: 3 };
 
 /// A flag contradicts what was fixed when the cluster was bootstrapped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

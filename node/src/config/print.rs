@@ -137,6 +137,9 @@ impl fmt::Display for Config {
         line("sinks", &file(&self.sinks, "(none)"))?;
         line("seal-keys", &file(&self.seal_keys, "(none: phones store no copies of trips)"))?;
         self.print_policy(&mut line)?;
+        line("threads", &self.limits.threads())?;
+        line("pace-max-ms", &self.limits.pace_max_ms)?;
+        line("huge-pages", &self.limits.huge_pages)?;
         line("http-body-max-bytes", &self.limits.http_body_max_bytes)?;
         line("connections-max", &self.limits.connections_max)?;
         line("in-flight-max", &self.limits.in_flight_max)?;

@@ -7,7 +7,7 @@ use super::problem::Problem;
 use crate::App;
 use crate::auth::Identity;
 use actors::runtime::deps::Context;
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method, Uri, header};
@@ -96,17 +96,21 @@ impl RequestContext {
             (None, None) => Err(Problem::bad("header X-Driver-ID or X-User-ID", "is missing")),
         }
     }
-    /// Returns the client's idempotency key with a digest of the request. Riders, drivers and other
-    /// callers have separate keys: they may use the same key for the same record.
-    pub(crate) fn idempotency<T>(&self, sent: &JsonBody<T>) -> Option<Idempotency> {
-        let key = match (self.driver, self.rider) {
+    /// Returns the client's idempotency key as it is stored. Riders, drivers and other callers have
+    /// separate keys: they may use the same key for the same record.
+    pub(crate) fn stored_key(&self) -> Option<u64> {
+        Some(match (self.driver, self.rider) {
             (Some(driver), _) => {
                 frozen_hash(&[driver.to_raw(), self.key?].map(u64::to_be_bytes).concat()) | DRIVERS
             }
             (None, Some(_)) => self.key? & !DRIVERS,
             // For example, an operator who bans the rider.
             (None, None) => frozen_hash(&self.key?.to_be_bytes()) & !DRIVERS,
-        };
+        })
+    }
+    /// Returns that key with a digest of the request.
+    pub(crate) fn idempotency<T>(&self, sent: &JsonBody<T>) -> Option<Idempotency> {
+        let key = self.stored_key()?;
         // The digest includes the party, so that no party gets the reply to another one.
         let party = format!("{:?} {:?}", self.rider, self.driver);
         let body = meaning(&sent.bytes);
@@ -260,14 +264,23 @@ impl<T: DeserializeOwned> FromRequest<App> for JsonBody<T> {
 /// Reads the body, up to the size limit. Some of a larger body is read and discarded, because a
 /// client whose connection is closed while it writes never sees the error.
 pub(crate) async fn read_body(request: Request, app: &App) -> Result<Bytes, Problem> {
-    let headers = request.headers();
+    let (parts, body) = request.into_parts();
+    read_limited(&parts.headers, body, app).await
+}
+
+/// Does the same for the parts of a request.
+pub(crate) async fn read_limited(
+    headers: &HeaderMap,
+    body: Body,
+    app: &App,
+) -> Result<Bytes, Problem> {
     if !has_only(headers, header::CONTENT_ENCODING, "identity")
         || !has_only(headers, header::TRANSFER_ENCODING, "chunked")
     {
         return Err(Refusal::from(Code::UnsupportedEncoding).into());
     }
     let max = app.limits.http_body_max_bytes;
-    let mut parts = request.into_body().into_data_stream();
+    let mut parts = body.into_data_stream();
     let mut body = Vec::new();
     let mut length = 0_usize;
     while let Some(part) = parts.next().await {

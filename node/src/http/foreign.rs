@@ -5,17 +5,11 @@
 //! page could control a node on the same machine. A page whose own host name points to 127.0.0.1
 //! would pass it (DNS rebinding). So a node that trusts the identity headers also checks `Host`.
 
-use super::problem::Problem;
-use crate::App;
 use crate::config::WebOrigin;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, Version, header};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
-use proto::Code;
-use proto::code::Refusal;
 use std::net::IpAddr;
 
 /// Headers that only proxies add, besides those that [`is_of_proxy`] knows by a part of their name.
@@ -29,14 +23,6 @@ fn is_of_proxy(name: &HeaderName) -> bool {
         || name.starts_with("x-forwarded")
         || name.ends_with("-forwarded-for")
         || name.ends_with("-client-ip")
-}
-
-/// Refuses such requests with `FORBIDDEN`.
-pub(crate) async fn refuse(State(app): State<App>, request: Request, next: Next) -> Response {
-    match check(&request, &app.web_origins, app.local_only) {
-        Ok(()) => next.run(request).await,
-        Err(why) => Problem::from(Refusal::new(Code::Forbidden, why)).into_response(),
-    }
 }
 
 /// Checks a request. `permitted` are the origins of web apps on other hosts. `local_only` is true

@@ -1,11 +1,11 @@
 //! Middleware around every request: trace id, load shedding (limits on requests in progress),
 //! timeout, error bodies and metrics.
 
-use super::identity::Caller;
+use super::foreign;
 use super::problem::{Problem, title};
 use crate::App;
 use crate::auth::Identity;
-use crate::http::extractors::{Trace, read_body};
+use crate::http::extractors::{Trace, read_limited};
 use crate::http::problem::trace_text;
 use crate::http::traced::RequestTrace;
 use crate::telemetry::metrics::{HttpLabels, PathLabels};
@@ -16,9 +16,10 @@ use axum::response::{IntoResponse, Response};
 use proto::Code;
 use proto::code::Refusal;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::sync::SemaphorePermit;
+use tokio::time::timeout;
 use utoipa::openapi::OpenApi;
 use utoipa::openapi::path::ParameterIn;
 
@@ -33,10 +34,6 @@ const APP_VERSION: HeaderName = HeaderName::from_static("x-app-version");
 /// With the value `no`, nginx sends each event at once. Otherwise it collects several KiB of them.
 const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// The route template of a response, for the metrics.
-#[derive(Debug, Clone)]
-struct Template(MatchedPath);
-
 /// Does the work that is common to all requests.
 pub(crate) async fn around(State(app): State<App>, mut request: Request, next: Next) -> Response {
     let started = app.clock.mono();
@@ -47,15 +44,16 @@ pub(crate) async fn around(State(app): State<App>, mut request: Request, next: N
     let version = request.headers().get(APP_VERSION).cloned();
     let languages = request.headers().get(header::ACCEPT_LANGUAGE).cloned();
 
-    let mut response = match tokio::time::timeout(REQUEST_WITHIN, next.run(request)).await {
-        Ok(response) => response,
-        Err(_) => refuse(Code::Retry, "the request timed out, but may still take effect"),
+    let route = request.extensions().get::<MatchedPath>();
+    let path = route.map_or("none", MatchedPath::as_str).to_owned();
+
+    let mut response = match foreign::check(&request, &app.web_origins, app.local_only) {
+        Ok(()) => timeout(REQUEST_WITHIN, next.run(request)).await.unwrap_or_else(|_| {
+            refusal(Code::Retry, "the request timed out, but may still take effect").into_response()
+        }),
+        Err(why) => refusal(Code::Forbidden, why).into_response(),
     };
 
-    let path = response
-        .extensions()
-        .get::<Template>()
-        .map_or_else(|| "none".to_owned(), |Template(path)| path.as_str().to_owned());
     let caller = response.extensions().get::<Identity>().copied();
     let mut outcome = "OK";
     if let Some(mut problem) = response.extensions_mut().remove::<Problem>() {
@@ -123,8 +121,9 @@ impl KnownQueries {
         Self(known)
     }
 
-    /// Refuses a parameter that the endpoint does not have.
-    fn check(&self, request: &Request) -> Result<(), Problem> {
+    /// Refuses a parameter that the endpoint does not have, as unknown fields of bodies are. A filter
+    /// that is ignored would return the wrong records without a word.
+    pub(crate) fn check(&self, request: &Request) -> Result<(), Problem> {
         let route = request.extensions().get::<MatchedPath>();
         let Some((query, route)) = request.uri().query().zip(route) else { return Ok(()) };
         let endpoint = (request.method().as_str().to_owned(), route.as_str().to_owned());
@@ -141,56 +140,24 @@ impl KnownQueries {
     }
 }
 
-/// Refuses unknown query parameters, as unknown fields of bodies are. A filter that is ignored
-/// would return the wrong records without a word.
-pub(crate) async fn known_query(
-    State(known): State<Arc<KnownQueries>>,
-    request: Request,
-    next: Next,
-) -> Response {
-    match known.check(&request) {
-        Ok(()) => next.run(request).await,
-        Err(problem) => problem.into_response(),
-    }
-}
-
 /// Reads the body, and then takes a permit for a request in progress. So a slow upload does not
-/// block other clients. Each rider and driver may have only a few requests in progress.
-pub(crate) async fn admitted(State(app): State<App>, request: Request, next: Next) -> Response {
-    let caller = request.extensions().get::<Caller>().cloned();
-    let _own = match caller.map(|caller| app.rates.enter(caller.identity)).transpose() {
-        Ok(own) => own,
-        Err(refusal) => return Problem::from(refusal).into_response(),
-    };
+/// block other clients. The request is served while the permit is held.
+pub(crate) async fn admit(
+    app: &App,
+    request: Request,
+) -> Result<(Request, SemaphorePermit<'_>), Problem> {
     let (parts, body) = request.into_parts();
-    let whole = Request::from_parts(parts.clone(), body);
-    let body = match read_body(whole, &app).await {
-        Ok(body) => body,
-        Err(problem) => return problem.into_response(),
-    };
-    match app.in_flight.try_acquire() {
-        Ok(_permit) => next.run(Request::from_parts(parts, body.into())).await,
-        Err(_) => refuse(Code::Overloaded, "this node has too many requests in progress"),
-    }
-}
-
-/// Adds the route template to the response. It runs inside the router, where the template is known.
-pub(crate) async fn named(request: Request, next: Next) -> Response {
-    let path = request.extensions().get::<MatchedPath>().cloned();
-    let mut response = next.run(request).await;
-    if let Some(path) = path {
-        response.extensions_mut().insert(Template(path));
-    }
-    response
+    let body = read_limited(&parts.headers, body, app).await?;
+    let permit = app.in_flight.try_acquire();
+    let permit = permit
+        .map_err(|_| refusal(Code::Overloaded, "this node has too many requests in progress"))?;
+    Ok((Request::from_parts(parts, body.into()), permit))
 }
 
 /// Refuses requests until this node has seen enough of its cluster. A node that is cut off later
 /// still serves.
-pub(crate) async fn serves(State(app): State<App>, request: Request, next: Next) -> Response {
-    match app.facts.serves() {
-        Ok(()) => next.run(request).await,
-        Err(why) => refuse(Code::NotReady, &why),
-    }
+pub(crate) fn serves(app: &App) -> Result<(), Problem> {
+    app.facts.serves().map_err(|why| refusal(Code::NotReady, &why))
 }
 
 /// Adds the headers with the node that the client reached, and with the trace id. Proxies must not
@@ -215,8 +182,8 @@ pub(crate) fn mark_served(response: &mut Response, by: proto::NodeId, hops: u8) 
     response.headers_mut().insert(HOPS, HeaderValue::from(u16::from(hops)));
 }
 
-fn refuse(code: Code, detail: &str) -> Response {
-    Problem::from(Refusal::new(code, detail)).into_response()
+fn refusal(code: Code, detail: &str) -> Problem {
+    Problem::from(Refusal::new(code, detail))
 }
 
 fn count(app: &App, method: &'static str, path: String, response: &Response, took_ms: u64) {

@@ -5,10 +5,8 @@ use super::{jobs, subprotocol};
 use crate::App;
 use crate::auth::{BadToken, Identity, Job, KeyMark, VerifiedToken};
 use crate::net::connections::Place;
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::{MatchedPath, Request};
 use axum::http::{Extensions, HeaderMap, Method, header};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
 use proto::code::{Code, Refusal};
 use proto::{DriverId, RiderId, WallMs};
 use std::sync::Arc;
@@ -50,40 +48,26 @@ impl Caller {
     }
 }
 
-/// Authenticates the caller before any other work on the request.
-pub(crate) async fn identified(
-    State(app): State<App>,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    let requested = match subprotocol::take_token(request.headers_mut()) {
-        Some(token) => caller(&app, Some(&token)).await,
-        None => identify(&app, request.headers()).await,
-    };
-    let caller = match requested {
-        Ok(caller) => caller,
-        Err(problem) => return problem.into_response(),
+/// Authenticates the caller, checks that they may call the endpoint, and adds the [`Caller`] to the
+/// request. This comes before any other work on the request.
+pub(crate) async fn authorize(app: &App, request: &mut Request) -> Result<Identity, Problem> {
+    let caller = match subprotocol::take_token(request.headers_mut()) {
+        Some(token) => caller(app, Some(&token)).await?,
+        None => identify(app, request.headers()).await?,
     };
     let identity = caller.identity;
     prove(request.extensions(), identity);
-    let route = request.extensions().get::<MatchedPath>().cloned();
-    let route = route.as_ref().map_or("", MatchedPath::as_str);
-    if let Err(problem) = identity.may_call(request.method(), route) {
-        return problem.into_response();
-    }
-    let audited = is_audited(identity, &request, route).then(|| {
-        let trace = request.extensions().get().map_or(0, |Trace(trace)| *trace);
-        (caller.operator.clone(), request.method().clone(), request.uri().path().to_owned(), trace)
-    });
-    request.extensions_mut().insert(caller);
-    // The line comes before the work, because a client that disconnects ends this function.
-    if let Some((by, method, path, trace)) = audited {
-        let (by, trace_id) = (by.as_deref().unwrap_or("unnamed"), trace_text(trace));
+    let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
+    identity.may_call(request.method(), route)?;
+    // The line comes before the work, because a client that disconnects ends the request.
+    if is_audited(identity, request, route) {
+        let by = caller.operator.as_deref().unwrap_or("unnamed");
+        let trace_id = trace_text(request.extensions().get().map_or(0, |Trace(trace)| *trace));
+        let (method, path) = (request.method(), request.uri().path());
         tracing::info!(by, role = identity.role(), %method, path, trace_id, "staff requests a change");
     }
-    let mut response = next.run(request).await;
-    response.extensions_mut().insert(identity);
-    response
+    request.extensions_mut().insert(caller);
+    Ok(identity)
 }
 
 /// Returns true if the log must say who has sent a request: it is a change by staff, or by a

@@ -1,16 +1,18 @@
 //! Stores explanations of the bookings that this node dispatched: for a day, in a separate index of
-//! limited size. They are written beside the dispatch, through a short queue. If the queue is full,
+//! limited size. They are written beside the dispatch, in one batch a second. If too many wait,
 //! an explanation is dropped and counted, because no ride may wait for its explanation.
 
 use actors::runtime::deps::Explanations;
 use futures_util::future::BoxFuture;
 use ledger::{Capped, Pages, StoreError};
+use parking_lot::Mutex;
 use proto::record::matching::explain::Explanation;
 use proto::units::Clock;
 use proto::{BookingId, codec};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::{Mutex, mpsc};
+use std::time::Duration;
 
 /// The most stored data, in bytes of values: 20,000 bookings of 3 KB. Until sled has cleaned up,
 /// its files are up to three times as large.
@@ -20,16 +22,17 @@ const AGE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The cache of the index in memory, in bytes. It is small, because most explanations are never
 /// read.
 pub(crate) const CACHE_BYTES: u64 = 8 << 20;
-/// The most explanations that wait to be written. This is one second of a node that ends 256
-/// bookings per second.
-const QUEUE_MAX: usize = 256;
+/// The most explanations that wait to be written. At 3 KB each, they take 6 MB.
+const QUEUE_MAX: usize = 2_048;
+/// The time between two writes.
+const WRITE_EVERY: Duration = Duration::from_secs(1);
 
 /// The store of explanations.
 pub(crate) struct ExplanationStore {
     kept: Capped,
     clock: Arc<dyn Clock>,
-    queue: mpsc::Sender<(BookingId, Explanation)>,
-    waiting: Mutex<mpsc::Receiver<(BookingId, Explanation)>>,
+    /// The encoded explanations that are not written yet, by their keys.
+    waiting: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
     dropped: AtomicU64,
 }
 
@@ -39,25 +42,27 @@ impl ExplanationStore {
         pages: Box<dyn Pages>,
         clock: Arc<dyn Clock>,
     ) -> Result<Arc<Self>, StoreError> {
-        let (queue, waiting) = mpsc::channel(QUEUE_MAX);
         let kept = Capped::open(pages, BYTES_MAX, AGE_MAX_MS)?;
-        let waiting = Mutex::new(waiting);
+        let waiting = Mutex::default();
         let dropped = AtomicU64::new(0);
-        Ok(Arc::new(Self { kept, clock, queue, waiting, dropped }))
+        Ok(Arc::new(Self { kept, clock, waiting, dropped }))
     }
 
-    /// Writes the queued explanations, for as long as the node runs.
+    /// Writes the waiting explanations, for as long as the node runs.
     pub(crate) async fn run(self: Arc<Self>) {
-        let mut waiting = self.waiting.lock().await;
-        while let Some((booking, explanation)) = waiting.recv().await {
-            // This writes to sled's memory. A thread of sled writes the file.
-            let now_ms = self.clock.wall().0;
-            if let Err(error) =
-                self.kept.put(&key(booking, explanation.term), now_ms, &codec::encode(&explanation))
-            {
-                tracing::warn!(%booking, %error, "cannot store an explanation");
-            }
-            tokio::task::yield_now().await;
+        loop {
+            tokio::time::sleep(WRITE_EVERY).await;
+            self.write();
+        }
+    }
+
+    /// Writes to sled's memory. A thread of sled writes the file.
+    fn write(&self) {
+        let waiting = std::mem::take(&mut *self.waiting.lock());
+        if !waiting.is_empty()
+            && let Err(error) = self.kept.put(&waiting, self.clock.wall().0)
+        {
+            tracing::warn!(count = waiting.len(), %error, "cannot store explanations");
         }
     }
 
@@ -66,8 +71,9 @@ impl ExplanationStore {
         self.dropped.load(Ordering::Relaxed)
     }
 
-    /// Closes the files.
+    /// Writes what waits, and closes the files.
     pub(crate) fn close(&self) {
+        self.write();
         self.kept.close();
     }
 }
@@ -78,13 +84,17 @@ fn key(booking: BookingId, term: u64) -> Vec<u8> {
 
 impl Explanations for ExplanationStore {
     fn keep(&self, booking: BookingId, explanation: Explanation) {
-        if self.queue.try_send((booking, explanation)).is_err() {
+        let mut waiting = self.waiting.lock();
+        if waiting.len() < QUEUE_MAX {
+            waiting.insert(key(booking, explanation.term), codec::encode(&explanation));
+        } else {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
 
     fn kept(&self, booking: BookingId) -> BoxFuture<'_, Vec<Explanation>> {
         Box::pin(async move {
+            self.write();
             let prefix = booking.to_raw().to_be_bytes();
             let told = self.kept.with_prefix(&prefix, self.clock.wall().0);
             let told = told.unwrap_or_else(|error| {
@@ -120,11 +130,6 @@ mod tests {
             book.keep(booking(2 + n), explanation(1));
         }
         assert_eq!(book.dropped(), 2);
-        let writer = tokio::spawn(Arc::clone(&book).run());
-        while book.kept(booking(2)).await.is_empty() {
-            tokio::task::yield_now().await;
-        }
         assert_eq!(book.kept(booking(1)).await, [explanation(3), explanation(4)]);
-        writer.abort();
     }
 }

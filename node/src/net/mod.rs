@@ -6,9 +6,10 @@ pub(crate) mod connections;
 use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
 use membership::{Address, Datagrams};
+use std::any::Any;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::{fmt, io};
-use tokio::net::TcpSocket;
+use tokio::net::{TcpSocket, TcpStream};
 
 /// The most connections that the operating system keeps until they are accepted. After a node was
 /// killed, all its phones connect to the other nodes within a second. Connections beyond this limit
@@ -51,7 +52,7 @@ pub struct Tcp;
 impl Net for Tcp {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>> {
         Box::pin(async move {
-            let stream = tokio::net::TcpStream::connect(to).await?;
+            let stream = TcpStream::connect(to).await?;
             stream.set_nodelay(true)?;
             Ok(Box::new(stream) as BoxStream)
         })
@@ -70,6 +71,16 @@ impl Net for Tcp {
             async move { Ok(Box::new(membership::Udp::bind(at).await?) as Box<dyn Datagrams>) },
         )
     }
+}
+
+/// Makes the current runtime watch a socket that another one has accepted. Otherwise each message would
+/// wake the threads of both. A simulated stream stays as it is.
+pub(crate) fn adopt(stream: BoxStream) -> io::Result<BoxStream> {
+    if !(&*stream as &dyn Any).is::<TcpStream>() {
+        return Ok(stream);
+    }
+    let socket = (stream as Box<dyn Any>).downcast::<TcpStream>().expect("checked above");
+    Ok(Box::new(TcpStream::from_std(socket.into_std()?)?))
 }
 
 /// Returns the address from which this machine would send to another one. Sends nothing.

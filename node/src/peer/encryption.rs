@@ -10,6 +10,7 @@
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use std::fmt;
 use std::io::{self, ErrorKind};
+use std::mem::MaybeUninit;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -21,7 +22,7 @@ const TAG: usize = 16;
 /// The most encrypted bytes that wait for the stream. After that, writers wait.
 const WAITING_MAX: usize = 64 << 10;
 /// The bytes per read.
-const READ: usize = 8 << 10;
+const READ: usize = 32 << 10;
 
 /// The keys of one connection, from the point of view of one side.
 pub struct Keys {
@@ -148,8 +149,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Private<S> {
             }
             self.heard.drain(..self.opened);
             self.opened = 0;
-            let mut bytes = [0; READ];
-            let mut buffer = ReadBuf::new(&mut bytes);
+            let mut bytes = [MaybeUninit::uninit(); READ];
+            let mut buffer = ReadBuf::uninit(&mut bytes);
             ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer))?;
             match buffer.filled() {
                 [] if self.heard.is_empty() => return Poll::Ready(Ok(false)),

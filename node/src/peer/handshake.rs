@@ -7,7 +7,7 @@
 //! handshake. So a recording stays unreadable even if the cluster key is exposed later.
 //!
 //! ```text
-//! dialler -> Hello{cluster, node, versions, nonce, public}
+//! dialler -> Hello{cluster, node, versions, priority, nonce, public}
 //!         <- Hello{...}            or Refused{why}
 //!         -> Proof{tag}
 //!         <- Proof{tag}            or Refused{why}
@@ -52,9 +52,21 @@ struct Hello {
     cluster: String,
     node: NodeId,
     envelope: u8,
+    priority: Priority,
     nonce: [u8; 24],
     /// Generated for this connection.
     public: [u8; 32],
+}
+
+/// Which threads serve a connection. The dialler chooses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Priority {
+    /// Those that serve clients and run the actors.
+    Normal,
+    /// The thread for consensus, which no overload delays.
+    Urgent,
+    /// Those of the emergency service, which no pace delays either.
+    Emergency,
 }
 
 /// Why a peer was refused.
@@ -98,13 +110,13 @@ pub enum HelloError {
 pub async fn dial<S>(
     stream: &mut S,
     me: &Identity,
-    expected: NodeId,
+    (expected, priority): (NodeId, Priority),
     rng: &SeededRandom,
 ) -> Result<Keys, HelloError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let (mine, secret) = me.hello(rng);
+    let (mine, secret) = me.hello(priority, rng);
     send(stream, &Message::Hello(mine.clone())).await?;
     let theirs = expect_hello(stream).await?;
     if theirs.node != expected {
@@ -121,12 +133,13 @@ where
 }
 
 /// Performs the handshake as the listener, with the identity that `identity_for` returns for the
-/// dialler. Returns the node that dialled, and the keys for the rest of the connection.
+/// dialler. Returns the node that dialled with its priority, and the keys for the rest of the
+/// connection.
 pub async fn respond<'a, S>(
     stream: &mut S,
     identity_for: impl FnOnce(NodeId) -> Option<&'a Identity>,
     rng: &SeededRandom,
-) -> Result<(NodeId, Keys), HelloError>
+) -> Result<((NodeId, Priority), Keys), HelloError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -139,7 +152,7 @@ where
             return Err(HelloError::TurnedAway(why));
         }
     };
-    let (mine, secret) = me.hello(rng);
+    let (mine, secret) = me.hello(theirs.priority, rng);
     send(stream, &Message::Hello(mine.clone())).await?;
     let transcript = Transcript { dialler: &theirs, listener: &mine };
     if !me.verify(Role::Dialler, &transcript, &expect_proof(stream).await?) {
@@ -147,7 +160,7 @@ where
         return Err(HelloError::TurnedAway(HandshakeRefusal::Key));
     }
     send(stream, &Message::Proof(me.prove(Role::Listener, &transcript))).await?;
-    Ok((theirs.node, me.keys(Role::Listener, &transcript, &secret)))
+    Ok(((theirs.node, theirs.priority), me.keys(Role::Listener, &transcript, &secret)))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -175,7 +188,7 @@ impl Transcript<'_> {
 
 impl Identity {
     /// Returns the first message of this node, and the secret that belongs to its public key.
-    fn hello(&self, rng: &SeededRandom) -> (Hello, StaticSecret) {
+    fn hello(&self, priority: Priority, rng: &SeededRandom) -> (Hello, StaticSecret) {
         let mut nonce = [0; 24];
         let mut secret = [0; 32];
         rng.fill(&mut nonce);
@@ -183,7 +196,14 @@ impl Identity {
         let secret = StaticSecret::from(secret);
         let cluster = self.cluster.clone();
         let public = PublicKey::from(&secret).to_bytes();
-        let hello = Hello { cluster, node: self.node, envelope: envelope::VERSION, nonce, public };
+        let hello = Hello {
+            cluster,
+            node: self.node,
+            envelope: envelope::VERSION,
+            priority,
+            nonce,
+            public,
+        };
         (hello, secret)
     }
 
@@ -297,14 +317,14 @@ mod tests {
         let a = SeededRandom::from_seed(1);
         let b = SeededRandom::from_seed(2);
         let dialled = async {
-            let result = dial(&mut near, &dialler, NodeId(expected), &a).await;
+            let result = dial(&mut near, &dialler, (NodeId(expected), Priority::Normal), &a).await;
             drop(near);
             result
         };
         let responded = async {
             let result = respond(&mut far, |_| Some(&listener), &b).await;
             drop(far);
-            result
+            result.map(|((node, _), keys)| (node, keys))
         };
         tokio::join!(dialled, responded)
     }
@@ -352,8 +372,8 @@ mod tests {
     #[tokio::test]
     async fn a_proof_is_worth_nothing_when_reflected() {
         let me = identity("c", 1, 7);
-        let a = me.hello(&SeededRandom::from_seed(1)).0;
-        let b = me.hello(&SeededRandom::from_seed(2)).0;
+        let a = me.hello(Priority::Normal, &SeededRandom::from_seed(1)).0;
+        let b = me.hello(Priority::Normal, &SeededRandom::from_seed(2)).0;
         let transcript = Transcript { dialler: &a, listener: &b };
         let tag = me.prove(Role::Dialler, &transcript);
         assert!(me.verify(Role::Dialler, &transcript, &tag));
@@ -378,7 +398,9 @@ mod tests {
     #[test]
     fn fuzz_handshakes() {
         let me = identity("c", 2, 7);
-        let hello = codec::encode(&Message::Hello(me.hello(&SeededRandom::from_seed(1)).0));
+        let hello = codec::encode(&Message::Hello(
+            me.hello(Priority::Normal, &SeededRandom::from_seed(1)).0,
+        ));
         let sent = [&u16::try_from(hello.len()).unwrap_or(0).to_be_bytes()[..], &hello].concat();
         proptest::proptest!(|(bytes in fuzz::corrupted(vec![sent]))| {
             let responded = futures_util::FutureExt::now_or_never(async {

@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::runtime::Handle;
 
 /// A broken link without calls for this long is removed.
 const FORGET_AFTER_MS: u64 = 60_000;
@@ -34,6 +35,8 @@ const FORGET_AFTER_MS: u64 = 60_000;
 pub struct Pool {
     dialler: Arc<Connector>,
     links: Mutex<BTreeMap<Address, Arc<Link>>>,
+    /// The threads for the connections of [`Lane::Calls`]. The others stay with their first caller.
+    work: Handle,
 }
 
 /// The node, address and purpose of a link. A node that returns at another address gets a new link.
@@ -45,7 +48,7 @@ struct Address {
 }
 
 impl Pool {
-    /// Creates a pool without connections.
+    /// Creates a pool without connections. Those for calls will run on the current runtime.
     pub fn new(
         net: Arc<dyn Net>,
         me: Arc<Identity>,
@@ -53,7 +56,7 @@ impl Pool {
         clock: Arc<dyn Clock>,
     ) -> Arc<Self> {
         let dialler = Arc::new(Connector { net, me, rng, clock });
-        Arc::new(Self { dialler, links: Mutex::default() })
+        Arc::new(Self { dialler, links: Mutex::default(), work: Handle::current() })
     }
 
     /// Sends an envelope to a peer and waits for its reply, until the envelope's deadline at most.
@@ -146,6 +149,7 @@ impl Pool {
         let link = links.entry(address).or_insert_with(|| {
             let dialler = Arc::clone(&self.dialler);
             let pool = Arc::downgrade(self);
+            let _entered = (address.lane == Lane::Calls).then(|| self.work.enter());
             Arc::new(Link::kept(address.lane, now, move |end| {
                 keep(Arc::clone(&dialler), address, end, Weak::clone(&pool))
             }))

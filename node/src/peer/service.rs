@@ -4,11 +4,11 @@
 use super::pool::IN_FLIGHT_MAX;
 use super::probe::{self, ServeProbes};
 use super::{codec, handshake};
-use crate::net::Listener;
 use crate::net::connections::{Connections, HANDSHAKES_MAX, Place, Replaced};
+use crate::net::{self, Listener};
 use crate::peer::calls::Peer;
-use crate::peer::encryption::Private;
-use crate::peer::handshake::{HandshakeRefusal, HelloError, Identity};
+use crate::peer::encryption::{Keys, Private};
+use crate::peer::handshake::{HandshakeRefusal, HelloError, Identity, Priority};
 use crate::random::SeededRandom;
 use connectors::stream::BoxStream;
 use futures_util::StreamExt;
@@ -21,6 +21,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
@@ -51,17 +52,26 @@ pub trait Serve: Send + Sync + 'static {
 pub struct Services {
     probes: Option<Arc<dyn ServeProbes>>,
     calls: OnceLock<(Arc<Identity>, Arc<dyn Serve>)>,
+    /// The threads for connections of normal priority. Urgent ones stay with the listener.
+    work: Handle,
+    /// The threads of the emergency service.
+    emergencies: Handle,
 }
 
 impl Services {
     /// Serves only probes, until [`Self::attach`] is called.
-    pub fn of_probes(probes: Arc<dyn ServeProbes>) -> Arc<Self> {
-        Arc::new(Self { probes: Some(probes), calls: OnceLock::new() })
+    pub fn of_probes(probes: Arc<dyn ServeProbes>, work: Handle, emergencies: Handle) -> Arc<Self> {
+        Arc::new(Self { probes: Some(probes), calls: OnceLock::new(), work, emergencies })
     }
 
     /// Serves only calls, for tests and benchmarks.
     pub fn of_calls(me: Arc<Identity>, serve: Arc<dyn Serve>) -> Arc<Self> {
-        Arc::new(Self { probes: None, calls: OnceLock::from((me, serve)) })
+        Arc::new(Self {
+            probes: None,
+            calls: OnceLock::from((me, serve)),
+            work: Handle::current(),
+            emergencies: Handle::current(),
+        })
     }
 
     /// Begins to serve calls as the member `me`.
@@ -76,16 +86,40 @@ impl Services {
         }
     }
 
-    async fn serve(&self, dialler: NodeId, stream: BoxStream, from: SocketAddr) {
-        if dialler == NodeId::NONE {
+    async fn serve(&self, Admitted { member, priority, stream, keys }: Admitted, from: SocketAddr) {
+        let encrypted = move |stream| Box::new(Private::new(stream, &keys)) as BoxStream;
+        if member == NodeId::NONE {
             if let Some(probes) = self.probes.as_deref() {
-                let served = tokio::time::timeout(PROBE_WITHIN, probe::respond(stream, probes));
-                let _sender_repeats_it = served.await;
+                let served = probe::respond(encrypted(stream), probes);
+                let _sender_repeats_it = tokio::time::timeout(PROBE_WITHIN, served).await;
             }
-        } else if let Some((_, serve)) = self.calls.get() {
-            converse(stream, from, Handler(Arc::clone(serve))).await;
+            return;
         }
+        let Some((_, serve)) = self.calls.get() else { return };
+        let handler = Handler(Arc::clone(serve));
+        let threads = match priority {
+            Priority::Normal => self.work.clone(),
+            Priority::Urgent => Handle::current(),
+            Priority::Emergency => self.emergencies.clone(),
+        };
+        let conversation = async move {
+            match net::adopt(stream) {
+                Ok(stream) => converse(encrypted(stream), from, handler).await,
+                Err(error) => tracing::warn!(%from, %error, "cannot serve a peer connection"),
+            }
+        };
+        let mut ends_with_listener = JoinSet::new();
+        ends_with_listener.spawn_on(conversation, &threads);
+        ends_with_listener.join_next().await;
     }
+}
+
+/// A connection after its handshake.
+struct Admitted {
+    member: NodeId,
+    priority: Priority,
+    stream: BoxStream,
+    keys: Keys,
 }
 
 #[derive(Clone)]
@@ -123,9 +157,7 @@ pub async fn listen(
                 let refused = Arc::clone(&refused);
                 connections.spawn(async move {
                     match admit(stream, &services, &rng, permit, &permits).await {
-                        Ok(Some((dialler, stream, _permit))) => {
-                            services.serve(dialler, stream, from).await
-                        }
+                        Ok(Some((admitted, _permit))) => services.serve(admitted, from).await,
                         Ok(None) => {}
                         Err(error) => {
                             if refused.fetch_add(1, Ordering::Relaxed) == 0 {
@@ -167,14 +199,14 @@ async fn admit(
     rng: &SeededRandom,
     (_permit, replaced): (Place, Replaced),
     permits: &Arc<Semaphore>,
-) -> Result<Option<(NodeId, BoxStream, OwnedSemaphorePermit)>, String> {
+) -> Result<Option<(Admitted, OwnedSemaphorePermit)>, String> {
     let hello = handshake::respond(&mut stream, |dialler| services.identity_for(dialler), rng);
     let hello = tokio::time::timeout(HELLO_WITHIN, hello);
     let member = tokio::select! {
         responded = hello => responded.map_err(|_| "handshake took too long")?,
         _ = replaced => return Err("handshake too slow, a newer connection waits".to_owned()),
     };
-    let (member, keys) = match member {
+    let ((member, priority), keys) = match member {
         Ok(admitted) => admitted,
         Err(HelloError::TurnedAway(HandshakeRefusal::Starting)) => return Ok(None),
         Err(error) => return Err(error.to_string()),
@@ -182,7 +214,7 @@ async fn admit(
     let permit = Arc::clone(permits).try_acquire_owned();
     let permit = permit.map_err(|_| format!("{CONNECTIONS_MAX} peer connections are open"))?;
     tracing::debug!(%member, "peer connected");
-    Ok(Some((member, Box::new(Private::new(stream, &keys)), permit)))
+    Ok(Some((Admitted { member, priority, stream, keys }, permit)))
 }
 
 async fn converse(stream: BoxStream, from: SocketAddr, handler: Handler) {

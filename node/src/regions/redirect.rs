@@ -5,7 +5,7 @@ use crate::documents::regions::wrong_region;
 use crate::http::problem::Problem;
 use actors::rides::trip::SETTLED;
 use actors::runtime::deps::Context;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use proto::code::{Code, Refusal};
@@ -13,9 +13,9 @@ use proto::record::{CityId, Trip};
 use proto::rpc::GetDriver;
 use proto::{BookingId, DriverId, PaymentId, RegionId, TripId};
 
-/// Middleware. If a booking, trip or payment is unknown here and another region made it, names that
-/// region.
-pub(crate) async fn redirect(State(app): State<App>, request: Request, next: Next) -> Response {
+/// Serves a request. If its booking, trip or payment is unknown here and another region made it, names
+/// that region.
+pub(crate) async fn serve(app: &App, request: Request, next: Next) -> Response {
     let table = app.documents.current().regions();
     let made_in = if table.is_set() { made_in(request.uri().path()) } else { None };
     let mut response = next.run(request).await;

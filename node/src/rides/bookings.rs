@@ -17,8 +17,9 @@ use crate::rides::validate::{self, ValidBooking};
 use crate::rides::views::{self, BookingOrOffer};
 use actors::seeded_bugs::SeededBug;
 use api::{Booking, BookingCancellation, NewBooking, NewOffer};
-use axum::extract::State;
+use axum::extract::{FromRequestParts, State};
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use proto::code::Refusal;
 use proto::record::command::{Idempotency, TripStep};
 use proto::record::rides::booking::{Need, Terms};
@@ -28,6 +29,20 @@ use proto::rpc::{
 };
 use proto::{BookingId, Code, RiderId};
 use std::slice;
+
+/// A booking request that load shedding lets in. A refusal comes before the body is parsed.
+pub(crate) struct Admitted(RequestContext);
+
+impl FromRequestParts<App> for Admitted {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let call = RequestContext::from_request_parts(parts, app).await?;
+        if let Some(rider) = call.only_rider() {
+            app.router.may_book(rider, call.stored_key())?;
+        }
+        Ok(Self(call))
+    }
+}
 
 /// Books a ride and starts the search for a driver.
 ///
@@ -44,14 +59,13 @@ use std::slice;
 )]
 pub(crate) async fn create(
     State(app): State<App>,
-    call: RequestContext,
+    Admitted(call): Admitted,
     sent: JsonBody<NewBooking>,
 ) -> Reply {
     let rider = call.rider()?;
     let idempotency = call.idempotency(&sent);
     let mut valid = validate::valid(sent.value)?;
     app.documents.ready()?;
-    app.router.may_book(rider, idempotency)?;
     let tier = quotes::tier(&app, &call, Some(rider)).await?;
     let agreed = terms(&app, rider, tier, &mut valid).await;
     let details = valid.details;

@@ -1,13 +1,17 @@
 //! The streams of riders and drivers that are open on this node, and the tasks that send events to
 //! them.
 //!
-//! A few times a second, each node that leads partitions of the followed bookings and drivers gets
-//! one message for all of them. It contains the last event that was sent on each stream, and the
-//! response contains the newer ones. No other state exists: a client that reconnects to another
-//! node sends its last position in the log, and the stream continues there.
+//! The node follows the event log of each partition of which it has a replica. When a booking, trip or
+//! driver gets an event there, their streams read it at once, from that replica. So do streams for
+//! which a push has announced an event.
 //!
-//! Streams that can't wait are polled at once: new ones, and those for which a push announced an
-//! event. Once a second, the owners of the cells are queried for the drivers' positions.
+//! Polls cover the rest: partitions without a replica here, a replica that is stuck, and new streams.
+//! A few times a second, each leader gets one message for all streams that follow its partitions. It
+//! contains the last event that was sent on each stream, and the response contains the newer ones. No
+//! other state exists: a client that reconnects to another node sends its last position in the log, and
+//! the stream continues there.
+//!
+//! Once a second, the owners of the cells are queried for the drivers' positions.
 
 mod booking;
 mod driver;
@@ -15,6 +19,7 @@ mod table;
 
 use crate::router::NodeRouter;
 use actors::policy::rulebook::Rulebook;
+use actors::runtime::Runtime;
 use actors::runtime::deps::Context;
 use actors::runtime::matching::eta::Eta;
 use actors::runtime::positions::locate::Directory;
@@ -26,15 +31,15 @@ pub(crate) use driver::{DriverEvent, Job, Place, Told, Why};
 use futures_util::future::join_all;
 use membership::Membership;
 use parking_lot::Mutex;
-use proto::record::Booking;
+use proto::record::{Booking, Key};
 use proto::rpc::{Follow, Following, LastPosition, Mark, Push, Rpc};
-use proto::{DriverId, NodeId, Point};
+use proto::{DriverId, GroupId, NodeId, Point};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use table::{StreamId, StreamState, Table};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval};
 
 /// The most streams of riders. Each has a booking and its trip in memory, 20 KB at most and usually
@@ -60,12 +65,25 @@ const ESTIMATES_AT_ONCE: usize = 32;
 /// A driver, and the place to which they are heading.
 type Heading = (DriverId, Point);
 
+/// The role of the replica that responds to a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Leader,
+    /// Its log may lack what the leader has just acknowledged.
+    Follower,
+}
+
 /// What the streams need from the node.
 pub(crate) struct StreamDeps {
     pub(crate) router: Arc<NodeRouter>,
     pub(crate) membership: Membership,
     pub(crate) policy: Arc<ArcSwap<Rulebook>>,
     pub(crate) eta: Arc<dyn Eta>,
+    pub(crate) node: NodeId,
+    /// Set once the node has started its actors.
+    pub(crate) runtime: Arc<OnceLock<Runtime>>,
+    /// Changes when a replica on this node has applied commands.
+    pub(crate) applied: watch::Receiver<()>,
 }
 
 /// The streams of one kind of client.
@@ -84,6 +102,13 @@ impl<S: StreamState> Kind<S> {
         let opened = self.table.lock().open(follower);
         self.hurried.notify_one();
         opened
+    }
+
+    /// Has the streams that follow these records read their events now.
+    fn wake(&self, subjects: &[Key]) {
+        if self.table.lock().wake(subjects) {
+            self.hurried.notify_one();
+        }
     }
 }
 
@@ -170,8 +195,21 @@ impl Streams {
             self.look(&self.drivers, DRIVERS_LOOK_EVERY),
             self.look_hurried(&self.riders),
             self.look_hurried(&self.drivers),
+            self.follow_replicas(),
             self.show_positions(),
         );
+    }
+
+    /// Wakes the streams whose records get events on this node's replicas.
+    async fn follow_replicas(&self) {
+        let mut applied = self.means.applied.clone();
+        while applied.changed().await.is_ok() {
+            if let Some(runtime) = self.means.runtime.get() {
+                let subjects = runtime.changed_subjects().await;
+                self.riders.wake(&subjects);
+                self.drivers.wake(&subjects);
+            }
+        }
     }
 
     /// Polls for all streams of a kind, in each interval.
@@ -202,36 +240,60 @@ impl Streams {
         }
     }
 
-    /// Polls the leaders for new events and sends these to the streams. While a partition has no
-    /// leader, its streams wait. Without a turn, only streams that can't wait are polled.
+    /// Reads new events and sends them to the streams. Without a turn, only streams that can't wait
+    /// are served: from this node's replica if that is enough, and otherwise by the leaders. While a
+    /// partition has no leader, its streams wait.
     async fn tell_news<S: StreamState>(&self, kind: &Kind<S>, turn: Option<u64>) {
         let Some(partitions) = self.means.router.partitions() else { return };
-        let questions = kind.table.lock().questions(turn);
+        let me = self.means.node;
+        let is_here = |group: &GroupId| partitions.ledger().replicas(*group).contains(&me);
+        let here: BTreeSet<GroupId> = partitions.groups().filter(is_here).collect();
+        let has_replica = |slot| here.contains(&partitions.group(slot));
+        let questions = kind.table.lock().questions(turn, has_replica);
+        let is_local = |(_, question): &(StreamId, Following)| {
+            let slot = question.of.slot();
+            turn.is_none()
+                && !question.confirm
+                && has_replica(slot)
+                && partitions.leader(slot) != Some(me)
+        };
+        let (local, mut for_leaders): (Vec<_>, Vec<_>) = questions.into_iter().partition(is_local);
+        for batch in local.chunks(BATCH_MAX) {
+            for_leaders.extend(self.request_news(kind, me, batch, Source::Follower).await);
+        }
         let mut by_leader: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
-        for (id, question) in questions {
+        for (id, question) in for_leaders {
             if let Some(leader) = partitions.leader(question.of.slot()) {
                 by_leader.entry(leader).or_default().push((id, question));
             }
         }
-        let requests = by_leader.into_iter().flat_map(|(node, questions)| {
-            let batches: Vec<_> = questions.chunks(BATCH_MAX).map(<[_]>::to_vec).collect();
-            batches.into_iter().map(move |batch| self.request_news(kind, node, batch))
+        let requests = by_leader.iter().flat_map(|(node, questions)| {
+            questions
+                .chunks(BATCH_MAX)
+                .map(|batch| self.request_news(kind, *node, batch, Source::Leader))
         });
-        join_all(requests).await;
+        join_all(requests.collect::<Vec<_>>()).await;
     }
 
+    /// Sends queries to a node, and its responses to the streams. Returns the queries for which a
+    /// follower's response is not good enough.
     async fn request_news<S: StreamState>(
         &self,
         kind: &Kind<S>,
         node: NodeId,
-        batch: Vec<(StreamId, Following)>,
-    ) {
+        batch: &[(StreamId, Following)],
+        source: Source,
+    ) -> Vec<(StreamId, Following)> {
         let follows = batch.iter().map(|(_, question)| *question).collect();
-        let Some(responses) = self.request(Follow { node, follows }).await else { return };
+        let responses = self.request(Follow { node, follows }).await.unwrap_or_default();
         let mut table = kind.table.lock();
         let mut due = false;
+        let mut for_leaders = Vec::new();
         for ((id, question), response) in batch.iter().zip(responses) {
-            if let Some(response) = response {
+            let Some(response) = response else { continue };
+            if source == Source::Follower && table.needs_leader(*id, &response) {
+                for_leaders.push((*id, *question));
+            } else {
                 due |= table.apply_events(*id, question, response);
             }
         }
@@ -239,6 +301,7 @@ impl Streams {
         if due {
             kind.hurried.notify_one();
         }
+        for_leaders
     }
 
     /// Gets the positions of drivers who are on their way, and sends them to the riders.

@@ -5,10 +5,10 @@
 use super::{NodeRouter, Owner, Served};
 use actors::load_shedding::SAVED_MS;
 use actors::runtime::deps::Context;
+use actors::runtime::has_responded;
 use proto::code::{Code, RETRY_AFTER_MS, Refusal};
 use proto::envelope::Route;
-use proto::record::command::Idempotency;
-use proto::record::{Booking, Key};
+use proto::record::Booking;
 use proto::rpc::CreateBooking;
 use proto::{MonoMs, NodeId, RiderId};
 use std::collections::BTreeMap;
@@ -47,16 +47,12 @@ impl OverloadedNodes {
 
 impl NodeRouter {
     /// Refuses a new booking if the leader of the rider's partition has just refused another one
-    /// because of overload. A repeat of an admitted booking
-    /// is not refused.
-    pub fn may_book(
-        &self,
-        rider: RiderId,
-        idempotency: Option<Idempotency>,
-    ) -> Result<(), Refusal> {
+    /// because of overload. A repeat of an admitted booking is not refused; `key` is its
+    /// idempotency key.
+    pub fn may_book(&self, rider: RiderId, key: Option<u64>) -> Result<(), Refusal> {
         let Some(leader) = self.leader_of(rider) else { return Ok(()) };
         let refusal = self.overloaded.lock().refusal(self.clock.mono(), leader);
-        match refusal.filter(|_| self.is_new(rider, idempotency)) {
+        match refusal.filter(|_| self.is_new(rider, key)) {
             Some(refusal) => {
                 self.count_refusal(&refusal);
                 Err(refusal)
@@ -87,15 +83,13 @@ impl NodeRouter {
     }
 
     /// Returns true if this node's replica shows that a request is no repeat. Without a replica,
-    /// only the leader knows. A replica is some milliseconds behind. A repeat that comes earlier is
+    /// only the leader knows. A replica is up to 75 ms behind. A repeat that comes earlier is
     /// refused once more, and its next try gets the booking.
-    fn is_new(&self, rider: RiderId, idempotency: Option<Idempotency>) -> bool {
-        let Some(idempotency) = idempotency else { return true };
+    fn is_new(&self, rider: RiderId, key: Option<u64>) -> bool {
+        let Some(key) = key else { return true };
         let Some(partitions) = self.partitions.get() else { return false };
-        let slot = rider.slot();
-        let key = Key::RiderResponse(rider, idempotency.key).to_bytes();
-        partitions.replicas(slot).contains(&self.me)
-            && matches!(partitions.ledger().read_stale(partitions.group(slot), &key), Ok(None))
+        partitions.replicas(rider.slot()).contains(&self.me)
+            && has_responded(partitions, rider, key) == Ok(false)
     }
 }
 

@@ -175,6 +175,11 @@ pub(crate) fn load(store: &impl Store) -> Result<Vec<(IncidentId, Incident)>, St
 }
 
 impl Sos {
+    /// Returns the threads of this service.
+    pub(crate) const fn threads(&self) -> &Handle {
+        &self.threads
+    }
+
     /// Starts the service on its threads, with the incidents of its store. Fails if the settings
     /// are not valid.
     pub(crate) fn start(

@@ -5,12 +5,12 @@ use super::StartError;
 use crate::clock::SystemClock;
 use crate::net::{Net, Tcp};
 use crate::random::SeededRandom;
-use crate::startup::join::PriorityThreads;
+use crate::startup::threads::PriorityThreads;
 use actors::payments::provider::Provider;
 use connectors::events::Target;
 use connectors::notifications::Channel;
 use ledger::replicated::Retention;
-use ledger::{MemoryStore, TaskMonitor};
+use ledger::{MemoryStore, Pace, TaskMonitor};
 use proto::units::Clock;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,6 +63,11 @@ impl NodeDeps {
     /// Returns the environment of a real process. Call it in the runtime of the node, where its
     /// clock follows the machine's.
     pub fn real() -> Result<Self, StartError> {
+        Self::paced(Pace::default())
+    }
+
+    /// Does the same for a runtime that follows a pace. The ledger will set it.
+    pub(super) fn paced(pace: Pace) -> Result<Self, StartError> {
         let clock = SystemClock::new();
         let monitor = TaskMonitor::default();
         tokio::spawn(monitor.must_run("clock", clock.clone().follow_machine()));
@@ -71,7 +76,7 @@ impl NodeDeps {
             clock: Arc::new(clock),
             rng: Arc::new(SeededRandom::from_os().map_err(|_| StartError::NoChance)?),
             storage: Storage::Directory,
-            threads: PriorityThreads::own().map_err(StartError::PriorityThreads)?,
+            threads: PriorityThreads::own(pace).map_err(StartError::PriorityThreads)?,
             provider: None,
             channel: None,
             sinks: Vec::new(),

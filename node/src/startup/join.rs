@@ -1,8 +1,8 @@
-//! The parts that other nodes wait for: gossip, the listener for peers, and the ledger. In a real
-//! node they have their own threads. Even if the rest of the node is overloaded, peers get their
-//! responses in time, and the partitions that this node leads keep their leader. With one task
-//! queue for everything, a burst of searches causes elections, and these cause another burst.
+//! The parts that other nodes wait for: gossip, the listener for peers, and the ledger. They start on
+//! the urgent thread. Even if the rest of the node is overloaded, the partitions that this node leads
+//! keep their leader.
 
+use super::threads::PriorityThreads;
 use super::{Build, StartError};
 use crate::config::Config;
 use crate::net::{AnyDatagrams, Net};
@@ -20,77 +20,15 @@ use crate::startup::listeners::{address, bind};
 use crate::startup::stores::{Stores, ThisStart, open_ledger};
 use crate::telemetry::metrics::Metrics;
 use ledger::replicated::{LastAddresses, Origin, last_addresses};
-use ledger::{DiskId, Replicated, Store, StoreError, TaskMonitor};
+use ledger::{DiskId, Pace, Replicated, Store, StoreError, TaskMonitor};
 use membership::{Address, Member, Membership};
 use proto::NodeId;
 use proto::units::Clock;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::{io, panic};
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::Handle;
 use tokio::task::JoinSet;
-
-/// How many local tasks a thread runs before it takes one that another thread has woken.
-const OWN_TASKS: u32 = 2;
-
-/// Starts threads that soon run the tasks that other threads wake, such as a stored command or a
-/// request of a peer. By default such a task waits for 31 local tasks.
-pub fn threads(name: &str) -> io::Result<Runtime> {
-    builder(name).build()
-}
-
-fn builder(name: &str) -> Builder {
-    let mut builder = Builder::new_multi_thread();
-    builder.thread_name(name).global_queue_interval(OWN_TASKS).enable_all();
-    builder
-}
-
-/// The threads for urgent work.
-#[derive(Debug)]
-pub struct PriorityThreads(Option<Runtime>);
-
-impl PriorityThreads {
-    /// Starts separate threads, one per core. The operating system shares the cores evenly, so that
-    /// a thread which is rarely busy gets one soon.
-    pub fn own() -> io::Result<Self> {
-        Ok(Self(Some(threads("urgent")?)))
-    }
-
-    /// Runs urgent work on the caller's runtime, because a simulation has one thread.
-    pub const fn shared() -> Self {
-        Self(None)
-    }
-
-    /// Starts further threads, for work that must not wait for these. A simulation still has one.
-    pub(super) fn apart(&self, name: &str, count: usize) -> io::Result<Self> {
-        let start = |_| builder(name).worker_threads(count).build();
-        Ok(Self(self.0.as_ref().map(start).transpose()?))
-    }
-
-    /// Returns the handle of the runtime for urgent work.
-    pub(super) fn handle(&self) -> Handle {
-        self.0.as_ref().map_or_else(Handle::current, |runtime| runtime.handle().clone())
-    }
-
-    /// Runs a future on these threads. Tasks that it spawns stay there.
-    pub(super) async fn run<F>(&self, work: F) -> F::Output
-    where
-        F: Future<Output: Send> + Send + 'static,
-    {
-        let Some(runtime) = &self.0 else { return work.await };
-        let done = runtime.spawn(work).await;
-        done.unwrap_or_else(|died| panic::resume_unwind(died.into_panic()))
-    }
-}
-
-impl Drop for PriorityThreads {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
-        }
-    }
-}
 
 /// What a node needs to join, besides the configuration.
 pub(super) struct JoinDeps {
@@ -125,7 +63,8 @@ pub(super) async fn join(
     means: JoinDeps,
     build: Build,
 ) -> Result<Joined, StartError> {
-    threads.run(Box::pin(join_here(Arc::clone(config), means, build))).await
+    let here = join_here(Arc::clone(config), means, build, Handle::current(), threads.pace.clone());
+    threads.run(Box::pin(here)).await
 }
 
 /// Reads what the disk knows about itself, and checks the flags against it. A blank disk first
@@ -154,10 +93,13 @@ async fn read_origin(
     Ok((origin, last_addresses(log).map_err(failed)?))
 }
 
+/// Joins on the urgent thread. `work` are the threads for calls between nodes.
 async fn join_here(
     config: Arc<Config>,
     means: JoinDeps,
     build: Build,
+    work: Handle,
+    pace: Pace,
 ) -> Result<Joined, StartError> {
     let JoinDeps { net, clock, rng, mut stores, start, discovery, http, metrics, sos, monitor } =
         means;
@@ -169,7 +111,11 @@ async fn join_here(
         datagrams.map_err(|source| StartError::Bind { at: bound, whom: "gossip", source })?;
     let stored = origin.member.clone().map(|(_, member)| member);
     discovery.listen_as(origin);
-    let services = Services::of_probes(Arc::clone(&discovery) as Arc<dyn ServeProbes>);
+    let services = Services::of_probes(
+        Arc::clone(&discovery) as Arc<dyn ServeProbes>,
+        work.clone(),
+        sos.threads().clone(),
+    );
     let mut tasks = JoinSet::new();
     let listening = service::listen(peers, Arc::clone(&services), Arc::clone(&rng));
     tasks.spawn(monitor.must_run("listener for peers", listening));
@@ -215,7 +161,10 @@ async fn join_here(
         Membership::start(gossip, AnyDatagrams(datagrams), Arc::clone(&clock), rng.fork()).await?;
 
     let identity = Arc::new(Identity { cluster, node: member.node, key: config.hello_key.clone() });
-    let pool = Pool::new(net, Arc::clone(&identity), Arc::clone(&rng), Arc::clone(&clock));
+    let pool = {
+        let _entered = work.enter();
+        Pool::new(net, Arc::clone(&identity), Arc::clone(&rng), Arc::clone(&clock))
+    };
     let router = NodeRouter::new(
         membership.clone(),
         Arc::clone(&pool),
@@ -242,7 +191,8 @@ async fn join_here(
     tasks.spawn(monitor.must_run("calls to seeds", contacts.clone().call_seeds()));
 
     let lines = LedgerPeers::new(addresses, Arc::clone(&pool), metrics);
-    let ledger = open_ledger(&config, stores, &membership, lines, &clock, &rng, build).await?;
+    let ledger =
+        open_ledger(&config, stores, &membership, lines, &clock, &rng, (build, pace)).await?;
     router.services().ledger.attach(Arc::new(ledger.clone()));
     discovery.attach_ledger(ledger.clone());
     let following = contacts.follow_addresses(ledger.clone(), bound, last);

@@ -18,11 +18,12 @@ pub mod routes;
 mod start;
 pub(crate) mod starting;
 mod stores;
+mod threads;
 
 pub use build::Build;
 pub use deps::{NodeDeps, Storage};
 pub use error::StartError;
-pub use join::{PriorityThreads, threads};
+pub use threads::{PriorityThreads, threads};
 
 use super::print;
 use crate::config::log::LogFormat;
@@ -31,7 +32,7 @@ use crate::startup::emergency::Emergency;
 use crate::startup::parts::NodeParts;
 use crate::telemetry::log;
 use crate::telemetry::metrics::Metrics;
-use ledger::Replicated;
+use ledger::{Pace, Replicated};
 use membership::Membership;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::net::SocketAddr;
@@ -152,12 +153,23 @@ impl Drop for Node {
 
 /// `hansom node`: runs a node until SIGTERM or Ctrl-C. Returns 0 after such a stop, 1 if the node
 /// could not run, and 2 if its configuration is not valid, or does not fit its cluster.
-pub async fn run(args: Args) -> ExitCode {
-    run_as(args, Build::this()).await
+pub fn run(args: Args) -> ExitCode {
+    run_as(args, Build::this())
 }
 
 /// Does what [`run`] does, with another build. Tests of upgrades use it.
-pub async fn run_as(args: Args, build: Build) -> ExitCode {
+pub fn run_as(args: Args, build: Build) -> ExitCode {
+    let pace = Pace::up_to(args.limits.pace_max_ms);
+    match threads::paced("work", args.limits.threads(), pace.clone()) {
+        Ok(work) => work.block_on(Box::pin(run_on_threads(args, build, pace))),
+        Err(error) => {
+            print::print_message(format!("hansom node: cannot start threads: {error}"));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+async fn run_on_threads(args: Args, build: Build, pace: Pace) -> ExitCode {
     // Without a handler, SIGHUP ends the process. One that comes during the start is kept.
     let hangups = signal(SignalKind::hangup());
     let only_print = args.print_config;
@@ -184,7 +196,7 @@ pub async fn run_as(args: Args, build: Build) -> ExitCode {
     let hangups = hangups.inspect_err(|error| {
         tracing::warn!(%error, "cannot handle SIGHUP; new keys and settings need a restart");
     });
-    match serve(config, build, hangups.ok()).await {
+    match serve(config, build, pace, hangups.ok()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => complain(&format!("hansom node: {}", chain(&error)), error.status()),
     }
@@ -207,8 +219,13 @@ fn raise_file_limit(clients_max: usize) {
     }
 }
 
-async fn serve(config: Config, build: Build, hangups: Option<Signal>) -> Result<(), StartError> {
-    let mut seams = NodeDeps::real()?;
+async fn serve(
+    config: Config,
+    build: Build,
+    pace: Pace,
+    hangups: Option<Signal>,
+) -> Result<(), StartError> {
+    let mut seams = NodeDeps::paced(pace)?;
     if !config.peer.ip().is_unspecified() {
         seams.net = Arc::new(crate::net::TcpFrom(config.peer));
     }

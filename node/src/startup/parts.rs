@@ -19,7 +19,7 @@ use crate::regions::{RegionServer, RegionService};
 use crate::rides::sockets::SocketRegistry;
 use crate::router::NodeRouter;
 use crate::sos::endpoints::SosApp;
-use crate::startup::join::PriorityThreads;
+use crate::startup::threads::PriorityThreads;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::stages::DispatchStages;
 use crate::telemetry::traces::Traces;
@@ -120,6 +120,7 @@ impl NodeParts {
             off: Arc::clone(&self.documents.current().off),
             cell_replicas: usize::from(self.config.cell_replicas),
             control_runtime: self.threads.handle(),
+            pace: self.threads.pace.clone(),
             monitor: self.monitor.clone(),
             may_have_left: Arc::new(move |city| {
                 documents.current().may_have_left(city, clock.wall())

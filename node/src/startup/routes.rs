@@ -4,15 +4,17 @@ use super::openapi::{Api, Messages};
 use crate::admin::{console, operations};
 use crate::events::topics::EventTypes;
 use crate::http::openapi::formats;
-use crate::http::{Routes, cors, foreign, guard, identity, no_such_method, no_such_path};
+use crate::http::problem::Problem;
+use crate::http::{Routes, cors, guard, identity, no_such_method, no_such_path};
 use crate::regions::redirect;
 use crate::{
     App, admin, backup, documents, events, matching, notifications, payments, people, positions,
     pricing, regions, rides, sos,
 };
 use axum::Router;
-use axum::extract::State;
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use std::sync::Arc;
 use utoipa::OpenApi;
@@ -40,27 +42,13 @@ fn routes() -> Routes {
 
 /// Returns the router with all endpoints and their middleware.
 pub(crate) fn endpoints(app: App) -> Router {
-    let identified = || from_fn_with_state(app.clone(), identity::identified);
     let document = document();
     let queries = Arc::new(guard::KnownQueries::of(&document));
-    let known = || from_fn_with_state(Arc::clone(&queries), guard::known_query);
+    let gate = |kind| from_fn_with_state((app.clone(), Arc::clone(&queries), kind), pass_gate);
     let Routes { served, operated, signed, open } = routes();
-    let (served, _) = served
-        .layer(known())
-        .layer(from_fn_with_state(app.clone(), redirect::redirect))
-        .layer(from_fn_with_state(app.clone(), guard::admitted))
-        .layer(from_fn_with_state(app.clone(), guard::serves))
-        .layer(identified())
-        .split_for_parts();
-    let (operated, _) = operated
-        .layer(known())
-        .layer(from_fn_with_state(app.clone(), guard::admitted))
-        .layer(identified())
-        .split_for_parts();
-    let (signed, _) = signed
-        .layer(from_fn_with_state(app.clone(), guard::admitted))
-        .layer(from_fn_with_state(app.clone(), guard::serves))
-        .split_for_parts();
+    let (served, _) = served.layer(gate(Kind::Served)).split_for_parts();
+    let (operated, _) = operated.layer(gate(Kind::Operated)).split_for_parts();
+    let (signed, _) = signed.layer(gate(Kind::Signed)).split_for_parts();
     let (open, _) = open.split_for_parts();
     // They authenticate on their own. They have their own limits too, so that no overload refuses
     // them.
@@ -76,12 +64,49 @@ pub(crate) fn endpoints(app: App) -> Router {
         .merge(SwaggerUi::new("/docs").url("/v1/openapi.json", document))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
-        .layer(from_fn(guard::named))
         .with_state(app.clone())
-        .layer(from_fn_with_state(app.clone(), foreign::refuse))
         .layer(from_fn_with_state(app, guard::around));
     // This is the outermost layer, because `guard` replaces the headers of errors.
     if web_origins.is_empty() { router } else { router.layer(cors::layer(&web_origins)) }
+}
+
+/// The kinds of endpoints with checks before their handlers; see [`Routes`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Served,
+    Operated,
+    Signed,
+}
+
+/// All checks before a handler, in their order. They are one layer, because each layer boxes its future
+/// and clones the layers inside it.
+async fn pass_gate(
+    State((app, queries, kind)): State<(App, Arc<guard::KnownQueries>, Kind)>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, Problem> {
+    if kind == Kind::Signed {
+        guard::serves(&app)?;
+        let (request, _permit) = guard::admit(&app, request).await?;
+        return Ok(next.run(request).await);
+    }
+    let identity = identity::authorize(&app, &mut request).await?;
+    let served = async {
+        if kind == Kind::Served {
+            guard::serves(&app)?;
+        }
+        // Each rider and driver may have only a few requests in progress.
+        let _own = app.rates.enter(identity)?;
+        let (request, _permit) = guard::admit(&app, request).await?;
+        queries.check(&request)?;
+        Ok::<_, Problem>(match kind {
+            Kind::Served => redirect::serve(&app, request, next).await,
+            Kind::Operated | Kind::Signed => next.run(request).await,
+        })
+    };
+    let mut response = served.await.into_response();
+    response.extensions_mut().insert(identity);
+    Ok(response)
 }
 
 /// Returns the OpenAPI document.

@@ -39,7 +39,7 @@ use actors::runtime::matching::eta::Eta;
 use connectors::events::Target;
 use connectors::notifications::Channels;
 use connectors::payments::Providers;
-use ledger::{TaskMonitor, restarted};
+use ledger::{Ledger, TaskMonitor, restarted};
 use proto::units::Clock;
 use roads::Roads;
 use std::net::SocketAddr;
@@ -464,6 +464,9 @@ impl NodeParts {
             membership: self.membership.clone(),
             policy: Arc::clone(&self.documents.current().policy),
             eta: Arc::clone(&self.eta),
+            node: self.ledger.member().node,
+            runtime: Arc::clone(&self.runtime),
+            applied: self.ledger.applied(),
         });
         keep(tasks, "streams", &streams, Streams::run);
         let frame = Arc::clone(self);

@@ -10,7 +10,8 @@ use crate::startup::error::StartError;
 use actors::runtime::deps::RandomSource;
 use ledger::replicated::{Parts, Retention, Settings};
 use ledger::{
-    DiskId, LogStore, MemoryPages, MemoryStore, Pages, Replicated, SledPages, Store, StoreError,
+    DiskId, LogStore, MemoryPages, MemoryStore, Pace, Pages, Replicated, SledPages, Store,
+    StoreError,
 };
 use membership::Membership;
 use membership::generation::next_generation;
@@ -152,12 +153,13 @@ pub(super) async fn open_ledger(
     peers: Arc<LedgerPeers>,
     clock: &Arc<dyn Clock>,
     rng: &Arc<SeededRandom>,
-    build: Build,
+    (build, pace): (Build, Pace),
 ) -> Result<Replicated, StartError> {
     let zone = config.zone.clone();
     let mut settings = Settings { zone, grace_ms: config.replace_after_ms, ..Settings::default() };
     settings.seed = rng.random();
     settings.level = build.level;
+    settings.pace = pace;
     settings.seeded_bugs = config.ledger_bugs;
     let view = membership.watch();
     let seeded_bugs = config.seeded_bugs;

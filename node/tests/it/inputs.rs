@@ -137,7 +137,7 @@ async fn overlapping_rings_are_served_and_a_closed_city_opens_for_the_same_key()
         "{offer}"
     );
     let mut events = String::new();
-    for partition in 1..=64 {
+    for partition in 1..=12 {
         let path = format!("/v1/events?after=evt_{partition}_0_0&wait_s=0");
         events += &insist(at, "GET", &path, &[], Value::Null).await.1.to_string();
     }

@@ -141,7 +141,7 @@ pub(crate) fn environment(
         clock,
         rng: Arc::new(SeededRandom::from_os().unwrap()),
         storage,
-        threads: PriorityThreads::own().unwrap(),
+        threads: PriorityThreads::own(ledger::Pace::default()).unwrap(),
         provider,
         channel: None,
         sinks: Vec::new(),

@@ -5,6 +5,9 @@ use serde::ser::{self, Serialize};
 
 type Written = Result<(), CodecError>;
 
+/// Most commands and records fit into this. A buffer that begins empty would be copied six times.
+const USUAL_BYTES: usize = 512;
+
 pub(super) struct Encoder {
     bytes: Vec<u8>,
     /// Whether the value that was written last is `None` itself, and not a value that ends in one.
@@ -13,7 +16,9 @@ pub(super) struct Encoder {
 
 impl Encoder {
     pub(super) fn after(version: u8) -> Self {
-        Self { bytes: vec![version], wrote_none: false }
+        let mut bytes = Vec::with_capacity(USUAL_BYTES);
+        bytes.push(version);
+        Self { bytes, wrote_none: false }
     }
 
     pub(super) fn into_bytes(self) -> Vec<u8> {

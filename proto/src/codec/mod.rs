@@ -75,6 +75,7 @@ impl serde::de::Error for CodecError {
     }
 }
 
+#[inline]
 fn config() -> impl bincode::config::Config {
     bincode::config::standard().with_limit::<SIZE_MAX>()
 }

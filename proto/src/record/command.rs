@@ -30,6 +30,7 @@ use crate::ids::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, Tri
 use crate::record::people::vehicle::Vehicle;
 use crate::slot::Slot;
 use crate::units::Point;
+use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
 /// A command and the client's idempotency key, as proposed to the ledger.
@@ -39,6 +40,16 @@ pub struct Proposal {
     /// sent the command.
     pub idempotency: Option<Idempotency>,
     pub command: Command,
+    /// The proposer has searched the archive for the key: it has no response that was stored up to
+    /// this time of the partition. `None` if there is no key.
+    pub searched_until: Option<WallMs>,
+}
+
+impl Proposal {
+    /// Creates a proposal for which the archive was not searched.
+    pub const fn new(idempotency: Option<Idempotency>, command: Command) -> Self {
+        Self { idempotency, command, searched_until: None }
+    }
 }
 
 /// Declares [`Command`] from a table. Each row has the name, the fields, and after `=>` the key of

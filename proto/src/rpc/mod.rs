@@ -373,6 +373,12 @@ Actors(ActorRequest) {
         /// within the circle that the node owns.
         copies: bool,
     } -> Found, |request| Route::Node(request.node);
+    /// Requests whose responses nobody waits for, in one message. The node serves them in their order.
+    Notices {
+        node: NodeId,
+        /// Each is an encoded [`Request`].
+        requests: Vec<Bytes>,
+    } -> (), |request| Route::Node(request.node);
     /// Removes a booking from the demand boards of the node.
     Withdraw {
         node: NodeId,

@@ -194,6 +194,12 @@ impl Ledger for Leaders {
     fn newest(&self, _: GroupId) -> Result<Cursor, Refused> {
         Err(Refused::NotLeader { hint: None })
     }
+    fn applied_until(&self, _: GroupId) -> Result<WallMs, Refused> {
+        Err(Refused::NotLeader { hint: None })
+    }
+    fn applied(&self) -> watch::Receiver<()> {
+        watch::channel(()).1
+    }
     fn leadership(&self) -> watch::Receiver<Leadership> {
         watch::channel(Leadership::new()).1
     }

@@ -1,21 +1,24 @@
 //! Responds to the followers of bookings and drivers: events of a partition's log after a log
 //! position, and where drivers are.
 //!
-//! A log position is the same on every replica. So a follower can continue with the next leader, on
-//! another node. No follower is registered here, because each question contains its log position. A
+//! A log position is the same on every replica. So any replica can respond, and a follower can continue
+//! on another node. No follower is registered here, because each question contains its log position. A
 //! question costs a check for new log entries. Records are read only if there are some.
 
 mod page;
+mod tail;
+
+pub(crate) use tail::Tails;
 
 use crate::runtime::{BATCH_MAX, Runtime};
 use futures_util::future::join_all;
 use ledger::Cursor;
 use page::{Page, Reading, cursor, mark};
-use proto::DriverId;
 use proto::code::{Code, Refusal};
 use proto::record::events::event::EventKind;
 use proto::record::{Booking, Key, Trip};
 use proto::rpc::{Followed, Followee, Following, Happened, LastPosition, Mark, Now};
+use proto::{DriverId, GroupId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -25,7 +28,7 @@ const FOLLOWS_MAX: usize = 256;
 /// Timeout for reading records. One reply contains the responses to all queries, and the caller
 /// waits half a second for it. A query whose records are late gets its response the next time, and
 /// does not delay the others.
-const RECORDS_WITHIN: Duration = Duration::from_millis(100);
+const RECORDS_WITHIN: Duration = Duration::from_millis(300);
 /// Maximum size of the responses in one reply, in bytes, by the estimates below. A frame takes 1
 /// MiB. A query whose response does not fit gets it the next time.
 const REPLY_MAX: usize = 700_000;
@@ -69,43 +72,60 @@ impl Runtime {
         }
         // If the response must cover everything acknowledged, a record is read before the log.
         // After that read, this replica has applied all of it.
-        let confirmed = join_all(follows.iter().map(|question| self.is_confirmed(question))).await;
+        let to_confirm = follows.iter().filter(|question| question.confirm);
+        let mut confirmed =
+            join_all(to_confirm.map(|it| self.is_confirmed(it.of))).await.into_iter();
         let mut reading = Reading::default();
         let mut room = REPLY_MAX;
         let mut responses: Vec<Option<Followed>> = vec![None; follows.len()];
         let partitions = &self.deps().partitions;
-        let mut order: Vec<usize> = (0..follows.len()).filter(|place| confirmed[*place]).collect();
-        order.sort_by_key(|place| {
+        let mut order: Vec<usize> = (0..follows.len()).collect();
+        order.retain(|place| !follows[*place].confirm || confirmed.next() == Some(true));
+        order.sort_by_cached_key(|place| {
             let Following { of, after, .. } = follows[*place];
             (partitions.group(of.slot()), after)
         });
+        let mut end: Option<(GroupId, Option<Cursor>)> = None;
         for place in order {
             let question = &follows[place];
-            let response = self.news(question, &mut reading).await;
+            let group = partitions.group(question.of.slot());
+            if end.is_none_or(|(of, _)| of != group) {
+                end = Some((group, self.extend_tail(group).await));
+            }
+            let Some((_, Some(newest))) = end else { continue };
+            let response = self.news(question, newest, &mut reading).await;
             let left = response.as_ref().and_then(|it| room.checked_sub(size(question, it)));
             room = left.unwrap_or(room);
             responses[place] = response.filter(|_| left.is_some());
         }
-        let responses = follows.iter().zip(responses).map(|(question, response)| async move {
-            let mut response = response?;
-            if wants_records(question, &response) {
-                // The events were read here, so the records are at least as new.
-                let now = self.applied_records(question.of)?;
-                // The records must match the response's log position. Otherwise the next response
-                // would repeat events that they already contain.
-                if response.afresh && self.goes_on(&now, response.upto).await? {
-                    return None;
-                }
-                response.now = Some(now);
+        for (question, place) in follows.iter().zip(&mut responses) {
+            if let Some(response) = place
+                && self.complete(question, response).await.is_none()
+            {
+                *place = None;
             }
-            for Happened { what, .. } in &mut response.events {
-                if let EventKind::OfferPut { offer } | EventKind::NextPut { offer } = what {
-                    self.set_time_left(offer);
-                }
+        }
+        Ok(responses)
+    }
+
+    /// Adds the records to a response that needs them. Returns `None` if it must not be sent.
+    async fn complete(&self, question: &Following, response: &mut Followed) -> Option<()> {
+        if wants_records(question, response) {
+            // The events were read here, so the records are at least as new.
+            let now = self.applied_records(question.of)?;
+            // The records must match the response's log position. Otherwise the next response
+            // would repeat events that they already contain.
+            if response.afresh && self.goes_on(&now, response.upto).await? {
+                return None;
             }
-            Some(response)
-        });
-        Ok(join_all(responses).await)
+            response.now = Some(now);
+        }
+        for Happened { what, .. } in &mut response.events {
+            if let EventKind::OfferPut { offer } | EventKind::NextPut { offer } = what {
+                self.set_time_left(offer);
+            }
+        }
+        Some(())
     }
 
     /// Returns true if the log has events of these records after a log position.
@@ -114,6 +134,7 @@ impl Runtime {
             Now::Booking(ride) => Followee::Booking { booking: ride.0.id, trip: ride.0.trip },
             Now::Driver(driver) => Followee::Driver(driver.id),
         };
+        self.extend_tail(self.deps().partitions.group(of.slot())).await?;
         let (happened, ..) = self.page(of, cursor(upto), &mut Reading::default()).await?;
         Some(!happened.is_empty())
     }
@@ -128,6 +149,9 @@ impl Runtime {
     ) -> Option<(Vec<Happened>, Mark, bool)> {
         let partitions = &self.deps().partitions;
         let group = partitions.group(of.slot());
+        if let Some(told) = self.0.tails.after(group, after, |tail| tail.told(of, after)) {
+            return Some(told);
+        }
         if let Some(page) = reading.at(group, after) {
             return Some(page.told(of, after));
         }
@@ -140,10 +164,12 @@ impl Runtime {
 
     /// Returns the response to a query, without records. Returns `None` if this replica can't
     /// respond.
-    async fn news(&self, question: &Following, reading: &mut Reading) -> Option<Followed> {
-        let partitions = &self.deps().partitions;
-        let group = partitions.group(question.of.slot());
-        let newest = partitions.ledger().newest(group).ok()?;
+    async fn news(
+        &self,
+        question: &Following,
+        newest: Cursor,
+        reading: &mut Reading,
+    ) -> Option<Followed> {
         let after = match question.after.map(cursor) {
             Some(after) if after <= newest => after,
             // The position is beyond this log. Without a confirmed read, this replica may only lag.
@@ -183,30 +209,20 @@ impl Runtime {
         }
     }
 
-    /// Returns false if the question needs a confirmation by a quorum, and it would come too late.
-    async fn is_confirmed(&self, question: &Following) -> bool {
-        if !question.confirm {
-            return true;
-        }
-        matches!(timeout(RECORDS_WITHIN, self.confirm(question.of)).await, Ok(Ok(())))
+    /// Returns true if a quorum confirms this leader in time.
+    async fn is_confirmed(&self, of: Followee) -> bool {
+        matches!(timeout(RECORDS_WITHIN, self.confirm(of)).await, Ok(Ok(())))
     }
 
-    /// Reads the records of a followed booking or driver, confirmed by a quorum.
+    /// Reads the record of a followed booking or driver, confirmed by a quorum. A booking's trips are
+    /// in the same partition, so that confirms them too.
     async fn confirm(&self, of: Followee) -> Result<(), Refusal> {
         match of {
-            Followee::Booking { booking, .. } => {
-                let trip = self.booking(booking).await?.trip;
-                if let Some(trip) = trip {
-                    self.trip(trip).await?;
-                }
+            Followee::Booking { booking, .. } | Followee::Former { booking, .. } => {
+                self.booking(booking).await.map(drop)
             }
-            Followee::Former { booking, trip } => {
-                self.booking(booking).await?;
-                self.trip(trip).await?;
-            }
-            Followee::Driver(driver) => drop(self.driver(driver).await?),
+            Followee::Driver(driver) => self.driver(driver).await.map(drop),
         }
-        Ok(())
     }
 
     /// Returns the ring key of the cell that last saw each driver.

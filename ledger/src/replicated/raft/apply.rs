@@ -15,8 +15,9 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use std::io;
 
 impl StateMachineStore {
-    /// Applies an entry. Refuses it if its feature level is newer than this build.
-    pub(in crate::replicated) fn apply(&self, entry: &Entry) -> Result<EntryResult, TooOld> {
+    /// Applies an entry. Refuses it if its feature level is newer than this build. The result is
+    /// empty unless a proposer waits for it.
+    pub(super) fn apply(&self, entry: &Entry, is_awaited: bool) -> Result<EntryResult, TooOld> {
         if let EntryPayload::Normal(stamped) = &entry.payload {
             self.know(stamped.level)?;
         }
@@ -25,7 +26,13 @@ impl StateMachineStore {
         held.applied = Some(id);
         Ok(match &entry.payload {
             EntryPayload::Blank => EntryResult(None),
-            EntryPayload::Normal(stamped) => EntryResult(Some(held.state.apply(id.index, stamped))),
+            EntryPayload::Normal(stamped) if is_awaited => {
+                EntryResult(Some(held.state.apply(id.index, stamped)))
+            }
+            EntryPayload::Normal(stamped) => {
+                held.state.replay(id.index, stamped);
+                EntryResult(None)
+            }
             EntryPayload::Membership(members) => {
                 held.members = Members::new(Some(id), members.clone());
                 EntryResult(None)
@@ -49,16 +56,17 @@ impl RaftStateMachine<Types> for StateMachineStore {
     {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
-            let response = Self::apply(self, &entry).map_err(failed)?;
+            let response = Self::apply(self, &entry, responder.is_some()).map_err(failed)?;
             if let Some(responder) = responder {
                 responder.send(response);
             }
         }
+        self.announce();
         Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> ReplicaSnapshotBuilder {
-        let held = self.held();
+        let mut held = self.held();
         let meta =
             SnapshotMeta { last_log_id: held.applied, last_membership: held.members.clone() };
         ReplicaSnapshotBuilder { store: self.clone(), meta, snapshot: held.state.snapshot() }

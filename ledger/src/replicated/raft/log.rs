@@ -181,7 +181,7 @@ impl StoredLog {
         let from = meta.and_then(|meta| meta.last_log_id).map_or(0, |id| id.index + 1);
         for (index, entry) in self.entries.range(from..) {
             if let EntryPayload::Normal(stamped) = &entry.payload {
-                state.apply(*index, stamped);
+                state.replay(*index, stamped);
             }
         }
         Ok(())

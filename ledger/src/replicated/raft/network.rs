@@ -11,11 +11,13 @@ use crate::replicated::state::values::{SegmentId, SegmentList};
 use crate::store::DiskId;
 use crate::task_monitor::TaskMonitor;
 use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
+use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
-use openraft::network::{RPCOption, RPCTypes};
+use openraft::network::{RPCOption, RPCTypes, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, EntryPayload, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
@@ -23,7 +25,7 @@ use proto::{GroupId, NodeId, codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
-use std::future::Future;
+use std::future::{Future, ready};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -35,9 +37,6 @@ const QUEUE_MAX: usize = 1_024;
 /// messages share the next frame. With only one, a lost frame would block all messages until its
 /// time limit.
 const FRAMES_OUT: usize = 4;
-/// How often a frame yields to other tasks, so that they can add messages. This takes microseconds
-/// when the node is idle.
-const TURNS: usize = 3;
 /// Bytes of messages in a frame. The rest of [`FRAME_MAX`] is for headers.
 const WORDS_BYTES: usize = FRAME_MAX / 2;
 /// The most encoded entries in one append, in bytes, unless a single entry is larger.
@@ -52,6 +51,8 @@ const PART_WITHIN: Duration = Duration::from_secs(10);
 const PART_BYTES: usize = 128 << 10;
 /// Snapshots that are sent at once, and received at once.
 const SNAPSHOTS_OUT: usize = 2;
+
+type RpcResult<T> = Result<T, RPCError<Types>>;
 
 /// Sends frames to all peers.
 pub(crate) struct PeerSender {
@@ -126,9 +127,7 @@ impl PeerSender {
             let Ok(room) = Arc::clone(&out).acquire_owned().await else { return };
             // The groups send their heartbeats at the same time. Let the other groups add theirs to
             // this frame.
-            for _ in 0..TURNS {
-                tokio::task::yield_now().await;
-            }
+            tokio::task::yield_now().await;
             let mut words = Vec::new();
             let mut waiting = Vec::new();
             let mut bytes = 0;
@@ -217,7 +216,7 @@ impl Client {
         kind: Kind,
         question: &Q,
         option: &RPCOption,
-    ) -> Result<A, RPCError<Types>> {
+    ) -> RpcResult<A> {
         let urgent = self.urgent || kind != Kind::Append;
         let words = RaftRequest { group: self.group, kind, bytes: codec::encode(question).into() };
         let within = option.soft_ttl();
@@ -299,7 +298,7 @@ impl RaftNetworkV2<Types> for Client {
         &mut self,
         mut rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> RpcResult<AppendEntriesResponse<Types>> {
         let cut = cut(&mut rpc);
         if self.seeded_bugs.has(SeededBug::AckBeforeQuorum) {
             let bytes = codec::encode(&rpc).into();
@@ -323,11 +322,30 @@ impl RaftNetworkV2<Types> for Client {
         })
     }
 
+    /// After each commit, the library sends an append without entries, only to announce the commit.
+    /// These would be half of all messages, so they are left out. The next append or heartbeat has
+    /// the commit index too. No reply is invented for them: the library matches replies by their log
+    /// position. The first request of a stream is always sent, because it may be a probe or a heartbeat.
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<Types>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        let mut is_first = true;
+        let needed = input.filter(move |append| {
+            ready(std::mem::take(&mut is_first) || !append.entries.is_empty())
+        });
+        stream_append_sequential(self, needed, option)
+    }
+
     async fn vote(
         &mut self,
         rpc: VoteRequest<Types>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+    ) -> RpcResult<VoteResponse<Types>> {
         self.request(Kind::Vote, &rpc, &option).await
     }
 
@@ -335,7 +353,7 @@ impl RaftNetworkV2<Types> for Client {
         &mut self,
         rpc: VoteRequest<Types>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+    ) -> RpcResult<VoteResponse<Types>> {
         self.request(Kind::PreVote, &rpc, &option).await
     }
 
@@ -343,7 +361,7 @@ impl RaftNetworkV2<Types> for Client {
         &mut self,
         rpc: TransferLeaderRequest<Types>,
         option: RPCOption,
-    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+    ) -> RpcResult<TransferLeaderResponse<Types>> {
         self.request(Kind::HandOver, &rpc, &option).await
     }
 

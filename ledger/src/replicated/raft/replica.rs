@@ -262,6 +262,8 @@ pub(in crate::replicated::raft) fn config(group: GroupId, timers: Timers) -> Con
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         install_snapshot_timeout: 5_000,
+        // The library reserves room for a whole batch in each group.
+        api_batch_capacity: APPEND_ENTRIES,
         backoff: "50ms 100ms 200ms ..200ms".into(),
         ..Config::default()
     }

@@ -15,6 +15,7 @@ use proto::machine::{Level, StateMachine};
 use proto::{GroupId, WallMs, codec};
 use std::io;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// Creates the empty state machine of a group.
 pub(crate) type NewMachine = Arc<dyn Fn(GroupId) -> Box<dyn StateMachine> + Send + Sync>;
@@ -29,6 +30,8 @@ pub(crate) struct StoreDeps {
     /// The highest feature level that this build supports.
     pub(crate) knows: Level,
     pub(crate) seeded_bugs: SeededBugs,
+    /// Changes when any replica of this node has applied entries.
+    pub(crate) applied: watch::Sender<()>,
 }
 
 pub(in crate::replicated) struct AppliedState {
@@ -81,6 +84,11 @@ impl StateMachineStore {
         self.held.lock()
     }
 
+    /// Wakes the readers of events.
+    pub(in crate::replicated) fn announce(&self) {
+        self.means.applied.send_replace(());
+    }
+
     pub(crate) const fn segments(&self) -> &Segments {
         &self.means.segments
     }
@@ -112,7 +120,7 @@ impl StateMachineStore {
 
     /// Returns the values without the archive.
     pub(crate) fn live(&self) -> LiveRecords {
-        LiveRecords(self.held().state.snapshot().values)
+        LiveRecords(self.held().state.current().values.clone())
     }
 
     pub(crate) fn open_work(&self) -> Vec<Vec<u8>> {
@@ -156,30 +164,30 @@ impl StateMachineStore {
     /// Returns the index of the last applied entry, and the fingerprint of the state at that index.
     /// Equal states have equal fingerprints.
     pub(crate) fn fingerprint(&self) -> (u64, (u64, u64)) {
-        let held = self.held();
-        (held.applied.map_or(0, |id| id.index), held.state.snapshot().fingerprint())
+        let mut held = self.held();
+        (held.applied.map_or(0, |id| id.index), held.state.current().fingerprint())
     }
 
-    /// Returns the index of the last applied entry, and the number of values.
+    /// Returns the index of the last applied entry, and the number of values at the last write-back.
     pub(crate) fn size(&self) -> (u64, usize) {
         let held = self.held();
-        (held.applied.map_or(0, |id| id.index), held.state.snapshot().len())
+        (held.applied.map_or(0, |id| id.index), held.state.lazy().len())
     }
 
     /// Returns the number of segments in the archive.
     pub(crate) fn archived(&self) -> usize {
-        self.held().state.snapshot().archive().len()
+        self.held().state.lazy().archive().len()
     }
 
     /// Returns the number of segments that are still in memory, because no snapshot refers to them
     /// yet.
     pub(crate) fn unsaved(&self) -> usize {
-        self.held().state.snapshot().archive().unsaved().count()
+        self.held().state.lazy().archive().unsaved().count()
     }
 
     /// Returns the feature level at which the last command was applied.
     pub(crate) fn level(&self) -> Level {
-        self.held().state.snapshot().level()
+        self.held().state.lazy().level()
     }
 
     /// Returns the unsupported feature level that stopped this replica, if any. Nothing was applied

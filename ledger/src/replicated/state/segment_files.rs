@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use proto::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tokio::sync::oneshot;
 
 const SEGMENT: &[u8] = b"h";
 const INDEXED: &[u8] = b"i";
@@ -134,10 +135,19 @@ impl Segments {
         if self.shelf.lock().get(&group).and_then(|all| all.get(&id)) == Some(&segment) {
             return Ok(());
         }
-        self.journal.put(segment_key(group, id), bytes.clone()).await?;
-        if id.track != Track::Events {
-            index(&*self.pages, group, id, &bytes)?;
-        }
+        let mut batch = Batch::default();
+        batch.put(segment_key(group, id), bytes.clone());
+        let (pages, (done, indexed)) = (Arc::clone(&self.pages), oneshot::channel());
+        // The writer's thread fills the index. It takes milliseconds, and consensus must not wait.
+        let then_index = move |written: Result<(), JournalFailed>| {
+            let result = written.map_err(SegmentError::from).and_then(|()| match id.track {
+                Track::Events => Ok(()),
+                Track::Records | Track::Temporary => index(&*pages, group, id, &bytes),
+            });
+            let _caller_gone = done.send(result);
+        };
+        self.journal.write(batch, Box::new(then_index)).await;
+        indexed.await.map_err(|_| JournalFailed)??;
         self.shelf.lock().entry(group).or_default().insert(id, segment);
         Ok(())
     }

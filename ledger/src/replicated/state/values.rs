@@ -59,13 +59,26 @@ pub(crate) type SegmentList = RedBlackTreeMapSync<SegmentId, Segment>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Piece {
     /// A key and its value.
-    Value(Vec<u8>, Vec<u8>),
+    Value(#[serde(with = "whole")] Vec<u8>, #[serde(with = "whole")] Vec<u8>),
     /// A position in the event log, the time of the command, and the event.
-    Event(u64, u32, WallMs, Vec<u8>),
+    Event(u64, u32, WallMs, #[serde(with = "whole")] Vec<u8>),
     /// A record of the archive.
-    Record(Vec<u8>, Vec<u8>),
+    Record(#[serde(with = "whole")] Vec<u8>, #[serde(with = "whole")] Vec<u8>),
     /// A reference to a segment, if the snapshot has too many for its header.
     Segment(SegmentId, Segment),
+}
+
+/// Copies a list of bytes at once. Serde would visit each byte, for the same encoding.
+mod whole {
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_bytes(bytes)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
+        bytes::Bytes::deserialize(from).map(Vec::from)
+    }
 }
 
 impl Piece {

@@ -59,6 +59,8 @@ struct Memory {
     elections: BTreeMap<GroupId, u64>,
     /// The index up to which a group's log was last purged.
     purged: BTreeMap<GroupId, u64>,
+    /// When the applied entries of all replicas were last counted, and their number.
+    counted: Option<(MonoMs, u64)>,
 }
 
 impl Memory {
@@ -81,6 +83,7 @@ impl Replicated {
         for beat in 0u64.. {
             ticks.tick().await;
             let all = self.local_replicas();
+            self.set_pace(&all, &mut memory);
             let leading: Vec<&Arc<LocalReplica>> =
                 all.iter().filter(|here| here.replica.role().leads).collect();
             let mut without_quorum = BTreeSet::new();
@@ -131,6 +134,15 @@ impl Replicated {
         }
     }
 
+    /// Adapts the node's pace to the entries since the last heartbeat.
+    fn set_pace(&self, all: &[Arc<LocalReplica>], memory: &mut Memory) {
+        let now = self.0.clock.mono();
+        let applied: u64 = all.iter().map(|here| here.replica.store().size().0).sum();
+        if let Some((then, before)) = memory.counted.replace((now, applied)) {
+            self.0.settings.pace.count(applied.saturating_sub(before), now.since(then));
+        }
+    }
+
     /// Hands all groups that this node leads over to other voters, so that its stop causes no
     /// elections. Returns once each has another leader, or has no voter that could take it. The
     /// caller sets the time limit. From now on this node starts no election.
@@ -162,6 +174,12 @@ impl Replicated {
     /// on the node's place in the plan, so that two nodes rarely start at once. It also has a
     /// random part, so that it does not depend on the plan alone.
     async fn stand_if_unled(&self, here: &LocalReplica, memory: &mut Memory) {
+        let now = self.0.clock.mono();
+        let unled_ms = now.since(MonoMs(here.heard_at.load(Ordering::Relaxed)));
+        let (least, most) = self.0.settings.timers.election_ms;
+        if unled_ms < least {
+            return;
+        }
         let group = here.replica.group;
         let known = self.0.known();
         let nodes = known.plan.get(&group).map_or(&[][..], Vec::as_slice);
@@ -171,11 +189,8 @@ impl Replicated {
         let requested = memory.elections.entry(group).or_default();
         let chance =
             frozen_hash(&codec::encode(&(self.0.settings.seed, group, *requested))) % 1_000;
-        let (least, most) = self.0.settings.timers.election_ms;
         let timeout = least + (most - least) * (place * 1_000 + chance) / (places * 1_000);
-        let now = self.0.clock.mono();
-        let heard = MonoMs(here.heard_at.load(Ordering::Relaxed));
-        if now.since(heard) >= timeout && here.may_stand(self.0.me()) && !self.has_resigned() {
+        if unled_ms >= timeout && here.may_stand(self.0.me()) && !self.has_resigned() {
             *requested += 1;
             here.heard_at.store(now.0, Ordering::Relaxed);
             here.replica.stand_for_election().await;
@@ -190,6 +205,9 @@ impl Replicated {
         let least = self.0.settings.retention.snapshot_entries;
         let written = values + here.replica.store().archived();
         let enough = least.max(written as u64 / VALUES_PER_ENTRY);
+        // Logs grow evenly. Without jitter, all replicas of all groups would write at the same moment.
+        let jitter = frozen_hash(&codec::encode(&(self.0.settings.seed, group, covered)));
+        let enough = enough - jitter % (enough / 2).max(1);
         let requested = memory.requested.entry(group).or_default();
         let full = here.replica.store().unsaved() > UNSAVED_MAX && applied > *requested;
         if full || applied >= covered.max(*requested) + enough {
@@ -208,9 +226,9 @@ impl Replicated {
     fn has_lost_quorum(&self, here: &LocalReplica, memory: &mut Memory) -> bool {
         let now = self.0.clock.mono();
         let since = *memory.leads_since.entry(here.replica.group).or_insert(now);
-        let alone = here.replica.members().voters.iter().all(|voter| *voter == self.0.me());
+        let is_alone = || here.replica.members().voters.iter().all(|voter| *voter == self.0.me());
         let unconfirmed = here.replica.unconfirmed_ms().unwrap_or_else(|| now.since(since));
-        !alone && unconfirmed > self.0.settings.timers.quorum_timeout_ms()
+        unconfirmed > self.0.settings.timers.quorum_timeout_ms() && !is_alone()
     }
 
     /// Publishes whether this node leads the group. A leader without quorum stops to act as one

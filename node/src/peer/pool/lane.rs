@@ -1,5 +1,6 @@
 //! The purposes of connections, and the limits and timeouts that follow from them.
 
+use crate::peer::handshake::Priority;
 use std::time::Duration;
 
 /// The purpose of a connection.
@@ -41,6 +42,15 @@ impl Lane {
             Self::Consensus => "consensus",
             Self::Snapshots => "snapshots",
             Self::Incidents => "incidents",
+        }
+    }
+
+    /// Returns which threads serve this lane.
+    pub(super) const fn priority(self) -> Priority {
+        match self {
+            Self::Calls => Priority::Normal,
+            Self::Consensus | Self::Snapshots => Priority::Urgent,
+            Self::Incidents => Priority::Emergency,
         }
     }
 

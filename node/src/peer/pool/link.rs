@@ -252,7 +252,8 @@ impl Connector {
         lane: Lane,
     ) -> Result<(Arc<Connection>, impl Future<Output = ()> + use<>), HelloError> {
         let mut stream = self.net.connect(at).await?;
-        let keys = handshake::dial(&mut stream, &self.me, member, &self.rng).await?;
+        let keys =
+            handshake::dial(&mut stream, &self.me, (member, lane.priority()), &self.rng).await?;
         let mut config = tarpc::client::Config::default();
         config.max_in_flight_requests = lane.in_flight_max();
         let opened = PeerClient::new(config, transport(Private::new(stream, &keys)));

@@ -110,6 +110,15 @@ impl StreamState for BookingStream {
         vec![self.question()]
     }
 
+    /// The records that were sent may be newer than the last event. They must never go back.
+    fn needs_leader(&self, response: &Followed) -> bool {
+        let age = |(booking, trip): &Records| {
+            (booking.updated_at, trip.as_ref().map(|trip| trip.transitions.len()))
+        };
+        let sent = self.now.as_ref().map(age);
+        matches!(&response.now, Some(Now::Booking(now)) if Some(age(now)) < sent)
+    }
+
     fn apply_events(&mut self, question: &Following, response: Followed) -> (Vec<Down>, Next) {
         if question.after != self.after {
             return (Vec::new(), Next::Wait); // Another response to this query came first.

@@ -429,6 +429,15 @@ impl StreamState for DriverStream {
         self.begun && self.caught_up && self.waiting.is_empty() && !busy && !unshown
     }
 
+    /// An offer may have ended beyond a follower's log, and its rider may have the confirmation.
+    fn needs_leader(&self, response: &Followed) -> bool {
+        let is_unsent = |happened: &Happened| {
+            matches!(&happened.what, EventKind::OfferPut { offer } | EventKind::NextPut { offer }
+                if !self.shown.contains(&offer.id))
+        };
+        !self.caught_up || response.events.iter().any(is_unsent)
+    }
+
     fn apply_events(&mut self, question: &Following, response: Followed) -> (Vec<Told>, Next) {
         let requested = |shift: &Self| {
             shift.call_booking().map(|requests| {

@@ -1,7 +1,9 @@
 //! The table of open streams: the client of each, its next queries, and the messages that wait
 //! for its reader.
 
-use proto::rpc::{Followed, Following};
+use proto::Slot;
+use proto::record::Key;
+use proto::rpc::{Followed, Followee, Following};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use tokio::sync::mpsc;
@@ -14,7 +16,8 @@ pub(super) const QUEUE_MAX: usize = 256;
 /// connections behind that look alive for a minute. Beyond this limit, the oldest one is closed.
 pub(super) const EACH_MAX: usize = 8;
 
-/// An idle stream is polled once in this many turns. That finds events whose push was lost: a
+/// An idle stream is polled once in this many turns. That finds events whose push was lost, or
+/// that a stuck replica on this node lacks: a
 /// driver has fifteen seconds to answer an offer, and four turns take two.
 const REST_TURNS: u64 = 4;
 
@@ -29,6 +32,10 @@ pub(super) trait StreamState {
     /// Returns true if every expected event will also be pushed. Then the leaders are polled less
     /// often.
     fn rests(&self) -> bool {
+        false
+    }
+    /// Returns true if a response of a replica that lags would tell the client something wrong.
+    fn needs_leader(&self, _: &Followed) -> bool {
         false
     }
     /// Handles a response, which may come late or twice. Returns the messages to send, and how the
@@ -51,6 +58,16 @@ pub(super) enum Next {
 /// The number of a stream's client, and the stream's own number. Newer streams have greater ones.
 pub(super) type StreamId = (u64, u64);
 
+/// Returns the records whose events a query is about.
+fn subjects(of: Followee) -> impl Iterator<Item = Key> {
+    let (own, trip) = match of {
+        Followee::Booking { booking, trip } => (Key::Booking(booking), trip),
+        Followee::Former { booking, trip } => (Key::Booking(booking), Some(trip)),
+        Followee::Driver(driver) => (Key::Driver(driver), None),
+    };
+    [own].into_iter().chain(trip.map(Key::Trip))
+}
+
 struct Open<S: StreamState> {
     follower: S,
     queue: mpsc::Sender<S::Down>,
@@ -62,6 +79,10 @@ pub(super) struct Table<S: StreamState> {
     streams: BTreeMap<StreamId, Open<S>>,
     /// The streams to poll at once. Some may have been closed since.
     due: BTreeSet<StreamId>,
+    /// The records that each stream has asked about, with the turn in which it last did.
+    followed: BTreeMap<(Key, StreamId), u64>,
+    /// The latest turn.
+    turn: u64,
     last: u64,
     max: usize,
 }
@@ -69,7 +90,14 @@ pub(super) struct Table<S: StreamState> {
 impl<S: StreamState> Table<S> {
     /// Creates a table for at most `max` streams.
     pub(super) const fn new(max: usize) -> Self {
-        Self { streams: BTreeMap::new(), due: BTreeSet::new(), last: 0, max }
+        Self {
+            streams: BTreeMap::new(),
+            due: BTreeSet::new(),
+            followed: BTreeMap::new(),
+            turn: 0,
+            last: 0,
+            max,
+        }
     }
 
     /// Opens a stream, which is polled at once. Returns `None` if there are too many. Dropping the
@@ -107,26 +135,56 @@ impl<S: StreamState> Table<S> {
         self.streams.retain(|_, open| !open.queue.is_closed());
     }
 
-    /// Returns the next queries. In a turn, these are the queries of all streams except most of
-    /// the idle ones. Without a turn, they are those of streams that can't wait.
-    pub(super) fn questions(&mut self, turn: Option<u64>) -> Vec<(StreamId, Following)> {
-        let due = mem::take(&mut self.due);
-        let requested: Vec<_> = if let Some(turn) = turn {
-            self.sweep();
+    /// Returns the next queries. In a turn, these are the queries of all streams, except most of those
+    /// that are idle, or that a replica on this node will wake. Without a turn, they are those of
+    /// streams that can't wait.
+    pub(super) fn questions(
+        &mut self,
+        turn: Option<u64>,
+        has_replica: impl Fn(Slot) -> bool,
+    ) -> Vec<(StreamId, Following)> {
+        let mut due = mem::take(&mut self.due);
+        if let Some(turn) = turn {
+            self.turn = turn;
+            if turn.is_multiple_of(REST_TURNS) {
+                self.sweep();
+                self.followed.retain(|_, asked| *asked + REST_TURNS >= turn);
+            }
+            let is_woken =
+                |question: &Following| !question.confirm && has_replica(question.of.slot());
             let has_turn = |id: &StreamId, follower: &S| {
-                !follower.rests() || (id.1 + turn).is_multiple_of(REST_TURNS) || due.contains(id)
+                (id.1 + turn).is_multiple_of(REST_TURNS)
+                    || !follower.rests() && !follower.questions().iter().all(is_woken)
             };
-            self.streams.iter().filter(|(id, open)| has_turn(id, &open.follower)).collect()
-        } else {
-            let open = due.iter().filter_map(|id| self.streams.get_key_value(id));
-            open.filter(|(_, open)| !open.queue.is_closed()).collect()
-        };
-        let mut questions = Vec::new();
-        for (id, open) in requested {
-            questions
-                .extend(open.follower.questions().into_iter().map(|requested| (*id, requested)));
+            let polled = self.streams.iter().filter(|(id, open)| has_turn(id, &open.follower));
+            due.extend(polled.map(|(id, _)| *id));
+        }
+        due.into_iter().flat_map(|id| self.ask(id).into_iter().map(move |it| (id, it))).collect()
+    }
+
+    /// Returns the queries of a stream, and notes which records they are about.
+    fn ask(&mut self, id: StreamId) -> Vec<Following> {
+        let open = self.streams.get(&id).filter(|open| !open.queue.is_closed());
+        let questions = open.map(|open| open.follower.questions()).unwrap_or_default();
+        for subject in questions.iter().flat_map(|question| subjects(question.of)) {
+            self.followed.insert((subject, id), self.turn);
         }
         questions
+    }
+
+    /// Marks the streams that follow these records to be polled at once. Returns true if there are any.
+    pub(super) fn wake(&mut self, subjects: &[Key]) -> bool {
+        for subject in subjects {
+            let streams =
+                self.followed.range((*subject, (0, 0))..=(*subject, (u64::MAX, u64::MAX)));
+            self.due.extend(streams.map(|((_, id), _)| *id));
+        }
+        !self.due.is_empty()
+    }
+
+    /// See [`StreamState::needs_leader`].
+    pub(super) fn needs_leader(&self, id: StreamId, response: &Followed) -> bool {
+        self.streams.get(&id).is_some_and(|open| open.follower.needs_leader(response))
     }
 
     /// Marks a stream to be polled at once.
@@ -142,7 +200,11 @@ impl<S: StreamState> Table<S> {
         response: Followed,
     ) -> bool {
         let Some(open) = self.streams.get_mut(&id) else { return false };
+        let has_records = response.now.is_some();
         let (downs, next) = open.follower.apply_events(question, response);
+        if has_records {
+            self.ask(id); // a booking may have got its trip
+        }
         if next == Next::Hurry {
             self.hurry(id);
         }
@@ -253,14 +315,14 @@ mod tests {
     fn a_stream_is_due_when_it_opens_and_when_somebody_hurries_it() {
         let mut table = Table::new(2);
         let (number, news) = table.open(Echo(1)).unwrap();
-        assert_eq!(table.questions(None).len(), 1);
-        assert_eq!(table.questions(None).len(), 0);
-        assert_eq!(table.questions(Some(0)).len(), 1);
+        assert_eq!(table.questions(None, |_| false).len(), 1);
+        assert_eq!(table.questions(None, |_| false).len(), 0);
+        assert_eq!(table.questions(Some(0), |_| false).len(), 1);
         table.hurry(number);
-        assert_eq!(table.questions(None).len(), 1);
+        assert_eq!(table.questions(None, |_| false).len(), 1);
         table.hurry(number);
         drop(news);
-        assert_eq!(table.questions(None).len(), 0, "the stream is closed");
+        assert_eq!(table.questions(None, |_| false).len(), 0, "the stream is closed");
     }
 
     #[test]
@@ -298,5 +360,16 @@ mod tests {
         let open = |phone| table.open(Watched(phone, Rc::clone(&reads))).unwrap();
         let _news: Vec<_> = (1..).take(PHONES).map(open).collect();
         assert_eq!(reads.get(), PHONES);
+    }
+
+    #[test]
+    fn an_event_wakes_the_streams_that_follow_its_subject() {
+        let mut table = Table::new(1);
+        let _open = table.open(Echo(1)).unwrap();
+        table.questions(None, |_| true);
+        let subject = |n| [Key::Driver(DriverId::from_raw(n))];
+        assert!(!table.wake(&subject(2)));
+        assert!(table.wake(&subject(1)));
+        assert_eq!(table.questions(None, |_| true).len(), 1);
     }
 }

@@ -29,6 +29,5 @@ pub struct StoredResponse {
     pub body: u64,
     /// When the key got its first response.
     pub at: WallMs,
-    /// The response. `None` after it was moved to the archive.
-    pub outcome: Option<Outcome>,
+    pub outcome: Outcome,
 }

@@ -3,7 +3,7 @@
 use crate::code::{Code, Refusal};
 use crate::record::events::sink::Cursors;
 use crate::record::notifications::Contacts;
-use crate::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
+use crate::record::{Booking, Driver, Payment, Queue, Refunds, Rider, Trip};
 use serde::{Deserialize, Serialize};
 
 /// The state of the changed entity after a command.
@@ -13,9 +13,6 @@ pub enum Entity {
     Driver(Box<Driver>),
     Booking(Box<Booking>),
     Trip(Box<Trip>),
-    /// The idempotency key already has a response. The response was moved to the archive, under
-    /// this key.
-    Kept(Key),
     /// No entity.
     Nothing,
     /// The queue of a zone.

@@ -408,10 +408,13 @@ impl City {
         }
         let cluster = &self.cluster;
         let on = self.cluster.on();
-        // A node with a blank disk is missing for longer than a quiet run lasts.
+        // A node with a blank disk gets its replicas later than a quiet run ends. It must only have
+        // joined.
         let is_blank = self.plan.faults.iter().any(|due| matches!(due.fault, Fault::Blank(_)));
         if !(is_blank && self.workload == Workload::Quiet) {
             unrest.lacking = cluster.replicas().are_whole(&cluster.wanted(), &on).err();
+        } else if cluster.running().len() < self.plan.initial_nodes {
+            unrest.lacking = Some("the node with the blank disk has not joined yet".to_owned());
         }
         unrest.views = self.views().await.err();
         unrest

@@ -13,6 +13,7 @@ use parking_lot::MutexGuard;
 use proto::record::people::party;
 use serde_json::Value;
 use sim_harness::clients::addresses::NodeAddresses;
+use sim_harness::nodes::metrics::Counters;
 use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
@@ -240,6 +241,13 @@ impl Phone {
 /// Sends a GET request to one node, without a user and without retries. Returns status and body.
 pub async fn get_once(node: usize, path: &str) -> io::Result<(u16, Value)> {
     once(TRY_WITHIN, request(&Party::Nobody, http(node), ("GET", path, None), "")).await
+}
+
+/// Returns the metrics of one node.
+pub async fn metrics(node: usize) -> io::Result<Counters> {
+    let request = request(&Party::Nobody, http(node), ("GET", "/metrics", None), "");
+    let response = network::exchange(request).await.map_err(io::Error::other)?;
+    Ok(Counters::parse(&String::from_utf8_lossy(response.body())))
 }
 
 /// Sends a request to a node's listener for emergencies, without a user and without retries.

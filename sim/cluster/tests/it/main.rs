@@ -8,6 +8,7 @@
 //! * `RACES=1000 cargo t-sim --test it races` runs each race that often.
 //! * `SIM_TRACES=<dir> ...` writes traces that differ to that folder, for `diff`.
 
+mod budget;
 mod live_map;
 mod outside;
 mod races;

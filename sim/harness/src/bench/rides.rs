@@ -89,7 +89,7 @@ pub struct RidesArgs {
     #[arg(long, value_enum, default_value_t = Town::Even)]
     pub town: Town,
     /// Number of nodes.
-    #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u8).range(3..=7))]
+    #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u8).range(3..=15))]
     pub nodes: u8,
     /// Seed of all random choices: the positions of cars and riders, and the order of bookings.
     #[arg(long, default_value_t = 1, value_name = "N")]
@@ -179,6 +179,8 @@ pub struct Cost {
     pub syncs: f64,
     /// How often a thread of a node left its core.
     pub switches: f64,
+    /// Median duration of the calls that arrive, start and end a trip, in milliseconds.
+    pub step_ms: f64,
     /// Time in which nothing ran, in percent of all cores. Nodes batch more on a full machine, so
     /// the costs of two runs can only be compared at the same rate.
     pub idle_pct: f64,
@@ -204,7 +206,7 @@ pub struct Row {
     /// Time from a booking request to the first offer: the 95th percentile, in milliseconds. Counts
     /// requests from the beginning of the disturbance to 15 seconds after its end.
     pub offer_p95_ms: f64,
-    /// Duration of refusals because of overload in the worst second, in milliseconds.
+    /// Median duration of refusals because of overload, in milliseconds.
     pub refusal_ms: f64,
     /// Duration of tries that must be repeated for another reason, in the worst second, in
     /// milliseconds.
@@ -269,7 +271,7 @@ impl Report {
         let Self { nodes, cars, capacity_per_s, held_per_s, cost, .. } = self;
         let Self { cpu_without_cars_pct, cpu_without_rides_pct, .. } = self;
         let Cost { cpu_ms, client_cpu_ms, commands, reads, forwards, frames, .. } = cost;
-        let Cost { syncs, switches, idle_pct, .. } = cost;
+        let Cost { syncs, switches, step_ms, idle_pct, .. } = cost;
         format!(
             "{nodes} nodes, {cars} cars; capacity {capacity_per_s:.1} rides/s, disturbed at {held_per_s:.1}\n\
              the nodes use {cpu_without_cars_pct:.0} % of a core without cars, and \
@@ -277,7 +279,7 @@ impl Report {
              at {held_per_s:.1} rides/s the machine is {idle_pct:.0} % idle, and a ride costs {cpu_ms:.2} ms \
              of the nodes' CPU ({client_cpu_ms:.2} of the clients'),\n\
              {commands:.1} commands, {reads:.1} reads, {forwards:.1} forwarded requests, {frames:.1} ledger \
-             frames, {syncs:.1} syncs, {switches:.0} thread switches\n{}",
+             frames, {syncs:.1} syncs, {switches:.0} thread switches; a step of a trip takes {step_ms:.1} ms\n{}",
             table(header, rows)
         )
     }

@@ -61,7 +61,7 @@ pub struct Args {
     pub net: Net,
 
     /// Number of partitions of the durable state.
-    #[arg(long, default_value_t = 64, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    #[arg(long, default_value_t = 12, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub partitions: u16,
 
     /// Number of riders, who book repeatedly.

@@ -39,7 +39,7 @@ impl Count {
 /// and most runs never read them.
 const SAMPLES_MAX: usize = 1 << 16;
 
-/// Durations since they were last taken, in milliseconds.
+/// Durations since they were last taken, in milliseconds unless their name says otherwise.
 #[derive(Debug, Default)]
 pub struct Samples(Mutex<Vec<u64>>);
 
@@ -130,6 +130,8 @@ pub struct ClientCounters {
     pub offer_way: Samples,
     /// Time from a driver's accept to the response with the trip.
     pub decision_took: Samples,
+    /// Duration of the calls that arrive, start and end a trip, in microseconds.
+    pub step_took_us: Samples,
     /// Duration of tries that a node refused to execute, because of overload.
     pub refusal_took: Samples,
     /// Duration of other tries whose response said to retry. Most of them reached the
@@ -176,6 +178,7 @@ impl ClientCounters {
             pings_to: per_node(),
             offer_way: Samples::default(),
             decision_took: Samples::default(),
+            step_took_us: Samples::default(),
             refusal_took: Samples::default(),
             retry_took: Samples::default(),
             stable: AtomicBool::new(true),

@@ -403,6 +403,11 @@ impl History {
         self.ms(self.clock.mono())
     }
 
+    /// Returns the microseconds since some fixed time, to measure short durations.
+    pub(crate) fn precise_us(&self) -> u64 {
+        self.clock.precise_us()
+    }
+
     /// Converts a time of the process's clock to milliseconds of the run.
     pub fn ms(&self, at: MonoMs) -> u64 {
         at.since(self.began)

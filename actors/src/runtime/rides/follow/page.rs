@@ -1,18 +1,28 @@
-//! The pages of the logs that one request reads. All queries about one partition are served
-//! from the same pages of its log. One request reads at most [`READ_MAX`] events. Followers lag far
-//! behind when this node was overloaded, and their requests must not make that worse.
+//! Decoded pages of a partition's event log, in which events are found by their subject.
+//!
+//! Each replica has one page with its newest events, the *tail*. So an event is decoded once, however
+//! many streams follow the partition. A follower who lags behind the tail is served from pages that its
+//! request reads, at most [`READ_MAX`] events. Followers lag far behind when this node was overloaded,
+//! and their requests must not make that worse.
 
 use ledger::{Cursor, LoggedEvent, Refused};
 use proto::record::Key;
 use proto::record::events::event::{Event, EventKind};
 use proto::rpc::{Followee, Happened, Mark};
-use proto::{GroupId, WallMs, codec};
+use proto::{GroupId, TripId, WallMs, codec};
+use std::collections::{BTreeMap, VecDeque};
+use std::iter;
+use std::ops::Bound::{Excluded, Included};
 
 /// Maximum number of events in a page, of all bookings and drivers together.
 const PAGE_MAX: usize = 1_024;
 /// Maximum number of events that one request reads, of all partitions. It takes some milliseconds.
 /// Queries that get no response are sent again, and those before them then have less to read.
 const READ_MAX: usize = 4_096;
+/// The tail keeps events for this long, in milliseconds. An idle stream asks every two seconds.
+const TAIL_MS: u64 = 5_000;
+/// Maximum number of events in a tail, at about 300 bytes each.
+pub(super) const TAIL_MAX: usize = 8_192;
 /// Maximum number of events in one response. The next response contains the rest.
 const TOLD_MAX: usize = 64;
 
@@ -31,10 +41,69 @@ pub(super) struct Page {
     upto: Mark,
     /// The log may contain more than this page.
     full: bool,
-    events: Vec<(Mark, WallMs, Event)>,
+    /// The events of bookings, trips and drivers, by their subject.
+    events: BTreeMap<(Key, Mark), (WallMs, EventKind)>,
+    /// The keys of `events` in the order of the log.
+    order: VecDeque<(Key, Mark)>,
 }
 
 impl Page {
+    /// Creates a page without events, at a log position.
+    pub(super) const fn empty(after: Cursor) -> Self {
+        let upto = mark(after);
+        Self { after, upto, full: false, events: BTreeMap::new(), order: VecDeque::new() }
+    }
+
+    /// Returns the log position that this page reaches.
+    pub(super) const fn upto(&self) -> Cursor {
+        cursor(self.upto)
+    }
+
+    /// Returns true if this page begins at a log position or before it.
+    pub(super) fn begins_by(&self, after: Cursor) -> bool {
+        self.after <= after
+    }
+
+    /// Appends the events that follow this page in the log, and skips those that it has.
+    pub(super) fn extend(&mut self, logged: &[LoggedEvent]) {
+        let known = self.upto();
+        for logged in logged.iter().filter(|logged| logged.cursor > known) {
+            self.upto = mark(logged.cursor);
+            // An event that a newer build wrote is skipped.
+            if let Ok(Event { subject, what }) = codec::decode(&logged.event)
+                && matches!(subject, Key::Booking(_) | Key::Trip(_) | Key::Driver(_))
+            {
+                self.order.push_back((subject, self.upto));
+                self.events.insert((subject, self.upto), (logged.at, what));
+            }
+        }
+    }
+
+    /// Drops the events that are too old or too many for a tail.
+    pub(super) fn trim(&mut self) {
+        let time = |page: &Self, key: Option<&(Key, Mark)>| Some(page.events.get(key?)?.0);
+        let Some(newest) = time(self, self.order.back()) else { return };
+        while time(self, self.order.front())
+            .is_some_and(|at| newest.since(at) > TAIL_MS || self.order.len() > TAIL_MAX)
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.events.remove(&oldest);
+            self.after = cursor(oldest.1);
+        }
+    }
+
+    /// Returns the bookings, trips and drivers with events after a log position.
+    pub(super) fn subjects_after(&self, after: Cursor) -> impl Iterator<Item = Key> {
+        self.order.iter().rev().take_while(move |(_, at)| *at > mark(after)).map(|(id, _)| *id)
+    }
+
+    /// Returns the events of one record after a log position.
+    fn of(&self, key: Key, after: Mark) -> impl Iterator<Item = Happened> {
+        let own =
+            self.events.range((Excluded((key, after)), Included((key, after.max(self.upto)))));
+        own.map(|((_, mark), (at, what))| Happened { mark: *mark, at: *at, what: what.clone() })
+    }
+
     /// Reads `max` events after a log position, or all if the log has fewer. `read` queries the
     /// log, whose replies may have fewer events than requested. Only an empty reply is the end.
     pub(super) async fn load<F>(
@@ -59,14 +128,9 @@ impl Page {
 
     /// Decodes the events that were read for a request of `max` events.
     fn decode(after: Cursor, logged: &[LoggedEvent], max: usize) -> Self {
-        let upto = mark(logged.last().map_or(after, |last| last.cursor));
-        let read = |logged: &LoggedEvent| {
-            // An event that a newer build wrote is skipped.
-            let event = codec::decode(&logged.event).ok()?;
-            Some((mark(logged.cursor), logged.at, event))
-        };
-        let full = logged.len() >= max;
-        Self { after, upto, full, events: logged.iter().filter_map(read).collect() }
+        let mut page = Self { full: logged.len() >= max, ..Self::empty(after) };
+        page.extend(logged);
+        page
     }
 
     /// Returns true if this page contains the events right after a log position.
@@ -77,35 +141,33 @@ impl Page {
     /// Returns the events of one booking or driver after a log position, the position that they
     /// reach, and whether there may be more. The page contains the events of the whole partition.
     pub(super) fn told(&self, of: Followee, after: Cursor) -> (Vec<Happened>, Mark, bool) {
-        let (booking, mut trip) = match of {
-            Followee::Booking { booking, trip } => (Some(booking), trip),
-            Followee::Former { trip, .. } => (None, Some(trip)),
-            Followee::Driver(_) => (None, None),
+        let after = mark(after);
+        let (own, trip) = match of {
+            Followee::Booking { booking, trip } => (Key::Booking(booking), trip),
+            Followee::Former { trip, .. } => (Key::Trip(trip), None),
+            Followee::Driver(driver) => (Key::Driver(driver), None),
         };
+        // A booking includes the events of its trip, for as long as it has that trip.
+        let of_trip = |trip: Option<TripId>, after| {
+            trip.into_iter().flat_map(move |trip| self.of(Key::Trip(trip), after)).peekable()
+        };
+        let mut steps = of_trip(trip, after);
         let mut told = Vec::new();
-        let first = self.events.partition_point(|(at, ..)| *at <= mark(after));
-        for (mark, at, Event { subject, what }) in &self.events[first..] {
-            #[expect(clippy::wildcard_enum_match_arm, reason = "no other records are followed")]
-            let concerned = match *subject {
-                Key::Booking(id) => booking == Some(id),
-                Key::Trip(id) => trip == Some(id),
-                Key::Driver(id) => of == Followee::Driver(id),
-                _ => false,
-            };
-            if !concerned {
-                continue;
-            }
-            if let EventKind::BookingAssigned { trip: created, .. }
-            | EventKind::BookingReassigned { trip: created, .. } = what
+        for happened in self.of(own, after) {
+            told.extend(iter::from_fn(|| steps.next_if(|step| step.mark < happened.mark)));
+            if let EventKind::BookingAssigned { trip, .. }
+            | EventKind::BookingReassigned { trip, .. } = happened.what
             {
-                trip = Some(*created);
+                steps = of_trip(Some(trip), happened.mark);
             }
-            told.push(Happened { mark: *mark, at: *at, what: what.clone() });
-            if told.len() == TOLD_MAX {
-                return (told, *mark, self.full || *mark != self.upto);
-            }
+            told.push(happened);
         }
-        (told, self.upto, self.full)
+        told.extend(steps);
+        told.truncate(TOLD_MAX);
+        match told.get(TOLD_MAX - 1).map(|last| last.mark) {
+            Some(upto) => (told, upto, self.full || upto != self.upto),
+            None => (told, self.upto.max(after), self.full),
+        }
     }
 }
 
@@ -146,7 +208,7 @@ mod tests {
     use super::*;
     use futures_util::FutureExt;
     use proto::record::{DriverStatus, Initiator, TripState};
-    use proto::{BookingId, DriverId, Slot, TripId};
+    use proto::{BookingId, DriverId, Slot};
     use std::future::ready;
 
     const START: Cursor = Cursor { index: 0, n: 0 };
@@ -258,5 +320,23 @@ mod tests {
             reading.turn(here, page(events(room)));
         }
         assert_eq!(reading.left, 0);
+    }
+
+    #[test]
+    fn a_tail_has_each_event_once_and_says_where_it_begins() {
+        let dee = DriverId::from_raw(9);
+        let mut log = logged(vec![(Key::Driver(dee), EventKind::Registered); 4]);
+        log[2].at = WallMs(6);
+        log[3].at = WallMs(6 + TAIL_MS);
+        let mut tail = Page::empty(START);
+        tail.extend(&log[..3]);
+        tail.extend(&log[1..]);
+        assert_eq!(places(tail.told(Followee::Driver(dee), START)), [1, 2, 3, 4]);
+        assert_eq!(tail.subjects_after(log[2].cursor).collect::<Vec<_>>(), [Key::Driver(dee)]);
+        tail.trim();
+        assert_eq!([0, 1].map(|n| tail.begins_by(log[n].cursor)), [false, true]);
+        assert_eq!(places(tail.told(Followee::Driver(dee), log[1].cursor)), [3, 4]);
+        let later = Cursor { index: 9, n: u32::MAX };
+        assert_eq!(tail.told(Followee::Driver(dee), later).1, mark(later), "no position goes back");
     }
 }

@@ -25,6 +25,7 @@ impl StoreBuilder<Types, GroupLog, StateMachineStore> for OnMemory {
         let group = GroupId(1);
         let pages = Arc::new(crate::MemoryPages::default());
         let means = StoreDeps {
+            applied: tokio::sync::watch::Sender::new(()),
             segments: Segments::new(shelf.clone(), pages, BTreeMap::new()),
             snapshots: Snapshots::new(shelf, BTreeMap::new()),
             new_machine: Arc::new(Toy::boxed),
@@ -55,10 +56,10 @@ async fn what_a_newer_build_stamped_is_neither_applied_nor_installed() {
     };
     let id = LogId::new_term_index(1, 1);
     let ((), _, store) = OnMemory.build().await.unwrap();
-    StateMachineStore::apply(&store, &Entry::new_normal(id, stamped(1))).unwrap();
+    StateMachineStore::apply(&store, &Entry::new_normal(id, stamped(1)), true).unwrap();
     let before = store.fingerprint();
     let next = LogId::new_term_index(1, 2);
-    let refused = StateMachineStore::apply(&store, &Entry::new_normal(next, stamped(2)));
+    let refused = StateMachineStore::apply(&store, &Entry::new_normal(next, stamped(2)), true);
     assert_eq!(refused, Err(TooOld { agreed: Level(2), knows: Level(1) }));
     assert_eq!((store.unknown(), store.fingerprint()), (Some(Level(2)), before));
 

@@ -556,3 +556,15 @@ fn a_cursor_that_names_anothers_booking_tells_nothing_of_it() {
     phone.catch_up(&world);
     assert_eq!(phone.seen, []);
 }
+
+/// The rider may have the confirmation of a cancellation that the follower has not applied yet.
+#[test]
+fn only_a_leader_can_tell_of_an_offer_that_was_not_pushed() {
+    let mut world = world(Vec::new());
+    let mut phone = begun(&world);
+    world.happened = moments(1, Fate::Ridden(STEPS))[..2].to_vec();
+    let response = world.respond(&phone.shift.questions()[0], 64);
+    assert!(phone.shift.needs_leader(&response));
+    phone.shift.pushed(Push::Offer(offer(1)));
+    assert!(!phone.shift.needs_leader(&response));
+}

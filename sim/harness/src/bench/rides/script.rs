@@ -8,6 +8,7 @@ use super::{CARS_PER_RIDE_PER_S, Cost, Report, RidesArgs, Row};
 use crate::demo::Failure;
 use crate::random::SeededRng;
 use crate::report::progress::say;
+use crate::stats::Spread;
 use std::ops::Range;
 use std::process::Command;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use tokio::time::sleep;
 pub enum Disturbance {
     /// Nothing; the capacity and the cost of a ride are still measured
     None,
-    /// Three times the riders for 10 s
+    /// Ten times the riders for 10 s
     Burst,
     /// The clients' process is paused for 3 s
     Freeze,
@@ -50,7 +51,7 @@ const DRAIN: Duration = Duration::from_secs(60);
 const IDLE: Duration = Duration::from_secs(2);
 
 const BURST: Duration = Duration::from_secs(10);
-const BURST_TIMES: f64 = 3.0;
+const BURST_TIMES: f64 = 10.0;
 const FREEZE_S: u32 = 3;
 const AWAY: Duration = Duration::from_secs(5);
 const DOUBLE: Duration = Duration::from_secs(60);
@@ -262,6 +263,11 @@ fn mean(seconds: &[Second], when: &Range<u64>, of: fn(&Second) -> f64) -> f64 {
     within(seconds, when).map(of).sum::<f64>() / within(seconds, when).count().max(1) as f64
 }
 
+/// Returns the median of a figure, over the seconds of a period in which it is not 0.
+fn median(seconds: &[Second], when: &Range<u64>, of: fn(&Second) -> f64) -> f64 {
+    Spread::of(within(seconds, when).map(of).filter(|figure| *figure > 0.0).collect()).p50
+}
+
 /// Returns the figures that tell why a rate did not hold. With idle time and many failed claims, the
 /// riders lack cars. Without idle time, the machine is full.
 fn why_not(seconds: &[Second], when: &Range<u64>) -> String {
@@ -292,6 +298,7 @@ fn cost(seconds: &[Second], when: &Range<u64>) -> Cost {
         frames: sum(|second| second.frames) / rides,
         syncs: sum(|second| second.syncs) / rides,
         switches: sum(|second| second.switches) / rides,
+        step_ms: median(seconds, when, |second| second.step_median_ms),
         idle_pct: mean(seconds, when, |second| second.idle_pct),
     }
 }
@@ -326,7 +333,7 @@ fn row(
         worst_per_s,
         kept_pct: 100.0 * worst_per_s / before_per_s.max(f64::MIN_POSITIVE),
         offer_p95_ms: log.offers_of(&met).p95,
-        refusal_ms: within(seconds, &met).map(|one| one.refusal_ms).fold(0.0, f64::max),
+        refusal_ms: median(seconds, &met, |second| second.refusal_median_ms),
         retry_ms: within(seconds, &met).map(|one| one.retry_ms).fold(0.0, f64::max),
         stolen_pct: stolen.fold(0.0, f64::max),
     }

@@ -51,6 +51,10 @@ pub struct Second {
     /// CPU time that other machines on the same hardware took from this one, in percent of all
     /// cores.
     pub stolen_pct: f64,
+    /// Median duration of the calls that arrive, start and end a trip, in milliseconds.
+    pub step_median_ms: f64,
+    /// Median duration of the tries that were refused because of overload, in milliseconds.
+    pub refusal_median_ms: f64,
     /// Time in which nothing ran, in percent of all cores.
     pub idle_pct: f64,
     /// Memory of the largest node, in MiB.
@@ -100,8 +104,8 @@ pub(super) struct Watch<'a> {
     pub(super) seconds: Mutex<Vec<Second>>,
 }
 
-fn p95(samples: &Samples) -> f64 {
-    Spread::of(samples.take().into_iter().map(|ms| ms as f64).collect()).p95
+fn spread(samples: &Samples) -> Spread {
+    Spread::of(samples.take().into_iter().map(|duration| duration as f64).collect())
 }
 
 impl Watch<'_> {
@@ -175,16 +179,19 @@ impl Watch<'_> {
             let more = count - before.tries.get(outcome).unwrap_or(&0);
             (more > 0).then(|| (outcome.clone(), more))
         });
+        let refusals = spread(&self.counters.refusal_took);
         Second {
             at_ms: now.at_ms,
             wanted_per_s: self.rate.get(),
             requested: now.requested - before.requested,
             offers: now.offers - before.offers,
             assigned: now.assigned - before.assigned,
-            offer_way_ms: p95(&self.counters.offer_way),
-            decision_ms: p95(&self.counters.decision_took),
-            refusal_ms: p95(&self.counters.refusal_took),
-            retry_ms: p95(&self.counters.retry_took),
+            offer_way_ms: spread(&self.counters.offer_way).p95,
+            decision_ms: spread(&self.counters.decision_took).p95,
+            refusal_ms: refusals.p95,
+            retry_ms: spread(&self.counters.retry_took).p95,
+            step_median_ms: spread(&self.counters.step_took_us).p50 / 1_000.0,
+            refusal_median_ms: refusals.p50,
             tries: tries.collect(),
             cpu_pct: cpu.collect(),
             client_cpu_pct: pct(now.client_cpu_us.saturating_sub(before.client_cpu_us)),

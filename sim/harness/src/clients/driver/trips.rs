@@ -184,8 +184,10 @@ async fn step(
     let name = call.name();
     let sent_ms = context.history.now_ms();
     context.history.note(Operation::StepRequested { trip, driver, step });
+    let sent_us = context.history.precise_us();
     match context.client.send(call, rng).await {
         Ok(now) => {
+            context.counters.step_took_us.add(context.history.precise_us().saturating_sub(sent_us));
             context.history.note(Operation::Shown(Shown::trip(sent_ms, trip, &(&now).into())));
             context.history.note(Operation::StepAcked { trip, driver, step });
             me.copies.expire();

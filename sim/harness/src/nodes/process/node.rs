@@ -82,6 +82,7 @@ impl Node {
             ClusterError::Prepare { what, source }
         })?;
         let Place { http, peer, advertised, edge, sos, .. } = &self.place;
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
         command
             .arg("node")
             .args(&self.own_flags)
@@ -98,6 +99,8 @@ impl Node {
             .env("HANSOM_SOS", sos.to_string())
             // No cluster has used these addresses before. A flag can override this variable.
             .env("HANSOM_BOOTSTRAP_WAIT_MS", "0")
+            // The nodes share this machine.
+            .env("HANSOM_THREADS", (cores / plan.nodes.max(1)).max(1).to_string())
             .stdin(Stdio::null())
             .stdout(out)
             .stderr(err);

@@ -1,0 +1,108 @@
+//! The threads of a node.
+//!
+//! | name | number | work |
+//! |---|---|---|
+//! | `work` | `--threads` | clients, calls of peers, and the actors |
+//! | `urgent` | 1 | consensus and gossip, which other nodes wait for |
+//! | `sos` | 2 | emergencies |
+//!
+//! With one task queue for everything, a burst of searches causes elections, and these cause another
+//! burst. `work` and `urgent` follow the ledger's [`Pace`]. Emergencies never wait for it.
+
+use crate::clock::SystemClock;
+use ledger::Pace;
+use proto::units::Clock;
+use std::num::NonZeroUsize;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use std::{io, panic};
+use tokio::runtime::{Builder, Handle, Runtime};
+
+/// How many local tasks a thread runs before it takes one that another thread has woken, such as a
+/// stored command. By default such a task waits for 31 local tasks.
+const OWN_TASKS: u32 = 2;
+
+/// Starts a runtime with a thread for each core, and without a pace.
+pub fn threads(name: &str) -> io::Result<Runtime> {
+    builder(name).build()
+}
+
+fn builder(name: &str) -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder.thread_name(name).global_queue_interval(OWN_TASKS).enable_all();
+    builder
+}
+
+/// Starts threads that work in rounds while there is a pace. A thread that has nothing more to do
+/// sleeps until the next round is due. Nothing wakes it meanwhile, so other threads need no system call
+/// to give it work. Then one `epoll_wait` collects all sockets that have become ready.
+pub(super) fn paced(name: &str, count: NonZeroUsize, pace: Pace) -> io::Result<Runtime> {
+    let clock = SystemClock::new();
+    let round_began_us = AtomicU64::new(0);
+    let wait_for_next_round = move || {
+        let interval = pace.interval();
+        if interval.is_zero() {
+            return;
+        }
+        let lasted_us = clock.precise_us().saturating_sub(round_began_us.load(Ordering::Relaxed));
+        std::thread::sleep(interval.saturating_sub(Duration::from_micros(lasted_us)));
+        round_began_us.store(clock.precise_us(), Ordering::Relaxed);
+        // A thread that finds tasks waiting does not look at its sockets, unless a task yields.
+        tokio::spawn(tokio::task::yield_now());
+    };
+    let mut builder = builder(name);
+    // First in, first out: the task that writes to a peer then finds the messages of the whole round.
+    builder.disable_lifo_slot();
+    builder.worker_threads(count.get()).on_thread_park(wait_for_next_round).build()
+}
+
+/// The threads for urgent work.
+#[derive(Debug)]
+pub struct PriorityThreads {
+    runtime: Option<Runtime>,
+    pub(super) pace: Pace,
+}
+
+impl PriorityThreads {
+    /// Starts a separate thread. The operating system shares the cores evenly, so that a thread
+    /// which is rarely busy gets one soon.
+    pub fn own(pace: Pace) -> io::Result<Self> {
+        Ok(Self { runtime: Some(paced("urgent", NonZeroUsize::MIN, pace.clone())?), pace })
+    }
+
+    /// Runs urgent work on the caller's runtime, because a simulation has one thread. Only the log
+    /// follows the pace there.
+    pub fn shared() -> Self {
+        Self { runtime: None, pace: Pace::up_to(Pace::USUAL_MAX_MS) }
+    }
+
+    /// Starts further threads without a pace, for work that must not wait for these. A simulation
+    /// still has one.
+    pub(super) fn apart(&self, name: &str, count: usize) -> io::Result<Self> {
+        let start = |_| builder(name).worker_threads(count).build();
+        Ok(Self { runtime: self.runtime.as_ref().map(start).transpose()?, pace: Pace::default() })
+    }
+
+    /// Returns the handle of the runtime for urgent work.
+    pub(super) fn handle(&self) -> Handle {
+        self.runtime.as_ref().map_or_else(Handle::current, |runtime| runtime.handle().clone())
+    }
+
+    /// Runs a future on these threads. Tasks that it spawns stay there.
+    pub(super) async fn run<F>(&self, work: F) -> F::Output
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        let Some(runtime) = &self.runtime else { return work.await };
+        let done = runtime.spawn(work).await;
+        done.unwrap_or_else(|died| panic::resume_unwind(died.into_panic()))
+    }
+}
+
+impl Drop for PriorityThreads {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}

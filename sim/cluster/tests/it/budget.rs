@@ -1,0 +1,124 @@
+//! The budget of a plain ride: the log entries, messages between nodes and syncs that it causes.
+//!
+//! These counts decide how many rides a core carries, and a simulation counts them exactly. If a change
+//! needs more, raise the limit in the same commit and say why. If it needs fewer, lower it.
+//!
+//! The rides run one after the other, so nothing is batched. A busy cluster needs far fewer frames and
+//! syncs for each ride; `hansom bench rides` counts those.
+
+use serde_json::{Value, json};
+use sim_cluster::clients::phone::{Lines, Party, Phone, Rules, metrics};
+use sim_cluster::clients::{now_ms, open, settled, text};
+use sim_cluster::random::SeededRng;
+use sim_cluster::run::visit;
+use sim_harness::nodes::metrics::Counters;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// The limit of each counter for one ride, over all three nodes, beyond what they count at rest.
+const BUDGET: [(&str, f64); 5] = [
+    ("hansom_ledger_commands_total", 11.5),
+    ("hansom_ledger_reads_total", 1.5),
+    ("hansom_forwards_total", 10.5),
+    ("hansom_ledger_frames_total", 26.0),
+    ("hansom_journal_syncs_total", 34.5),
+];
+const RIDES: u32 = 20;
+/// Each ride gets this time, and so does each of as many periods of rest.
+const RIDE_TIME: Duration = Duration::from_secs(2);
+/// The driver looks for the offer once, after this time.
+const OFFERED_WITHIN: Duration = Duration::from_millis(600);
+const LONGEST: Duration = Duration::from_secs(200);
+
+struct People {
+    rider: Phone,
+    driver: Phone,
+    path: String,
+}
+
+impl People {
+    async fn register(lines: &Rc<Lines>) -> Self {
+        let phone = |name| Phone::new(Party::Nobody, SeededRng::of(1, name), Rc::clone(lines));
+        let (mut rider, mut driver) = (phone("ada"), phone("dee"));
+        let ada = settled("registering", rider.post("/v1/riders", json!({ "name": "ada" })).await);
+        rider.sign_in(Party::Rider(text(&ada, "rider_id")));
+        let dee = json!({ "name": "dee", "vehicle": { "type": "SEDAN" }, "kyc_verified": true });
+        let id = text(&settled("registering", driver.post("/v1/drivers", dee).await), "driver_id");
+        driver.sign_in(Party::Driver(id.clone()));
+        let path = format!("/v1/drivers/{id}");
+        settled("going online", driver.post(&format!("{path}/online"), json!({})).await);
+        Self { rider, driver, path }
+    }
+
+    async fn post(&mut self, path: &str, body: Value) -> Value {
+        settled(path, self.driver.post(path, body).await)
+    }
+
+    async fn ping(&mut self) {
+        let fix = json!({ "lat": 40.75, "lng": -73.98, "ts": now_ms() });
+        self.post(&format!("{}/location", self.path), fix).await;
+    }
+
+    async fn ride(&mut self) {
+        let way = json!({
+            "pickup": { "lat": 40.75, "lng": -73.98 }, "destination": { "lat": 40.75, "lng": -73.97 },
+        });
+        settled("booking", self.rider.post("/v1/bookings", way).await);
+        sleep(OFFERED_WITHIN).await;
+        let offers = self.driver.get(&format!("{}/offers", self.path)).await;
+        let yes = json!({ "offer_id": settled("reading", offers)["offers"][0]["offer_id"] });
+        let trip = text(&self.post("/v1/trips/accept", yes).await, "trip_id");
+        for step in ["arrive", "start", "end"] {
+            self.post(&format!("/v1/trips/{trip}/{step}"), json!({})).await;
+        }
+    }
+
+    /// Returns by how much each counter grows in [`RIDES`] periods, with or without a ride in each.
+    async fn count(&mut self, with_rides: bool) -> [f64; BUDGET.len()] {
+        let before = counters().await;
+        for _ in 0..RIDES {
+            let period = sleep(RIDE_TIME);
+            self.ping().await;
+            if with_rides {
+                self.ride().await;
+            }
+            period.await;
+        }
+        let after = counters().await;
+        let total = |counters: &Counters, name| counters.sum(name).expect("nodes have this metric");
+        BUDGET.map(|(name, _)| total(&after, name) - total(&before, name))
+    }
+}
+
+async fn counters() -> Counters {
+    let mut all = Counters::default();
+    for node in 0..3 {
+        all.add(&metrics(node).await.expect("no node is down"));
+    }
+    all
+}
+
+#[test]
+fn a_plain_ride_stays_within_its_budget() {
+    visit(1, &[], LONGEST, || {
+        Box::pin(async move {
+            open(&[0, 1, 2]).await;
+            let mut people =
+                People::register(&Lines::to(vec![0, 1, 2], LONGEST, Rules::ToTheEnd)).await;
+            people.ping().await;
+            people.ride().await; // the first one starts actors and connections
+            sleep(RIDE_TIME).await;
+            let at_rest = people.count(false).await;
+            let with_rides = people.count(true).await;
+            let mut exceeded = Vec::new();
+            for (n, (name, limit)) in BUDGET.into_iter().enumerate() {
+                let each = (with_rides[n] - at_rest[n]) / f64::from(RIDES);
+                println!("{name}: {each:.2} for each ride, the limit is {limit}");
+                exceeded.extend((each > limit).then_some((name, each, limit)));
+            }
+            assert_eq!(exceeded, [], "a ride has become dearer");
+            Ok(())
+        })
+    });
+}
