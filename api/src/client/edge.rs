@@ -9,7 +9,7 @@
 //! frame, connect again, to this node or another, and send the newest positions.
 //!
 //! ```no_run
-//! use crate::client::edge::{EdgeClient, EdgeError};
+//! use api::client::edge::{EdgeClient, EdgeError};
 //! use proto::record::positions::cell::Ping;
 //!
 //! async fn pass_on(pings: &[Ping]) -> Result<u32, EdgeError> {
