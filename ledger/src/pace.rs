@@ -27,7 +27,7 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// The usual maximum, in milliseconds. A command waits for about three paces.
+    /// The usual maximum, in milliseconds. A command waits for four to five paces.
     pub const USUAL_MAX_MS: u8 = 20;
 
     /// Creates a pace that grows to `max_ms` milliseconds on a busy node.

@@ -13,7 +13,7 @@ pub struct Limits {
     pub threads: Option<u16>,
 
     /// Longest time for which a busy node lets work collect, in milliseconds, 0 to 30. A change takes
-    /// about three times as long. Less gives faster responses for more CPU. A quiet node never waits.
+    /// four to five times as long. Less gives faster responses for more CPU. A quiet node never waits.
     #[arg(long, env = "HANSOM_PACE_MAX_MS", default_value_t = ledger::Pace::USUAL_MAX_MS, value_name = "MS", value_parser = clap::value_parser!(u8).range(..=30))]
     pub pace_max_ms: u8,
 
