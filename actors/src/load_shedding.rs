@@ -3,7 +3,7 @@
 //!
 //! A node is overloaded if tasks that are ready wait long before they run. The measure is the mean
 //! of a window, because the queue grows and shrinks with every burst. The least urgent work is
-//! delayed first. The admitted share of each kind falls quickly and recovers slowly (Zhou et al.,
+//! delayed first. The admitted rate of each kind falls quickly and recovers slowly (Zhou et al.,
 //! "Overload control for scaling WeChat microservices", 2018).
 //!
 //! Repeated searches are delayed first. If that is not enough, new bookings are refused, so that
@@ -17,29 +17,33 @@ use proto::MonoMs;
 
 /// A node with a longer mean wait than this is overloaded, in microseconds. A search sends requests
 /// to other nodes, and gets its responses within a few such waits or not at all.
-const BEHIND_US: u64 = 40_000;
+const BEHIND_US: u64 = 20_000;
 /// With a longer mean wait than this, new rides get a driver too late, in microseconds. Finding a
-/// driver takes some eight waits.
-const FAR_BEHIND_US: u64 = 100_000;
+/// driver takes the claim window and some eight waits.
+const FAR_BEHIND_US: u64 = 50_000;
+/// A single window shows lasting overload if it takes this many milliseconds.
+const LASTING_MS: u64 = 600;
 /// Number of measurements in one window. It lasts a tenth of a second if nothing waits, and longer
 /// on an overloaded node.
 const WINDOW: u32 = 4;
-/// Share of the work that a node admits without overload, in percent.
-const ALL_PCT: u32 = 100;
-/// Minimum share that an overloaded node admits, in percent.
-const LEAST_PCT: u32 = 1;
-/// Increase of the share after each step without overload, in percentage points.
-const REGAIN_PCT: u32 = 2;
+/// Maximum rate of repeated searches, in thousandths per second. It suffices for 4,000 waiting bookings.
+const AGAIN_MOST: u64 = 2_000_000;
+/// The rate that an overloaded node still admits. It is no cause of overload, and suffices for 100.
+const AGAIN_LEAST: u64 = 50_000;
+/// Increase of that rate after each step without overload.
+const AGAIN_REGAINED: u64 = 10_000;
 /// Duration of one step, in milliseconds.
 const STEP_MS: u64 = 100;
-/// Maximum number of steps after one window. From all to the minimum it takes 14.
+/// Maximum number of steps after one window. From the maximum to the minimum it takes 13.
 const STEPS_MAX: u64 = 16;
 
 /// Time over which the rate of assignments is averaged, in milliseconds.
 const AVERAGED_MS: u64 = 3_000;
-/// Number of new bookings that a badly overloaded node admits for every hundred assignments. It is
-/// below 100, so that the queue becomes shorter.
+/// Number of new bookings that a node admits for every hundred assignments, if tasks wait for
+/// [`FAR_BEHIND_US`]. It is below 100, so that the queue becomes shorter. At twice the wait it is half.
 const ADMITTED_PCT: u64 = 90;
+/// The least of that number, however long tasks wait.
+const ADMITTED_LEAST_PCT: u64 = 30;
 /// Minimum number of admitted bookings, in thousandths of a booking per second. Five a second take
 /// a tenth of a core, so they are not what overloads a node. A node that has just started has no
 /// rate of assignments yet.
@@ -52,8 +56,8 @@ const LIFTED_TIMES: u64 = 4;
 /// How long unused admissions are saved, in milliseconds. Other nodes may hold back bookings for
 /// this long, and none of the admissions is lost.
 pub const SAVED_MS: u64 = 1_000;
-/// One booking in millionths. A thousandth per second, for one millisecond, is one of them.
-const BOOKING: u64 = 1_000_000;
+/// One admission in millionths. A thousandth per second, for one millisecond, is one of them.
+const TOKEN: u64 = 1_000_000;
 
 /// A refused client may retry after this multiple of the mean wait.
 const BACK_AFTER_WAITS: u64 = 10;
@@ -69,30 +73,24 @@ pub enum Work {
     New,
 }
 
-/// The admitted share of one kind of work.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Share {
-    pct: u32,
-    credit_pct: u32,
+/// A token bucket that holds the admissions of [`SAVED_MS`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Bucket {
+    /// The saved admissions, in millionths.
+    credit: u64,
+    /// When the credit was last raised.
+    credited_at: MonoMs,
 }
 
-impl Share {
-    const ALL: Self = Self { pct: ALL_PCT, credit_pct: 0 };
-
-    /// Lowers or raises the share by one step.
-    fn adapt(&mut self, behind: bool) {
-        self.pct = match behind {
-            true => (self.pct * 3 / 4).max(LEAST_PCT),
-            false => (self.pct + REGAIN_PCT).min(ALL_PCT),
-        };
-    }
-
-    /// Returns true for the admitted share of the calls, evenly distributed.
-    fn admits(&mut self) -> bool {
-        self.credit_pct += self.pct;
-        let may = self.credit_pct >= ALL_PCT;
+impl Bucket {
+    /// Returns true at most at `rate`, in thousandths per second.
+    fn admits(&mut self, now: MonoMs, rate: u64) -> bool {
+        let saved_ms = now.since(self.credited_at).min(SAVED_MS);
+        self.credited_at = self.credited_at.max(now);
+        self.credit = (self.credit + rate * saved_ms).min((rate * SAVED_MS).max(TOKEN));
+        let may = self.credit >= TOKEN;
         if may {
-            self.credit_pct -= ALL_PCT;
+            self.credit -= TOKEN;
         }
         may
     }
@@ -107,23 +105,21 @@ struct Intake {
     rate: u64,
     /// Maximum rate of admitted bookings. `None` if there is no limit.
     limit: Option<u64>,
-    /// The saved admissions, in millionths of a booking.
-    credit: u64,
-    /// When the credit was last raised.
-    credited_at: MonoMs,
+    bucket: Bucket,
 }
 
 impl Intake {
     /// Ends a window of `lasted_ms`. It changes the average as much as one of `counted_ms`.
-    fn adapt(&mut self, behind: bool, lasted_ms: u64, counted_ms: u64) {
+    /// `admitted_pct` is the share of the assignments that is admitted, or `None` without overload.
+    fn adapt(&mut self, admitted_pct: Option<u64>, lasted_ms: u64, counted_ms: u64) {
         let counted_ms = counted_ms.clamp(1, AVERAGED_MS);
         let rate = self.assigned * 1_000_000 / lasted_ms.max(1);
         self.rate = (self.rate * (AVERAGED_MS - counted_ms) + rate * counted_ms) / AVERAGED_MS;
         self.assigned = 0;
-        self.limit = match self.limit {
-            _ if behind => Some((self.rate * ADMITTED_PCT / 100).max(ADMITTED_LEAST)),
-            None => None,
-            Some(limit) => {
+        self.limit = match (admitted_pct, self.limit) {
+            (Some(pct), _) => Some((self.rate * pct / 100).max(ADMITTED_LEAST)),
+            (None, None) => None,
+            (None, Some(limit)) => {
                 let limit = limit + limit * lasted_ms.min(GROWN_MS) / GROWN_MS + 1;
                 let lifted = self.rate.max(ADMITTED_LEAST) * LIFTED_TIMES;
                 (limit < lifted).then_some(limit)
@@ -132,15 +128,7 @@ impl Intake {
     }
 
     fn admits(&mut self, now: MonoMs) -> bool {
-        let Some(limit) = self.limit else { return true };
-        let saved_ms = now.since(self.credited_at).min(SAVED_MS);
-        self.credited_at = self.credited_at.max(now);
-        self.credit = (self.credit + limit * saved_ms).min((limit * SAVED_MS).max(BOOKING));
-        let may = self.credit >= BOOKING;
-        if may {
-            self.credit -= BOOKING;
-        }
-        may
+        self.limit.is_none_or(|limit| self.bucket.admits(now, limit))
     }
 }
 
@@ -156,7 +144,9 @@ pub struct Overload {
     measured: u32,
     /// Mean of the last complete window.
     mean_us: u64,
-    again: Share,
+    /// The admitted rate of repeated searches, in thousandths per second.
+    again_rate: u64,
+    again: Bucket,
     new: Intake,
 }
 
@@ -168,7 +158,8 @@ impl Default for Overload {
             longest_us: 0,
             measured: 0,
             mean_us: 0,
-            again: Share::ALL,
+            again_rate: AGAIN_MOST,
+            again: Bucket::default(),
             new: Intake::default(),
         }
     }
@@ -184,8 +175,9 @@ impl Overload {
     ///
     /// The next measurement begins after this one, so the windows of an overloaded node last many
     /// times as long as others. All rates are therefore per time, not per window. The longest wait
-    /// of a window does not count as time, because the whole machine may have paused. So only
-    /// lasting overload refuses new bookings.
+    /// of a window does not count as time, because the whole machine may have paused. New bookings
+    /// are refused only after a long window far behind, or after a second one. Few searches were
+    /// repeated in that, so they are not the cause.
     pub fn waited(&mut self, now: MonoMs, us: u64) {
         self.sum_us = self.sum_us.saturating_add(us);
         self.longest_us = self.longest_us.max(us);
@@ -193,6 +185,7 @@ impl Overload {
         if self.measured < WINDOW {
             return;
         }
+        let was_far_behind = self.is_behind();
         self.mean_us = self.sum_us / u64::from(WINDOW);
         let lasted_ms = now.since(self.began_at);
         let counted_ms = lasted_ms.saturating_sub(self.longest_us / 1_000);
@@ -200,11 +193,18 @@ impl Overload {
         self.sum_us = 0;
         self.longest_us = 0;
         self.measured = 0;
+        let is_far_behind = self.is_behind();
         for _ in 0..(counted_ms / STEP_MS).clamp(1, STEPS_MAX) {
-            self.again.adapt(self.mean_us > BEHIND_US);
+            self.again_rate = match self.mean_us {
+                _ if is_far_behind => AGAIN_LEAST,
+                us if us > BEHIND_US => (self.again_rate * 3 / 4).max(AGAIN_LEAST),
+                _ => (self.again_rate + AGAIN_REGAINED).min(AGAIN_MOST),
+            };
         }
-        let lasts = self.again.pct == LEAST_PCT;
-        self.new.adapt(lasts && self.mean_us > FAR_BEHIND_US, lasted_ms, counted_ms);
+        let lasts = was_far_behind || counted_ms >= LASTING_MS;
+        let admitted_pct = (lasts && is_far_behind)
+            .then(|| (ADMITTED_PCT * FAR_BEHIND_US / self.mean_us).max(ADMITTED_LEAST_PCT));
+        self.new.adapt(admitted_pct, lasted_ms, counted_ms);
     }
 
     /// Counts a booking that got its driver.
@@ -212,15 +212,15 @@ impl Overload {
         self.new.assigned += 1;
     }
 
-    /// Returns true if the mean wait of the last window was too long.
+    /// Returns true if the mean wait of the last window was far too long.
     pub const fn is_behind(&self) -> bool {
-        self.mean_us > BEHIND_US
+        self.mean_us > FAR_BEHIND_US
     }
 
     /// Returns true if work that can wait may run now.
     pub fn admits(&mut self, now: MonoMs, work: Work) -> bool {
         match work {
-            Work::Again => self.again.admits(),
+            Work::Again => self.again.admits(now, self.again_rate),
             Work::New => self.new.admits(now),
         }
     }
@@ -264,10 +264,11 @@ mod tests {
             (0..count * WINDOW).for_each(|_| self.wait(us));
         }
 
-        /// Returns how many of 200 repeated searches and of 200 new bookings are admitted.
-        fn admitted(&mut self) -> (usize, usize) {
-            let now = self.now;
-            let mut of = |work| (0..200).filter(|_| self.overload.admits(now, work)).count();
+        /// Returns how many of 3,000 repeated searches and as many new bookings would be admitted,
+        /// after a second without any.
+        fn admitted(&self) -> (usize, usize) {
+            let (now, mut overload) = (self.now.plus_ms(SAVED_MS), self.overload.clone());
+            let mut of = |work| (0..3_000).filter(|_| overload.admits(now, work)).count();
             (of(Work::Again), of(Work::New))
         }
 
@@ -298,7 +299,7 @@ mod tests {
     fn a_node_that_keeps_up_puts_nothing_off() {
         let mut node = Node::default();
         node.windows(50, BEHIND_US);
-        assert_eq!(node.admitted(), (200, 200));
+        assert_eq!(node.admitted(), (2_000, 3_000));
     }
 
     #[test]
@@ -307,32 +308,54 @@ mod tests {
         (1..WINDOW).for_each(|_| node.wait(0));
         node.wait(u64::from(WINDOW) * BEHIND_US + u64::from(WINDOW));
         assert_eq!(node.overload.mean_us(), BEHIND_US + 1);
-        assert_eq!(node.admitted(), (150, 200));
+        assert_eq!(node.admitted(), (1_500, 3_000));
         node.wait(3_000_000);
         (1..WINDOW).for_each(|_| node.wait(0));
-        assert_eq!(node.admitted(), (112, 200), "a pause of three seconds");
+        assert_eq!(node.admitted(), (50, 3_000), "a pause of three seconds");
         node.windows(50, FAR_BEHIND_US);
-        assert_eq!(node.admitted(), (2, 200));
-        node.windows(20, FAR_BEHIND_US + 1);
-        assert_eq!(node.admitted(), (2, 5), "no assignments: five a second are admitted");
-        node.windows(100, 0);
-        assert_eq!(node.admitted(), (200, 200));
+        assert_eq!(node.admitted(), (50, 3_000));
+        node.windows(2, FAR_BEHIND_US + 1);
+        assert_eq!(node.admitted(), (50, 5), "no assignments: five a second are admitted");
+        node.windows(200, 0);
+        assert_eq!(node.admitted(), (2_000, 3_000));
+    }
+
+    /// 7,000 bookings wait on a node that can repeat 600 searches a second. When a share of the
+    /// searches was admitted, its steps were too large, and the node refused nearly all new bookings.
+    #[test]
+    fn repeated_searches_of_thousands_of_waiting_bookings_refuse_no_new_one() {
+        let mut node = Node::default();
+        let (mut queued, mut searched, mut limited) = (0_u64, 0, 0);
+        while node.now < MonoMs(120_000) {
+            let from = node.now;
+            node.wait(queued * 1_000_000 / 600);
+            let times = (from.0..node.now.0).flat_map(|at| [MonoMs(at); 3]);
+            let admitted = times.filter(|at| node.overload.admits(*at, Work::Again)).count() as u64;
+            queued = (queued + admitted).saturating_sub(node.now.since(from) * 600 / 1_000);
+            if from >= MonoMs(60_000) {
+                searched += admitted;
+                limited += u32::from(node.overload.limits_bookings());
+            }
+        }
+        assert!(limited == 0 && searched > 60 * 300, "{limited} times, {searched} searches");
     }
 
     proptest! {
-        /// The admitted bookings depend on the rate of assignments, and not on how long tasks wait.
-        /// When each window counted as a tenth of a second, a node with waits of a second refused
-        /// no rider for a minute, and then admitted half of what it served.
+        /// The admitted bookings depend on the rate of assignments and on how long tasks wait, but not on
+        /// the length of a window. When each window counted as a tenth of a second, a node with waits
+        /// of a second refused no rider for a minute.
         #[test]
-        fn a_node_that_is_far_behind_admits_nearly_as_many_as_it_serves(wait_ms in 101u64..2_000) {
+        fn the_further_a_node_is_behind_the_fewer_it_admits(wait_ms in 51u64..2_000) {
             let mut node = Node::default();
             node.serve(30_000, 0);
             node.serve(10_000, wait_ms * 1_000);
             let (admitted, assigned) = node.serve(20_000, wait_ms * 1_000);
             let pct = 100 * admitted / assigned;
-            prop_assert!((85..=95).contains(&pct), "{admitted} of {assigned}");
+            // The minimum of five a second is half of this node's assignments.
+            let expected_pct = (90 * 50 / wait_ms).max(50);
+            prop_assert!(pct.abs_diff(expected_pct) <= 5, "{admitted} of {assigned}");
             // After the burst, all bookings are admitted again within seconds.
-            node.serve(8_000, 0);
+            node.serve(12_000, 0);
             let (admitted, assigned) = node.serve(2_000, 0);
             prop_assert_eq!(admitted, 2 * assigned);
         }

@@ -176,7 +176,8 @@ pub trait Ledger: Send + Sync + 'static {
     fn applied_until(&self, group: GroupId) -> Result<WallMs, Refused>;
 
     /// Returns a watch that changes when a replica on this node has applied commands. A follower does
-    /// so when the next append or heartbeat tells it of their commit: up to 75 ms after the leader.
+    /// so when the next append or heartbeat tells it of their commit: up to 75 ms after the leader, or
+    /// 150 ms on a busy node.
     fn applied(&self) -> watch::Receiver<()>;
 
     /// Returns a watch on the groups that this node leads. A ledger that has stopped leads none.

@@ -19,6 +19,7 @@ const ARROWS: &[(&str, &[&str], &[&str])] = &[
     ("samples", &["proto"], &[]),
     ("api", &["proto"], &["fuzz"]),
     ("connectors", &["actors", "api", "proto"], &["fuzz", "samples"]),
+    ("base2histogram", &[], &[]),
     ("membership", &["proto"], &["fuzz"]),
     ("ledger", &["membership", "proto"], &["fuzz"]),
     ("actors", &["ledger", "membership", "proto"], &["samples"]),

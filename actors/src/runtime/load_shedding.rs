@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// Interval between measurements.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
-/// With a shorter mean wait than this, in microseconds, half of the measurements are enough.
+/// With a shorter mean wait than this, in microseconds, a quarter of the measurements are enough.
 const CALM_US: u64 = 2_000;
 
 impl Runtime {
@@ -22,7 +22,7 @@ impl Runtime {
         let RuntimeDeps { clock, pace, .. } = self.deps();
         loop {
             let is_calm = self.overload().mean_us() < CALM_US;
-            tokio::time::sleep(if is_calm { 2 * LOOK_EVERY } else { LOOK_EVERY }).await;
+            tokio::time::sleep(if is_calm { 4 * LOOK_EVERY } else { LOOK_EVERY }).await;
             let sent_us = clock.precise_us();
             // A task from another thread has a queue of its own. The one that it starts waits behind
             // the other work of its thread.

@@ -7,12 +7,16 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::envelope::Route;
-use proto::rpc::{Notices, Request, Rpc};
+use proto::rpc::{ActorRequest, Notices, Request, Rpc};
 use proto::{NodeId, codec};
 use std::collections::BTreeMap;
 
 /// A message takes no further request once it has this many bytes. A frame takes 1 MiB.
 const MESSAGE_BYTES: usize = 64 << 10;
+
+/// Maximum number of requests that wait, at some 200 bytes each. Further ones are lost, as they may be
+/// in the network.
+const UNSENT_MAX: usize = 65_536;
 
 /// The requests that wait for the next message. A task is about to send them unless there are none.
 #[derive(Default)]
@@ -22,7 +26,9 @@ impl Runtime {
     /// Sends a request soon, once. The caller must not depend on its effect.
     pub(super) fn send_once<A: Rpc>(&self, request: A) {
         let mut unsent = self.0.unsent.0.lock();
-        unsent.push(request.wrap());
+        if unsent.len() < UNSENT_MAX {
+            unsent.push(request.wrap());
+        }
         if unsent.len() == 1 {
             self.0.threads.spawn(self.clone().send_notices());
         }
@@ -69,6 +75,9 @@ impl Runtime {
         let requests = notices.requests.iter().map(|bytes| codec::decode::<Request>(bytes));
         let requests: Result<Vec<_>, _> = requests.collect();
         let requests = requests.map_err(|error| Refusal::new(Code::BadPeer, error.to_string()))?;
+        if requests.iter().any(|it| matches!(it, Request::Actors(ActorRequest::Notices(_)))) {
+            return Err(Refusal::new(Code::BadPeer, "notices must not be nested"));
+        }
         let _lost =
             join_all(requests.into_iter().map(|it| self.deps().router.send(it, context))).await;
         Ok(())

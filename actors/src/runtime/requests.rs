@@ -383,10 +383,10 @@ fn sessions(
         runtime.0.drivers.set_session(driver, session, now);
         // The driver's actor pushes what this replica applies from now on, so the applied record is
         // enough. If the driver is not registered, or another node leads the partition, there is
-        // nothing to push here. A new leader receives the socket as well.
-        let deps = runtime.deps();
-        if deps.partitions.leader(driver.slot()) == Some(deps.node)
-            && let Some(record) = runtime.applied::<Driver>(Key::Driver(driver))
+        // nothing to push here. A new leader receives the socket as well. A driver without an actor has
+        // no offer, or gets it when the actor has recovered.
+        if runtime.0.drivers.has_actor(driver)
+            && let Some(record) = runtime.applied_as_leader::<Driver>(Key::Driver(driver))
         {
             let record = runtime.with_times_left(record);
             pushes.extend(before(&record).into_iter().map(|push| (driver, push)));

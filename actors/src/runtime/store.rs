@@ -331,6 +331,13 @@ impl Runtime {
         read_applied(&self.deps().partitions, key).ok()?
     }
 
+    /// Does the same if this node leads the record's partition. Its replica then has all that was
+    /// acknowledged, unless it has lost the lead and has not noticed yet.
+    pub(crate) fn applied_as_leader<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
+        let deps = self.deps();
+        (deps.partitions.leader(key.slot()) == Some(deps.node)).then(|| self.applied(key))?
+    }
+
     async fn find<T: DeserializeOwned>(&self, key: Key) -> Result<Option<T>, Refusal> {
         let partitions = &self.deps().partitions;
         let group = partitions.group(key.slot());

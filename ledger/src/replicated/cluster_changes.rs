@@ -24,7 +24,7 @@ impl Replicated {
             other => return other,
         };
         let body = Body::SetDocument(new);
-        match self.0.lines.call(hint, Lane::Consensus, PROPOSE_WITHIN, body).await {
+        match self.0.sender.call(hint, Lane::Consensus, PROPOSE_WITHIN, body).await {
             Ok(Reply::DocumentSet(set)) => Ok(set),
             Ok(_) => Err(Refused::NotLeader { hint: None }),
             Err(_) => Err(Refused::Unknown),

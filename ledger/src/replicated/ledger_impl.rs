@@ -105,7 +105,7 @@ impl Ledger for Replicated {
     }
 
     fn applied(&self) -> watch::Receiver<()> {
-        self.0.means.applied.subscribe()
+        self.0.deps.applied.subscribe()
     }
 
     fn leadership(&self) -> watch::Receiver<Leadership> {

@@ -172,7 +172,8 @@ impl Replicated {
             Err(Refused::NotLeader { hint: Some(hint) }) => hint,
             other => return other,
         };
-        match self.0.lines.call(hint, Lane::Consensus, PROPOSE_WITHIN, Body::Change(change)).await {
+        match self.0.sender.call(hint, Lane::Consensus, PROPOSE_WITHIN, Body::Change(change)).await
+        {
             Ok(Reply::Changed(changed)) => Ok(changed),
             Ok(_) => Err(Refused::NotLeader { hint: None }),
             Err(_) => Err(Refused::Unknown),
@@ -235,7 +236,7 @@ impl Replicated {
         let (applied, _) = here.replica.store().size();
         here.replica.take_snapshot().await;
         loop {
-            match self.0.means.snapshots.newest(group) {
+            match self.0.deps.snapshots.newest(group) {
                 Some(covered) if covered >= applied => return Ok(covered),
                 Some(_) | None => tokio::time::sleep(Duration::from_millis(1)).await,
             }
@@ -262,7 +263,7 @@ impl Replicated {
                 values: here.replica.store().size().1,
                 entries: here.log.len(),
                 segments: here.replica.store().archived(),
-                snapshot: self.0.means.snapshots.newest(group),
+                snapshot: self.0.deps.snapshots.newest(group),
                 fingerprint,
                 level: here.replica.store().level(),
             }
@@ -277,7 +278,7 @@ impl Replicated {
         ReplicatedCounts {
             writes: counts.writes.load(Ordering::Relaxed),
             syncs: counts.syncs.load(Ordering::Relaxed),
-            frames: self.0.lines.frames(),
+            frames: self.0.sender.frames(),
             commands: self.0.commands.load(Ordering::Relaxed),
             reads: self.0.reads.load(Ordering::Relaxed),
         }
@@ -292,6 +293,6 @@ impl Replicated {
         }
         self.0.journal.stop().await;
         self.0.snapshot_journal.stop().await;
-        self.0.means.segments.close();
+        self.0.deps.segments.close();
     }
 }

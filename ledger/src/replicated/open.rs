@@ -138,7 +138,7 @@ impl Replicated {
             all.iter().flat_map(|one| &one.segments).map(|(id, segment)| (*id, *segment)).collect()
         };
         let on_disk = shelf.iter().map(|(group, all)| (*group, on_disk(all))).collect();
-        let means = StoreDeps {
+        let deps = StoreDeps {
             segments: Segments::new(snapshot_journal.clone(), pages, on_disk),
             snapshots: Snapshots::new(snapshot_journal.clone(), shelf),
             new_machine: Arc::new(machines),
@@ -149,8 +149,8 @@ impl Replicated {
         };
         let monitor = TaskMonitor::default();
         let core = Arc::new(Shared {
-            means,
-            lines: PeerSender::new(node, disk, peers, monitor.clone()),
+            deps,
+            sender: PeerSender::new(node, disk, peers, monitor.clone()),
             settings,
             member,
             clock,
@@ -206,7 +206,7 @@ impl Replicated {
         for group in groups {
             let tail = tails.remove(&group).unwrap_or_default();
             let mut kept = kept.remove(&group);
-            let snapshots = &self.0.means.snapshots;
+            let snapshots = &self.0.deps.snapshots;
             if snapshots.newest(group).is_some_and(|index| tail.outlived(index)) {
                 tracing::info!(%group, "finishing the removal of a replica after a restart");
                 let forgotten = snapshots.forget(group).await;
@@ -234,16 +234,16 @@ impl Replicated {
         let Settings { timers, seed, seeded_bugs, .. } = core.settings;
         let log = GroupLog::new(group, core.journal.clone(), tail, seeded_bugs);
         let began_at = log.last();
-        let store = StateMachineStore::new(group, kept, core.means.clone())?;
+        let store = StateMachineStore::new(group, kept, core.deps.clone())?;
         if log.purged() > store.size().0 {
             return Err("log entries after the newest snapshot are missing".into());
         }
-        let lines = Arc::clone(&core.lines);
-        let segments = core.means.segments.clone();
-        let dialler = RaftClientFactory { group, lines, segments, seeded_bugs };
+        let sender = Arc::clone(&core.sender);
+        let segments = core.deps.segments.clone();
+        let network = RaftClientFactory { group, sender, segments, seeded_bugs };
         let seed = seed ^ u64::from(group.0) << 48;
         let replica =
-            Replica::start(core.me(), group, timers, log.clone(), store, dialler, seed).await?;
+            Replica::start(core.me(), group, timers, log.clone(), store, network, seed).await?;
         let now = core.clock.mono().0;
         let here = Arc::new(LocalReplica {
             reader: Reader::start(replica.clone(), &core.monitor),

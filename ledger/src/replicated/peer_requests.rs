@@ -37,19 +37,19 @@ impl Replicated {
                 Ok(set) => Reply::DocumentSet(set),
                 Err(_) => Reply::Busy,
             },
-            Body::RaftRequest(words) => {
-                let responses = words.iter().map(|words| async {
-                    let here = match (words.kind, self.here(words.group)) {
-                        (Kind::Append, _) => self.giving(words.group).await?,
+            Body::RaftRequest(requests) => {
+                let responses = requests.iter().map(|request| async {
+                    let here = match (request.kind, self.here(request.group)) {
+                        (Kind::Append, _) => self.giving(request.group).await?,
                         (_, Some(here)) => here,
-                        (_, None) => self.replica_soon(words.group).await?,
+                        (_, None) => self.replica_soon(request.group).await?,
                     };
-                    if words.kind == Kind::HandOver {
+                    if request.kind == Kind::HandOver {
                         here.old_leader.hands_over(core.clock.mono());
                     }
                     let (response, heard) =
-                        receive::respond(&here.replica, &here.log, words).await?;
-                    match (heard, words.kind) {
+                        receive::respond(&here.replica, &here.log, request).await?;
+                    match (heard, request.kind) {
                         (false, _) => {}
                         (true, Kind::Append) => here.hears(core.clock.mono()),
                         (true, _) => here.heard_at.store(core.clock.mono().0, Ordering::Relaxed),

@@ -215,7 +215,7 @@ pub struct ReplicatedCounts {
 /// Raft timers of all groups, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timers {
-    /// Time between a leader's heartbeats.
+    /// Time between a leader's heartbeats. A healthy group skips every second one.
     pub heartbeat_ms: u64,
     /// A follower without a leader starts an election after a random time between these two.
     pub election_ms: (u64, u64),

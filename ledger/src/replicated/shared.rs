@@ -83,10 +83,10 @@ pub(super) struct Shared {
     pub(super) living: Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
     pub(super) journal: Journal,
     pub(super) snapshot_journal: Journal,
-    pub(super) lines: Arc<PeerSender>,
+    pub(super) sender: Arc<PeerSender>,
     pub(super) arrivals: IncomingSnapshots,
     /// What the state machine stores of all groups share.
-    pub(super) means: StoreDeps,
+    pub(super) deps: StoreDeps,
     pub(super) here: RwLock<BTreeMap<GroupId, Arc<LocalReplica>>>,
     /// Held while a replica is started or removed, so that none is started twice.
     pub(super) changing: Arc<tokio::sync::Mutex<()>>,

@@ -85,8 +85,12 @@ impl State {
         }
         let is_temporary = |key: &[u8]| self.machine.is_temporary(key);
         archive.seal_records(self.retention.segment_bytes, (index, u32::MAX), at, is_temporary);
+        let is_new_second = at.0 / 1_000 > progress.at.0 / 1_000;
         (progress.index, progress.at, progress.level) = (index, at, level);
-        self.prune(at);
+        if is_new_second {
+            self.expire(at);
+        }
+        self.seal_events();
         Committed { index, at, outcome: applied.outcome }
     }
 
@@ -108,11 +112,10 @@ impl State {
         }
     }
 
-    /// Moves surplus events into segments and drops those that are too old, as well as temporary
-    /// records. Only the replicated state decides that, so replicas agree on it.
-    fn prune(&mut self, now: WallMs) {
-        let Retention { ms, wanted_ms, wanted_bytes, events_max, segment_bytes, .. } =
-            self.retention;
+    /// Drops events and temporary records that are too old. Only the replicated state decides that, so
+    /// replicas agree on it.
+    fn expire(&mut self, now: WallMs) {
+        let Retention { ms, wanted_ms, wanted_bytes, .. } = self.retention;
         let wanted = self.machine.events_wanted();
         let StateSnapshot { events, archive, progress, .. } = &mut self.snapshot;
         let oldest = WallMs(now.0.saturating_sub(ms));
@@ -133,6 +136,12 @@ impl State {
             events.remove_mut(&place);
             progress.lost_upto = place;
         }
+    }
+
+    /// Moves surplus events into segments.
+    fn seal_events(&mut self) {
+        let Retention { events_max, segment_bytes, .. } = self.retention;
+        let StateSnapshot { events, archive, .. } = &mut self.snapshot;
         while events.size() > events_max {
             let mut pieces = Vec::new();
             let mut bytes = 0;

@@ -5,6 +5,7 @@ mod candidacy;
 mod clocks;
 mod cluster;
 mod documents;
+mod heartbeats;
 mod history;
 mod joins;
 mod levels;

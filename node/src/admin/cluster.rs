@@ -115,14 +115,7 @@ impl Facts {
     ///
     /// `NOT_READY` until every node knows that level. The client repeats the request.
     pub fn require(&self, needed: Level) -> Result<(), Refusal> {
-        let agreed = self.ledger.known().borrow().cluster.level;
-        if agreed >= needed {
-            return Ok(());
-        }
-        let detail = format!(
-            "this needs feature level {needed}, and the cluster has {agreed}: upgrade all its nodes"
-        );
-        Err(Refusal::new(Code::NotReady, detail))
+        reaches(self.ledger.known().borrow().cluster.level, needed)
     }
 
     /// Returns the cluster as this node knows it.
@@ -250,6 +243,16 @@ fn parse(key: &str) -> Result<Wanted, String> {
     })
 }
 
+fn reaches(agreed: Level, needed: Level) -> Result<(), Refusal> {
+    if agreed >= needed {
+        return Ok(());
+    }
+    let detail = format!(
+        "this needs feature level {needed}, and the cluster has {agreed}: upgrade all its nodes"
+    );
+    Err(Refusal::new(Code::NotReady, detail))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -258,5 +261,11 @@ mod tests {
     fn a_node_says_on_which_side_its_clock_is_wrong() {
         assert_eq!(wrong_clock(31_200), "the clock is ahead of the others by 31 s");
         assert_eq!(wrong_clock(-3_600_000), "the clock is behind the others by 3600 s");
+    }
+
+    #[test]
+    fn a_new_feature_is_refused_for_a_retry_until_the_cluster_has_its_level() {
+        assert!(reaches(Level(1), Level(2)).is_err_and(|refusal| refusal.code.retryable()));
+        assert_eq!((reaches(Level(2), Level(2)), reaches(Level(3), Level(2))), (Ok(()), Ok(())));
     }
 }

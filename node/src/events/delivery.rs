@@ -31,7 +31,7 @@ const WARN_EVERY_MS: u64 = 60_000;
 
 /// What all deliveries of a node share.
 #[derive(Debug, Clone)]
-pub(crate) struct Means {
+pub(crate) struct DeliveryDeps {
     pub(crate) feed: Feed,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) metrics: Arc<Metrics>,
@@ -113,7 +113,7 @@ impl Progress {
 /// A delivery of the events of one partition to one sink.
 #[derive(Clone)]
 pub(crate) struct Delivery {
-    pub(crate) means: Means,
+    pub(crate) deps: DeliveryDeps,
     pub(crate) group: GroupId,
     pub(crate) target: Target,
     pub(crate) room: Arc<Room>,
@@ -123,12 +123,12 @@ pub(crate) struct Delivery {
 impl Delivery {
     /// Sends until it is dropped.
     pub(crate) async fn run(self) {
-        let Self { means, group, target, room, progress } = &self;
+        let Self { deps, group, target, room, progress } = &self;
         let pause_max_ms = target.sink.pause_max_ms();
         let mut sender = Sender::new(progress.cursor(), pause_max_ms);
         let mut read_upto = None;
         loop {
-            let newest = means.feed.partitions().ledger().newest(*group).ok().map(mark);
+            let newest = deps.feed.partitions().ledger().newest(*group).ok().map(mark);
             if newest.is_none() || newest == read_upto {
                 progress.waits_since.store(0, Ordering::Relaxed);
                 sleep(LOOK_EVERY).await;
@@ -136,7 +136,7 @@ impl Delivery {
             }
             let Ok(turn) = room.turns.acquire().await else { return };
             let after = sender.cursor().position;
-            let page = match means.feed.page(*group, after, EVENTS_MAX).await {
+            let page = match deps.feed.page(*group, after, EVENTS_MAX).await {
                 Ok(page) => page,
                 Err(error) => {
                     tracing::debug!(%group, sink = target.name, %error, "cannot read events");
@@ -162,8 +162,8 @@ impl Delivery {
 
     /// Delivers what was read, for a limited time. Returns the pause after an error.
     async fn turn(&self, sender: &mut Sender) -> Option<Duration> {
-        let Self { means, target, progress, room, .. } = self;
-        let until = means.clock.mono().plus_ms(TURN_MS);
+        let Self { deps, target, progress, room, .. } = self;
+        let until = deps.clock.mono().plus_ms(TURN_MS);
         loop {
             let batch = sender.batch(target.sink.batch_max());
             let first = batch.first()?;
@@ -174,7 +174,7 @@ impl Delivery {
             let delivered = timeout(within, target.sink.deliver(batch)).await;
             let late = || Err(SinkError::Failed(format!("no response within {within:?}")));
             let mut delivered = delivered.unwrap_or_else(|_| late());
-            if means.seeded_bugs.has(SeededBug::CursorWithoutResponse) {
+            if deps.seeded_bugs.has(SeededBug::CursorWithoutResponse) {
                 delivered = Ok(());
             }
             match delivered {
@@ -189,7 +189,7 @@ impl Delivery {
                 Err(error) => {
                     self.count("failed", 1);
                     let event = first.event_id;
-                    if room.must_warn(means.clock.mono()) {
+                    if room.must_warn(deps.clock.mono()) {
                         tracing::warn!(sink = target.name, %event, %error, "a sink is down");
                     }
                     match sender.failed(&error) {
@@ -201,7 +201,7 @@ impl Delivery {
                     }
                 }
             }
-            if means.clock.mono() >= until {
+            if deps.clock.mono() >= until {
                 sender.forget();
                 return None;
             }
@@ -210,7 +210,7 @@ impl Delivery {
 
     fn count(&self, outcome: &'static str, count: u64) {
         let labels = SinkLabels { sink: self.target.name.clone(), outcome };
-        self.means.metrics.sink_messages.get_or_create(&labels).inc_by(count);
+        self.deps.metrics.sink_messages.get_or_create(&labels).inc_by(count);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Relays the outbox: runs the deliveries of the partitions that this node leads.
 
 use super::Sinks;
-use super::delivery::{Means, Room};
+use super::delivery::{DeliveryDeps, Room};
 use super::feed::Feed;
 use super::partition::{Partition, Progresses};
 use crate::telemetry::metrics::{Metrics, SinkLabel, SinkLabels};
@@ -62,8 +62,12 @@ impl Outbox {
         let groups: Vec<GroupId> = partitions.groups().collect();
         let clock = Arc::clone(&self.clock);
         let metrics = Arc::clone(&self.metrics);
-        let means =
-            Means { feed: Feed::new(partitions), clock, metrics, seeded_bugs: self.seeded_bugs };
+        let deps = DeliveryDeps {
+            feed: Feed::new(partitions),
+            clock,
+            metrics,
+            seeded_bugs: self.seeded_bugs,
+        };
         let mut leadership = self.ledger.leadership();
         let mut sinks = self.sinks.watch();
         let mut targets = with_room(&sinks.borrow_and_update());
@@ -75,7 +79,7 @@ impl Outbox {
                 if let Some(term) = led.get(group)
                     && !running.contains_key(group)
                 {
-                    let delivering = self.deliver(means.clone(), *group, targets.clone());
+                    let delivering = self.deliver(deps.clone(), *group, targets.clone());
                     running.insert(*group, (*term, Task(tokio::spawn(delivering))));
                 }
             }
@@ -99,14 +103,14 @@ impl Outbox {
     /// Returns the task that sends the events of a partition.
     fn deliver(
         &self,
-        means: Means,
+        deps: DeliveryDeps,
         group: GroupId,
         targets: Vec<(Target, Arc<Room>)>,
     ) -> impl Future<Output = ()> + use<> {
         let progresses = Arc::clone(&self.progresses);
         restarted("events of a partition", move || {
             let progresses = Arc::clone(&progresses);
-            Partition::new(means.clone(), group, targets.clone(), progresses).run()
+            Partition::new(deps.clone(), group, targets.clone(), progresses).run()
         })
     }
 

@@ -1,6 +1,6 @@
 //! Sends the events of one partition to all sinks while this node leads it, and stores the cursors.
 
-use super::delivery::{Delivery, Means, Progress, Room};
+use super::delivery::{Delivery, DeliveryDeps, Progress, Room};
 use super::feed::{mark, predecessors};
 use actors::machine::system;
 use connectors::events::{Start, Target};
@@ -54,7 +54,7 @@ fn is_known(cursor: &SinkCursor, last: &SinkCursor, proposed: Option<Mark>) -> b
 
 /// The deliveries of one partition.
 pub(crate) struct Partition {
-    means: Means,
+    deps: DeliveryDeps,
     group: GroupId,
     slot: Slot,
     targets: Vec<(Target, Arc<Room>)>,
@@ -78,16 +78,16 @@ impl Drop for Partition {
 
 impl Partition {
     pub(crate) fn new(
-        means: Means,
+        deps: DeliveryDeps,
         group: GroupId,
         targets: Vec<(Target, Arc<Room>)>,
         progresses: Progresses,
     ) -> Self {
-        let slot = means.feed.partitions().first_slot(group);
+        let slot = deps.feed.partitions().first_slot(group);
         let running = BTreeMap::new();
         let tasks = JoinSet::new();
         let store = Arc::default();
-        Self { means, group, slot, targets, progresses, running, tasks, store }
+        Self { deps, group, slot, targets, progresses, running, tasks, store }
     }
 
     /// Runs until it is dropped.
@@ -105,7 +105,7 @@ impl Partition {
     /// Compares the stored cursors with the deliveries, and stores what has changed.
     async fn round(&mut self) -> Result<(), Unstored> {
         let key = Key::Cursors(self.slot).to_bytes();
-        let stored = self.means.feed.partitions().ledger().read(self.group, key).await?;
+        let stored = self.deps.feed.partitions().ledger().read(self.group, key).await?;
         let stored: Cursors =
             stored.map(|bytes| codec::decode(&bytes)).transpose()?.unwrap_or_default();
         self.follow(&stored);
@@ -114,7 +114,7 @@ impl Partition {
             return Ok(());
         }
         let command = system(Command::MoveCursors { slot: self.slot, moves });
-        let committed = self.means.feed.partitions().ledger().propose(self.group, command).await?;
+        let committed = self.deps.feed.partitions().ledger().propose(self.group, command).await?;
         let outcome: Outcome = codec::decode(&committed.outcome)?;
         let Ok(Entity::Cursors(stored)) = outcome else { return Err(Unstored::Response) };
         self.follow(&stored);
@@ -124,7 +124,7 @@ impl Partition {
 
     /// Logs the sinks whose cursors were not created, because the partition has no room for them.
     fn warn_of_missing(&self, stored: &Cursors) {
-        let now = self.means.clock.mono();
+        let now = self.deps.clock.mono();
         for (Target { name, .. }, room) in &self.targets {
             if !stored.sinks.contains_key(name) && room.must_warn(now) {
                 tracing::warn!(
@@ -138,7 +138,7 @@ impl Partition {
 
     /// Returns the cursors to create and to move.
     fn moves(&mut self, stored: &Cursors) -> Result<Vec<CursorMove>, Unstored> {
-        let ledger = self.means.feed.partitions().ledger();
+        let ledger = self.deps.feed.partitions().ledger();
         let mut moves = Vec::new();
         for (target, _) in &self.targets {
             let sink = target.name.clone();
@@ -196,9 +196,9 @@ impl Partition {
         let mut progresses = self.progresses.lock();
         progresses.insert((self.group, name.clone()), Arc::clone(&progress));
         drop(progresses);
-        let means = self.means.clone();
+        let deps = self.deps.clone();
         let delivery =
-            Delivery { means, group: self.group, target, room, progress: Arc::clone(&progress) };
+            Delivery { deps, group: self.group, target, room, progress: Arc::clone(&progress) };
         let task = self.tasks.spawn(restarted("events for a sink", move || delivery.clone().run()));
         let running = Running { task, progress, stored: cursor.clone(), proposed: None };
         self.running.insert(name, running);

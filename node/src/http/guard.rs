@@ -95,9 +95,9 @@ pub(crate) struct KnownQueries(BTreeMap<(String, String), Vec<String>>);
 
 impl KnownQueries {
     /// Reads them from the API document.
-    pub(crate) fn of(api: &OpenApi) -> Self {
+    pub(crate) fn of(apis: impl IntoIterator<Item = OpenApi>) -> Self {
         let mut known = BTreeMap::new();
-        for (route, item) in &api.paths.paths {
+        for (route, item) in apis.into_iter().flat_map(|api| api.paths.paths) {
             let methods = [
                 ("GET", &item.get),
                 ("POST", &item.post),

@@ -114,7 +114,7 @@ impl<S: StreamState> Kind<S> {
 
 /// All streams of this node.
 pub struct Streams {
-    means: StreamDeps,
+    deps: StreamDeps,
     riders: Kind<BookingStream>,
     drivers: Kind<DriverStream>,
 }
@@ -142,7 +142,7 @@ impl DriverStreamHandle {
     pub(crate) fn pushed(&self, push: Push) {
         let drivers = &self.streams.drivers;
         let mut table = drivers.table.lock();
-        table.tell(self.id, |shift| shift.pushed(push));
+        table.tell(self.id, |stream| stream.pushed(push));
         table.hurry(self.id);
         drop(table);
         drivers.hurried.notify_one();
@@ -150,16 +150,16 @@ impl DriverStreamHandle {
 
     /// Sends the current position in the log, if no event is waiting.
     pub(crate) fn still(&self) {
-        let say = |shift: &mut DriverStream| shift.still().into_iter().collect();
+        let say = |stream: &mut DriverStream| stream.still().into_iter().collect();
         self.streams.drivers.table.lock().tell(self.id, say);
     }
 }
 
 impl Streams {
-    pub(crate) fn new(means: StreamDeps) -> Arc<Self> {
+    pub(crate) fn new(deps: StreamDeps) -> Arc<Self> {
         let riders = Kind::new(STREAMS_MAX);
         let drivers = Kind::new(SOCKETS_MAX);
-        Arc::new(Self { means, riders, drivers })
+        Arc::new(Self { deps, riders, drivers })
     }
 
     /// Opens a stream of the events of a booking after a mark in the log. Without a mark, it begins
@@ -202,9 +202,9 @@ impl Streams {
 
     /// Wakes the streams whose records get events on this node's replicas.
     async fn follow_replicas(&self) {
-        let mut applied = self.means.applied.clone();
+        let mut applied = self.deps.applied.clone();
         while applied.changed().await.is_ok() {
-            if let Some(runtime) = self.means.runtime.get() {
+            if let Some(runtime) = self.deps.runtime.get() {
                 let subjects = runtime.changed_subjects().await;
                 self.riders.wake(&subjects);
                 self.drivers.wake(&subjects);
@@ -244,8 +244,8 @@ impl Streams {
     /// are served: from this node's replica if that is enough, and otherwise by the leaders. While a
     /// partition has no leader, its streams wait.
     async fn tell_news<S: StreamState>(&self, kind: &Kind<S>, turn: Option<u64>) {
-        let Some(partitions) = self.means.router.partitions() else { return };
-        let me = self.means.node;
+        let Some(partitions) = self.deps.router.partitions() else { return };
+        let me = self.deps.node;
         let is_here = |group: &GroupId| partitions.ledger().replicas(*group).contains(&me);
         let here: BTreeSet<GroupId> = partitions.groups().filter(is_here).collect();
         let has_replica = |slot| here.contains(&partitions.group(slot));
@@ -307,7 +307,7 @@ impl Streams {
     /// Gets the positions of drivers who are on their way, and sends them to the riders.
     async fn tell_positions(&self) {
         let ways: BTreeSet<Heading> =
-            self.riders.table.lock().explanations().filter_map(BookingStream::way).collect();
+            self.riders.table.lock().states().filter_map(BookingStream::way).collect();
         if ways.is_empty() {
             return;
         }
@@ -326,13 +326,13 @@ impl Streams {
 
     /// Returns the estimated duration of a drive, in seconds, rounded up.
     pub(crate) fn eta_s(&self, from: Point, to: Point) -> u32 {
-        let StreamDeps { eta, policy, .. } = &self.means;
+        let StreamDeps { eta, policy, .. } = &self.deps;
         let ms = eta.to_one(&policy.load(), &[from], to)[0];
         u32::try_from(ms.div_ceil(1_000)).unwrap_or(u32::MAX)
     }
 
     async fn positions(&self, drivers: BTreeSet<DriverId>) -> BTreeMap<DriverId, LastPosition> {
-        let StreamDeps { router, membership, .. } = &self.means;
+        let StreamDeps { router, membership, .. } = &self.deps;
         let Some(partitions) = router.partitions() else { return BTreeMap::new() };
         let router = &**router;
         let context = self.context();
@@ -341,11 +341,11 @@ impl Streams {
 
     async fn request<A: Rpc>(&self, request: A) -> Option<A::Response> {
         // If a node does not respond, the next poll repeats the query, perhaps to a new leader.
-        self.means.router.served(request, self.context()).await.result.ok()
+        self.deps.router.served(request, self.context()).await.result.ok()
     }
 
     fn context(&self) -> Context {
-        self.means.router.own_context(WITHIN_MS)
+        self.deps.router.own_context(WITHIN_MS)
     }
 }
 

@@ -60,10 +60,10 @@ pub(super) struct Joined {
 pub(super) async fn join(
     threads: &PriorityThreads,
     config: &Arc<Config>,
-    means: JoinDeps,
+    deps: JoinDeps,
     build: Build,
 ) -> Result<Joined, StartError> {
-    let here = join_here(Arc::clone(config), means, build, Handle::current(), threads.pace.clone());
+    let here = join_here(Arc::clone(config), deps, build, Handle::current(), threads.pace.clone());
     threads.run(Box::pin(here)).await
 }
 
@@ -96,13 +96,13 @@ async fn read_origin(
 /// Joins on the urgent thread. `work` are the threads for calls between nodes.
 async fn join_here(
     config: Arc<Config>,
-    means: JoinDeps,
+    deps: JoinDeps,
     build: Build,
     work: Handle,
     pace: Pace,
 ) -> Result<Joined, StartError> {
     let JoinDeps { net, clock, rng, mut stores, start, discovery, http, metrics, sos, monitor } =
-        means;
+        deps;
     let (origin, last) = read_origin(&config, stores.log(), start.disk).await?;
     let peers = bind(&*net, config.peer, "peers").await?;
     let bound = address(&*peers, config.peer);

@@ -77,8 +77,8 @@ impl Node {
     /// Starts a node. When this returns, it is a member of a cluster, and its own partitions are
     /// loaded. An empty node may wait for its seeds for any time. `/readyz` reports meanwhile what
     /// it waits for, and afterwards whether it serves requests.
-    pub async fn start(config: Config, seams: NodeDeps) -> Result<Self, StartError> {
-        start::start(config, seams, Build::this(), None).await
+    pub async fn start(config: Config, environment: NodeDeps) -> Result<Self, StartError> {
+        start::start(config, environment, Build::this(), None).await
     }
     /// Returns the address for clients.
     pub const fn http(&self) -> SocketAddr {
@@ -225,9 +225,9 @@ async fn serve(
     pace: Pace,
     hangups: Option<Signal>,
 ) -> Result<(), StartError> {
-    let mut seams = NodeDeps::paced(pace)?;
+    let mut environment = NodeDeps::paced(pace)?;
     if !config.peer.ip().is_unspecified() {
-        seams.net = Arc::new(crate::net::TcpFrom(config.peer));
+        environment.net = Arc::new(crate::net::TcpFrom(config.peer));
     }
     let mut stop = Box::pin(told_to_stop());
     let mut node = tokio::select! {
@@ -236,7 +236,7 @@ async fn serve(
             tracing::info!("stopping before the start has ended");
             return Ok(());
         }
-        started = Box::pin(start::start(config, seams, build, hangups)) => started?,
+        started = Box::pin(start::start(config, environment, build, hangups)) => started?,
     };
     tokio::select! {
         error = node.failed() => Err(error),

@@ -13,13 +13,16 @@ use crate::{
 };
 use axum::Router;
 use axum::extract::{Request, State};
+use axum::http::header::CONTENT_TYPE;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use std::sync::Arc;
+use bytes::Bytes;
+use std::future::ready;
+use std::sync::{Arc, LazyLock};
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_swagger_ui::SwaggerUi;
+use utoipa_swagger_ui::{Config, SwaggerUi};
 
 fn routes() -> Routes {
     let features = [
@@ -42,17 +45,17 @@ fn routes() -> Routes {
 
 /// Returns the router with all endpoints and their middleware.
 pub(crate) fn endpoints(app: App) -> Router {
-    let document = document();
-    let queries = Arc::new(guard::KnownQueries::of(&document));
-    let gate = |kind| from_fn_with_state((app.clone(), Arc::clone(&queries), kind), pass_gate);
     let Routes { served, operated, signed, open } = routes();
-    let (served, _) = served.layer(gate(Kind::Served)).split_for_parts();
-    let (operated, _) = operated.layer(gate(Kind::Operated)).split_for_parts();
-    let (signed, _) = signed.layer(gate(Kind::Signed)).split_for_parts();
-    let (open, _) = open.split_for_parts();
+    let (served, served_api) = served.split_for_parts();
+    let (operated, operated_api) = operated.split_for_parts();
+    let queries = Arc::new(guard::KnownQueries::of([served_api, operated_api]));
+    let gate = |kind| from_fn_with_state((app.clone(), Arc::clone(&queries), kind), pass_gate);
+    let served = served.layer(gate(Kind::Served));
+    let operated = operated.layer(gate(Kind::Operated));
+    let signed = Router::from(signed).layer(gate(Kind::Signed));
     // They authenticate on their own. They have their own limits too, so that no overload refuses
     // them.
-    let (emergencies, _) = sos::endpoints::routes().split_for_parts();
+    let emergencies = Router::from(sos::endpoints::routes());
     let web_origins = app.web_origins.clone();
     let router = Router::new()
         .merge(served)
@@ -61,13 +64,23 @@ pub(crate) fn endpoints(app: App) -> Router {
         .merge(open)
         .merge(emergencies.with_state(app.emergencies.clone()))
         .merge(console::routes(app.verifier.is_some()))
-        .merge(SwaggerUi::new("/docs").url("/v1/openapi.json", document))
+        .merge(documentation())
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .with_state(app.clone())
         .layer(from_fn_with_state(app, guard::around));
     // This is the outermost layer, because `guard` replaces the headers of errors.
     if web_origins.is_empty() { router } else { router.layer(cors::layer(&web_origins)) }
+}
+
+/// Returns the routes of the OpenAPI document and its browser. As a tree the document takes several
+/// MiB, so it is built at its first request and kept as text.
+fn documentation() -> Router<App> {
+    const PATH: &str = "/v1/openapi.json";
+    let render = || Bytes::from(document().to_json().unwrap_or_default());
+    let text: Arc<LazyLock<Bytes>> = Arc::new(LazyLock::new(render));
+    let serve = move || ready(([(CONTENT_TYPE, "application/json")], Bytes::clone(&text)));
+    Router::from(SwaggerUi::new("/docs").config(Config::from(PATH))).route(PATH, get(serve))
 }
 
 /// The kinds of endpoints with checks before their handlers; see [`Routes`].

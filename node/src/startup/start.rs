@@ -55,12 +55,12 @@ const EXPLAINED_EVERY: Duration = Duration::from_secs(30);
 /// Starts a node. `hangups` are the SIGHUPs of its process, if it has one to itself.
 pub(super) async fn start(
     config: Config,
-    seams: NodeDeps,
+    environment: NodeDeps,
     build: Build,
     hangups: Option<Signal>,
 ) -> Result<Node, StartError> {
     let NodeDeps { net, clock, rng, mut storage, threads, provider, channel, sinks, monitor } =
-        seams;
+        environment;
     let config = Arc::new(config);
     let open_keys = |sources| {
         Verifier::open(sources, &config.tokens, &config.cluster, Arc::clone(&clock)).map(Arc::new)
@@ -92,7 +92,7 @@ pub(super) async fn start(
     let (mut listeners, http, edge) = bind_listeners(&*net, config).await?;
     let discovery =
         Discovery::new(Arc::clone(config), Arc::clone(&net), Arc::clone(clock), Arc::clone(rng));
-    let means = join::JoinDeps {
+    let deps = join::JoinDeps {
         net,
         clock: Arc::clone(clock),
         rng: Arc::clone(rng),
@@ -107,7 +107,7 @@ pub(super) async fn start(
     let meanwhile = starting::endpoints(emergency.app.clone(), Arc::clone(&discovery));
     let joined = tokio::select! {
         biased;
-        joined = join::join(threads, config, means, build) => joined?,
+        joined = join::join(threads, config, deps, build) => joined?,
         never = Box::pin(listeners.clients.serve_for_now(meanwhile)) => match never {},
     };
     let peer = joined.peer;

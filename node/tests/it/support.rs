@@ -119,8 +119,8 @@ async fn start_by(
     disks: &Disks,
     generation: u64,
 ) -> Node {
-    let seams = environment(clock, provider, disks, generation);
-    Node::start(config, seams).await.unwrap()
+    let environment = environment(clock, provider, disks, generation);
+    Node::start(config, environment).await.unwrap()
 }
 
 /// Returns the environment of a node on simulated disks.

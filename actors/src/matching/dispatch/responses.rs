@@ -85,7 +85,7 @@ impl Dispatch {
     pub(super) fn deferred(&mut self, now: MonoMs) {
         if self.doing == Doing::Searching {
             self.doing = Doing::Nothing;
-            self.next_search_at = now.plus_ms(REBID_MS);
+            self.next_search_at = now.plus_ms(REBID_MAX_MS);
         }
     }
 

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Interval at which copies are sent. A copy lags by this much, and by half a round trip.
-const FLUSH_EVERY: Duration = Duration::from_millis(50);
+const FLUSH_EVERY: Duration = Duration::from_millis(100);
 /// Maximum number of pings in one message: 112 KiB.
 const BATCH_MAX: usize = 4_096;
 /// Timeout of a message, in milliseconds. All nodes wait for the slowest one.

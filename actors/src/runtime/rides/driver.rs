@@ -21,6 +21,7 @@ use next::has_next;
 use penalty::strikes;
 use presence::DriverPresence;
 use proto::code::{Code, Refusal};
+use proto::record::Key;
 use proto::record::command::{Command, Idempotency};
 use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::trip::Ended;
@@ -58,6 +59,10 @@ impl Drivers {
     /// Returns the number of actors.
     pub(crate) fn len(&self) -> u64 {
         self.actors.len()
+    }
+
+    pub(crate) fn has_actor(&self, driver: DriverId) -> bool {
+        self.actors.has(driver)
     }
 
     /// Stores the socket of a driver, as its node reports it. The newest one counts.
@@ -237,6 +242,10 @@ impl Actor for DriverActor {
             return Ok(());
         }
         state.busy_since_idle = true;
+        if state.driver.is_none() && matches!(message, Message::Claim { .. }) {
+            // A claim promises nothing, so it need not wait for a quorum. The hold is decided in `apply`.
+            state.driver = self.runtime.applied_as_leader(Key::Driver(self.id));
+        }
         if state.driver.is_none() {
             match self.runtime.driver(self.id).await {
                 Ok(driver) => state.driver = Some(driver),

@@ -38,9 +38,9 @@ const QUEUE_MAX: usize = 1_024;
 /// time limit.
 const FRAMES_OUT: usize = 4;
 /// Bytes of messages in a frame. The rest of [`FRAME_MAX`] is for headers.
-const WORDS_BYTES: usize = FRAME_MAX / 2;
+const MESSAGES_BYTES: usize = FRAME_MAX / 2;
 /// The most encoded entries in one append, in bytes, unless a single entry is larger.
-const APPEND_BYTES: usize = WORDS_BYTES / 2;
+const APPEND_BYTES: usize = MESSAGES_BYTES / 2;
 /// The largest command, in bytes. An entry must fit in a frame.
 pub(crate) const COMMAND_MAX: usize = APPEND_BYTES;
 /// Time limit for the reply to a frame.
@@ -68,7 +68,7 @@ pub(crate) struct PeerSender {
 
 /// A Raft message and the channel for its reply.
 struct Outgoing {
-    words: RaftRequest,
+    request: RaftRequest,
     response: oneshot::Sender<Result<Bytes, String>>,
 }
 
@@ -99,8 +99,8 @@ impl PeerSender {
     fn queue(self: &Arc<Self>, to: NodeId, urgent: bool) -> mpsc::Sender<Outgoing> {
         let mut queues = self.queues.lock();
         let queue = queues.entry((to, urgent)).or_insert_with(|| {
-            let (queue, said) = mpsc::channel(QUEUE_MAX);
-            let sending = Arc::clone(self).send_frames(to, said);
+            let (queue, queued) = mpsc::channel(QUEUE_MAX);
+            let sending = Arc::clone(self).send_frames(to, queued);
             tokio::spawn(self.monitor.must_not_panic("messages to replicas", sending));
             queue
         });
@@ -108,15 +108,15 @@ impl PeerSender {
     }
 
     /// Sends a Raft message to a peer's replica and returns the reply.
-    async fn say(
+    async fn send(
         self: &Arc<Self>,
         to: NodeId,
         urgent: bool,
-        words: RaftRequest,
+        request: RaftRequest,
     ) -> Result<Bytes, String> {
         let (response, responded) = oneshot::channel();
-        let said = Outgoing { words, response };
-        self.queue(to, urgent).try_send(said).map_err(|_| "the send queue is full".to_owned())?;
+        let queued = Outgoing { request, response };
+        self.queue(to, urgent).try_send(queued).map_err(|_| "the send queue is full".to_owned())?;
         responded.await.unwrap_or_else(|_| Err("the request was dropped".to_owned()))
     }
 
@@ -128,20 +128,21 @@ impl PeerSender {
             // The groups send their heartbeats at the same time. Let the other groups add theirs to
             // this frame.
             tokio::task::yield_now().await;
-            let mut words = Vec::new();
+            let mut requests = Vec::new();
             let mut waiting = Vec::new();
             let mut bytes = 0;
             let mut next = Some(first);
-            while let Some(Outgoing { words: one, response }) = next {
+            while let Some(Outgoing { request: one, response }) = next {
                 bytes += one.bytes.len();
-                words.push(one);
+                requests.push(one);
                 waiting.push(response);
-                next = if bytes < WORDS_BYTES { queue.try_recv().ok() } else { None };
+                next = if bytes < MESSAGES_BYTES { queue.try_recv().ok() } else { None };
             }
-            let lines = Arc::clone(&self);
+            let sender = Arc::clone(&self);
             tokio::spawn(async move {
-                let reply =
-                    lines.call(to, Lane::Consensus, FRAME_WITHIN, Body::RaftRequest(words)).await;
+                let reply = sender
+                    .call(to, Lane::Consensus, FRAME_WITHIN, Body::RaftRequest(requests))
+                    .await;
                 let responses = match reply {
                     Ok(Reply::Responses(responses)) if responses.len() == waiting.len() => {
                         responses
@@ -177,7 +178,7 @@ impl PeerSender {
 /// Creates the network clients of a group.
 pub(crate) struct RaftClientFactory {
     pub(crate) group: GroupId,
-    pub(crate) lines: Arc<PeerSender>,
+    pub(crate) sender: Arc<PeerSender>,
     pub(crate) segments: Segments,
     pub(crate) seeded_bugs: SeededBugs,
 }
@@ -186,12 +187,12 @@ impl RaftNetworkFactory<Types> for RaftClientFactory {
     type Network = Client;
 
     async fn new_client(&mut self, target: u64, _: &EmptyNode) -> Client {
-        let lines = Arc::clone(&self.lines);
+        let sender = Arc::clone(&self.sender);
         let segments = self.segments.clone();
         let group = self.group;
         let to = NodeId(target);
         let seeded_bugs = self.seeded_bugs;
-        Client { group, to, lines, segments, urgent: false, seeded_bugs }
+        Client { group, to, sender, segments, urgent: false, seeded_bugs }
     }
 
     /// Heartbeats have their own queue, so that they do not wait behind entries.
@@ -204,7 +205,7 @@ impl RaftNetworkFactory<Types> for RaftClientFactory {
 pub(crate) struct Client {
     group: GroupId,
     to: NodeId,
-    lines: Arc<PeerSender>,
+    sender: Arc<PeerSender>,
     segments: Segments,
     urgent: bool,
     seeded_bugs: SeededBugs,
@@ -218,16 +219,17 @@ impl Client {
         option: &RPCOption,
     ) -> RpcResult<A> {
         let urgent = self.urgent || kind != Kind::Append;
-        let words = RaftRequest { group: self.group, kind, bytes: codec::encode(question).into() };
+        let request =
+            RaftRequest { group: self.group, kind, bytes: codec::encode(question).into() };
         let within = option.soft_ttl();
-        let said = tokio::time::timeout(within, self.lines.say(self.to, urgent, words)).await;
-        let Ok(response) = said else {
+        let queued = tokio::time::timeout(within, self.sender.send(self.to, urgent, request)).await;
+        let Ok(response) = queued else {
             let action = match kind {
                 Kind::Append => RPCTypes::AppendEntries,
                 Kind::Vote | Kind::PreVote => RPCTypes::Vote,
                 Kind::HandOver => RPCTypes::TransferLeader,
             };
-            let id = self.lines.me.0;
+            let id = self.sender.me.0;
             let target = self.to.0;
             return Err(Timeout { action, id, target, timeout: within }.into());
         };
@@ -238,7 +240,7 @@ impl Client {
 
     async fn send_part(&self, part: Part) -> Result<Bytes, StreamingError<Types>> {
         let body = Body::Snapshot(self.group, part);
-        let reply = self.lines.call(self.to, Lane::Snapshots, PART_WITHIN, body).await;
+        let reply = self.sender.call(self.to, Lane::Snapshots, PART_WITHIN, body).await;
         let response = match reply {
             Ok(Reply::Snapshot(response)) => response,
             Ok(other) => Err(format!("unexpected reply {other:?}")),
@@ -252,8 +254,8 @@ impl Client {
         vote: Vote,
         snapshot: &Snapshot,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let _turn = self.lines.snapshots.acquire().await;
-        let transfer = self.lines.transfers.fetch_add(1, Ordering::Relaxed);
+        let _turn = self.sender.snapshots.acquire().await;
+        let transfer = self.sender.transfers.fetch_add(1, Ordering::Relaxed);
         let vote = codec::encode(&vote).into();
         let meta = codec::encode(&snapshot.meta).into();
         let header = snapshot.snapshot.header();
@@ -302,11 +304,11 @@ impl RaftNetworkV2<Types> for Client {
         let cut = cut(&mut rpc);
         if self.seeded_bugs.has(SeededBug::AckBeforeQuorum) {
             let bytes = codec::encode(&rpc).into();
-            let words = RaftRequest { group: self.group, kind: Kind::Append, bytes };
-            let lines = Arc::clone(&self.lines);
+            let request = RaftRequest { group: self.group, kind: Kind::Append, bytes };
+            let sender = Arc::clone(&self.sender);
             let to = self.to;
             let urgent = self.urgent;
-            tokio::spawn(async move { lines.say(to, urgent, words).await });
+            tokio::spawn(async move { sender.send(to, urgent, request).await });
             let last = rpc.entries.last().map(|last| last.log_id);
             return Ok(match last.filter(|_| cut) {
                 Some(last) => AppendEntriesResponse::PartialSuccess(Some(last)),

@@ -22,42 +22,44 @@ pub(crate) const SNAPSHOTS_IN: usize = 8;
 pub(crate) async fn respond(
     replica: &Replica,
     log: &GroupLog,
-    words: &RaftRequest,
+    request: &RaftRequest,
 ) -> Result<(Bytes, bool), String> {
     fn encoded<T: Serialize, E: std::fmt::Display>(
         response: Result<T, E>,
     ) -> Result<Bytes, String> {
         response.map(|response| codec::encode(&response).into()).map_err(|error| error.to_string())
     }
-    fn decoded<T: DeserializeOwned>(words: &RaftRequest) -> Result<T, String> {
-        codec::decode(&words.bytes).map_err(|error| error.to_string())
+    fn decoded<T: DeserializeOwned>(request: &RaftRequest) -> Result<T, String> {
+        codec::decode(&request.bytes).map_err(|error| error.to_string())
     }
     let raft = &replica.raft;
     // The last log entry of the leader that this message could create. A node that is handed a
     // group waits until its log has that entry.
-    let leads_from = match words.kind {
+    let leads_from = match request.kind {
         Kind::Append => None,
-        Kind::Vote | Kind::PreVote => Some(decoded::<VoteRequest<Types>>(words)?.last_log_id),
+        Kind::Vote | Kind::PreVote => Some(decoded::<VoteRequest<Types>>(request)?.last_log_id),
         Kind::HandOver => {
-            Some(decoded::<TransferLeaderRequest<Types>>(words)?.last_log_id().copied())
+            Some(decoded::<TransferLeaderRequest<Types>>(request)?.last_log_id().copied())
         }
     };
     if leads_from.is_some_and(|last| log.knew_more_than(last.as_ref())) {
         return Err("a replica removed from this node had a longer log".into());
     }
-    match words.kind {
+    match request.kind {
         Kind::Append => {
-            let response = raft.append_entries(decoded(words)?).await;
+            let response = raft.append_entries(decoded(request)?).await;
             let heard = !matches!(response, Ok(AppendEntriesResponse::HigherVote(_)) | Err(_));
             Ok((encoded(response)?, heard))
         }
         Kind::Vote => {
-            let response = raft.vote(decoded(words)?).await;
+            let response = raft.vote(decoded(request)?).await;
             let given = matches!(&response, Ok(response) if response.vote_granted);
             Ok((encoded(response)?, given))
         }
-        Kind::PreVote => Ok((encoded(raft.pre_vote(decoded(words)?).await)?, false)),
-        Kind::HandOver => Ok((encoded(raft.handle_transfer_leader(decoded(words)?).await)?, false)),
+        Kind::PreVote => Ok((encoded(raft.pre_vote(decoded(request)?).await)?, false)),
+        Kind::HandOver => {
+            Ok((encoded(raft.handle_transfer_leader(decoded(request)?).await)?, false))
+        }
     }
 }
 

@@ -17,6 +17,7 @@ use openraft_rt_tokio::TokioRuntime;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Entries in one append. At the usual few hundred bytes this is far below a frame. Larger appends
 /// are cut.
@@ -38,11 +39,11 @@ impl Replica {
         timers: Timers,
         log: GroupLog,
         store: StateMachineStore,
-        dialler: RaftClientFactory,
+        network: RaftClientFactory,
         seed: u64,
     ) -> Result<Self, String> {
         let config = config(group, timers).validate().map_err(|error| error.to_string())?;
-        let raft = Raft::new(me.0, Arc::new(config), dialler, log, store.clone());
+        let raft = Raft::new(me.0, Arc::new(config), network, log, store.clone());
         let raft = DeterministicRng::<TokioRuntime>::scope(seed, raft).await;
         let raft = raft.map_err(|error| error.to_string())?;
         Ok(Self { group, raft, store })
@@ -106,6 +107,16 @@ impl Replica {
         u64::try_from(acked.elapsed().as_millis()).ok()
     }
 
+    /// Returns true if every other member has acknowledged a message that this leader sent within
+    /// this time.
+    pub(crate) fn all_heard_within(&self, time: Duration) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let Some(acknowledged) = &metrics.heartbeat else { return false };
+        let mut others = acknowledged.iter().filter(|(node, _)| **node != metrics.id);
+        others.all(|(_, sent)| sent.is_some_and(|sent| sent.elapsed() < time))
+    }
+
     pub(crate) async fn heartbeat(&self) {
         // An error means that the replica has stopped. The same holds for the calls below.
         let _ = self.raft.trigger().heartbeat().await;
@@ -134,7 +145,7 @@ impl Replica {
     pub(crate) fn has_voters(&self) -> bool {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
-        metrics.membership_config.membership().voter_ids().next().is_some()
+        metrics.membership_config.membership().get_joint_config().iter().any(|it| !it.is_empty())
     }
 
     pub(crate) fn members(&self) -> Membership {

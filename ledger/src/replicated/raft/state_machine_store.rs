@@ -52,7 +52,7 @@ pub(crate) struct StateMachineStore {
     /// Held while a snapshot is written, because a snapshot of another replica may arrive
     /// meanwhile. True once no more snapshots may be written.
     snapshot_lock: Arc<tokio::sync::Mutex<bool>>,
-    means: StoreDeps,
+    deps: StoreDeps,
 }
 
 impl StateMachineStore {
@@ -60,24 +60,24 @@ impl StateMachineStore {
     pub(crate) fn new(
         group: GroupId,
         kept: Option<LoadedSnapshot>,
-        means: StoreDeps,
+        deps: StoreDeps,
     ) -> Result<Self, String> {
         let mut held = AppliedState {
             applied: None,
             members: Members::default(),
             snapshot: None,
             unknown: None,
-            state: State::new((means.new_machine)(group), means.retention),
+            state: State::new((deps.new_machine)(group), deps.retention),
         };
         if let Some(LoadedSnapshot { meta, snapshot: contents }) = kept {
             let meta: SnapshotMeta = codec::decode(&meta).map_err(|error| error.to_string())?;
-            let machine = (means.new_machine)(group);
+            let machine = (deps.new_machine)(group);
             held.state.install(machine, &contents).map_err(|error| error.to_string())?;
             held.applied = meta.last_log_id;
             held.members = meta.last_membership.clone();
             held.snapshot = Some((meta, contents));
         }
-        Ok(Self { group, held: Arc::new(Mutex::new(held)), snapshot_lock: Arc::default(), means })
+        Ok(Self { group, held: Arc::new(Mutex::new(held)), snapshot_lock: Arc::default(), deps })
     }
 
     pub(in crate::replicated) fn held(&self) -> MutexGuard<'_, AppliedState> {
@@ -86,11 +86,11 @@ impl StateMachineStore {
 
     /// Wakes the readers of events.
     pub(in crate::replicated) fn announce(&self) {
-        self.means.applied.send_replace(());
+        self.deps.applied.send_replace(());
     }
 
     pub(crate) const fn segments(&self) -> &Segments {
-        &self.means.segments
+        &self.deps.segments
     }
 
     /// Returns a value, or a record of the archive.
@@ -99,7 +99,7 @@ impl StateMachineStore {
         let at_hand = self.held().state.read(key);
         match at_hand {
             Some(value) => Ok(Some(value)),
-            None => Ok(self.means.segments.get(self.group, key)?),
+            None => Ok(self.deps.segments.get(self.group, key)?),
         }
     }
 
@@ -112,7 +112,7 @@ impl StateMachineStore {
         max: usize,
     ) -> Result<Vec<Pair>, SegmentError> {
         let mut found = self.held().state.scan_back(prefix, before, max);
-        for (key, value) in self.means.segments.scan_back(self.group, prefix, before, max)? {
+        for (key, value) in self.deps.segments.scan_back(self.group, prefix, before, max)? {
             found.entry(key).or_insert(value);
         }
         Ok(found.into_iter().rev().take(max).collect())
@@ -143,7 +143,7 @@ impl StateMachineStore {
         };
         let bytes = match bytes {
             Some(bytes) => bytes,
-            None => self.means.segments.load(self.group, id, segment).await?,
+            None => self.deps.segments.load(self.group, id, segment).await?,
         };
         let damaged = |_| SegmentError::Damaged(id, self.group);
         let mut events = archive::events(&bytes, after).map_err(damaged)?;
@@ -199,7 +199,7 @@ impl StateMachineStore {
     /// Refuses a feature level that this build does not support. It might apply the command
     /// differently than a newer build.
     pub(in crate::replicated) fn know(&self, level: Level) -> Result<(), TooOld> {
-        known(level, self.means.knows).inspect_err(|_| self.held().unknown = Some(level))
+        known(level, self.deps.knows).inspect_err(|_| self.held().unknown = Some(level))
     }
 
     /// Replaces the state with another replica's snapshot. The snapshot's segments must have
@@ -210,13 +210,13 @@ impl StateMachineStore {
         snapshot: StateSnapshot,
     ) -> io::Result<()> {
         self.know(snapshot.level()).map_err(io::Error::other)?;
-        let missing = self.means.segments.missing(self.group, snapshot.archive().segments());
+        let missing = self.deps.segments.missing(self.group, snapshot.archive().segments());
         if !missing.is_empty() {
             return Err(io::Error::other(format!("segments are missing: {missing:?}")));
         }
         {
-            let new_machine = &self.means.new_machine;
-            let mut state = State::new(new_machine(self.group), self.means.retention);
+            let new_machine = &self.deps.new_machine;
+            let mut state = State::new(new_machine(self.group), self.deps.retention);
             state.install(new_machine(self.group), &snapshot).map_err(io::Error::other)?;
             let mut held = self.held();
             held.applied = meta.last_log_id;
@@ -238,7 +238,7 @@ impl StateMachineStore {
         meta: SnapshotMeta,
         mut snapshot: StateSnapshot,
     ) -> io::Result<()> {
-        let StoreDeps { snapshots, segments, seeded_bugs, .. } = &self.means;
+        let StoreDeps { snapshots, segments, seeded_bugs, .. } = &self.deps;
         let index = meta.last_log_id.map_or(0, |id| id.index);
         let retired = self.snapshot_lock.lock().await;
         if *retired {

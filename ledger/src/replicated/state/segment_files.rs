@@ -66,7 +66,7 @@ type SegmentIndex = BTreeMap<GroupId, BTreeMap<SegmentId, Segment>>;
 pub(crate) struct Segments {
     journal: Journal,
     pages: Arc<dyn Pages>,
-    shelf: Arc<Mutex<SegmentIndex>>,
+    on_disk: Arc<Mutex<SegmentIndex>>,
 }
 
 /// Reads a segment and checks that it is unchanged.
@@ -117,8 +117,8 @@ fn index(
 }
 
 impl Segments {
-    pub(crate) fn new(journal: Journal, pages: Arc<dyn Pages>, shelf: SegmentIndex) -> Self {
-        Self { journal, pages, shelf: Arc::new(Mutex::new(shelf)) }
+    pub(crate) fn new(journal: Journal, pages: Arc<dyn Pages>, on_disk: SegmentIndex) -> Self {
+        Self { journal, pages, on_disk: Arc::new(Mutex::new(on_disk)) }
     }
 
     /// Writes a segment and indexes its records, unless that is already done.
@@ -132,7 +132,7 @@ impl Segments {
         if !segment.is(&bytes) {
             return Err(SegmentError::Damaged(id, group));
         }
-        if self.shelf.lock().get(&group).and_then(|all| all.get(&id)) == Some(&segment) {
+        if self.on_disk.lock().get(&group).and_then(|all| all.get(&id)) == Some(&segment) {
             return Ok(());
         }
         let mut batch = Batch::default();
@@ -148,7 +148,7 @@ impl Segments {
         };
         self.journal.write(batch, Box::new(then_index)).await;
         indexed.await.map_err(|_| JournalFailed)??;
-        self.shelf.lock().entry(group).or_default().insert(id, segment);
+        self.on_disk.lock().entry(group).or_default().insert(id, segment);
         Ok(())
     }
 
@@ -165,8 +165,8 @@ impl Segments {
 
     /// Returns those segments of a group that are not on this disk.
     pub(crate) fn missing(&self, group: GroupId, segments: &SegmentList) -> Vec<SegmentId> {
-        let shelf = self.shelf.lock();
-        let here = shelf.get(&group);
+        let on_disk = self.on_disk.lock();
+        let here = on_disk.get(&group);
         let is_here = |id: &SegmentId, segment: &Segment| {
             here.and_then(|all| all.get(id)).is_some_and(|known| known == segment)
         };
@@ -204,8 +204,8 @@ impl Segments {
     ) -> Result<(), SegmentError> {
         let mut old: Vec<SegmentId> = Vec::new();
         {
-            let mut shelf = self.shelf.lock();
-            let here = shelf.entry(group).or_default();
+            let mut on_disk = self.on_disk.lock();
+            let here = on_disk.entry(group).or_default();
             for track in [Track::Events, Track::Temporary] {
                 let first = named.iter().find(|id| id.track == track);
                 let is_old = |id: &&SegmentId| id.track == track && Some(*id) < first;
@@ -247,7 +247,7 @@ impl Segments {
     /// Deletes the segments of a group that this node no longer holds, and their index. After an
     /// interruption, another call deletes the rest of the index.
     pub(crate) async fn forget(&self, group: GroupId) -> Result<(), SegmentError> {
-        let all = self.shelf.lock().remove(&group).unwrap_or_default();
+        let all = self.on_disk.lock().remove(&group).unwrap_or_default();
         let mut batch = Batch::default();
         all.into_keys().for_each(|id| batch.delete(segment_key(group, id)));
         self.journal.write_through(batch).await?;

@@ -57,7 +57,7 @@ impl Replicated {
     /// Requests a member's time. Assumes that it replied in the middle of the round trip.
     async fn offset_of(&self, node: NodeId) -> Option<(NodeId, i64)> {
         let sent_at = self.0.clock.mono();
-        let reply = self.0.lines.call(node, Lane::Consensus, REPLY_WITHIN, Body::GetTime).await;
+        let reply = self.0.sender.call(node, Lane::Consensus, REPLY_WITHIN, Body::GetTime).await;
         let Ok(Reply::Time(wall)) = reply else { return None };
         let took_ms = self.0.clock.mono().since(sent_at);
         // A process that was paused reads replies that are too late.

@@ -99,7 +99,7 @@ impl Replicated {
         let requested = leader.or_else(|| self.leader(CLUSTER_GROUP)).into_iter().chain(others);
         for node in requested {
             let body = Body::Change(Change::Know(me, knows));
-            let reply = self.0.lines.call(node, Lane::Consensus, PROPOSE_WITHIN, body).await;
+            let reply = self.0.sender.call(node, Lane::Consensus, PROPOSE_WITHIN, body).await;
             if let Ok(Reply::Changed(response)) = reply
                 && self.heard_of_level(response, knows)?
             {

@@ -7,6 +7,7 @@ use crate::contract::{Ledger, Refused};
 use crate::replicated::Replicated;
 use crate::replicated::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Change, Cluster, NodeStatus};
 use crate::replicated::raft::replica::Membership;
+use crate::replicated::settings::Settings;
 use crate::replicated::shared::{ClusterInfo, LocalReplica};
 use proto::slot::frozen_hash;
 use proto::{GroupId, MonoMs, NodeId, codec};
@@ -59,6 +60,8 @@ struct Memory {
     elections: BTreeMap<GroupId, u64>,
     /// The index up to which a group's log was last purged.
     purged: BTreeMap<GroupId, u64>,
+    /// The applied index of each group at the last beat for which this node led it.
+    announced: BTreeMap<GroupId, u64>,
     /// When the applied entries of all replicas were last counted, and their number.
     counted: Option<(MonoMs, u64)>,
 }
@@ -93,7 +96,11 @@ impl Replicated {
                     without_quorum.insert(here.replica.group);
                 }
                 here.leads_at(self.0.clock.mono(), has_lost_quorum);
-                if !has_lost_quorum || beat % self.0.settings.timers.doubtful_beats() == 0 {
+                let is_due = match has_lost_quorum {
+                    true => beat % self.0.settings.timers.doubtful_beats() == 0,
+                    false => self.needs_heartbeat(here, beat, &mut memory),
+                };
+                if is_due {
                     here.replica.heartbeat().await;
                 }
             }
@@ -132,6 +139,18 @@ impl Replicated {
             self.remove_stale_replicas(&all, &leaving);
             memory.keep(&all);
         }
+    }
+
+    /// Returns true if a group with a quorum sends a heartbeat now. Heartbeats are half of the work of
+    /// an idle node, so every second one is sent only for a reason: a member has not acknowledged the
+    /// last one, or there is a commit to announce. A node with a pace leaves that to its next append.
+    fn needs_heartbeat(&self, here: &LocalReplica, beat: u64, memory: &mut Memory) -> bool {
+        let Settings { timers, pace, .. } = &self.0.settings;
+        let (applied, _) = here.replica.store().size();
+        let has_news = memory.announced.insert(here.replica.group, applied) != Some(applied);
+        beat.is_multiple_of(2)
+            || has_news && pace.interval().is_zero()
+            || !here.replica.all_heard_within(Duration::from_millis(timers.heartbeat_ms * 3 / 2))
     }
 
     /// Adapts the node's pace to the entries since the last heartbeat.
@@ -201,7 +220,7 @@ impl Replicated {
     async fn keep_short(&self, here: &LocalReplica, memory: &mut Memory) {
         let group = here.replica.group;
         let (applied, values) = here.replica.store().size();
-        let covered = self.0.means.snapshots.newest(group).unwrap_or(0);
+        let covered = self.0.deps.snapshots.newest(group).unwrap_or(0);
         let least = self.0.settings.retention.snapshot_entries;
         let written = values + here.replica.store().archived();
         let enough = least.max(written as u64 / VALUES_PER_ENTRY);
@@ -215,7 +234,7 @@ impl Replicated {
             here.replica.take_snapshot().await;
         }
         // Keeps the log after the older snapshot, because the newer one may be damaged.
-        if let Some(needed) = self.0.means.snapshots.needed_from(group)
+        if let Some(needed) = self.0.deps.snapshots.needed_from(group)
             && memory.purged.insert(group, needed) != Some(needed)
         {
             here.replica.purge(needed).await;

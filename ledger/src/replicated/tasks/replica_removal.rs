@@ -76,7 +76,7 @@ impl Replicated {
                 continue;
             }
             let body = Body::IsMember(group);
-            let said = self.0.lines.call(node, Lane::Consensus, SAYS_WITHIN, body).await;
+            let said = self.0.sender.call(node, Lane::Consensus, SAYS_WITHIN, body).await;
             if let Ok(Reply::IsMember(counted)) = said {
                 return !counted;
             }
@@ -115,8 +115,8 @@ impl Replicated {
         core.arrivals.forget(group);
         let left = here.log.forget().await.map(|left| core.left().insert(group, left));
         let forgotten = left.is_ok();
-        let forgotten = forgotten && core.means.snapshots.forget(group).await.is_ok();
-        let forgotten = forgotten && core.means.segments.forget(group).await.is_ok();
+        let forgotten = forgotten && core.deps.snapshots.forget(group).await.is_ok();
+        let forgotten = forgotten && core.deps.segments.forget(group).await.is_ok();
         tracing::info!(%group, forgotten, "removed a replica whose group moved to other nodes");
     }
 
@@ -129,7 +129,7 @@ impl Replicated {
             if self.here(group).is_some() {
                 continue;
             }
-            if let Err(error) = self.0.means.segments.forget(group).await {
+            if let Err(error) = self.0.deps.segments.forget(group).await {
                 tracing::warn!(%group, %error, "failed to delete the history of a removed replica");
             }
         }

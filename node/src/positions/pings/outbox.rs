@@ -18,9 +18,9 @@ use tokio::sync::{Notify, Semaphore};
 
 /// A queue of this many pings is sent at once, even if no client waits for them.
 const FLUSH_AT: usize = 256;
-/// The longest delay of a ping for which no client waits. Phones send a ping per second, so this
-/// adds a fortieth of that, and saves a call per ping.
-const FLUSH_EVERY: Duration = Duration::from_millis(25);
+/// The longest delay of a ping for which no client waits. Phones send a ping every one to four
+/// seconds, and a car moves about a metre in this time. Each node calls each other one this often.
+const FLUSH_EVERY: Duration = Duration::from_millis(100);
 /// The most pings in one call. With 28 bytes each, these are 112 KiB, which do not delay other
 /// calls for long.
 const CALL_MAX: usize = 4_096;

@@ -49,7 +49,7 @@ const MESSAGE_MAX: usize = 32 << 10;
 /// The size of a socket's read buffer, in bytes: some twenty positions. The default of the
 /// library, 128 KiB, needs half a gigabyte for 4,000 phones.
 const READ_BUFFER: usize = 4 << 10;
-/// How often the node pings the phone and checks its token.
+/// How often the node sends a heartbeat to the phone and checks its token.
 const BEAT_EVERY: Duration = Duration::from_secs(5);
 /// The number of these checks after which the app gets a new cursor: 30 seconds. An app in a
 /// browser does not see pings, and notices a lost connection by the lack of this message. An app
@@ -129,6 +129,9 @@ impl End {
 /// Most messages have a `cursor`. To reconnect, send the last one to any node, as `?cursor=` or
 /// `Last-Event-ID`. The app then gets all missed messages in order. The stream begins with the
 /// current state if the cursor is missing, unknown or older than 20 hours.
+///
+/// Every 5 seconds the node sends a WebSocket ping, or an unsolicited pong if it has just heard from
+/// the app.
 ///
 /// A browser cannot send `Authorization` here. A web app offers two subprotocols instead: `hansom`,
 /// and `hansom.token.` with the token behind it. The node responds with `hansom`.
@@ -287,14 +290,18 @@ impl OpenSocket {
             return Err(End::Closed(close_code::AGAIN, refusal.detail));
         }
         // A message that never ends keeps the connection busy, so only this check closes it.
-        if u128::from(self.app.clock.mono().since(self.heard)) >= SILENCE_MAX.as_millis() {
+        let silence = Duration::from_millis(self.app.clock.mono().since(self.heard));
+        if silence >= SILENCE_MAX {
             let detail = "no message for too long, reconnect with the last cursor".to_owned();
             return Err(End::Closed(close_code::AGAIN, detail));
         }
         if beats.is_multiple_of(BEATS_A_CURSOR) {
             self.line.still();
         }
-        let beat = socket.send(Message::Ping(Default::default()));
+        // A phone that sends positions need not prove that it is there. An unsolicited pong is a
+        // heartbeat without a reply (RFC 6455, 5.5.3).
+        let beat = if silence < BEAT_EVERY { Message::Pong } else { Message::Ping };
+        let beat = socket.send(beat(Default::default()));
         timeout(SEND_WITHIN, beat).await.map_err(|_| End::Gone)?.map_err(|_| End::Gone)
     }
 

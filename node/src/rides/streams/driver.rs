@@ -78,7 +78,7 @@ pub(super) struct DriverStream {
 
 impl DriverStream {
     pub(super) fn new(driver: DriverId, place: Option<Place>) -> Self {
-        let mut shift = Self {
+        let mut stream = Self {
             driver,
             place,
             read: place.map(|place| place.mark),
@@ -94,9 +94,9 @@ impl DriverStream {
         };
         if let Some(Place { job, ahead, .. }) = place {
             let shown = job.map(|job| job.offer).into_iter().chain(ahead);
-            shown.for_each(|offer| shift.note_shown(offer));
+            shown.for_each(|offer| stream.note_shown(offer));
         }
-        shift
+        stream
     }
 
     fn job(&self) -> Option<Job> {
@@ -439,9 +439,9 @@ impl StreamState for DriverStream {
     }
 
     fn apply_events(&mut self, question: &Following, response: Followed) -> (Vec<Told>, Next) {
-        let requested = |shift: &Self| {
-            shift.call_booking().map(|requests| {
-                (shift.job().map(|job| job.booking), shift.ride.former, requests.confirm)
+        let requested = |stream: &Self| {
+            stream.call_booking().map(|requests| {
+                (stream.job().map(|job| job.booking), stream.ride.former, requests.confirm)
             })
         };
         let requested_before = requested(self);

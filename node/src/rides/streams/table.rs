@@ -240,7 +240,7 @@ impl<S: StreamState> Table<S> {
     }
 
     /// Returns the states of all streams.
-    pub(super) fn explanations(&self) -> impl Iterator<Item = &S> {
+    pub(super) fn states(&self) -> impl Iterator<Item = &S> {
         self.streams.values().map(|open| &open.follower)
     }
 }

@@ -69,20 +69,38 @@ impl ClientNetwork {
     }
 }
 
+/// Counts a try that its client gives up after a long wait. One that is dropped at once is no retry:
+/// at the end of a run, drivers are stopped in the middle of their requests.
+struct Waiting<'a> {
+    traffic: &'a Mutex<Traffic>,
+    since: Option<Duration>,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        const LONG: Duration = Duration::from_millis(250);
+        if self.since.is_some_and(|since| libc_overrides::now().saturating_sub(since) >= LONG) {
+            self.traffic.lock().retries += 1;
+        }
+    }
+}
+
 impl Transport for ClientNetwork {
     fn send(&self, request: Request<Bytes>) -> BoxFuture<'_, Result<Response<Stream>, NoResponse>> {
         Box::pin(async move {
             let name = format!("{} {}", request.method(), request.uri());
-            // It is taken back after a final response, so that a try that times out counts too.
-            self.traffic.lock().retries += 1;
-            let (response, said) = self.exchange(request).await?;
+            let mut waiting =
+                Waiting { traffic: &self.traffic, since: Some(libc_overrides::now()) };
+            let exchanged = self.exchange(request).await;
+            waiting.since = None;
             let mut traffic = self.traffic.lock();
+            traffic.retries += u64::from(matches!(exchanged, Err(_) | Ok((_, Said::Retry))));
+            let (response, said) = exchanged?;
             if said == Said::Retry {
                 let told = format!("{name}: {}", String::from_utf8_lossy(response.body()));
                 tracing::debug!(told, "retrying");
                 traffic.told_to.push((libc_overrides::now(), told));
             } else {
-                traffic.retries -= 1;
                 traffic.rejected += u64::from(said == Said::Rejected);
             }
             Ok(response.map(|body| Stream::new(futures_util::stream::iter([Ok(body)]))))

@@ -152,7 +152,7 @@ impl Machine {
             (disks.log.open(), disks.snapshots.open(), disks.incidents.open())
         };
         let retention = RETENTION;
-        let seams = NodeDeps {
+        let environment = NodeDeps {
             net: Arc::new(Simulated {
                 machine: self.index,
                 air: self.air.clone(),
@@ -176,7 +176,7 @@ impl Machine {
             monitor: TaskMonitor::default(),
         };
         let config = config(self.index, self.region, &self.plan, &self.seeds);
-        let ended = match Node::start(config, seams).await {
+        let ended = match Node::start(config, environment).await {
             Ok(mut node) => {
                 *self.metrics.borrow_mut() = Some(Arc::clone(node.metrics()));
                 *self.ledger.borrow_mut() = Some(node.ledger().clone());

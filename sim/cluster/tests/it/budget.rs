@@ -17,11 +17,12 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// The limit of each counter for one ride, over all three nodes, beyond what they count at rest.
+/// The frames include heartbeats that announce a commit, because a partition at rest skips them.
 const BUDGET: [(&str, f64); 5] = [
     ("hansom_ledger_commands_total", 11.5),
     ("hansom_ledger_reads_total", 1.5),
     ("hansom_forwards_total", 10.5),
-    ("hansom_ledger_frames_total", 26.0),
+    ("hansom_ledger_frames_total", 33.0),
     ("hansom_journal_syncs_total", 34.5),
 ];
 const RIDES: u32 = 20;

@@ -24,7 +24,7 @@ impl StoreBuilder<Types, GroupLog, StateMachineStore> for OnMemory {
             Journal::on_task(MemoryDisk::default().open(), Duration::ZERO, SeededBugs::default());
         let group = GroupId(1);
         let pages = Arc::new(crate::MemoryPages::default());
-        let means = StoreDeps {
+        let deps = StoreDeps {
             applied: tokio::sync::watch::Sender::new(()),
             segments: Segments::new(shelf.clone(), pages, BTreeMap::new()),
             snapshots: Snapshots::new(shelf, BTreeMap::new()),
@@ -33,7 +33,7 @@ impl StoreBuilder<Types, GroupLog, StateMachineStore> for OnMemory {
             knows: Level::KNOWN,
             seeded_bugs: SeededBugs::default(),
         };
-        let store = StateMachineStore::new(group, None, means);
+        let store = StateMachineStore::new(group, None, deps);
         Ok((
             (),
             GroupLog::new(group, journal, StoredLog::default(), SeededBugs::default()),

@@ -257,7 +257,7 @@ impl TestRng {
 
 /// A phone and its current stream.
 struct Phone {
-    shift: DriverStream,
+    stream: DriverStream,
     cursor: Option<Place>,
     seen: Vec<Received>,
     greeted: bool,
@@ -267,14 +267,14 @@ struct Phone {
 
 impl Phone {
     fn new(cursor: Option<Place>) -> Self {
-        let shift = DriverStream::new(driver(), cursor);
+        let stream = DriverStream::new(driver(), cursor);
         let seen = Vec::new();
-        Self { shift, cursor, seen, greeted: false, requested: Vec::new() }
+        Self { stream, cursor, seen, greeted: false, requested: Vec::new() }
     }
 
     /// Reconnects, to another node.
     fn dial(&mut self, driver: DriverId) {
-        (self.shift, self.greeted) = (DriverStream::new(driver, self.cursor), false);
+        (self.stream, self.greeted) = (DriverStream::new(driver, self.cursor), false);
     }
 
     fn apply_events(&mut self, told: Vec<Told>) {
@@ -297,7 +297,7 @@ impl Phone {
     }
 
     fn request(&mut self, world: &World, at_most: usize) {
-        for question in self.shift.questions() {
+        for question in self.stream.questions() {
             self.requested.push((question, world.respond(&question, at_most)));
         }
     }
@@ -307,7 +307,7 @@ impl Phone {
         if !again {
             self.requested.remove(which);
         }
-        let (told, _) = self.shift.apply_events(&question, response);
+        let (told, _) = self.stream.apply_events(&question, response);
         self.apply_events(told);
     }
 
@@ -315,8 +315,8 @@ impl Phone {
     fn catch_up(&mut self, world: &World) {
         self.requested.clear();
         for _ in 0..400 {
-            for question in self.shift.questions() {
-                let (told, _) = self.shift.apply_events(&question, world.respond(&question, 64));
+            for question in self.stream.questions() {
+                let (told, _) = self.stream.apply_events(&question, world.respond(&question, 64));
                 self.apply_events(told);
             }
         }
@@ -364,7 +364,7 @@ fn a_phone_that_moves_from_node_to_node_is_told_everything_once_and_in_order() {
                 }
                 7 if !pushes.is_empty() => {
                     let late = pushes.swap_remove(rng.below(pushes.len()));
-                    let told = phone.shift.pushed(late);
+                    let told = phone.stream.pushed(late);
                     phone.apply_events(told);
                 }
                 8 if rng.below(3) == 0 => {
@@ -400,13 +400,13 @@ fn a_pushed_offer_is_shown_at_once_and_never_again() {
     let mut world = world(Vec::new());
     let mut phone = begun(&world);
     world.happened = moments(1, Fate::Ridden(STEPS))[..2].to_vec();
-    let told = phone.shift.pushed(Push::Offer(offer(1)));
+    let told = phone.stream.pushed(Push::Offer(offer(1)));
     phone.apply_events(told);
     assert_eq!(phone.seen, [Received::Offer(1)]);
     // The node dies before the log was read. The next node gets the offer from the cursor.
     phone.dial(driver());
     phone.catch_up(&world);
-    let told = phone.shift.pushed(Push::Offer(offer(1)));
+    let told = phone.stream.pushed(Push::Offer(offer(1)));
     phone.apply_events(told);
     assert_eq!(phone.seen, [Received::Offer(1)]);
 }
@@ -417,23 +417,23 @@ fn who_let_an_offer_pass_is_shown_the_next_though_their_log_was_not_read() {
     for read in [false, true] {
         let mut world = world(Vec::new());
         let mut phone = begun(&world);
-        let told = phone.shift.pushed(Push::Offer(offer(1)));
+        let told = phone.stream.pushed(Push::Offer(offer(1)));
         phone.apply_events(told);
         if read {
             world.happened = moments(1, expired)[..2].to_vec();
             phone.catch_up(&world);
         }
-        let told = phone.shift.pushed(Push::Offer(offer(2)));
+        let told = phone.stream.pushed(Push::Offer(offer(2)));
         assert!(told.is_empty(), "the first may still be open");
         let ended = |n| Push::OfferEnded { offer: offer_id(n), how: OfferEnd::Expired };
-        let told = phone.shift.pushed(ended(1));
+        let told = phone.stream.pushed(ended(1));
         phone.apply_events(told);
-        let told = phone.shift.pushed(Push::Offer(offer(3)));
+        let told = phone.stream.pushed(Push::Offer(offer(3)));
         phone.apply_events(told);
         assert_eq!(phone.seen, [Received::Offer(1), Received::Offer(3)]);
-        let told = phone.shift.pushed(ended(3));
+        let told = phone.stream.pushed(ended(3));
         phone.apply_events(told);
-        assert!(phone.shift.pushed(Push::Offer(offer(2))).is_empty(), "it is older");
+        assert!(phone.stream.pushed(Push::Offer(offer(2))).is_empty(), "it is older");
         world.happened = (1..=3).flat_map(|n| moments(n, expired)).collect();
         phone.catch_up(&world);
         let ends = (1..=3).map(|n| Received::Ended(n, Why::Expired));
@@ -446,7 +446,7 @@ fn who_has_driven_a_ride_to_its_end_is_shown_the_next_though_their_log_was_not_r
     for read in [false, true] {
         let mut world = world(Vec::new());
         let mut phone = begun(&world);
-        let told = phone.shift.pushed(Push::Offer(offer(1)));
+        let told = phone.stream.pushed(Push::Offer(offer(1)));
         phone.apply_events(told);
         if read {
             world.happened = moments(1, Fate::Ridden(STEPS))[..3].to_vec();
@@ -456,9 +456,9 @@ fn who_has_driven_a_ride_to_its_end_is_shown_the_next_though_their_log_was_not_r
             phone.seen.iter().filter(|seen| matches!(seen, Received::Offer(_))).count()
         };
         for (before, how) in [(1, OfferEnd::Done), (2, OfferEnd::Expired), (3, OfferEnd::Expired)] {
-            let told = phone.shift.pushed(Push::OfferEnded { offer: offer_id(before), how });
+            let told = phone.stream.pushed(Push::OfferEnded { offer: offer_id(before), how });
             phone.apply_events(told);
-            let told = phone.shift.pushed(Push::Offer(offer(before + 1)));
+            let told = phone.stream.pushed(Push::Offer(offer(before + 1)));
             phone.apply_events(told);
             assert_eq!(shown(&phone), usize::try_from(before).unwrap() + 1, "{read}");
         }
@@ -471,7 +471,7 @@ fn an_offer_whose_end_was_pushed_is_not_shown_by_a_response_from_before() {
     let mut phone = begun(&world);
     world.happened = moments(1, Fate::Ended(OfferEnd::Taken, Why::Cancelled))[..2].to_vec();
     phone.request(&world, 64);
-    let told = phone.shift.pushed(Push::OfferEnded { offer: offer_id(1), how: OfferEnd::Taken });
+    let told = phone.stream.pushed(Push::OfferEnded { offer: offer_id(1), how: OfferEnd::Taken });
     phone.apply_events(told);
     phone.respond(0, false);
     assert_eq!(phone.seen, [], "the cancellation was confirmed to the rider");
@@ -504,8 +504,8 @@ fn a_phone_is_told_that_its_driver_is_off_duty_unless_they_are_back() {
         let mut phone = begun(&world);
         let logged = |status: &DriverStatus| Moment::Log(EventKind::Availability(*status));
         world.happened = statuses.iter().map(logged).collect();
-        let question = phone.shift.questions()[0];
-        let (told, _) = phone.shift.apply_events(&question, world.respond(&question, 64));
+        let question = phone.stream.questions()[0];
+        let (told, _) = phone.stream.apply_events(&question, world.respond(&question, 64));
         told.into_iter().map(|told| told.news).collect::<Vec<_>>()
     };
     assert_eq!(told(&[DriverStatus::Free, DriverStatus::Offline]), [DriverEvent::OffDuty]);
@@ -536,7 +536,7 @@ fn who_begins_afresh_on_a_trip_is_told_where_it_stands_and_then_the_rest() {
     world.happened = ride;
     phone.catch_up(&world);
     assert_eq!(phone.seen, [Received::Step(1, 3), Received::Step(1, 4), Received::Step(1, 5)]);
-    assert_eq!(phone.shift.job(), None, "the driver is free");
+    assert_eq!(phone.stream.job(), None, "the driver is free");
 }
 
 #[test]
@@ -563,8 +563,8 @@ fn only_a_leader_can_tell_of_an_offer_that_was_not_pushed() {
     let mut world = world(Vec::new());
     let mut phone = begun(&world);
     world.happened = moments(1, Fate::Ridden(STEPS))[..2].to_vec();
-    let response = world.respond(&phone.shift.questions()[0], 64);
-    assert!(phone.shift.needs_leader(&response));
-    phone.shift.pushed(Push::Offer(offer(1)));
-    assert!(!phone.shift.needs_leader(&response));
+    let response = world.respond(&phone.stream.questions()[0], 64);
+    assert!(phone.stream.needs_leader(&response));
+    phone.stream.pushed(Push::Offer(offer(1)));
+    assert!(!phone.stream.needs_leader(&response));
 }
