@@ -21,10 +21,11 @@ const BEHIND_US: u64 = 20_000;
 /// With a longer mean wait than this, new rides get a driver too late, in microseconds. Finding a
 /// driver takes the claim window and some eight waits.
 const FAR_BEHIND_US: u64 = 50_000;
-/// A single window shows lasting overload if it takes this many milliseconds.
-const LASTING_MS: u64 = 600;
-/// Number of measurements in one window. It lasts a tenth of a second if nothing waits, and longer
-/// on an overloaded node.
+/// A single window shows lasting overload if its waits add up to this without the longest, in
+/// microseconds.
+const LASTING_US: u64 = 500_000;
+/// Number of measurements in one window. It lasts 0.4 s on a calm node, 0.1 s on a busy one, and
+/// longer on an overloaded one.
 const WINDOW: u32 = 4;
 /// Maximum rate of repeated searches, in thousandths per second. It suffices for 4,000 waiting bookings.
 const AGAIN_MOST: u64 = 2_000_000;
@@ -175,9 +176,9 @@ impl Overload {
     ///
     /// The next measurement begins after this one, so the windows of an overloaded node last many
     /// times as long as others. All rates are therefore per time, not per window. The longest wait
-    /// of a window does not count as time, because the whole machine may have paused. New bookings
-    /// are refused only after a long window far behind, or after a second one. Few searches were
-    /// repeated in that, so they are not the cause.
+    /// of a window does not count as time, because the whole machine may have paused. So only
+    /// lasting overload refuses new bookings: two windows in a row that are far behind, or several long
+    /// waits in one.
     pub fn waited(&mut self, now: MonoMs, us: u64) {
         self.sum_us = self.sum_us.saturating_add(us);
         self.longest_us = self.longest_us.max(us);
@@ -185,7 +186,7 @@ impl Overload {
         if self.measured < WINDOW {
             return;
         }
-        let was_far_behind = self.is_behind();
+        let lasts = self.is_behind() || self.sum_us - self.longest_us >= LASTING_US;
         self.mean_us = self.sum_us / u64::from(WINDOW);
         let lasted_ms = now.since(self.began_at);
         let counted_ms = lasted_ms.saturating_sub(self.longest_us / 1_000);
@@ -193,16 +194,15 @@ impl Overload {
         self.sum_us = 0;
         self.longest_us = 0;
         self.measured = 0;
-        let is_far_behind = self.is_behind();
+        let stays_behind = lasts && self.is_behind();
         for _ in 0..(counted_ms / STEP_MS).clamp(1, STEPS_MAX) {
             self.again_rate = match self.mean_us {
-                _ if is_far_behind => AGAIN_LEAST,
+                _ if stays_behind => AGAIN_LEAST,
                 us if us > BEHIND_US => (self.again_rate * 3 / 4).max(AGAIN_LEAST),
                 _ => (self.again_rate + AGAIN_REGAINED).min(AGAIN_MOST),
             };
         }
-        let lasts = was_far_behind || counted_ms >= LASTING_MS;
-        let admitted_pct = (lasts && is_far_behind)
+        let admitted_pct = stays_behind
             .then(|| (ADMITTED_PCT * FAR_BEHIND_US / self.mean_us).max(ADMITTED_LEAST_PCT));
         self.new.adapt(admitted_pct, lasted_ms, counted_ms);
     }
@@ -311,7 +311,7 @@ mod tests {
         assert_eq!(node.admitted(), (1_500, 3_000));
         node.wait(3_000_000);
         (1..WINDOW).for_each(|_| node.wait(0));
-        assert_eq!(node.admitted(), (50, 3_000), "a pause of three seconds");
+        assert_eq!(node.admitted(), (1_125, 3_000), "a pause of three seconds");
         node.windows(50, FAR_BEHIND_US);
         assert_eq!(node.admitted(), (50, 3_000));
         node.windows(2, FAR_BEHIND_US + 1);

@@ -137,6 +137,8 @@ pub struct Dispatch {
     rounds_lost: u32,
     /// Number of searches in a row without an offer that found no driver, or had the widest radius.
     fruitless: u32,
+    /// Whether load shedding has deferred the last search.
+    was_deferred: bool,
     next_search_at: MonoMs,
     flight: Flight,
     offers_made: usize,
@@ -186,6 +188,7 @@ impl Dispatch {
             awaited: BTreeMap::new(),
             rounds_lost: 0,
             fruitless: 0,
+            was_deferred: false,
             next_search_at: now,
             flight: Flight::default(),
             offers_made,

@@ -32,8 +32,8 @@ pub mod counters;
 pub mod deps;
 mod load_shedding;
 pub mod matching;
-mod notices;
 mod notifications;
+mod one_way;
 mod payments;
 pub(crate) mod people;
 pub mod positions;
@@ -226,7 +226,7 @@ struct Inner {
     trips: trip::Trips,
     admission: Arc<Semaphore>,
     turns: turns::Turns,
-    unsent: notices::Unsent,
+    unsent: one_way::Unsent,
     overload: Mutex<Overload>,
     counters: Counters,
     /// Survives a panic of [`Runtime::follow_leadership`], as the actors do.
@@ -260,7 +260,7 @@ impl Runtime {
             trips: trip::Trips::new(),
             admission: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             turns: turns::Turns::default(),
-            unsent: notices::Unsent::default(),
+            unsent: one_way::Unsent::default(),
             overload: Mutex::default(),
             counters: Counters::default(),
             led: Mutex::default(),

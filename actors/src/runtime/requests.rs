@@ -266,7 +266,7 @@ pub(crate) async fn serve(
             runtime.take_copies(rpc);
             responder.encode(Ok(()))
         }
-        ActorRequest::Notices(rpc) => rpc.responder().encode(runtime.take_notices(rpc).await),
+        ActorRequest::OneWay(rpc) => rpc.responder().encode(runtime.take_one_way(rpc).await),
         ActorRequest::Withdraw(rpc) => {
             let responder = rpc.responder();
             let view = runtime.deps().membership.view();

@@ -222,8 +222,8 @@ pub struct Timers {
 }
 
 impl Default for Timers {
-    /// A dead leader is replaced in under a second. A leader that stalls for a third of a second
-    /// keeps its groups.
+    /// A dead leader is replaced in under a second. No follower starts an election while its leader
+    /// stalls for less than 150 ms.
     fn default() -> Self {
         Self { heartbeat_ms: 75, election_ms: (300, 500) }
     }

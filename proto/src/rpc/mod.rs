@@ -374,7 +374,7 @@ Actors(ActorRequest) {
         copies: bool,
     } -> Found, |request| Route::Node(request.node);
     /// Requests whose responses nobody waits for, in one message. The node serves them in their order.
-    Notices {
+    OneWay {
         node: NodeId,
         /// Each is an encoded [`Request`].
         requests: Vec<Bytes>,

@@ -22,6 +22,7 @@ impl Dispatch {
         self.doing = Doing::Nothing;
         self.found_at = now;
         self.rounds_lost = 0;
+        self.was_deferred = false;
         self.contended = findings.waiting > 0;
         self.crowd = findings.crowd;
         self.queued = findings.queued;
@@ -85,7 +86,10 @@ impl Dispatch {
     pub(super) fn deferred(&mut self, now: MonoMs) {
         if self.doing == Doing::Searching {
             self.doing = Doing::Nothing;
-            self.next_search_at = now.plus_ms(REBID_MAX_MS);
+            // The first retry comes before the booking's post on the boards expires.
+            let pause_ms = if self.was_deferred { REBID_MAX_MS } else { REBID_MS };
+            self.was_deferred = true;
+            self.next_search_at = now.plus_ms(pause_ms);
         }
     }
 

@@ -159,11 +159,13 @@ impl<S: StreamState> Table<S> {
             let polled = self.streams.iter().filter(|(id, open)| has_turn(id, &open.follower));
             due.extend(polled.map(|(id, _)| *id));
         }
-        due.into_iter().flat_map(|id| self.ask(id).into_iter().map(move |it| (id, it))).collect()
+        due.into_iter()
+            .flat_map(|id| self.queries_of(id).into_iter().map(move |it| (id, it)))
+            .collect()
     }
 
     /// Returns the queries of a stream, and notes which records they are about.
-    fn ask(&mut self, id: StreamId) -> Vec<Following> {
+    fn queries_of(&mut self, id: StreamId) -> Vec<Following> {
         let open = self.streams.get(&id).filter(|open| !open.queue.is_closed());
         let questions = open.map(|open| open.follower.questions()).unwrap_or_default();
         for subject in questions.iter().flat_map(|question| subjects(question.of)) {
@@ -203,7 +205,7 @@ impl<S: StreamState> Table<S> {
         let has_records = response.now.is_some();
         let (downs, next) = open.follower.apply_events(question, response);
         if has_records {
-            self.ask(id); // a booking may have got its trip
+            self.queries_of(id); // a booking may have got its trip
         }
         if next == Next::Hurry {
             self.hurry(id);

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::envelope::Route;
-use proto::rpc::{ActorRequest, Notices, Request, Rpc};
+use proto::rpc::{ActorRequest, OneWay, Request, Rpc};
 use proto::{NodeId, codec};
 use std::collections::BTreeMap;
 
@@ -30,11 +30,11 @@ impl Runtime {
             unsent.push(request.wrap());
         }
         if unsent.len() == 1 {
-            self.0.threads.spawn(self.clone().send_notices());
+            self.0.threads.spawn(self.clone().send_one_way());
         }
     }
 
-    async fn send_notices(self) {
+    async fn send_one_way(self) {
         tokio::task::yield_now().await;
         let deps = self.deps();
         let unsent = std::mem::take(&mut *self.0.unsent.0.lock());
@@ -48,14 +48,14 @@ impl Runtime {
             let encoded = codec::encode(&request);
             let (requests, bytes) = by_node.entry(node).or_default();
             if *bytes >= MESSAGE_BYTES {
-                messages.push(Notices { node, requests: std::mem::take(requests) }.wrap());
+                messages.push(OneWay { node, requests: std::mem::take(requests) }.wrap());
                 *bytes = 0;
             }
             *bytes += encoded.len();
             requests.push(encoded.into());
         }
         let rest =
-            by_node.into_iter().map(|(node, (requests, _))| Notices { node, requests }.wrap());
+            by_node.into_iter().map(|(node, (requests, _))| OneWay { node, requests }.wrap());
         messages.extend(rest);
         let context = self.background();
         let _lost = join_all(messages.into_iter().map(|it| deps.router.send(it, context))).await;
@@ -70,13 +70,13 @@ impl Runtime {
     }
 
     /// Serves the requests of another node's message. One whose owner has changed is forwarded.
-    pub(super) async fn take_notices(&self, notices: Notices) -> Result<(), Refusal> {
+    pub(super) async fn take_one_way(&self, batch: OneWay) -> Result<(), Refusal> {
         let context = self.background();
-        let requests = notices.requests.iter().map(|bytes| codec::decode::<Request>(bytes));
+        let requests = batch.requests.iter().map(|bytes| codec::decode::<Request>(bytes));
         let requests: Result<Vec<_>, _> = requests.collect();
         let requests = requests.map_err(|error| Refusal::new(Code::BadPeer, error.to_string()))?;
-        if requests.iter().any(|it| matches!(it, Request::Actors(ActorRequest::Notices(_)))) {
-            return Err(Refusal::new(Code::BadPeer, "notices must not be nested"));
+        if requests.iter().any(|it| matches!(it, Request::Actors(ActorRequest::OneWay(_)))) {
+            return Err(Refusal::new(Code::BadPeer, "one-way batches must not be nested"));
         }
         let _lost =
             join_all(requests.into_iter().map(|it| self.deps().router.send(it, context))).await;
