@@ -323,8 +323,17 @@ groups:
           summary: Work waits {{ $value | humanizeDuration }} for a core of {{ $labels.instance }}
           action: Add a node.
 
+      - alert: HansomSearchesDeferred
+        # A node delays repeated searches above 0.02 s of lag, so HansomLag may never fire.
+        expr: rate(hansom_searches_deferred_total[2m]) > 1
+        for: 3m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} delays the searches of waiting riders, so they get free cars late"
+          action: Add a node, or find out why so many bookings wait.
+
       - alert: HansomOverloaded
-        # A node refuses bookings above 0.1 s of lag, which keeps its lag low. So the refusals count.
+        # A node refuses bookings above 0.05 s of lag, which keeps its lag low. So the refusals count.
         expr: rate(hansom_overloaded_total[2m]) > 0.1
         for: 3m
         labels: { severity: page }

@@ -204,6 +204,20 @@ tests:
           - { labels: '{alertname="HansomTooManyRequests"}', value: 1 }
           - { labels: '{alertname="HansomUnavailable"}', value: 1 }
 
+  - name: delayed searches raise an alert although the lag is low
+    interval: 15s
+    input_series:
+      - { series: 'hansom_searches_deferred_total{job="hansom",instance="a"}', values: 0+300x40 }
+      - { series: 'hansom_searches_deferred_total{job="hansom",instance="b"}', values: 0+3x40 }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HansomSearchesDeferred
+        exp_alerts:
+          - exp_labels: { job: hansom, instance: a, severity: ticket }
+            exp_annotations:
+              summary: a delays the searches of waiting riders, so they get free cars late
+              action: Add a node, or find out why so many bookings wait.
+
   - name: an alert names what the operator does next
     interval: 15s
     input_series:
