@@ -29,7 +29,8 @@ const LASTING_US: u64 = 500_000;
 const WINDOW: u32 = 4;
 /// Maximum rate of repeated searches, in thousandths per second. It suffices for 4,000 waiting bookings.
 const AGAIN_MOST: u64 = 2_000_000;
-/// The rate that an overloaded node still admits. It is no cause of overload, and suffices for 100.
+/// Minimum rate of repeated searches, in the same unit. Even an overloaded node can afford it, so with up
+/// to 100 waiting bookings none is delayed.
 const AGAIN_LEAST: u64 = 50_000;
 /// Increase of that rate after each step without overload.
 const AGAIN_REGAINED: u64 = 10_000;
@@ -43,7 +44,7 @@ const AVERAGED_MS: u64 = 3_000;
 /// Number of new bookings that a node admits for every hundred assignments, if tasks wait for
 /// [`FAR_BEHIND_US`]. It is below 100, so that the queue becomes shorter. At twice the wait it is half.
 const ADMITTED_PCT: u64 = 90;
-/// The least of that number, however long tasks wait.
+/// Minimum number of admitted bookings for every hundred assignments, however long tasks wait.
 const ADMITTED_LEAST_PCT: u64 = 30;
 /// Minimum number of admitted bookings, in thousandths of a booking per second. Five a second take
 /// a tenth of a core, so they are not what overloads a node. A node that has just started has no
@@ -186,7 +187,7 @@ impl Overload {
         if self.measured < WINDOW {
             return;
         }
-        let lasts = self.is_behind() || self.sum_us - self.longest_us >= LASTING_US;
+        let lasts = self.is_far_behind() || self.sum_us - self.longest_us >= LASTING_US;
         self.mean_us = self.sum_us / u64::from(WINDOW);
         let lasted_ms = now.since(self.began_at);
         let counted_ms = lasted_ms.saturating_sub(self.longest_us / 1_000);
@@ -194,7 +195,7 @@ impl Overload {
         self.sum_us = 0;
         self.longest_us = 0;
         self.measured = 0;
-        let stays_behind = lasts && self.is_behind();
+        let stays_behind = lasts && self.is_far_behind();
         for _ in 0..(counted_ms / STEP_MS).clamp(1, STEPS_MAX) {
             self.again_rate = match self.mean_us {
                 _ if stays_behind => AGAIN_LEAST,
@@ -213,7 +214,7 @@ impl Overload {
     }
 
     /// Returns true if the mean wait of the last window was far too long.
-    pub const fn is_behind(&self) -> bool {
+    pub const fn is_far_behind(&self) -> bool {
         self.mean_us > FAR_BEHIND_US
     }
 
@@ -320,8 +321,24 @@ mod tests {
         assert_eq!(node.admitted(), (2_000, 3_000));
     }
 
-    /// 7,000 bookings wait on a node that can repeat 600 searches a second. When a share of the
-    /// searches was admitted, its steps were too large, and the node refused nearly all new bookings.
+    #[test]
+    fn at_twice_the_wait_half_as_many_bookings_are_admitted_down_to_a_minimum() {
+        for (wait_us, expected) in [(FAR_BEHIND_US + 1, 89), (2 * FAR_BEHIND_US, 45), (500_000, 30)]
+        {
+            let mut node = Node::default();
+            node.windows(1, wait_us);
+            (1..WINDOW).for_each(|_| node.wait(wait_us));
+            // The node assigns drivers to 100 bookings a second.
+            let lasted_ms = u64::from(WINDOW) * (PAUSE_MS + wait_us / 1_000);
+            node.overload.new.rate = 100_000;
+            (0..lasted_ms / 10).for_each(|_| node.overload.assigned());
+            node.wait(wait_us);
+            assert_eq!(node.admitted().1, expected, "{wait_us} us");
+        }
+    }
+
+    /// 7,000 bookings wait on a node that can repeat 600 searches a second. The limit must
+    /// settle near that rate, without swings that look like overload.
     #[test]
     fn repeated_searches_of_thousands_of_waiting_bookings_refuse_no_new_one() {
         let mut node = Node::default();
@@ -355,7 +372,7 @@ mod tests {
             let expected_pct = (90 * 50 / wait_ms).max(50);
             prop_assert!(pct.abs_diff(expected_pct) <= 5, "{admitted} of {assigned}");
             // After the burst, all bookings are admitted again within seconds.
-            node.serve(12_000, 0);
+            node.serve(8_000, 0);
             let (admitted, assigned) = node.serve(2_000, 0);
             prop_assert_eq!(admitted, 2 * assigned);
         }

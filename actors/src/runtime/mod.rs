@@ -309,7 +309,7 @@ impl Runtime {
             self.0.counters.overloaded.add(1);
             return Err(Code::Overloaded.into());
         };
-        if requests::needs_no_task(&request) && !self.overload().is_behind() {
+        if requests::needs_no_task(&request) && !self.overload().is_far_behind() {
             let serving = Box::pin(requests::serve(self, request, 0));
             let served = AssertUnwindSafe(serving).catch_unwind().await;
             return served.unwrap_or_else(|_| Err(Refusal::new(Code::Retry, "the request failed")));
@@ -332,7 +332,7 @@ impl Runtime {
         }));
         let runtime = self.clone();
         self.0.threads.spawn(async move {
-            let newest_first = runtime.overload().is_behind();
+            let newest_first = runtime.overload().is_far_behind();
             if let Some(job) = runtime.0.turns.next(newest_first) {
                 job.await;
             }

@@ -77,7 +77,7 @@ pub(crate) fn endpoints(app: App) -> Router {
 /// MiB, so it is built at its first request and kept as text.
 fn documentation() -> Router<App> {
     const PATH: &str = "/v1/openapi.json";
-    let render = || Bytes::from(document().to_json().unwrap_or_default());
+    let render = || Bytes::from(document().to_json().expect("all keys of the document are texts"));
     let text: Arc<LazyLock<Bytes>> = Arc::new(LazyLock::new(render));
     let serve = move || ready(([(CONTENT_TYPE, "application/json")], Bytes::clone(&text)));
     Router::from(SwaggerUi::new("/docs").config(Config::from(PATH))).route(PATH, get(serve))

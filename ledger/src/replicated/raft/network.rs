@@ -222,8 +222,9 @@ impl Client {
         let request =
             RaftRequest { group: self.group, kind, bytes: codec::encode(question).into() };
         let within = option.soft_ttl();
-        let queued = tokio::time::timeout(within, self.sender.send(self.to, urgent, request)).await;
-        let Ok(response) = queued else {
+        let replied =
+            tokio::time::timeout(within, self.sender.send(self.to, urgent, request)).await;
+        let Ok(response) = replied else {
             let action = match kind {
                 Kind::Append => RPCTypes::AppendEntries,
                 Kind::Vote | Kind::PreVote => RPCTypes::Vote,

@@ -141,9 +141,9 @@ impl Replicated {
         }
     }
 
-    /// Returns true if a group with a quorum sends a heartbeat now. Heartbeats are half of the work of
+    /// Returns true if a group with a quorum sends a heartbeat now. Heartbeats are much of the work of
     /// an idle node, so every second one is sent only for a reason: a member has not acknowledged the
-    /// last one, or there is a commit to announce. A node with a pace leaves that to its next append.
+    /// last one, or there is a commit to announce. On a busy node, the next append announces it.
     fn needs_heartbeat(&self, here: &LocalReplica, beat: u64, memory: &mut Memory) -> bool {
         let Settings { timers, pace, .. } = &self.0.settings;
         let (applied, _) = here.replica.store().size();
