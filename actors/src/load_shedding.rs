@@ -63,6 +63,10 @@ const TOKEN: u64 = 1_000_000;
 
 /// A refused client may retry after this multiple of the mean wait.
 const BACK_AFTER_WAITS: u64 = 10;
+/// An overload that has lasted long will probably go on. So the retry delay is at least the time for
+/// which bookings have been limited, divided by this. Without it, a node that kept its waits short by
+/// refusing told clients to return in 200 ms, and refused each rider twenty times.
+const BACK_AFTER_LIMITED_PARTS: u64 = 8;
 /// Maximum retry delay, in milliseconds.
 const BACK_MAX_MS: u32 = 3_000;
 
@@ -107,6 +111,8 @@ struct Intake {
     rate: u64,
     /// Maximum rate of admitted bookings. `None` if there is no limit.
     limit: Option<u64>,
+    /// How long there has been a limit, in milliseconds.
+    limited_ms: u64,
     bucket: Bucket,
 }
 
@@ -127,6 +133,7 @@ impl Intake {
                 (limit < lifted).then_some(limit)
             }
         };
+        self.limited_ms = self.limit.map_or(0, |_| self.limited_ms + counted_ms);
     }
 
     fn admits(&mut self, now: MonoMs) -> bool {
@@ -229,9 +236,9 @@ impl Overload {
     /// Returns the retry delay for a refused client, in milliseconds. If all clients retried at
     /// once, they would cause the next overload.
     pub fn back_in_ms(&self) -> u32 {
-        u32::try_from(self.mean_us.saturating_mul(BACK_AFTER_WAITS) / 1_000)
-            .unwrap_or(u32::MAX)
-            .min(BACK_MAX_MS)
+        let by_wait_ms = self.mean_us.saturating_mul(BACK_AFTER_WAITS) / 1_000;
+        let by_duration_ms = self.new.limited_ms / BACK_AFTER_LIMITED_PARTS;
+        u32::try_from(by_wait_ms.max(by_duration_ms)).unwrap_or(u32::MAX).min(BACK_MAX_MS)
     }
 
     /// Returns the mean wait of the last window, in microseconds.
@@ -386,5 +393,17 @@ mod tests {
             node.windows(1, waits_us);
             assert_eq!(node.overload.back_in_ms(), back_ms);
         }
+    }
+
+    #[test]
+    fn the_retry_delay_grows_while_an_overload_lasts_and_ends_with_it() {
+        let mut node = Node::default();
+        node.serve(1_000, FAR_BEHIND_US + 1);
+        assert_eq!(node.overload.back_in_ms(), 500);
+        node.serve(20_000, FAR_BEHIND_US + 1);
+        node.windows(1, 0);
+        assert!((2_000..3_000).contains(&node.overload.back_in_ms()), "{:?}", node.overload);
+        node.serve(15_000, 0);
+        assert_eq!(node.overload.back_in_ms(), 0);
     }
 }

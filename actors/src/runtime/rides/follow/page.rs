@@ -19,8 +19,9 @@ const PAGE_MAX: usize = 1_024;
 /// Maximum number of events that one request reads, of all partitions. It takes some milliseconds.
 /// Queries that get no response are sent again, and those before them then have less to read.
 const READ_MAX: usize = 4_096;
-/// The tail keeps events for this long, in milliseconds. An idle stream asks every two seconds.
-const TAIL_MS: u64 = 5_000;
+/// The tail keeps events for this long, in milliseconds. An idle stream asks every two seconds, but much
+/// later on an overloaded node. With 5 s, such a node spent 5 % of its CPU on reading events again.
+const TAIL_MS: u64 = 20_000;
 /// Maximum number of events in a tail, at about 300 bytes each.
 pub(super) const TAIL_MAX: usize = 8_192;
 /// Maximum number of events in one response. The next response contains the rest.
