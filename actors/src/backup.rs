@@ -2,7 +2,7 @@
 //! a trip wins. If a region loses its disks, another one takes the trips back from the phones.
 //!
 //! The leader of the driver's partition considers the trips whose keys the phone sends, and the
-//! trip that the driver is bound to here. [`decide`] returns the next step for one of them:
+//! trips that the driver is bound to here. [`decide`] returns the next step for one of them:
 //!
 //! | the phone has | region: under way | region: over | region: unknown |
 //! |---|---|---|---|
@@ -171,8 +171,15 @@ pub fn is_outdated(trip: TripId, mut others: impl Iterator<Item = TripId>, now: 
 /// Returns what a phone stores of a trip's rider, booking and trip. Payments and ratings belong to
 /// the region, and the phone has the trail itself.
 pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
-    let rider =
-        Rider { active: None, owed: None, unpaid: Vec::new(), collected: Vec::new(), ..rider };
+    let rider = Rider {
+        active: None,
+        owed: None,
+        unpaid: Vec::new(),
+        collected: Vec::new(),
+        scheduled: Vec::new(),
+        deliveries: Vec::new(),
+        ..rider
+    };
     booking.offers.retain(|(_, state)| *state == OfferState::Accepted);
     let trip = Trip { meter: Meter::default(), live: Meter::default(), ..trip };
     RideCopy { rider, booking, trip }
@@ -181,8 +188,8 @@ pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
 /// Returns what a phone stores of its driver.
 pub fn driver_copy(driver: Driver) -> Driver {
     Driver {
-        current: None,
-        next: None,
+        jobs: Vec::new(),
+        order: Vec::new(),
         outcomes: VecDeque::new(),
         rated: VecDeque::new(),
         balances: BTreeMap::new(),

@@ -103,6 +103,15 @@ impl Flat {
         Some(self.distance_m(to)).filter(|distance_m| *distance_m <= radius_m)
     }
 
+    /// Returns how far a point is north and east of the centre on the flat map, in metres. It is good
+    /// enough to rank places of one city.
+    pub fn offset_m(&self, to: Point) -> [f64; 2] {
+        let north = to.lat() - self.center.lat();
+        let east = to.lng() - self.center.lng();
+        let east = if east.abs() > 180.0 { east - 360.0_f64.copysign(east) } else { east };
+        [north, east * self.lng_scale].map(|degrees| degrees.to_radians() * EARTH_RADIUS_M)
+    }
+
     /// Returns a lower bound of the distance to `to`, in metres, if `to` is within 25 km. 0 if the
     /// map is not accurate enough here.
     fn at_least_m(&self, to: Point) -> f64 {

@@ -54,6 +54,12 @@ pub enum SeededBug {
     SosWithoutRecords,
     /// The emergencies of strangers take the places of callers with a token.
     SosOneLimit,
+    /// A search counts each booking as one seat, and the driver takes what it finds.
+    HoldIgnoresRoom,
+    /// A next ride can begin while the trip before it is under way.
+    NextStartsEarly,
+    /// A private ride is searched, offered and held like a shared one.
+    PrivateRideShared,
 }
 
 /// The seeded bugs.
@@ -86,6 +92,9 @@ impl SeededBugs {
         ("earnings-not-held", SeededBug::EarningsNotHeld),
         ("sos-without-records", SeededBug::SosWithoutRecords),
         ("sos-one-limit", SeededBug::SosOneLimit),
+        ("hold-ignores-room", SeededBug::HoldIgnoresRoom),
+        ("next-starts-early", SeededBug::NextStartsEarly),
+        ("private-ride-shared", SeededBug::PrivateRideShared),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is

@@ -13,7 +13,7 @@ pub struct NewBackup {
     /// Name and version of the app, for statistics.
     #[schema(max_length = 64, example = "acme-android/4.2.0")]
     pub app: String,
-    /// The keys of trips under way, at most 8. Finished trips (`+over`) are left out.
+    /// The keys of trips under way, at most 16. Finished trips (`+over`) are left out.
     #[schema(example = json!(["trp_20009QQ06A3N5T9V3K1ZB0QX7M@1.3"]))]
     pub keys: Vec<String>,
     /// All values of the trips that the last response asked for in `get`, by trip and key. The

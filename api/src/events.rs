@@ -81,7 +81,7 @@ pub struct BookingCreated {
     /// The requested vehicle type.
     #[serde(with = "text")]
     pub vehicle_type: VehicleType,
-    /// The seats needed.
+    /// The seats needed, or the boxes of a delivery.
     pub seats: u8,
     /// What the vehicle or its driver must have.
     #[schema(value_type = Vec<Capability>)]
@@ -98,6 +98,15 @@ pub struct BookingCreated {
     pub estimated_duration_sec: u32,
     /// The factor of surge pricing in the quote.
     pub surge_multiplier: f64,
+    /// True if the rider shares the car with others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub share: bool,
+    /// True if the booking carries goods. Messages never name their recipient.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delivery: bool,
+    /// When the rider wants the car, in milliseconds since 1970. Absent if that is at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pickup_at_ms: Option<u64>,
     /// The booking that this one replaces, because its driver cancelled.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub replaces: Option<BookingId>,
@@ -173,8 +182,7 @@ pub struct OffersCancelled {
     pub cancelled_offers: Vec<CancelledOffer>,
 }
 
-/// An offer that ended without an answer of its driver, or that the driver had accepted as the next
-/// ride.
+/// An offer that ended without an answer of its driver.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct CancelledOffer {
     /// The offer.
@@ -183,7 +191,7 @@ pub struct CancelledOffer {
     /// The driver.
     #[serde(with = "text")]
     pub driver_id: DriverId,
-    /// Whether the driver had accepted it as the next ride.
+    /// The status before.
     pub status_before: OfferStatusBefore,
 }
 
@@ -199,8 +207,6 @@ api_enum! {
         Expired,
         /// The driver was busy and did not see the offer.
         DriverBusy,
-        /// The driver was to come after the current ride, and does not come.
-        NextRideEnded,
         /// A reason that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
@@ -213,8 +219,6 @@ api_enum! {
     pub enum OfferStatusBefore {
         /// The driver had not answered.
         Pending,
-        /// The driver had accepted it as the next ride.
-        Promised,
         /// A status that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
@@ -235,7 +239,7 @@ pub struct RetryScheduled {
 }
 
 /// The content of all topics about trips. `trip.created`, `trip.arrived`, `trip.started`,
-/// `trip.paused` and `trip.resumed` have none of the optional fields.
+/// `trip.paused`, `trip.resumed` and `trip.rerouted` have none of the optional fields.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct TripStepped {
     /// The trip.
@@ -293,6 +297,8 @@ api_enum! {
         TripPaused,
         /// The trip goes on.
         TripResumed,
+        /// The rider has changed the stops or the destination.
+        StopsChanged,
         /// The trip is completed.
         TripEnded,
         /// The trip was cancelled.

@@ -1,6 +1,7 @@
 //! Errors.
 
 use crate::pricing::quote::RideQuote;
+use crate::route::Route;
 use proto::code::Code;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -34,6 +35,9 @@ pub struct Problem {
     /// A new quote, if the price has changed. Show it to the rider, and book with it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quote: Option<RideQuote>,
+    /// The current stops of the trip, with `STOPS_CHANGED`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub route: Option<Route>,
     /// The trace id of the request: 32 hex digits, also in `X-Trace-ID`.
     pub trace_id: String,
 }

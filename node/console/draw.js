@@ -591,3 +591,28 @@ export function drawPlace(context, view, at, kind) {
     context.strokeStyle = palette.get('ink');
     context.stroke();
 }
+
+/**
+ * Draws the stops of a car in their order: circles for pickups, and squares for the others.
+ * @param {CanvasRenderingContext2D} context
+ * @param {MapView} view
+ * @param {Point | undefined} car
+ * @param {(Point & { isPickup: boolean })[]} stops
+ */
+export function drawItinerary(context, view, car, stops) {
+    context.save();
+    context.beginPath();
+    for (const { x, y } of car ? [car, ...stops] : stops) context.lineTo(view.left(x), view.top(y));
+    context.setLineDash([5, 5]);
+    context.lineWidth = 2;
+    context.strokeStyle = palette.get('ink');
+    context.stroke();
+    context.setLineDash([]);
+    context.font = 'bold 13px system-ui, sans-serif';
+    for (const [n, stop] of stops.entries()) {
+        drawPlace(context, view, stop, stop.isPickup ? 'pickup' : 'destination');
+        context.fillStyle = palette.get('ink');
+        context.fillText(`${n + 1}`, view.left(stop.x) + 13, view.top(stop.y) - 9);
+    }
+    context.restore();
+}

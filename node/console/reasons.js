@@ -29,8 +29,6 @@ const OFFERS = {
     EXPIRED: 'Did not respond in time',
     CANCELLED: 'Offer was withdrawn',
     REASSIGNED: 'Replaced by a nearer driver',
-    PROMISED: 'Accepted as their next ride',
-    LAPSED: 'Did not become free in time',
 };
 
 /** Why a free driver got no offer. @type {Record<string, string>} */
@@ -65,6 +63,8 @@ const DOUBTS = {
     TOO_SHORT: 'The way is much shorter than expected.',
     TOO_LONG: 'The way is much longer than expected.',
     TOO_SLOW: 'The ride took much longer than expected.',
+    NO_SHOW: 'The driver says that the rider did not come.',
+    RETURNED: 'The driver says that nobody took the goods.',
 };
 
 /** @param {string} doubt */
@@ -122,8 +122,7 @@ export const decided = (search, offer) =>
     offer !== undefined && search.considered.some(({ offer_id }) => offer_id === offer.offer_id);
 
 /** Returns the offer with which a driver got the booking. @param {Booking} booking */
-export const winner = ({ offers }) =>
-    offers.findLast(({ status }) => status === 'ACCEPTED' || status === 'PROMISED');
+export const winner = ({ offers }) => offers.findLast(({ status }) => status === 'ACCEPTED');
 
 /**
  * Returns the searches without those that only repeat the one before, and how often each was made.

@@ -24,7 +24,7 @@ const ERRORS = {
     LEADER_CHANGED: 'another node took over',
 };
 /** @type {Record<string, string>} */
-const OFFER_TONES = { ACCEPTED: 'free', PROMISED: 'free', PENDING: 'offer' };
+const OFFER_TONES = { ACCEPTED: 'free', PENDING: 'offer' };
 
 /**
  * Returns when the search ended: a driver was found, or the booking ended.
@@ -69,7 +69,7 @@ export function searchBars(booking, trip, nameOf, now) {
             search,
             ...offers.map((offer, n) => {
                 const over = offer.status === 'PENDING' ? now : end;
-                const won = offer.status === 'ACCEPTED' || offer.status === 'PROMISED';
+                const won = offer.status === 'ACCEPTED';
                 const following = offers[n + 1]?.created_at_ms ?? Infinity;
                 return /** @type {Bar} */ ({
                     label: nameOf(offer.driver_id) || 'Driver',

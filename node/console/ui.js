@@ -41,7 +41,7 @@ const STATES = {
     ACKNOWLEDGED: ['taken', 'Taken over'],
     CLOSED: ['done', 'Closed'],
     PENDING: ['W', 'Searching'],
-    PROMISED: ['O', 'Driver comes after their ride'],
+    SCHEDULED: ['O', 'For later'],
     ASSIGNED: ['P', 'Has a driver'],
     COMPLETED: ['done', 'Completed'],
     PAID: ['done', 'Paid'],

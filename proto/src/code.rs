@@ -204,6 +204,20 @@ codes! {
     AmountNotRound = 6015, "AMOUNT_NOT_ROUND", final;
     /// An operator has closed the city for new bookings for now.
     CityClosed = 4011, "CITY_CLOSED", final;
+    /// The rider has ten rides for later already, or fifty open deliveries.
+    TooManyBookings = 4012, "TOO_MANY_BOOKINGS", final;
+    /// The stops of the trip have changed since they were read; the response has the current ones.
+    StopsChanged = 5017, "STOPS_CHANGED", final;
+    /// The stops of this trip cannot be changed: it is shared or a delivery, or had too many changes.
+    StopsFixed = 5018, "STOPS_FIXED", final;
+    /// The driver must end their earlier trip first.
+    EarlierTripOpen = 5019, "EARLIER_TRIP_OPEN", final;
+    /// The driver has not waited long enough at the place.
+    WaitLonger = 5020, "WAIT_LONGER", final;
+    /// The last position of the car is not at the place of this step, or there is none.
+    NotAtPlace = 5021, "NOT_AT_PLACE", final;
+    /// The booking is for later, and its search has not begun.
+    BookingScheduled = 4013, "BOOKING_SCHEDULED", final;
 }
 
 impl fmt::Display for Code {

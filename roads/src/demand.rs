@@ -2,7 +2,7 @@
 //!
 //! | table | columns |
 //! |---|---|
-//! | rides | `pickup_time` (`2013-11-18 16:00:00`, or seconds), and for pickup and drop-off each `pickup_node_lat, pickup_node_lon` or else `pickup_lat, pickup_lon` |
+//! | rides | `pickup_time` (`2013-11-18 16:00:00`, or seconds), and for pickup and drop-off each `pickup_node_lat, pickup_node_lon` or else `pickup_lat, pickup_lon`; `passengers` is optional |
 //! | stands | `node_lat, node_lon` or else `lat, lon` |
 //! | published results | `fleet, policy, rate, wait_mean, wait_p95` |
 //! | traces | `POLYLINE`: a JSON list of positions, each longitude and latitude, every 15 s |
@@ -25,6 +25,8 @@ pub struct Ride {
     pub pickup: Point,
     /// The place of the drop-off.
     pub dropoff: Point,
+    /// Number of people, at least 1. It is 1 if the table does not say.
+    pub passengers: u8,
 }
 
 /// A published result of another dispatcher for a city.
@@ -48,19 +50,23 @@ pub fn rides(path: &Path) -> Result<Vec<Ride>, SourceError> {
     let at = table.column("pickup_time")?;
     let pickup = place_columns(&table, "pickup_")?;
     let dropoff = place_columns(&table, "dropoff_")?;
-    let rows =
-        table.collect(|row| Ok((row.moment(at)?, row.point(pickup)?, row.point(dropoff)?)))?;
+    let passengers = table.column("passengers").ok();
+    let rows = table.collect(|row| {
+        // Taximeters report 0 or nothing if the driver did not enter a number.
+        let passengers = passengers.and_then(|column| row.number(column).ok()).unwrap_or(1_u8);
+        Ok((row.moment(at)?, row.point(pickup)?, row.point(dropoff)?, passengers.max(1)))
+    })?;
     let first_s = rows.iter().map(|row| row.0).fold(f64::INFINITY, f64::min);
     let mut rides: Vec<Ride> = rows
         .into_iter()
-        .map(|(at_s, pickup, dropoff)| {
+        .map(|(at_s, pickup, dropoff, passengers)| {
             #[expect(
                 clippy::cast_possible_truncation,
                 clippy::cast_sign_loss,
                 reason = "saturates"
             )]
             let at_ms = ((at_s - first_s) * 1_000.0).round() as u64;
-            Ride { at_ms, pickup, dropoff }
+            Ride { at_ms, pickup, dropoff, passengers }
         })
         .collect();
     rides.sort_by_key(|ride| ride.at_ms);

@@ -14,7 +14,8 @@ pub(in crate::commands) mod tables;
 
 use args::{
     BookingArgs, CancelArgs, CashArgs, DriverArgs, EndArgs, HistoryArgs, Keyed, NewDriverArgs,
-    RateArgs, Reaching, ResponseArgs, RiddenArgs, RiderArgs, StartArgs, StepArgs, place,
+    PauseArgs, RateArgs, Reaching, RerouteArgs, ResponseArgs, RiddenArgs, RiderArgs, StartArgs,
+    StepArgs, place,
 };
 use context::CommandContext;
 use error::CommandError;
@@ -146,9 +147,21 @@ enum Command {
     /// Start the trip: the rider is aboard.
     Start(StartArgs),
     /// Pause the trip.
-    Pause(StepArgs),
+    Pause(PauseArgs),
     /// Resume a paused trip.
     Resume(StepArgs),
+    /// Give up waiting for the rider at the pickup.
+    NoShow(StepArgs),
+    /// Give up waiting for the recipient of a delivery, and take the goods back.
+    Undeliverable(StepArgs),
+    /// Change the stops or the destination of a rider's trip.
+    Reroute(RerouteArgs),
+    /// Show the remaining stops of a driver.
+    Itinerary {
+        /// Driver, by id or name.
+        #[arg(value_parser = args::driver)]
+        driver: DriverId,
+    },
     /// End the trip.
     End(EndArgs),
     /// Report that the rider has paid in cash. Before that, the driver gets no other ride.

@@ -119,7 +119,7 @@ fn kind(key: &[u8]) -> &'static str {
         Ok(Key::Contacts(_)) => "contacts",
         Ok(Key::Adjustment(..)) => "adjustments",
         Ok(Key::Cursors(_)) => "cursors",
-        Err(_) => "unknown",
+        Ok(Key::Due(..)) | Err(_) => "unknown",
     }
 }
 

@@ -5,6 +5,7 @@
 mod cities;
 mod contacts;
 mod emergencies;
+mod itineraries;
 mod payments;
 
 use crate::client::Request;
@@ -539,18 +540,25 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
     contract.chosen_drivers().await;
     contract.trips().await;
     contract.ratings().await;
+    contract.stops().await;
+    contract.waits().await;
+    contract.later().await;
     contract.no_payments().await;
     contract.contacts().await;
     contract.operations().await;
     contract.emergencies().await;
     // From here on, the city serves only a small area.
+    let reroute = contract.open_trip().await;
     contract.prices().await;
+    contract.far_stops(reroute).await;
     contract.hotspots().await;
     let Contract { cluster, stated, reached } = contract;
     drop(cluster);
-    let cluster = Cluster::start(3, &["--start-code=per-trip"]).await;
+    let cluster = Cluster::start(3, &["--start-code=per-trip", "--next-within-ms=60000"]).await;
     let mut contract = Contract { cluster, stated, reached };
     contract.codes().await;
+    contract.deliveries().await;
+    contract.next_rides().await;
     let Contract { cluster, stated, reached } = contract;
     drop(cluster);
     let emulator = Emulator::start(&[]).await;

@@ -37,6 +37,7 @@ mod explain;
 mod fan_out;
 mod history;
 mod idempotency;
+mod itineraries;
 mod jobs;
 mod join;
 mod kill;

@@ -48,6 +48,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /v1/drivers/{id}/can_accept_bookings", "DGOPS"),
     ("GET /v1/drivers/{id}/meta", "DGOPS"),
     ("GET /v1/drivers/{id}/offers", "DGOPS"),
+    ("GET /v1/drivers/{id}/itinerary", "DGOPS"),
     ("GET /v1/drivers/{id}/queue", "DGOPS"),
     ("GET /v1/drivers/{id}/backup", "O"),
     ("POST /v1/drivers/{id}/backup", "DGO"),
@@ -98,7 +99,10 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /v1/trips/{id}/trail", "RDGOPS"),
     ("GET /v1/trips/{id}/receipt", "RDGOPSA"),
     ("POST /v1/trips/{id}/arrive", "DGO"),
+    ("PUT /v1/trips/{id}/stops", "RGOP"),
     ("POST /v1/trips/{id}/start", "DGOP"),
+    ("POST /v1/trips/{id}/no-show", "DGOP"),
+    ("POST /v1/trips/{id}/undeliverable", "DGOP"),
     ("POST /v1/trips/{id}/location", "DGO"),
     ("PATCH /v1/trips/{id}/location", "DGO"),
     ("POST /v1/trips/{id}/pause", "DGO"),
@@ -219,6 +223,9 @@ impl Ride {
             "PUT /v1/drivers/location" => {
                 json!({ "driver_id": dee, "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms() })
             }
+            "PUT /v1/trips/{id}/stops" => {
+                json!({ "destination": booking_body(SQUARE)["destination"], "stops_version": 77 })
+            }
             "POST /v1/trips/{id}/rating" => json!({ "stars": 5 }),
             "POST /v1/trips/{id}/cash" => json!({ "paid": true }),
             "POST /v1/trips/{id}/safety-check" => json!({ "safe": true }),
@@ -302,7 +309,9 @@ async fn every_operation_is_for_the_roles_of_its_row() {
                 'G' | 'O' if operation.contains("bookings") => request.rider(&ada),
                 'G' | 'O' if operation.contains("launch") => request.rider(&ada),
                 'G' | 'O' if operation.contains("payments") => request.rider(&ada),
-                'G' | 'O' if operation.contains("safety") => request.rider(&ada),
+                'G' | 'O' if operation.contains("safety") || operation.contains("stops") => {
+                    request.rider(&ada)
+                }
                 'G' | 'O' => request.driver(&dee),
                 'P' if ["POST /v1/bookings", "POST /v1/quotes"].contains(operation) => {
                     request.rider(&ada)

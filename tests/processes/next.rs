@@ -1,6 +1,6 @@
 //! A driver whose ride ends near the pickup can accept the booking as next ride. Such a driver is
-//! asked before an idle one who is farther away. The next ride begins when the current one is over,
-//! whichever node dies meanwhile. Otherwise the booking searches again.
+//! asked before an idle one who is farther away. The next ride can begin when the current one is
+//! over, whichever node dies meanwhile. Otherwise another booking replaces it.
 
 use crate::client::Response;
 use crate::nodes::{Cluster, eventually};
@@ -12,8 +12,16 @@ use serde_json::{Value, json};
 /// than these tests take.
 const PATIENT: &[&str] = &["--next-within-ms", "60000", "--booking-ttl-ms", "600000"];
 /// Only a driver at the end of a ride may accept a next one, and has two seconds for it.
-const IMPATIENT: &[&str] =
-    &["--next-within-ms", "1000", "--next-patience-ms", "2000", "--booking-ttl-ms", "600000"];
+const IMPATIENT: &[&str] = &[
+    "--next-within-ms",
+    "1000",
+    "--next-patience-ms",
+    "2000",
+    "--soon-margin-ms",
+    "0",
+    "--booking-ttl-ms",
+    "600000",
+];
 /// The nodes that lead the driver's partition, and the booking's.
 const BUSY_DRIVERS_NODE: u64 = 1;
 const ITS: u64 = 2;
@@ -86,85 +94,93 @@ impl Offered {
         format!("/v1/bookings/{}", self.booking)
     }
 
-    /// Accepts the booking as next ride. Nothing else changes yet.
-    async fn promised(&self) {
-        let yes = self.accept().await.expect(202);
-        let next = json!({
-            "offer_id": self.offer["offer_id"],
-            "booking_id": self.booking,
-            "status": "PROMISED",
-        });
-        assert_eq!(yes.json, next);
-        let now = self.cluster.becomes(&self.path(), "status", "PROMISED").await;
-        let has = (&now["driver_id"], &now["trip_id"]);
-        assert_eq!(has, (&json!(self.busy), &Value::Null), "{now}");
+    /// Accepts the booking as next ride, and returns its trip. That cannot begin yet.
+    async fn assigned(&self) -> String {
+        let yes = self.accept().await.expect(201);
+        let stops = yes.json["itinerary"]["stops"].as_array().unwrap().iter();
+        let stops: Vec<Value> =
+            stops.map(|stop| json!([stop["trip_id"], stop["action"]])).collect();
+        let trip = yes.text("trip_id");
+        assert_eq!(
+            json!(stops),
+            json!([[self.trip, "DROPOFF"], [trip, "PICKUP"], [trip, "DROPOFF"]])
+        );
         let record = self.cluster.becomes(&self.driver(), "next_booking_id", &*self.booking).await;
         assert_eq!(record["current_trip_id"], *self.trip, "{record}");
+        let early = self
+            .cluster
+            .post(&format!("/v1/trips/{trip}/start"), By::Driver(&self.busy), &json!({}))
+            .await;
+        assert_eq!(early.expect(409).json["code"], "EARLIER_TRIP_OPEN");
+        trip
     }
 
     fn driver(&self) -> String {
         format!("/v1/drivers/{}", self.busy)
     }
 
-    /// Ends the current ride. The next one becomes the driver's trip, which is then completed.
-    async fn goes_on(&self) {
+    /// Ends the current ride, and then completes the next one.
+    async fn goes_on(&self, trip: &str) {
         self.cluster.step(&self.busy, &self.trip, &["end"]).await;
-        let now = self.cluster.becomes(&self.path(), "status", "ASSIGNED").await;
-        assert_eq!(now["driver_id"], *self.busy, "{now}");
-        let trip = now["trip_id"].as_str().unwrap();
         let record = self.cluster.becomes(&self.driver(), "current_trip_id", trip).await;
         assert_eq!(record["next_booking_id"], Value::Null, "{record}");
-        // A repeated accept gets the first response.
-        self.accept().await.expect(202);
+        // A repeated accept gets the same trip.
+        assert_eq!(self.accept().await.expect(201).json["trip_id"], trip);
         self.cluster.step(&self.busy, trip, &["arrive", "start", "end"]).await;
         self.cluster.becomes(&self.path(), "status", "COMPLETED").await;
         self.cluster.becomes(&self.driver(), "can_accept_bookings", true).await;
     }
 
-    /// The booking searches again and goes to the idle driver. The busy one is free after the ride.
+    /// Another booking replaces this one, and goes to the idle driver. The busy one is free after the ride.
     async fn looks_on(&self) {
         let cluster = &self.cluster;
         let idle = &self.idle;
-        let offer = offered(cluster, idle, north_of(end(), 1_000.0), &self.booking).await;
+        let left = cluster.becomes(&self.path(), "status", "CANCELLED").await;
+        let booking = left["replaced_by"].as_str().unwrap();
+        let offer = offered(cluster, idle, north_of(end(), 1_000.0), booking).await;
         let body = json!({ "offer_id": offer["offer_id"] });
         let yes = cluster.post("/v1/trips/accept", By::Driver(idle), &body).await.expect(201);
         cluster.becomes(&self.driver(), "next_booking_id", Value::Null).await;
         cluster.step(&self.busy, &self.trip, &["end"]).await;
         cluster.becomes(&self.driver(), "can_accept_bookings", true).await;
         cluster.step(idle, &yes.text("trip_id"), &["arrive", "start", "end"]).await;
-        cluster.becomes(&self.path(), "status", "COMPLETED").await;
+        cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
     }
 }
 
 #[tokio::test]
 async fn a_next_ride_survives_the_death_of_the_bookings_node_during_the_current_ride() {
     let mut setup = offer_next_ride(PATIENT).await;
-    setup.promised().await;
+    let trip = setup.assigned().await;
     setup.cluster.kill(ITS);
-    setup.goes_on().await;
+    setup.goes_on(&trip).await;
 }
 
 #[tokio::test]
 async fn a_next_ride_survives_the_death_of_the_drivers_node_during_the_current_ride() {
     let mut setup = offer_next_ride(PATIENT).await;
-    setup.promised().await;
+    let trip = setup.assigned().await;
     setup.cluster.kill(BUSY_DRIVERS_NODE);
-    setup.goes_on().await;
+    setup.goes_on(&trip).await;
 }
 
 #[tokio::test]
 async fn a_rider_who_cancels_frees_the_driver_of_the_next_ride_and_the_phone_is_told() {
     let setup = offer_next_ride(PATIENT).await;
     let mut phone = Phone::open(&setup.cluster, 3, &setup.busy).await;
-    let shown = phone.wait_for("next_offer").await;
-    let offer = &setup.offer["offer_id"];
-    assert_eq!((&shown["offer_id"], &shown["accepted"]), (offer, &json!(false)));
-    setup.promised().await;
+    let shown = phone.wait_for("offer").await;
+    assert_eq!(shown["offer_id"], setup.offer["offer_id"]);
+    assert_eq!(shown["itinerary"]["stops"].as_array().map(Vec::len), Some(3), "{shown}");
+    let trip = setup.assigned().await;
     cancel(&setup.cluster, &setup.bob, &setup.booking).await;
-    let ended = phone.wait_for("offer_ended").await;
-    assert_eq!((&ended["offer_id"], &ended["reason"]), (offer, &json!("WITHDRAWN")));
+    while phone.wait_for("trip").await["status"] != "CANCELLED" {}
+    let left = phone.wait_for("itinerary").await;
+    assert_eq!(
+        (&left["stops"][0]["trip_id"], &left["stops"][1]),
+        (&json!(setup.trip), &Value::Null),
+        "without {trip}"
+    );
     setup.cluster.becomes(&setup.driver(), "next_booking_id", Value::Null).await;
-    setup.accept().await.expect(202);
     setup.cluster.step(&setup.busy, &setup.trip, &["end"]).await;
     setup.cluster.becomes(&setup.driver(), "can_accept_bookings", true).await;
 }
@@ -172,15 +188,14 @@ async fn a_rider_who_cancels_frees_the_driver_of_the_next_ride_and_the_phone_is_
 #[tokio::test]
 async fn a_booking_whose_driver_does_not_come_in_time_looks_on() {
     let setup = offer_next_ride(IMPATIENT).await;
-    setup.accept().await.expect(202);
+    setup.accept().await.expect(201);
     setup.looks_on().await;
 }
 
 #[tokio::test]
 async fn a_driver_may_give_up_a_next_ride_and_the_booking_searches_again() {
     let setup = offer_next_ride(PATIENT).await;
-    setup.promised().await;
-    let path = format!("/v1/offers/{}/decline", setup.offer["offer_id"].as_str().unwrap());
+    let path = format!("/v1/trips/{}/cancel", setup.assigned().await);
     setup.cluster.post(&path, By::Driver(&setup.busy), &json!({})).await.expect(200);
     setup.looks_on().await;
 }
@@ -188,7 +203,7 @@ async fn a_driver_may_give_up_a_next_ride_and_the_booking_searches_again() {
 #[tokio::test]
 async fn a_driver_who_loses_the_verification_completes_the_current_ride_only() {
     let setup = offer_next_ride(PATIENT).await;
-    setup.promised().await;
+    setup.assigned().await;
     let Offered { cluster, busy, trip, .. } = &setup;
     let unverify = cluster.request(cluster.any(), &format!("DELETE {}/kyc", setup.driver()));
     unverify.send().await.expect(200);

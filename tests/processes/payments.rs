@@ -48,7 +48,7 @@ impl Cluster {
 }
 
 /// Runs `hansom payments reconcile`. Returns its status and output.
-async fn reconcile(cluster: &Cluster, emulator: &Emulator) -> (i32, String) {
+pub(crate) async fn reconcile(cluster: &Cluster, emulator: &Emulator) -> (i32, String) {
     let mut command = hansom();
     let node = format!("http://{}", cluster.http(cluster.any()));
     command.args(["payments", "reconcile", "--payments", emulator.file(), "--node", &node]);

@@ -7,8 +7,8 @@ use proto::record::admin::list::{
     BookingPhase, BookingRow, DriverRow, HoldsRow, ListPage, ListQuery, ListRow, Listed, TripRow,
 };
 use proto::record::{
-    Booking, BookingState, CityId, Commitment, Driver, DriverStatus, Key, OfferState, Payment,
-    Rider, Trip, TripState,
+    Booking, BookingState, CityId, Driver, DriverStatus, Key, OfferState, Payment, Rider, Trip,
+    TripState,
 };
 use proto::{BookingId, DriverId, PaymentId, TripId, WallMs};
 use serde::de::DeserializeOwned;
@@ -105,9 +105,7 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
             return Ok(None);
         }
         let rider: Option<Rider> = self.read(Key::Rider(booking.rider))?;
-        let comes =
-            |state: &OfferState| matches!(state, OfferState::Accepted | OfferState::Promised);
-        let won = booking.offers.iter().find(|(_, state)| comes(state));
+        let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
         Ok(Some(ListRow::Booking(BookingRow {
             id: booking.id,
             rider: booking.rider,
@@ -118,6 +116,7 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
             kind: booking.need.kind,
             driver: won.map(|(offer, _)| offer.driver),
             trip: booking.trip,
+            pickup_at: booking.pickup_at(),
             pickup: booking.pickup,
             destination: booking.destination,
         })))
@@ -164,41 +163,31 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
         statuses: &[DriverStatus],
     ) -> Result<Option<ListRow>, CodecError> {
         let driver: Driver = codec::decode(value)?;
-        let status = driver.availability().status;
+        let status = driver.status();
         let since = driver_since(&driver, status);
         let wanted = statuses.is_empty() || statuses.contains(&status);
         if !wanted || !self.is_old(since) || !self.is_in(driver.city) {
             return Ok(None);
         }
-        let mut row = DriverRow {
+        let first = driver.accepted().next();
+        Ok(Some(ListRow::Driver(DriverRow {
             id: driver.id,
-            name: driver.name,
             status,
             since,
             city: driver.city,
             kind: driver.vehicle.kind,
-            offer: None,
-            booking: None,
-            trip: None,
-        };
-        match driver.current {
-            Some(Commitment::Offered { offer }) => row.offer = Some(offer.id),
-            Some(Commitment::Accepted { offer, trip, .. }) => {
-                row.booking = Some(offer.booking);
-                row.trip = trip;
-            }
-            None => {}
-        }
-        Ok(Some(ListRow::Driver(row)))
+            offer: driver.offered().map(|offer| offer.id),
+            booking: first.map(|job| job.offer.booking),
+            trip: first.and_then(|job| job.trip()),
+            name: driver.name,
+        })))
     }
 }
 
-/// Returns when the state of a booking last changed. A search counts from the creation of the
-/// booking, even if a promised driver did not come.
+/// Returns when the state of a booking last changed. A search counts from its start.
 fn booking_since(booking: &Booking) -> WallMs {
     match &booking.state {
-        BookingState::Open | BookingState::Offering => booking.created_at,
-        BookingState::Promised { since, .. } => *since,
+        BookingState::Scheduled | BookingState::Open | BookingState::Offering => booking.opened_at,
         BookingState::Assigned { trip, .. } => trip.created_at(),
         BookingState::Cancelled { .. }
         | BookingState::Expired
@@ -210,10 +199,8 @@ fn booking_since(booking: &Booking) -> WallMs {
 /// Returns when a driver began to wait for a ride, or accepted one. The record has no time for
 /// drivers off duty.
 fn driver_since(driver: &Driver, status: DriverStatus) -> Option<WallMs> {
-    match (status, &driver.current) {
-        (DriverStatus::Offline, _) => None,
-        (_, Some(Commitment::Accepted { trip: Some(trip), .. })) => Some(trip.created_at()),
-        (_, Some(Commitment::Accepted { offer, .. })) => Some(offer.created_at),
-        (_, Some(Commitment::Offered { .. }) | None) => Some(driver.idle_since),
+    match driver.accepted().next() {
+        Some(job) => Some(job.trip().map_or(job.offer.created_at, |trip| trip.created_at())),
+        None => (status != DriverStatus::Offline).then_some(driver.idle_since),
     }
 }

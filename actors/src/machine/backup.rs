@@ -10,6 +10,8 @@
 //! | unknown | is or was on a later trip | the trip is stored as cancelled |
 //! | unknown and too old | | the trip is stored as cancelled |
 //!
+//! A delivery cancels nothing else of its sender.
+//!
 //! A refused trip is stored, so that it stays refused when the rider is free, and so that the
 //! leader releases its driver. The leader must look for the trip in the archive first, which a
 //! command can't read.
@@ -35,7 +37,7 @@ impl Machine {
         at: WallMs,
         copy: Driver,
         offer: &Offer,
-        trip: TripId,
+        trip: (TripId, Option<TripId>),
         effects: &mut Effects,
     ) -> Outcome {
         let id = copy.id;
@@ -84,7 +86,8 @@ impl Machine {
         }
     }
 
-    /// Joins a trip under way with the version of a phone. Only its steps can be newer there.
+    /// Joins a trip under way with the version of a phone. Only its steps and their effects can be newer
+    /// there.
     fn join_trip(&mut self, at: WallMs, theirs: Trip, effects: &mut Effects) -> Outcome {
         let seeded_bugs = self.seeded_bugs;
         let ours = self.trips.get_mut(&theirs.id).ok_or(Code::TripNotFound)?;
@@ -96,14 +99,21 @@ impl Machine {
         }
         let to = theirs.state;
         let by = theirs.transitions.last().map_or(Initiator::System, |last| last.by);
+        let is_rerouted = ours.route.changes != theirs.route.changes;
         (ours.state, ours.transitions) = (to, theirs.transitions);
+        (ours.route, ours.destination, ours.quote) =
+            (theirs.route, theirs.destination, theirs.quote);
+        if let Some((ours, theirs)) = ours.handover.as_mut().zip(theirs.handover) {
+            ours.is_returned = theirs.is_returned;
+        }
         let trip = ours.clone();
         let moved = EventKind::TripMoved { from: Some(from), to, by };
         effects.changed(Key::Trip(trip.id), (from != to).then_some(moved).into_iter().collect());
         let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
-        if self.bookings.get(&trip.booking).is_some_and(has_pending) {
+        if is_rerouted || self.bookings.get(&trip.booking).is_some_and(has_pending) {
             self.on_booking(at, trip.booking, effects, |booking, events| {
                 booking::follow(booking, to, by, "", events);
+                booking::follow_route(booking, &trip);
                 Ok(())
             })?;
         }
@@ -116,8 +126,14 @@ impl Machine {
         let active = rider.and_then(|rider| rider.active);
         let current = active.and_then(|id| self.bookings.get(&id)).and_then(|booking| booking.trip);
         let last = rider.and_then(|rider| rider.last_trip).map(|last| last.trip);
-        let has_ended = active != Some(trip.booking) && self.bookings.contains_key(&trip.booking);
-        has_ended || backup::is_outdated(trip.id, current.into_iter().chain(last), at)
+        let known = self.bookings.get(&trip.booking);
+        // A sender has many deliveries at once, so only a later trip of the same booking counts.
+        let others = match trip.handover {
+            Some(_) => [known.and_then(|booking| booking.trip), None],
+            None => [current, last],
+        };
+        known.is_some_and(|booking| booking.state.is_over())
+            || backup::is_outdated(trip.id, others.into_iter().flatten(), at)
     }
 
     /// Stores a trip as cancelled that its rider can't go on with.
@@ -135,7 +151,7 @@ impl Machine {
         }
         let is_new = !self.bookings.contains_key(&copy.id);
         if is_new {
-            self.open_booking(copy.clone(), effects);
+            self.add_booking(copy.clone(), effects);
         }
         self.add_trip(trip.clone(), effects);
         self.on_booking(stamp.at, copy.id, effects, |booking, events| {
@@ -159,17 +175,17 @@ impl Machine {
     ) -> Outcome {
         let id = copy.id;
         let active = self.riders.get(&trip.rider).and_then(|rider| rider.active);
-        if active == Some(id) {
+        if self.bookings.contains_key(&id) {
             self.change_driver(stamp, &copy, &trip, effects)?;
         } else {
-            if let Some(other) = active {
+            if let Some(other) = active.filter(|_| copy.delivery.is_none()) {
                 self.make_way(stamp, other, effects)?;
             }
             booking::touch(&mut copy, stamp.at);
-            self.open_booking(copy, effects);
+            self.add_booking(copy.clone(), effects);
         }
         if let Some(rider) = self.riders.get_mut(&trip.rider) {
-            rider::go_on(rider, id);
+            rider::go_on(rider, &copy);
             effects.changed(Key::Rider(trip.rider), Vec::new());
         }
         self.add_trip(trip.clone(), effects);
@@ -192,7 +208,7 @@ impl Machine {
     ) -> Result<(), Code> {
         let mut former = None;
         self.on_booking(stamp.at, copy.id, effects, |booking, events| {
-            former = restore::take_over(booking, copy, trip, stamp.at, events)?;
+            former = restore::take_over(booking, copy, trip, events)?;
             Ok(())
         })?;
         if let Some(former) = former.and_then(|id| self.trips.get_mut(&id)) {
@@ -219,7 +235,7 @@ impl Machine {
             }
             None => {
                 let by = Initiator::System;
-                booking::cancel(booking, by, trip::RESTORED, &[], stamp.at, events)
+                booking::cancel(booking, by, trip::RESTORED, &[], events)
             }
         })?;
         Ok(())

@@ -6,7 +6,7 @@ use crate::matching::queue;
 use crate::payments::payment;
 use crate::people::strikes::{self, Penalty};
 use crate::people::{profile, rating};
-use crate::rides::booking::{self, promise, reassign};
+use crate::rides::booking::{self, reassign};
 use crate::rides::{driver, rider};
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::{Key, Queue};
@@ -50,18 +50,11 @@ impl Machine {
             }
             Command::CancelBooking { booking, by, reason, attempts } => {
                 self.on_booking(at, booking, effects, |booking, events| {
-                    booking::cancel(booking, by, &reason, &attempts, at, events)
+                    booking::cancel(booking, by, &reason, &attempts, events)
                 })
             }
-            Command::Promise { booking, offer, driver } => {
-                self.on_booking(at, booking, effects, |booking, events| {
-                    promise::promise(booking, offer, driver, at, events)
-                })
-            }
-            Command::EndPromise { booking, offer } => {
-                self.on_booking(at, booking, effects, |booking, events| {
-                    promise::end_promise(booking, offer, at, events)
-                })
+            Command::OpenBooking { booking, is_served } => {
+                self.open_booking(at, booking, is_served, effects)
             }
             Command::Reassign { offer, max, rest_ms } => {
                 let id = offer.booking;
@@ -105,18 +98,7 @@ impl Machine {
             }
             Command::Hold { offer } => {
                 self.on_driver(at, offer.driver, effects, |driver, events| {
-                    driver::hold(driver, &offer, events)
-                })
-            }
-            Command::HoldNext { offer } => {
-                self.on_driver(at, offer.driver, effects, |driver, events| {
-                    driver::hold_next(driver, &offer, at, events)
-                })
-            }
-            Command::CallOff { driver, offer } => {
-                self.on_driver(at, driver, effects, |driver, events| {
-                    driver::call_off(driver, offer, events);
-                    Ok(())
+                    driver::hold(driver, &offer, at, seeded_bugs, events)
                 })
             }
             Command::ExpireHold { driver, offer } => {
@@ -249,8 +231,8 @@ impl Machine {
             }
             Command::MoveCursors { slot, moves } => self.move_cursors(slot, moves, effects),
             Command::RemoveCursor { slot, sink } => self.remove_cursor(slot, &sink, effects),
-            Command::Readmit { driver, offer, trip } => {
-                self.readmit(at, *driver, &offer, trip, effects)
+            Command::Readmit { driver, offer, trip, after } => {
+                self.readmit(at, *driver, &offer, (trip, after), effects)
             }
             Command::Restore { copy, region } => self.restore_ride(at, *copy, region, effects),
             Command::Settle { ended, region } => self.settle_trip(at, ended, region, effects),

@@ -1,11 +1,13 @@
 //! Invariants between the records.
 
 use super::Machine;
-use crate::rides::booking::{self, reassign};
-use crate::rides::history;
+use crate::rides::booking::{self, reassign, schedule};
+use crate::rides::{history, itinerary};
+use crate::seeded_bugs::SeededBug;
 use proto::record::payments::{Account, UNPAID_MAX};
 use proto::record::pricing::fare::Currency;
-use proto::record::{BookingState, Commitment, OfferState, TripState};
+use proto::record::rides::itinerary::Action;
+use proto::record::{BookingState, Driver, TripState};
 use proto::{PaymentId, Slot};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,11 +18,13 @@ impl Machine {
     /// If one is violated. That is a bug, never a client's mistake.
     pub fn check_invariants(&self) {
         for rider in self.riders.values() {
-            if let Some(active) = rider.active {
-                let booking = &self.bookings[&active];
-                assert_eq!(booking.rider, rider.id, "{active} belongs to another rider");
-                let over = booking.state.is_over();
-                assert!(!over, "{} holds {active}, which has ended", rider.id);
+            for id in rider.bookings() {
+                let booking = &self.bookings[&id];
+                assert_eq!(booking.rider, rider.id, "{id} belongs to another rider");
+                assert!(!booking.state.is_over(), "{} holds {id}, which has ended", rider.id);
+                let is_later = booking.state == BookingState::Scheduled;
+                let is_aside = is_later || booking.delivery.is_some();
+                assert_eq!(rider.active == Some(id), !is_aside, "{rider:?} and {booking:?}");
             }
         }
         for booking in self.bookings.values() {
@@ -28,14 +32,6 @@ impl Machine {
             let assigned = matches!(booking.state, BookingState::Assigned { .. });
             let offers = booking.state == BookingState::Offering;
             assert!(assigned || offers == (pending > 0), "{booking:?}");
-            let promised = booking.offers.iter().filter(|(_, it)| *it == OfferState::Promised);
-            let promised: Vec<_> = promised.map(|(offer, _)| (offer.id, offer.driver)).collect();
-            if let BookingState::Promised { offer, driver, .. } = booking.state {
-                assert_eq!(promised, [(offer, driver)], "{booking:?}");
-                assert_eq!(booking.trip, None, "{booking:?} is promised, but has a trip");
-            } else {
-                assert_eq!(promised, [], "{booking:?}");
-            }
             for trip in reassign::former(booking).map(|(_, trip)| &self.trips[&trip]) {
                 assert_eq!(trip.state, TripState::Cancelled, "{booking:?} has replaced {trip:?}");
                 assert_eq!(trip.booking, booking.id, "{trip:?}");
@@ -57,10 +53,9 @@ impl Machine {
             let knows = reassign::trips(booking).any(|id| id == trip.id);
             assert!(knows, "{trip:?} can't move to the archive with {booking:?}");
         }
-        for driver in self.drivers.values() {
-            let rides = matches!(driver.current, Some(Commitment::Accepted { trip: Some(_), .. }));
-            assert!(driver.next.is_none() || rides, "{driver:?} has a next ride, but no trip");
-        }
+        self.drivers.values().for_each(|driver| self.check_jobs(driver));
+        let due = self.bookings.values().filter_map(|it| Some((schedule::due(it)?, it.id)));
+        assert_eq!(self.due, due.collect(), "`due` is wrong");
         for queue in self.queues.values() {
             crate::matching::queue::check_invariants(queue);
         }
@@ -73,6 +68,20 @@ impl Machine {
             assert_eq!(*at, booking.updated_at, "`ended` has an old time for {booking:?}");
             let ended = history::has_ended(booking, |id| self.trips.get(&id));
             assert!(ended, "`ended` contains {booking:?}, which has not ended");
+        }
+    }
+
+    /// The jobs of a driver fit together, and each has both its stops once, the pickup first.
+    fn check_jobs(&self, driver: &Driver) {
+        let fit = itinerary::are_compatible(&driver.vehicle, &driver.jobs);
+        assert!(fit || self.seeded_bugs.has(SeededBug::HoldIgnoresRoom), "{driver:?}");
+        let asked = driver.jobs.iter().filter(|job| job.trip().is_none());
+        assert!(asked.count() <= 1, "{driver:?} has several jobs without a trip");
+        assert_eq!(driver.order.len(), 2 * driver.jobs.len(), "{driver:?}");
+        for job in &driver.jobs {
+            let own = driver.order.iter().filter(|(of, _)| *of == job.offer.id);
+            let actions = own.map(|(_, action)| *action);
+            assert!(actions.eq([Action::Pickup, Action::Dropoff]), "{driver:?}");
         }
     }
 

@@ -23,7 +23,7 @@ use crate::machine::idempotency::IdempotencyTable;
 use crate::payments::payment;
 use crate::people::{rating, strikes};
 use crate::pricing::fare;
-use crate::rides::booking::{self, reassign};
+use crate::rides::booking::{self, reassign, schedule};
 use crate::rides::{driver, history, rider};
 use crate::seeded_bugs::{SeededBug, SeededBugs};
 use proto::record::command::{Command, Entity, Outcome, Proposal};
@@ -34,8 +34,7 @@ use proto::record::payments::{Accounts, PaymentState, RefundState};
 use proto::record::people::party::Party;
 use proto::record::pricing::surge::SurgeTable;
 use proto::record::{
-    Booking, BookingState, CityId, Commitment, Driver, Key, Payment, Queue, Refunds, Rider, Trip,
-    TripState,
+    Booking, CityId, Driver, Key, Payment, Queue, Refunds, Rider, Trip, TripState,
 };
 use proto::{BookingId, Code, DriverId, PaymentId, RiderId, Slot, TripId, WallMs, ZoneId, codec};
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,6 +67,9 @@ pub struct Machine {
     /// Ended bookings in the order in which they move to the archive. This follows from the other
     /// fields too.
     ended: BTreeSet<(WallMs, BookingId)>,
+    /// Bookings for later, in the order in which the leader must attend to them. This too follows from
+    /// the other fields.
+    due: BTreeSet<(WallMs, BookingId)>,
     /// The payments with refunds in the order in which these move to the archive.
     refunds_by_age: BTreeSet<(WallMs, PaymentId)>,
     seeded_bugs: SeededBugs,
@@ -187,8 +189,12 @@ impl Machine {
     ) -> Outcome {
         let booking = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
         let mut events = Vec::new();
+        let was_due = schedule::due(booking);
         change(booking, &mut events)?;
         let before = booking.updated_at;
+        if let Some(due_at) = was_due {
+            self.due.remove(&(due_at, id));
+        }
         booking::touch(booking, at);
         let booking = booking.clone();
         // The booking may have ended long ago. `ended` is ordered by the time of the last change.
@@ -202,14 +208,16 @@ impl Machine {
         let trip = booking.trip.and_then(|id| self.trips.get(&id));
         if let Some(rider) = self.riders.get_mut(&booking.rider)
             && booking.state.is_over()
-            && rider.active == Some(booking.id)
+            && rider.bookings().any(|id| id == booking.id)
         {
             rider::finish(rider, booking.id);
-            // It is no strike to give up a driver who does not come.
-            if !trip.is_some_and(|trip| fare::was_driver_late(trip, booking)) {
+            // It is no strike to give up a driver who does not come, or a booking for later that has none.
+            if !trip.map_or(schedule::is_booked_ahead(booking), |trip| {
+                fare::was_driver_late(trip, booking)
+            }) {
                 strikes::count_booking(rider, &booking.state);
             }
-            if let Some(trip) = trip {
+            if let Some(trip) = trip.filter(|trip| trip.handover.is_none()) {
                 rating::open(rider, trip);
             }
             effects.changed(Key::Rider(rider.id), Vec::new());
@@ -222,21 +230,19 @@ impl Machine {
         match key {
             Key::Booking(id) => self.bookings.get(&id).is_some_and(|booking| {
                 // An assigned booking with a pending offer waits for the response of the other
-                // driver. A promised booking waits for its driver, but only for a limited time.
-                let promised = matches!(booking.state, BookingState::Promised { .. });
+                // driver.
                 let has_pending = booking::pending(booking).next().is_some();
-                booking.state.is_searching() || promised || has_pending
+                booking.state.is_searching() || has_pending
             }),
             // The leader adds live positions to the distance of a trip that is under way.
+            // A next ride waits for its driver only for a limited time.
             Key::Trip(id) => self.trips.get(&id).is_some_and(|trip| {
                 let is_under_way = matches!(trip.state, TripState::InProgress | TripState::Paused);
-                is_under_way || trip.release_due && !payment::awaits_cash(trip)
+                let is_next = trip.after.is_some() && trip.state == TripState::Assigned;
+                is_under_way || is_next || trip.release_due && !payment::awaits_cash(trip)
             }),
             Key::Driver(id) => self.drivers.get(&id).is_some_and(|driver| {
-                driver.commitments().any(|commitment| match commitment {
-                    Commitment::Offered { .. } => true,
-                    Commitment::Accepted { trip, .. } => trip.is_none(),
-                })
+                driver.jobs.iter().any(|job| job.trip().is_none() || driver.is_next(job))
             }),
             Key::Queue(id) => self.queues.contains_key(&id),
             // The leader sends ratings and paid trips to the drivers' partitions.
@@ -257,7 +263,8 @@ impl Machine {
         }
     }
 
-    /// Updates what follows from an entity: `open`, `refunds_by_age`, and `ended` for its booking.
+    /// Updates what follows from an entity: `open`, `refunds_by_age`, and `due` and `ended` for its
+    /// booking.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only bookings and trips end")]
     fn note(&mut self, key: Key) {
         match self.is_open(key) {
@@ -274,6 +281,7 @@ impl Machine {
             Key::Trip(id) => self.trips.get(&id).and_then(|trip| self.bookings.get(&trip.booking)),
             _ => None,
         };
+        self.due.extend(booking.and_then(|booking| Some((schedule::due(booking)?, booking.id))));
         if let Some(booking) = booking
             && history::has_ended(booking, |id| self.trips.get(&id))
         {

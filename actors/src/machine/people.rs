@@ -24,12 +24,12 @@ impl Machine {
         let seeded_bugs = self.seeded_bugs;
         let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
         // A repeated command finds the driver without the offer.
-        if with_strike && driver.commitment(offer).is_some() {
+        if with_strike && driver.job(offer).is_some() {
             strikes::add(&mut driver.strikes);
         }
         let mut events = Vec::new();
         let state = ended.map(|ended| ended.state);
-        let current = driver.current.as_ref().map(|current| current.offer().id);
+        let current = driver.jobs.first().map(|job| job.offer.id);
         let offer =
             current.filter(|_| seeded_bugs.has(SeededBug::ReleaseFreesAll)).unwrap_or(offer);
         let left = driver::release(driver, offer, state, at, &mut events);

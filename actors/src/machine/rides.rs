@@ -4,16 +4,17 @@
 use super::{Effects, Machine};
 use crate::people::profile;
 use crate::pricing::fare;
+use crate::rides::booking::{self, schedule};
+use crate::rides::rider;
 use crate::rides::trip::{self, Stamp};
-use crate::rides::{booking, rider};
 use crate::seeded_bugs::SeededBug;
-use proto::record::command::{Command, Entity, Outcome, RiderChanges, TripStep};
+use proto::record::command::{Command, Entity, Outcome, RiderChanges, TripStep, Whereabouts};
 use proto::record::events::event::EventKind;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::RiderCard;
 use proto::record::sos::safety::Sign;
-use proto::record::{Booking, Initiator, Key, Profile, TripState};
-use proto::{Code, DriverId, RiderId, TripId, WallMs, codec};
+use proto::record::{Booking, BookingState, Initiator, Key, Profile, TripState};
+use proto::{BookingId, Code, DriverId, RiderId, TripId, WallMs, codec};
 use std::collections::BTreeMap;
 
 impl Machine {
@@ -33,15 +34,53 @@ impl Machine {
         }
         let rider = self.riders.get_mut(&rider_id).ok_or(Code::RiderNotFound)?;
         let terms = terms?;
-        rider::begin(rider, id, terms.payment, at)?;
-        let card = rider.card.clone();
+        let payment = terms.payment;
+        let mut booking =
+            Booking { card: rider.card.clone(), ..Booking::new(id, rider_id, details, terms, at) };
+        match schedule::due(&booking) {
+            Some(due_at) if at < due_at => booking.state = BookingState::Scheduled,
+            Some(_) | None => schedule::open(&mut booking, at),
+        }
+        rider::begin(rider, &booking, payment, at)?;
         effects.changed(Key::Rider(rider_id), Vec::new());
-        let booking = Booking { card, ..Booking::new(id, rider_id, details, terms, at) };
-        self.open_booking(booking.clone(), effects);
+        self.add_booking(booking.clone(), effects);
         Ok(Entity::Booking(Box::new(booking)))
     }
 
-    pub(super) fn open_booking(&mut self, booking: Booking, effects: &mut Effects) {
+    /// Attends to a booking for later. If it opens, it becomes its rider's active ride in the same entry.
+    pub(super) fn open_booking(
+        &mut self,
+        at: WallMs,
+        id: BookingId,
+        is_served: bool,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let booking = self.bookings.get(&id).ok_or(Code::BookingNotFound)?;
+        if schedule::due(booking).is_none_or(|due_at| at < due_at) {
+            return Ok(Entity::Booking(Box::new(booking.clone())));
+        }
+        let rider = self.riders.get(&booking.rider).ok_or(Code::RiderNotFound)?;
+        let admission =
+            if is_served { rider::can_open(rider, booking, at) } else { Err(Code::NotServed) };
+        let (card, was_scheduled) = (rider.card.clone(), booking.state == BookingState::Scheduled);
+        let outcome = self.on_booking(at, id, effects, |booking, events| {
+            if was_scheduled {
+                booking.card = card;
+            }
+            schedule::attend(booking, admission, at, events);
+            Ok(())
+        })?;
+        if let Some(booking) =
+            self.bookings.get(&id).filter(|it| was_scheduled && it.state.is_searching())
+            && let Some(rider) = self.riders.get_mut(&booking.rider)
+        {
+            rider::go_on(rider, booking);
+            effects.changed(Key::Rider(rider.id), Vec::new());
+        }
+        Ok(outcome)
+    }
+
+    pub(super) fn add_booking(&mut self, booking: Booking, effects: &mut Effects) {
         effects.changed(Key::Booking(booking.id), vec![EventKind::BookingCreated]);
         effects.changed(Key::RiderBooking(booking.rider, booking.id), Vec::new());
         self.bookings.insert(booking.id, booking);
@@ -55,14 +94,18 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::Assign { booking: id, offer, driver, trip: new_id, card, code, top_speed_kmh } =
+        let Command::Assign { booking: id, offer, driver, trip: new_id, card, after, mut rules } =
             command
         else {
             return Err(Code::BadRequest);
         };
         let seeded_bugs = self.seeded_bugs;
+        if seeded_bugs.has(SeededBug::NoTopSpeed) {
+            rules.top_speed_kmh = 0;
+        }
         let booking = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
         let mut events = Vec::new();
+        let was_due = schedule::due(booking);
         match booking::assign(booking, offer, driver, new_id, &mut events)? {
             booking::Decision::Again(_) if seeded_bugs.has(SeededBug::AssignAgainRefused) => {
                 Err(Code::OfferTaken)
@@ -73,6 +116,9 @@ impl Machine {
             }
             booking::Decision::Created(trip_id, left) => {
                 booking::touch(booking, at);
+                if let Some(due_at) = was_due {
+                    self.due.remove(&(due_at, id));
+                }
                 if seeded_bugs.has(SeededBug::HashOrder) {
                     in_hash_order(booking);
                 }
@@ -91,12 +137,8 @@ impl Machine {
                     rider: RiderCard { name, phone, quiet_ride },
                     pin,
                     driver: card,
-                    code,
-                    top_speed_kmh: if seeded_bugs.has(SeededBug::NoTopSpeed) {
-                        0
-                    } else {
-                        top_speed_kmh
-                    },
+                    after,
+                    rules,
                 };
                 let trip = trip::create(booking, trip_id, parties, at, &mut events)
                     .ok_or(Code::OfferNotFound)?;
@@ -121,7 +163,8 @@ impl Machine {
         };
         let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
         let mut events = Vec::new();
-        let mover = trip::Mover { by, driver, rider, car };
+        let is_clear = car.is_clear || self.seeded_bugs.has(SeededBug::NextStartsEarly);
+        let mover = trip::Mover { by, driver, rider, car: Whereabouts { is_clear, ..car } };
         let stepped = trip::step(trip, &step, mover, Stamp { at, region }, &mut events);
         if stepped == Err(Code::InvalidOtp) {
             effects.changed(Key::Trip(id), Vec::new()); // uses up one try
@@ -138,25 +181,27 @@ impl Machine {
             self.open_payment(at, &trip, effects);
         }
         let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
-        if !ended && !self.bookings.get(&trip.booking).is_some_and(has_pending) {
+        let is_rerouted = matches!(step, TripStep::Reroute(_));
+        if !ended && !is_rerouted && !self.bookings.get(&trip.booking).is_some_and(has_pending) {
             return Ok(Entity::Trip(Box::new(trip)));
         }
         let why = trip.transitions.last().map_or(String::new(), |last| last.reason.clone());
         let rebook =
-            rebook.filter(|_| by == Initiator::Driver && trip.state == TripState::Cancelled);
+            rebook.filter(|_| by != Initiator::Rider && trip.state == TripState::Cancelled);
         let mut next = None;
         self.on_booking(at, trip.booking, effects, |booking, events| {
             booking::follow(booking, trip.state, by, &why, events);
+            booking::follow_route(booking, &trip);
             next = rebook.and_then(|id| booking::replace(booking, id, trip.driver, at, events));
             Ok(())
         })?;
         let Some(next) = next else { return Ok(Entity::Trip(Box::new(trip))) };
         if let Some(rider) = self.riders.get_mut(&next.rider) {
-            rider::go_on(rider, next.id);
+            rider::go_on(rider, &next);
             effects.changed(Key::Rider(next.rider), Vec::new());
         }
         let replaced_by = Some(next.id);
-        self.open_booking(next, effects);
+        self.add_booking(next, effects);
         let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
         trip.replaced_by = replaced_by;
         Ok(Entity::Trip(Box::new(trip.clone())))

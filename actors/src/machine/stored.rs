@@ -10,6 +10,10 @@ use proto::record::command::{Proposal, StoredResponse};
 use proto::record::people::party::Party;
 use proto::{Code, WallMs};
 
+/// How many bookings for later are among the open work: the first ones, however many there are. The
+/// machine has no clock, so the leader decides which of them are due.
+const DUE_MAX: usize = 256;
+
 impl Machine {
     pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
         let riders = self.riders.keys().map(|id| Key::Rider(*id));
@@ -86,6 +90,7 @@ impl StateMachine for Machine {
             | Key::Adjustment(..)
             | Key::OldRiderResponse(..)
             | Key::OldDriverResponse(..)
+            | Key::Due(..)
             | Key::TripTrail(..) => None,
         }
     }
@@ -122,6 +127,7 @@ impl StateMachine for Machine {
             | Key::Adjustment(..)
             | Key::OldRiderResponse(..)
             | Key::OldDriverResponse(..)
+            | Key::Due(..)
             | Key::TripTrail(..) => None,
         };
         self.note(key);
@@ -137,7 +143,8 @@ impl StateMachine for Machine {
     }
 
     fn open_work(&self) -> Vec<Vec<u8>> {
-        self.open.iter().map(|key| key.to_bytes()).collect()
+        let due = self.due.iter().take(DUE_MAX).map(|(at, id)| Key::Due(*at, *id));
+        self.open.iter().copied().chain(due).map(Key::to_bytes).collect()
     }
 
     fn events_wanted(&self) -> Option<(u64, u32)> {

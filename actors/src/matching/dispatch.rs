@@ -16,6 +16,9 @@
 //! Each effect that is a request gets exactly one event as its response, even after a timeout. So
 //! at most one search is under way, and one claim, record or hold per driver.
 //!
+//! A booking that may share its ride also gets cars with room as candidates, each with its cheapest
+//! [insertion](super::insertion). They are claimed like free ones.
+//!
 //! A driver whose trip ends soon is claimed like a free one, if they would arrive first. A granted
 //! claim means that the driver is *counted on*: the booking takes no driver that would arrive
 //! later, and searches again soon. This binds neither the driver nor the booking. When the driver
@@ -35,7 +38,7 @@ mod radius;
 mod responses;
 mod trace;
 
-pub use events::{Effect, Event, Findings, Prospect, Ranked, Start};
+pub use events::{Effect, Event, Findings, Origin, Prospect, Ranked, Start};
 pub use radius::{SEARCH_RADII_M, Step, WIDEST_M};
 
 use crate::backup::CLOCKS_DIFFER_MS;
@@ -112,7 +115,7 @@ pub struct Dispatch {
     began_at: MonoMs,
     age_before_ms: u64,
     ride_ms: u64,
-    promise_lapsed: bool,
+    origin: Origin,
     expires_at: MonoMs,
     steps: Steps,
     doing: Doing,
@@ -158,22 +161,21 @@ impl Dispatch {
     /// Starts a search from the state in the booking's record. Pending offers are sent to their
     /// drivers again.
     pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
-        let Start { age_ms, ride_ms, attempt, offers_made, passed_over, pending, waited_ms } =
-            start;
+        let Start { age_ms, ride_ms, attempt, offers_made, passed_over, pending, origin } = start;
         let ttl_ms = u64::from(policy.booking_ttl_ms);
-        // The booking did not search while it waited for a promised driver.
-        let looked_ms = age_ms.saturating_sub(waited_ms.unwrap_or_default());
         // The age follows from the clocks of two nodes. If this one is ahead, it is too high. If it
         // is higher than that explains, the cluster was down, and the rider has left.
-        let excess_ms = looked_ms.saturating_sub(ttl_ms - ttl_ms / TAKEOVER_PARTS);
-        let excess_ms = if excess_ms > CLOCKS_DIFFER_MS { 0 } else { excess_ms };
+        let excess_ms = age_ms.saturating_sub(ttl_ms - ttl_ms / TAKEOVER_PARTS);
+        // A booking for later has its end at a time of day, which no takeover moves.
+        let excess_ms =
+            if excess_ms > CLOCKS_DIFFER_MS || origin.is_scheduled { 0 } else { excess_ms };
         let age_ms = age_ms - excess_ms;
-        let left_ms = ttl_ms.saturating_sub(looked_ms - excess_ms);
+        let left_ms = ttl_ms.saturating_sub(age_ms);
         let mut dispatch = Self {
             began_at: now,
             age_before_ms: age_ms,
             ride_ms,
-            promise_lapsed: waited_ms.is_some(),
+            origin,
             expires_at: now.plus_ms(left_ms),
             steps: Steps::begin(now, &policy, attempt),
             doing: Doing::Nothing,
@@ -260,13 +262,18 @@ impl Dispatch {
         cost::priority_ms(&self.policy, self.factors(now), arrival_ms)
     }
 
+    /// Returns how long a driver who gets an offer now may take to the pickup, in milliseconds.
+    pub fn wait_max_ms(&self, now: MonoMs) -> u64 {
+        cost::wait_max_ms(&self.policy, self.factors(now))
+    }
+
     fn factors(&self, now: MonoMs) -> BookingFactors {
         BookingFactors {
             age_ms: self.age_ms(now),
             crowd: self.crowd,
             attempt: self.steps.now().number,
             ride_ms: self.ride_ms,
-            promise_lapsed: self.promise_lapsed,
+            origin: self.origin,
             stranded: self.stranded,
         }
     }

@@ -1,9 +1,10 @@
 //! Which driver is offered a booking. [`dispatch`] is the search of one booking, [`claim`] settles
-//! a contest for one driver, [`reassign`] changes to a better driver, and [`queue`] orders the
-//! drivers at an airport.
+//! a contest for one driver, [`insertion`] fits a shared ride into a car's itinerary, [`reassign`]
+//! changes to a better driver, and [`queue`] orders the drivers at an airport.
 
 pub mod claim;
 pub mod dispatch;
 pub mod hedge;
+pub mod insertion;
 pub mod queue;
 pub mod reassign;

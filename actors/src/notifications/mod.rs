@@ -8,6 +8,9 @@
 //! | a booking has a driver, or another one | the rider | push, SMS |
 //! | the driver has arrived or started | the rider | push |
 //! | no driver was found | the rider | push; SMS if there was one before |
+//! | a booking for later opens, or has no driver at its time | the rider | push |
+//! | a booking for later ends without a driver | the rider | push, SMS |
+//! | a delivery with a code was picked up | its recipient | SMS |
 //! | a safety check | the rider | push |
 //! | a trip was cancelled | the other party | push; SMS if it is the rider |
 //! | a trip is completed | the rider | push, and a bill by mail |
@@ -22,8 +25,11 @@ use proto::record::events::event::{Event, EventKind};
 use proto::record::payments::{Card, Method, PaymentState};
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::{Bill, Currency, money};
-use proto::record::rides::driver::{DriverStatus, OfferEnd};
-use proto::record::{Booking, Initiator, Key, Offer, Payment, Place, Trip, TripState, Vehicle};
+use proto::record::rides::delivery::ProofRule;
+use proto::record::rides::driver::OfferEnd;
+use proto::record::{
+    Booking, Initiator, Key, Offer, Payment, Phone, Place, Trip, TripState, Vehicle,
+};
 use proto::{BookingId, DriverId, OfferId, PaymentId, TripId};
 use std::collections::BTreeMap;
 
@@ -130,6 +136,16 @@ messages! {
     Refund = "refund", ["amount", "rider", "total", "trip"];
     /// A rider or driver has pressed the emergency button. Their emergency contacts get it by SMS.
     Emergency = "emergency", ["name", "place", "car"];
+    /// The search for the driver of a booking for later has begun.
+    Opened = "opened", [];
+    /// A booking for later has no driver at the time of its pickup.
+    Overdue = "overdue", [];
+    /// The driver has given up waiting for the rider.
+    NoShow = "no_show", ["driver"];
+    /// The driver of a next ride cannot come in time, and the search for another one has begun.
+    DriverDelayed = "driver_delayed", ["driver"];
+    /// A delivery is on its way. Its recipient gets the code for the driver by SMS.
+    DeliveryCode = "delivery_code", ["code", "sender"];
 }
 
 /// The record that the notifications of an event need.
@@ -186,6 +202,8 @@ pub struct Draft {
     /// True if it is only for a party whom nothing better reaches: a push if their app has no
     /// connection, and an SMS if they have no device for pushes.
     pub if_away: bool,
+    /// The number of another person, who gets an SMS instead of the party.
+    pub phone: Option<Phone>,
 }
 
 impl Draft {
@@ -199,6 +217,7 @@ impl Draft {
             topic: None,
             ids: BTreeMap::new(),
             if_away: false,
+            phone: None,
         }
     }
 
@@ -254,12 +273,8 @@ pub const fn may_follow(command: &Command) -> bool {
 /// Returns the events of one command that lead to notifications. Each has its number within the
 /// command and the record that its notifications need.
 pub fn sources(events: &[Event]) -> Vec<(usize, Source)> {
-    // Drivers know an offer that only moves up, because another one ends in the same command. They
-    // also know one that is accepted at once, because their phone has brought back its trip.
-    let knows = |event: &Event| {
-        let accepted = EventKind::Availability(DriverStatus::Accepted);
-        event.what == accepted || matches!(event.what, EventKind::OfferEnded { .. })
-    };
+    // Drivers know an offer that is accepted at once, because their phone has brought back its trip.
+    let knows = |event: &Event| matches!(event.what, EventKind::OfferAccepted { .. });
     let is_known = |offer: &Event| {
         matches!(offer.what, EventKind::OfferPut { .. })
             && events.iter().any(|event| event.subject == offer.subject && knows(event))
@@ -270,19 +285,23 @@ pub fn sources(events: &[Event]) -> Vec<(usize, Source)> {
 
 fn source(event: &Event) -> Option<Source> {
     match (event.subject, &event.what) {
-        (_, EventKind::OfferPut { offer } | EventKind::NextPut { offer }) => {
-            Some(Source::Booking(offer.booking))
-        }
-        (_, EventKind::OfferEnded { how, .. } | EventKind::NextEnded { how, .. }) => {
+        (_, EventKind::OfferPut { offer }) => Some(Source::Booking(offer.booking)),
+        (_, EventKind::OfferEnded { how, .. }) => {
             (*how == OfferEnd::Taken).then_some(Source::Nothing)
         }
         (
             _,
             EventKind::BookingAssigned { trip, .. } | EventKind::BookingReassigned { trip, .. },
         ) => Some(Source::Trip(*trip)),
-        (Key::Booking(booking), EventKind::BookingExpired) => Some(Source::Booking(booking)),
+        (
+            Key::Booking(booking),
+            EventKind::BookingExpired
+            | EventKind::BookingOpened
+            | EventKind::BookingOverdue
+            | EventKind::BookingCancelled { by: Initiator::System },
+        ) => Some(Source::Booking(booking)),
         // Nobody is informed of a trip that comes from a phone, because both parties know it.
-        (Key::Trip(trip), EventKind::TripMoved { from: Some(from), to, .. }) => {
+        (Key::Trip(trip), EventKind::TripMoved { from: Some(from), to, .. }) if from != to => {
             let goes_on = *from == TripState::Paused;
             match to {
                 TripState::Arrived | TripState::Completed | TripState::Cancelled => true,
@@ -306,16 +325,10 @@ fn source(event: &Event) -> Option<Source> {
 /// Returns the notifications of an event, with the record that [`sources`] has named.
 pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
     match (event.subject, &event.what, records) {
-        (
-            _,
-            EventKind::OfferPut { offer } | EventKind::NextPut { offer },
-            Records::Booking(booking),
-        ) => vec![put(offer, booking)],
-        (
-            Key::Driver(driver),
-            EventKind::OfferEnded { offer, .. } | EventKind::NextEnded { offer, .. },
-            Records::Nothing,
-        ) => vec![taken(driver, *offer)],
+        (_, EventKind::OfferPut { offer }, Records::Booking(booking)) => vec![put(offer, booking)],
+        (Key::Driver(driver), EventKind::OfferEnded { offer, .. }, Records::Nothing) => {
+            vec![taken(driver, *offer)]
+        }
         (_, EventKind::BookingAssigned { .. }, Records::Trip(trip)) => {
             with_sms(to_rider(trip, Message::Assigned, RIDE_MS).with_driver(trip))
         }
@@ -323,14 +336,20 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
             with_sms(to_rider(trip, Message::Reassigned, RIDE_MS).with_driver(trip))
         }
         (_, EventKind::BookingExpired, Records::Booking(booking)) => {
-            let rider = Party::Rider(booking.rider);
-            let mut draft = Draft::new(rider, Medium::Push, Message::Expired, END_MS);
-            draft.topic = Some(booking.id.to_string());
-            draft.ids.insert("booking_id", booking.id.to_string());
-            match booking.replaces {
-                Some(_) => with_sms(draft),
-                None => vec![draft],
-            }
+            let draft = about_search(booking, Message::Expired);
+            let is_expected = booking.replaces.is_some() || booking.schedule.is_some();
+            if is_expected { with_sms(draft) } else { vec![draft] }
+        }
+        (_, EventKind::BookingOpened, Records::Booking(booking)) => {
+            vec![about_search(booking, Message::Opened)]
+        }
+        (_, EventKind::BookingOverdue, Records::Booking(booking)) => {
+            vec![about_search(booking, Message::Overdue)]
+        }
+        (_, EventKind::BookingCancelled { .. }, Records::Booking(booking))
+            if booking.schedule.is_some() && booking.trip.is_none() =>
+        {
+            with_sms(about_search(booking, Message::Cancelled))
         }
         (_, EventKind::TripMoved { to, by, .. }, Records::Trip(trip)) => moved(trip, *to, *by),
         (_, EventKind::SafetyCheck { .. }, Records::Trip(trip)) => {
@@ -400,6 +419,24 @@ fn with_sms(push: Draft) -> Vec<Draft> {
     vec![push, sms]
 }
 
+/// Returns the push about a booking that has no driver.
+fn about_search(booking: &Booking, message: Message) -> Draft {
+    let mut draft = Draft::new(Party::Rider(booking.rider), Medium::Push, message, END_MS);
+    draft.topic = Some(booking.id.to_string());
+    draft.ids.insert("booking_id", booking.id.to_string());
+    draft
+}
+
+/// Returns the SMS with the code of a delivery. It is sent only after the pickup, so that nobody can
+/// send messages to strangers without paying for a ride.
+fn to_recipient(trip: &Trip) -> Option<Draft> {
+    let delivery = &trip.handover.as_ref()?.delivery;
+    let ProofRule::Code(code) = delivery.proof else { return None };
+    let values = [("code", code.to_string()), ("sender", trip.rider_card.name.clone())];
+    let draft = Draft::new(Party::Rider(trip.rider), Medium::Sms, Message::DeliveryCode, RATING_MS);
+    Some(Draft { phone: Some(delivery.phone.clone()?), ..draft.with(values) })
+}
+
 fn to_driver(trip: &Trip, message: Message) -> Draft {
     Draft::new(Party::Driver(trip.driver), Medium::Push, message, END_MS).about(trip)
 }
@@ -418,13 +455,14 @@ fn moved(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
             let sms = Draft { medium: Medium::Sms, topic: None, if_away: true, ..push.clone() };
             vec![push, sms]
         }
-        TripState::InProgress => {
-            vec![to_rider(trip, Message::Started, RIDE_MS).with_driver(trip)]
-        }
+        TripState::InProgress => match trip.handover {
+            Some(_) => to_recipient(trip).into_iter().collect(),
+            None => vec![to_rider(trip, Message::Started, RIDE_MS).with_driver(trip)],
+        },
         TripState::Completed => {
             let driver = ("driver", trip.driver_card.name.clone());
             let rating = to_rider(trip, Message::Completed, RATING_MS).with([driver]);
-            [Some(rating), mail()].into_iter().flatten().collect()
+            [trip.handover.is_none().then_some(rating), mail()].into_iter().flatten().collect()
         }
         TripState::Cancelled => cancelled(trip, by).into_iter().chain(mail()).collect(),
     }
@@ -433,18 +471,27 @@ fn moved(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
 /// Returns the notifications to those who have not cancelled the trip themselves.
 fn cancelled(trip: &Trip, by: Initiator) -> Vec<Draft> {
     let rider = || [("rider", trip.rider_card.name.clone())];
+    let driver = || ("driver", trip.driver_card.name.clone());
     match by {
         Initiator::Rider => vec![to_driver(trip, Message::RiderCancelled).with(rider())],
+        _ if trip::is_no_show(trip) => {
+            with_sms(to_rider(trip, Message::NoShow, END_MS).with([driver()]))
+        }
         Initiator::Driver => {
             let message = match trip.replaced_by {
                 Some(_) => Message::SearchesAgain,
                 None => Message::DriverCancelled,
             };
-            let driver = ("driver", trip.driver_card.name.clone());
-            with_sms(to_rider(trip, message, END_MS).with([driver]))
+            with_sms(to_rider(trip, message, END_MS).with([driver()]))
         }
         Initiator::System => match last_reason(trip) {
             trip::REASSIGNED => vec![to_driver(trip, Message::TakenOver).with(rider())],
+            trip::DRIVER_DELAYED if trip.replaced_by.is_some() => {
+                let mut all =
+                    with_sms(to_rider(trip, Message::DriverDelayed, END_MS).with([driver()]));
+                all.push(to_driver(trip, Message::TakenOver).with(rider()));
+                all
+            }
             // The rider is on another trip.
             trip::RESTORED => vec![to_driver(trip, Message::Cancelled)],
             _ => {

@@ -80,7 +80,7 @@ pub fn of_bill(bill: &Bill, payer: Account) -> [Posting; 3] {
         Bill::Ride { fare: Fare { platform_minor, tax_minor, .. }, .. } => {
             (*platform_minor, *tax_minor)
         }
-        Bill::Cancellation { .. } => (0, 0),
+        Bill::Cancellation { .. } | Bill::NoShow { .. } => (0, 0),
     };
     [
         Posting::new(payer, Account::Transfers, bill.driver_minor()),

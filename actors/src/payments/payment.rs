@@ -165,7 +165,7 @@ pub fn note_debt(rider: &mut Rider, payment: &Payment) {
 /// down.
 pub fn is_due(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
     let counts = |unpaid: &Unpaid| unpaid.failed || now.since(unpaid.opened_at) > grace_ms;
-    rider.unpaid.len() >= UNPAID_MAX || rider.unpaid.iter().any(counts)
+    rider.unpaid.len() + rider.bookings().count() >= UNPAID_MAX || rider.unpaid.iter().any(counts)
 }
 
 /// Begins a refund of a payment. `known` are its refunds so far.

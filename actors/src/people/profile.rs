@@ -33,7 +33,7 @@ pub fn change_driver(
     let DriverChanges { name, phone, locale, vehicle, city } = changes;
     let vehicle = vehicle.filter(|vehicle| *vehicle != driver.vehicle);
     let city = city.filter(|city| *city != driver.city);
-    if (vehicle.is_some() || city.is_some()) && driver.current.is_some() {
+    if (vehicle.is_some() || city.is_some()) && !driver.jobs.is_empty() {
         return Err(Code::DriverBusy);
     }
     let Driver { profile, .. } = driver;

@@ -5,12 +5,14 @@
 //! |---|---|---|
 //! | driver | refuses an offer, lets it expire, or cancels a trip | completes a trip |
 //! | driver | is on duty and sends no positions | |
-//! | rider | cancels a booking or a trip | completes a trip |
+//! | rider | cancels a booking or a trip, or does not come | completes a trip |
 //!
 //! A driver who has waited for the rider for [`WAIT_MS`] may cancel the trip without a strike. So
 //! may a rider whose driver is late ([`was_driver_late`](crate::pricing::fare::was_driver_late)).
+//! A booking for later is cancelled without a strike until it has a driver.
 
-use crate::rides::driver;
+use crate::rides::{driver, trip};
+use proto::record::Trip;
 use proto::record::events::event::EventKind;
 use proto::record::rides::trip::Transition;
 use proto::record::{Ban, BookingState, Driver, Duty, Initiator, Rider, TripState};
@@ -52,8 +54,17 @@ pub const fn ban_s(strikes: u8, strikes_max: u8, ban_s: u32) -> Option<u32> {
 pub fn is_for_driver(steps: &[Transition], was_away: bool) -> bool {
     let Some(last) = steps.last() else { return false };
     let arrived = steps.iter().find(|step| step.to == TripState::Arrived);
-    let has_waited = arrived.is_some_and(|arrived| last.at.since(arrived.at) >= WAIT_MS);
+    let has_waited = last.reason == trip::NO_SHOW
+        || arrived.is_some_and(|arrived| last.at.since(arrived.at) >= WAIT_MS);
     last.to == TripState::Cancelled && last.by == Initiator::Driver && (was_away || !has_waited)
+}
+
+/// Returns true if a driver who ends a trip cannot have waited for its rider: their car was elsewhere, or they have
+/// cancelled a ride for later before the wait after its time was over.
+pub fn has_not_waited(trip: &Trip) -> bool {
+    let is_early =
+        |(at, last): (_, &Transition)| last.at.since(at) < WAIT_MS && last.reason != trip::NO_SHOW;
+    trip.was_away || trip.pickup_at.zip(trip.transitions.last()).is_some_and(is_early)
 }
 
 /// Adds a strike.
@@ -70,13 +81,16 @@ pub fn make_up(strikes: &mut u8) {
 pub fn count_booking(rider: &mut Rider, ended: &BookingState) {
     match ended {
         BookingState::Cancelled { by: Initiator::Rider, .. } => add(&mut rider.strikes),
+        BookingState::Cancelled { reason, .. } if reason == trip::NO_SHOW => {
+            add(&mut rider.strikes)
+        }
         BookingState::Completed | BookingState::Paid => make_up(&mut rider.strikes),
         BookingState::Cancelled { by: Initiator::Driver | Initiator::System, .. }
         | BookingState::Expired
         | BookingState::Open
         | BookingState::Offering
         | BookingState::Assigned { .. }
-        | BookingState::Promised { .. } => {}
+        | BookingState::Scheduled => {}
     }
 }
 

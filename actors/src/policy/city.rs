@@ -281,11 +281,16 @@ impl Cities {
         Some(About { name, currency: Some(*currency), languages })
     }
 
+    /// Returns the time zone of a city. It is UTC without city documents.
+    pub fn time_zone(&self, id: CityId) -> TimeZone {
+        self.0.get(&id).map_or(TimeZone::UTC, |city| city.time_zone.clone())
+    }
+
     /// Returns the minute of the week in a city, from Monday 00:00. It is in UTC without city
     /// documents.
     pub fn minute_of_week(&self, id: CityId, at: WallMs) -> u16 {
         const DAY_MINUTES: i32 = 24 * 60;
-        let zone = self.0.get(&id).map_or(TimeZone::UTC, |city| city.time_zone.clone());
+        let zone = self.time_zone(id);
         let at = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
         let local = at.unwrap_or_default().to_zoned(zone);
         let day = i32::from(local.weekday().to_monday_zero_offset());

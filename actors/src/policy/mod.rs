@@ -119,9 +119,23 @@ pub struct Policy {
     /// next ride. They must reach it sooner than any free driver. A driver that accepts is bound to
     /// it. 0 turns this off.
     pub next_within_ms: u32,
-    /// How long a booking waits for a driver that is bound to it, in milliseconds. Then it searches
-    /// on, for free drivers only.
+    /// How long after its planned pickup a next ride waits for the driver's earlier trip to end, in
+    /// milliseconds. Then another booking replaces it, for free drivers only.
     pub next_patience_ms: u32,
+    /// How much longer than the direct ride a shared ride or a delivery may take, in milliseconds.
+    pub detour_max_ms: u32,
+    /// How much later bookings may delay the planned pickup of such a ride, in milliseconds.
+    pub pickup_slack_ms: u32,
+    /// How long a car is expected to stand at each stop, in milliseconds.
+    pub stop_ms: u32,
+    /// The discount of a shared ride, in basis points of the fare.
+    pub share_discount_bp: u32,
+    /// How long a driver waits for a rider or a recipient before they may give up, in milliseconds.
+    pub no_show_ms: u32,
+    /// The same for a shared ride, whose other riders wait too.
+    pub no_show_shared_ms: u32,
+    /// How long before its pickup a booking for later begins to search, in milliseconds.
+    pub schedule_lead_ms: u32,
     /// Addition to a driver's cost for each of their capabilities that the booking does not need,
     /// in milliseconds. It keeps drivers with rare capabilities for the bookings that need them.
     pub spare_capability_ms: u32,
@@ -245,6 +259,13 @@ impl Default for Policy {
             soon_margin_ms: 30_000,
             next_within_ms: 0,
             next_patience_ms: 180_000,
+            detour_max_ms: 300_000,
+            pickup_slack_ms: 120_000,
+            stop_ms: 30_000,
+            share_discount_bp: 2_500,
+            no_show_ms: 300_000,
+            no_show_shared_ms: 120_000,
+            schedule_lead_ms: 600_000,
             spare_capability_ms: 0,
             fairness_pct: 0,
             fairness_max_ms: 15_000,
@@ -388,6 +409,12 @@ impl Policy {
         }
         if self.next_patience_ms <= self.next_within_ms {
             return refuse("next_patience_ms", "must be above next_within_ms");
+        }
+        if self.share_discount_bp > ONE_BP {
+            return refuse("share_discount_bp", "must be at most 10000");
+        }
+        if self.schedule_lead_ms == 0 {
+            return refuse("schedule_lead_ms", "must be above 0");
         }
         if self.reassign_max > REASSIGN_MOST {
             return refuse("reassign_max", "must be at most 8");

@@ -129,8 +129,8 @@ impl Rulebook {
 
     /// Returns the policy of a booking.
     pub fn of(&self, booking: &Booking) -> Arc<Policy> {
-        let Booking { need, pickup, tier, created_at, .. } = booking;
-        self.for_subject(&self.subject(need, pickup.point, *tier, *created_at))
+        let Booking { need, pickup, tier, opened_at, .. } = booking;
+        self.for_subject(&self.subject(need, pickup.point, *tier, *opened_at))
     }
 
     /// Returns the policy of a whole city, for decisions without a booking. Rules with other

@@ -16,8 +16,8 @@
 //! is there: a parked phone repeats its last position.
 //!
 //! A search returns a driver only if their availability is known. That is what
-//! the driver's partition reports: see `availability.rs`. The search is in `search.rs`, and the
-//! counts per r7 cell are in `areas.rs`.
+//! the driver's partition reports: see `availability.rs`. The search is in `search.rs`, that
+//! for shared rides in `sharing.rs`, and the counts per r7 cell are in `areas.rs`.
 //!
 //! # Memory
 //! An entry takes 64 bytes and 4 beside it. The sweep's heap takes 16, the bucket 4, and the map by
@@ -35,6 +35,7 @@ use h3o::CellIndex;
 use proto::record::VehicleType;
 use proto::record::positions::cell::Ping;
 use proto::record::rides::driver::{DriverStatus, NextStop};
+use proto::record::rides::itinerary::Itinerary;
 use proto::{DriverId, MonoMs, Point, WallMs};
 use rustc_hash::FxHashMap;
 use std::cmp::Reverse;
@@ -47,11 +48,13 @@ mod batch;
 mod check;
 mod quality;
 mod search;
+mod sharing;
 mod view;
 
 pub use areas::{Area, AreaCounts, SEARCH_LOAD};
 pub use availability::{AvailabilityChange, LOOKS_MAX, RETRY_AFTER_MS};
 pub use search::{ENDING_MAX, Hits, Query};
+pub use sharing::{SHARING_MAX, best_first};
 
 use availability::IndexedAvailability;
 use quality::Quality;
@@ -174,6 +177,9 @@ pub struct Supply {
     /// Where drivers with a ride are going, by slot. It is outside the entries, which fill their
     /// cache line. No code iterates over the map.
     stops: FxHashMap<u32, NextStop>,
+    /// The itineraries of cars that have room for a further booking, by slot. No code iterates over the
+    /// map.
+    itineraries: FxHashMap<u32, Itinerary>,
     /// The r7 cell and the vehicle type of drivers who went off duty.
     left: Recent<DriverId, (CellIndex, VehicleType)>,
     /// The slot that [`Supply::unverified`] checks next.
@@ -197,6 +203,7 @@ impl Supply {
             areas: Vec::new(),
             by_seen: BinaryHeap::new(),
             stops: FxHashMap::default(),
+            itineraries: FxHashMap::default(),
             left: Recent::default(),
             hand: 0,
             len: 0,
@@ -425,6 +432,7 @@ impl Supply {
         }
         self.leave_bucket(slot);
         self.stops.remove(&slot);
+        self.itineraries.remove(&slot);
         self.entries[slot as usize].known = None; // it would be outdated at the driver's return
         self.len -= 1;
         true

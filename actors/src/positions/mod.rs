@@ -13,6 +13,7 @@
 use proto::record::matching::explain::Filter;
 use proto::record::rides::booking::Need;
 use proto::record::rides::driver::DriverAvailability;
+use proto::record::rides::itinerary::Company;
 
 pub mod board;
 pub mod crowd;
@@ -28,13 +29,17 @@ pub fn meets(availability: &DriverAvailability, need: &Need) -> bool {
 
 /// Returns what a driver with this availability lacks for `need`, if anything.
 pub fn unmet(availability: &DriverAvailability, need: &Need) -> Option<Filter> {
+    let free = match need.company {
+        Company::Alone | Company::Riders => availability.seats_free,
+        Company::Goods => availability.boxes_free,
+    };
     if availability.city != need.city {
         Some(Filter::City)
     } else if availability.kind != need.kind && !need.also.contains(availability.kind) {
         Some(Filter::Vehicle)
     } else if !availability.capabilities.cover(need.capabilities) {
         Some(Filter::Capability)
-    } else if availability.seats_free < need.seats {
+    } else if free < need.seats {
         Some(Filter::Seats)
     } else {
         None

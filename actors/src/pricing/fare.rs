@@ -4,9 +4,13 @@
 //! ```text
 //! base + distance + time + pauses   as the tariff has them
 //!      + surge                      the same, times (surge - 1)
+//!      - discount                   of a shared ride, on all of that
 //!      + what is missing to the minimum
 //!      = subtotal;  + tax on it = total
 //! ```
+//!
+//! A private ride is billed by its measured way and time. A shared ride or a delivery costs its quote,
+//! whatever detours it makes for others. Goods that go back to their sender cost the quote twice.
 //!
 //! In currencies with three decimals, lines are rounded to ten minor units. Payment services refuse
 //! to charge other amounts. [`chargeable`] does the same to the fixed prices of a tariff.
@@ -26,10 +30,14 @@
 
 use crate::pricing::meter;
 use proto::record::pricing::fare::{Bill, Currency, Doubt, Fare, Measure, ONE_BP, Quote, Tariff};
+use proto::record::rides::itinerary::Company;
 use proto::record::rides::trail::Meter;
 use proto::record::rides::trip::{Ending, TRIES_MAX, Transition, Trip};
 use proto::record::{Booking, Initiator, TripState};
 use proto::{Point, WallMs};
+
+/// The cancel reason of a trip whose rider did not come.
+pub const NO_SHOW: &str = "NO_SHOW";
 
 /// A kilometre in millimetres.
 const KM_MM: u64 = 1_000_000;
@@ -106,6 +114,23 @@ pub fn fare(
     moving_ms: u64,
     paused_ms: u64,
 ) -> Fare {
+    discounted(tariff, (surge_bp, 0), distance_mm, moving_ms, paused_ms)
+}
+
+/// Returns the fare of a ride that goes as its quote expects.
+pub fn quoted(quote: &Quote) -> Fare {
+    let (distance_mm, moving_ms) =
+        (u64::from(quote.distance_m) * 1_000, u64::from(quote.duration_s) * 1_000);
+    discounted(&quote.tariff, (quote.surge_bp, quote.discount_bp), distance_mm, moving_ms, 0)
+}
+
+fn discounted(
+    tariff: &Tariff,
+    (surge_bp, discount_bp): (u32, u32),
+    distance_mm: u64,
+    moving_ms: u64,
+    paused_ms: u64,
+) -> Fare {
     let step = u64::from(step_of(tariff.currency));
     let base_minor = u64::from(tariff.base_minor);
     let distance_minor = share(distance_mm, tariff.per_km_minor, KM_MM, step);
@@ -113,8 +138,11 @@ pub fn fare(
     let paused_minor = share(paused_ms, tariff.per_paused_minute_minor, MINUTE_MS, step);
     let plain = base_minor + distance_minor + time_minor + paused_minor;
     let surge_minor = share(plain, surge_bp.saturating_sub(ONE_BP), ONE_BP.into(), step);
-    let minimum_minor = u64::from(tariff.minimum_minor).saturating_sub(plain + surge_minor);
-    let subtotal_minor = plain + surge_minor + minimum_minor;
+    let discount_minor =
+        share(plain + surge_minor, discount_bp, ONE_BP.into(), step).min(plain + surge_minor);
+    let reduced = plain + surge_minor - discount_minor;
+    let minimum_minor = u64::from(tariff.minimum_minor).saturating_sub(reduced);
+    let subtotal_minor = reduced + minimum_minor;
     let platform_minor = share(subtotal_minor, tariff.platform_bp.min(ONE_BP), ONE_BP.into(), 1);
     let least_minor = share(moving_ms, tariff.driver_minute_minor, MINUTE_MS, 1);
     let least_minor = least_minor.min(subtotal_minor);
@@ -125,6 +153,7 @@ pub fn fare(
         time_minor,
         paused_minor,
         surge_minor,
+        discount_minor,
         minimum_minor,
         subtotal_minor,
         tax_minor,
@@ -135,10 +164,12 @@ pub fn fare(
 
 /// Returns the quote for a ride of `distance_m` metres and `duration_s` seconds.
 pub fn quote(tariff: Tariff, surge_bp: u32, distance_m: u32, duration_s: u32) -> Quote {
-    let distance_mm = u64::from(distance_m) * 1_000;
-    let moving_ms = u64::from(duration_s) * 1_000;
-    let total_minor = fare(&tariff, surge_bp, distance_mm, moving_ms, 0).total_minor;
-    Quote { tariff, surge_bp, distance_m, duration_s, total_minor }
+    priced(Quote { tariff, surge_bp, distance_m, duration_s, total_minor: 0, discount_bp: 0 })
+}
+
+/// Returns a quote with the total that follows from its other fields.
+pub fn priced(quote: Quote) -> Quote {
+    Quote { total_minor: quoted(&quote).total_minor, ..quote }
 }
 
 /// Returns the bill of a trip that has just ended and whose trail is settled. `None` if the trip is
@@ -147,12 +178,14 @@ pub fn bill(trip: &Trip) -> Option<Bill> {
     let ended = trip.transitions.last()?;
     match trip.state {
         TripState::Completed => Some(ride(trip, ended.at)),
+        TripState::Cancelled if ended.reason == NO_SHOW => {
+            let fee_minor = trip.quote.tariff.cancel_fee_minor.into();
+            (fee_minor > 0 && !is_locked(trip)).then_some(Bill::NoShow { fee_minor })
+        }
         TripState::Cancelled => {
             let since_assigned_ms = ended.at.since(trip.transitions.first()?.at);
             let fee_minor = cancellation_fee(&trip.quote.tariff, ended.by, since_assigned_ms);
-            // A rider is not charged if the driver entered too many wrong codes.
-            let locked = trip.code.is_some_and(|code| code.wrong >= TRIES_MAX);
-            (!locked && fee_minor > 0).then_some(Bill::Cancellation { fee_minor })
+            (!is_locked(trip) && fee_minor > 0).then_some(Bill::Cancellation { fee_minor })
         }
         TripState::Assigned | TripState::Arrived | TripState::InProgress | TripState::Paused => {
             None
@@ -160,9 +193,14 @@ pub fn bill(trip: &Trip) -> Option<Bill> {
     }
 }
 
+/// Returns true if the driver has entered too many wrong start codes. The rider then pays no fee.
+fn is_locked(trip: &Trip) -> bool {
+    trip.code.is_some_and(|code| code.wrong >= TRIES_MAX)
+}
+
 /// Returns the bill of a completed ride.
 fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
-    let Quote { tariff, surge_bp, distance_m, duration_s, .. } = &trip.quote;
+    let Quote { tariff, surge_bp, distance_m, duration_s, discount_bp, .. } = &trip.quote;
     let started_at = started_at(trip).unwrap_or(ended_at);
     let quoted_mm = u64::from(*distance_m) * 1_000;
     let quoted_ms = u64::from(*duration_s) * 1_000;
@@ -181,25 +219,45 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     let known = |meter| covers(meter, trip, ended_at).then_some(meter.settled_mm);
     // A driver who ends a forgotten ride is no longer where the rider got out.
     let dropoff = trip.ending.and_then(|ending| ending.dropoff).filter(|_| !is_silent);
+    let reach_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(started_at));
     let BilledDistance { distance_mm, measure, doubt } = way(Evidence {
         quoted_mm,
         estimated_mm: dropoff.map_or(quoted_mm, |dropoff| part_of_quote(trip, quoted_mm, dropoff)),
-        reach_mm: meter::reach_mm(trip.top_speed_kmh, ended_at.since(started_at)),
+        reach_mm,
         upload_mm: known(&trip.meter),
         live_mm: if has_moved(trip) { None } else { known(&trip.live) },
     });
 
     let is_checked = trip.top_speed_kmh > 0;
+    let is_metered = trip.spec.company == Company::Alone;
     let signs = [
         (trip.was_away, Doubt::StartedAway),
         (distance_mm < quoted_mm / 100 * TOO_SHORT_PCT, Doubt::TooShort),
         (measure == Measure::Quote && !has_moved(trip), Doubt::Unmeasured),
-        (moving_ms + paused_ms > TIME_DOUBTED.over(quoted_ms), Doubt::TooSlow),
+        (is_metered && moving_ms + paused_ms > TIME_DOUBTED.over(quoted_ms), Doubt::TooSlow),
     ];
     let sign = signs.into_iter().find_map(|(holds, doubt)| (holds && is_checked).then_some(doubt));
     let odometer_m = trip.ending.and_then(|Ending { odometer_m, .. }| odometer_m);
+    let legs = 1 + u64::from(trip.is_returned());
+    let metered = |paused_ms| {
+        discounted(tariff, (*surge_bp, *discount_bp), distance_mm, moving_ms, paused_ms)
+    };
+    // A fixed price is not earned in a time in which no car gets that far, or far from the destination.
+    let unearned = (quoted_mm * legs > reach_mm)
+        .then_some(Doubt::TooFast)
+        .or((is_checked && has_ended_away(trip, ended_at)).then_some(Doubt::TooShort));
+    let (fare, doubt) = if is_metered {
+        (metered(paused_ms), doubt)
+    } else if let Some(doubt) = unearned {
+        let least = std::cmp::min_by_key(metered(0), quoted(&trip.quote), |fare| fare.total_minor);
+        (least, Some(doubt))
+    } else if trip.is_returned() {
+        (twice(quoted(&trip.quote)), Some(Doubt::Returned))
+    } else {
+        (quoted(&trip.quote), None)
+    };
     Bill::Ride {
-        fare: fare(tariff, *surge_bp, distance_mm, moving_ms, paused_ms),
+        fare,
         distance_m: metres(distance_mm),
         measure,
         moving_ms,
@@ -213,6 +271,52 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     }
 }
 
+/// Returns true if the car was not at the drop-off at the end: by its driver's report, or because it cannot have got
+/// there since its last position.
+fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
+    let goal = trip.dropoff().point;
+    let known =
+        [&trip.meter, &trip.live].map(|meter| meter.waiting.last().or(meter.anchor.as_ref()));
+    let last = known.into_iter().flatten().max_by_key(|seen| seen.recorded_at);
+    let is_too_far = last.is_some_and(|seen| {
+        let since_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(seen.recorded_at));
+        meter::distance_mm(seen.point, goal) > THERE_MM.saturating_add(since_mm)
+    });
+    is_too_far || trip.ending.and_then(|ending| ending.dropoff).is_some_and(|at| !is_at(goal, at))
+}
+
+/// Returns how far and how long a trip under way has come, in metres and seconds. A new quote builds on that, so it
+/// counts only as far as the old quote makes it believable.
+pub fn so_far(trip: &Trip, now: WallMs) -> (u32, u32) {
+    let driven_mm = meter::so_far(&trip.meter, trip.top_speed_kmh).max(trip.live.settled_mm);
+    let most_mm = DISTANCE_DOUBTED.over(u64::from(trip.quote.distance_m) * 1_000);
+    let moving_ms =
+        moving_ms(trip, now).min(TIME_DOUBTED.over(u64::from(trip.quote.duration_s) * 1_000));
+    (metres(driven_mm.min(most_mm)), u32::try_from(moving_ms / 1_000).unwrap_or(u32::MAX))
+}
+
+/// Returns the fare of a way there and back.
+const fn twice(fare: Fare) -> Fare {
+    Fare {
+        base_minor: 2 * fare.base_minor,
+        distance_minor: 2 * fare.distance_minor,
+        time_minor: 2 * fare.time_minor,
+        paused_minor: 2 * fare.paused_minor,
+        surge_minor: 2 * fare.surge_minor,
+        discount_minor: 2 * fare.discount_minor,
+        minimum_minor: 2 * fare.minimum_minor,
+        subtotal_minor: 2 * fare.subtotal_minor,
+        tax_minor: 2 * fare.tax_minor,
+        total_minor: 2 * fare.total_minor,
+        platform_minor: 2 * fare.platform_minor,
+    }
+}
+
+/// Returns true if a car is at a place.
+pub(crate) fn is_at(place: Point, car: Point) -> bool {
+    meter::distance_mm(place, car) <= THERE_MM
+}
+
 /// Returns true if a car is at the pickup of a trip. `slack_mm` is how far it may be beyond that,
 /// because its position is inexact or was recorded later.
 pub(crate) fn is_at_pickup(trip: &Trip, car: Point, slack_mm: u64) -> bool {
@@ -224,7 +328,8 @@ fn part_of_quote(trip: &Trip, quoted_mm: u64, dropoff: Point) -> u64 {
     let (pickup, destination) = (trip.pickup.point, trip.destination.point);
     let whole_mm = meter::distance_mm(pickup, destination);
     let part_mm = meter::distance_mm(pickup, dropoff);
-    if part_mm >= whole_mm || meter::distance_mm(dropoff, destination) <= THERE_MM {
+    let has_stops = !trip.route.stops.is_empty();
+    if has_stops || part_mm >= whole_mm || meter::distance_mm(dropoff, destination) <= THERE_MM {
         return quoted_mm;
     }
     let scaled = u128::from(quoted_mm) * u128::from(part_mm) / u128::from(whole_mm);
@@ -241,17 +346,24 @@ pub fn cancellation_fee(tariff: &Tariff, by: Initiator, since_assigned_ms: u64) 
 
 /// Returns true if a trip was cancelled while its driver was on the way, but should have arrived
 /// long before. A driver who has reported the arrival is still on the way if their car is not
-/// there. The accepted offer of the booking has the estimated pickup time.
+/// there. The accepted offer of the booking has the estimated pickup time. The deadline of the pickup
+/// is later for a shared ride or a booking for later. The driver of a next ride counts as late
+/// until they arrive, because they were not on the way at first.
 pub fn was_driver_late(trip: &Trip, booking: &Booking) -> bool {
     let accepted = booking.offers.iter().find(|(offer, _)| offer.id == trip.offer);
     let Some((offer, _)) = accepted else { return false };
     let [assigned, .., ended] = &trip.transitions[..] else { return false };
+    if trip.after.is_some() && ended.from == Some(TripState::Assigned) {
+        return true;
+    }
     let late_after_ms = u64::from(offer.eta_s) * 1_000 + DRIVER_LATE_MS;
     let was_on_the_way = match ended.from {
         Some(TripState::Arrived) => trip.was_away,
         from => from == Some(TripState::Assigned),
     };
-    was_on_the_way && ended.at.since(assigned.at) > late_after_ms
+    was_on_the_way
+        && ended.at.since(assigned.at) > late_after_ms
+        && ended.at.since(trip.spec.pickup_by) > DRIVER_LATE_MS
 }
 
 /// What is known about the distance of a trip, in millimetres.

@@ -9,19 +9,19 @@
 //!                          +--- Expire ---> expired
 //! ```
 //!
-//! Before the pickup, an assigned booking may change to a better driver: see [`reassign`]. A driver
-//! that is still on another ride can be promised to a booking before the assignment: see
-//! [`promise`]. A phone can bring back a trip: see [`restore`].
+//! A booking for later is *scheduled* before it is open: see [`schedule`]. Before the pickup, an assigned
+//! booking may change to a better driver: see [`reassign`]. A phone can bring back a trip: see
+//! [`restore`].
 
 pub mod attempts;
-pub mod promise;
 pub mod reassign;
 pub mod restore;
+pub mod schedule;
 
 use proto::record::command::OfferFate;
 use proto::record::events::event::{EventKind, OfferClose};
 use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, OfferState};
-use proto::record::{Attempt, Initiator, TripState};
+use proto::record::{Attempt, Initiator, Trip, TripState};
 use proto::{BookingId, Code, DriverId, OfferId, TripId, WallMs};
 
 /// Maximum number of replacements of a booking whose drivers cancelled.
@@ -111,9 +111,7 @@ pub fn assign(
     let searches = booking.state.is_searching();
     let has = won.map(|(_, trip)| trip);
     let live = |(known, state): &&(Offer, OfferState)| {
-        known.id == offer
-            && known.driver == driver
-            && matches!(state, OfferState::Pending | OfferState::Promised)
+        known.id == offer && known.driver == driver && *state == OfferState::Pending
     };
     let Some((Offer { attempt, .. }, _)) = booking.offers.iter().find(live) else {
         return Err(if searches { Code::OfferExpired } else { Code::OfferTaken });
@@ -121,9 +119,7 @@ pub fn assign(
     let attempt = *attempt;
     for (known, state) in &mut booking.offers {
         *state = match (*state, has) {
-            (OfferState::Pending | OfferState::Promised, _) if known.id == offer => {
-                OfferState::Accepted
-            }
+            (OfferState::Pending, _) if known.id == offer => OfferState::Accepted,
             (OfferState::Pending, _) => {
                 events.push(closed(known, OfferClose::Assigned));
                 OfferState::Cancelled
@@ -150,7 +146,6 @@ pub fn cancel(
     by: Initiator,
     reason: &str,
     attempts: &[Attempt],
-    at: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     match booking.state {
@@ -159,7 +154,7 @@ pub fn cancel(
             return Err(Code::BookingEnded);
         }
         BookingState::Cancelled { .. } => return Ok(()),
-        BookingState::Promised { .. } => promise::lapse(booking, at, OfferClose::Cancelled, events),
+        BookingState::Scheduled => {}
         BookingState::Open
         | BookingState::Offering
         | BookingState::Assigned { .. }
@@ -217,6 +212,13 @@ pub fn follow(
     }
 }
 
+/// Takes over the stops, the destination and the estimate of its trip, for a later driver.
+pub fn follow_route(booking: &mut Booking, trip: &Trip) {
+    booking.stops = trip.route.stops.iter().map(|(place, _)| place.clone()).collect();
+    booking.destination = trip.destination.clone();
+    booking.quote = trip.quote;
+}
+
 /// Returns a new booking with the same booking request, for one whose driver cancelled. It is not
 /// offered to that driver again. `None` after [`REPLACEMENTS_MAX`] replacements.
 pub fn replace(
@@ -239,6 +241,7 @@ pub fn replace(
         attempts: Vec::new(),
         trip: None,
         created_at: at,
+        opened_at: at,
         updated_at: at,
         replaces: Some(booking.id),
         replaced_by: None,
@@ -246,6 +249,7 @@ pub fn replace(
         ..booking.clone()
     };
     next.passed_over.push(driver);
+    schedule::open(&mut next, at);
     Some(next)
 }
 
@@ -271,7 +275,8 @@ pub fn touch(booking: &mut Booking, at: WallMs) {
 pub fn searching(booking: &Booking) -> Result<(), Code> {
     match booking.state {
         BookingState::Open | BookingState::Offering => Ok(()),
-        BookingState::Assigned { .. } | BookingState::Promised { .. } => Err(Code::BookingAssigned),
+        BookingState::Assigned { .. } => Err(Code::BookingAssigned),
+        BookingState::Scheduled => Err(Code::BookingScheduled),
         BookingState::Cancelled { .. }
         | BookingState::Expired
         | BookingState::Completed

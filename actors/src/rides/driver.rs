@@ -1,25 +1,21 @@
 //! The state machine of a driver: the only lock in the system.
 //!
-//! A driver is free, has an offer (*offered*), or has *accepted* one. The record holds at most one,
-//! so a driver cannot be on two trips. Beside a trip it may hold a second offer, `next`, for the ride
-//! after it. That ride has no trip before the first one has ended.
+//! A driver has up to four *jobs*. Each is an offer that they have to answer, or one that they have
+//! accepted. At most one job has no trip yet, and [`itinerary::are_compatible`] says which jobs may be
+//! together. A job leaves only after its trip has ended, so what holds for jobs holds for trips.
 //!
-//! A timer frees a driver in the state *offered*. Only the booking's response or the trip's end frees
-//! one who has *accepted*. Every command names its offer. A command that arrives late, twice or out of
+//! A timer ends a job in the state *offered*. Only the booking's response or the trip's end ends one
+//! that is *accepted*. Every command names its offer. A command that arrives late, twice or out of
 //! order finds the offer in `outcomes` and changes nothing.
 //!
 //! ```text
 //!            Hold               Accept             Confirm
-//!   free ----------> offered -----------> accepted --------> accepted, with its trip
+//!   none ----------> offered -----------> accepted --------> accepted, with its trip
 //!     ^                 |                    |                   |
 //!     +-- ExpireHold ---+                    |                   |
 //!     +-- Decline ------+                    |                   |
 //!     +-- Release ------+------ Release -----+----- Release -----+
 //! ```
-//!
-//! `next` goes through the same states: in by `HoldNext` and `Accept`, out by `ExpireHold`,
-//! `Decline` or `Release`. It also goes out by `CallOff`, once the booking has released the driver.
-//! The entry that ends the trip also moves `next` up.
 //!
 //! If a phone brings back a trip after the loss of a region, [`readmit`] binds its driver at once.
 
@@ -27,11 +23,13 @@ mod idle;
 
 pub use idle::noting_idle;
 
+use crate::rides::itinerary;
 use crate::seeded_bugs::{SeededBug, SeededBugs};
 use proto::record::events::event::EventKind;
 use proto::record::people::party::{Rating, is_banned};
 use proto::record::people::vehicle::Vehicle;
-use proto::record::rides::driver::{Commitment, Driver, Duty, Kyc, OUTCOMES_MAX, OfferEnd};
+use proto::record::rides::driver::{Driver, Duty, Job, JobState, Kyc, OUTCOMES_MAX, OfferEnd};
+use proto::record::rides::itinerary::{Action, Company, Insertion, Placement};
 use proto::record::{Ban, CityId, Offer, Profile, TripState};
 use proto::{Code, DriverId, OfferId, TripId, WallMs};
 use std::collections::{BTreeMap, VecDeque};
@@ -64,8 +62,8 @@ pub fn newcomer(details: Newcomer) -> Driver {
         vehicle,
         kyc,
         duty: Duty::Offline,
-        current: None,
-        next: None,
+        jobs: Vec::new(),
+        order: Vec::new(),
         outcomes: VecDeque::new(),
         version: 1,
         profile,
@@ -121,17 +119,12 @@ pub fn set_duty(
     if driver.duty == wanted {
         return Ok(());
     }
-    match (&driver.current, wanted) {
-        (_, Duty::Online) if is_banned(driver.ban.as_ref(), now) => {
-            return Err(Code::DriverBanned);
-        }
-        (_, Duty::Online) if !is_verified(driver, now) => return Err(Code::KycRequired),
-        (Some(Commitment::Accepted { .. }), Duty::Offline) => return Err(Code::DriverBusy),
-        (Some(Commitment::Offered { offer }), Duty::Offline) => {
-            let held = offer.id;
-            end(driver, held, OfferEnd::Declined, events);
-        }
-        (None, Duty::Offline) | (_, Duty::Online) => {}
+    match wanted {
+        Duty::Online if is_banned(driver.ban.as_ref(), now) => return Err(Code::DriverBanned),
+        Duty::Online if !is_verified(driver, now) => return Err(Code::KycRequired),
+        Duty::Online => {}
+        Duty::Offline if driver.accepted().next().is_some() => return Err(Code::DriverBusy),
+        Duty::Offline => end_offered(driver, OfferEnd::Declined, events),
     }
     driver.duty = wanted;
     stand(driver, events);
@@ -140,17 +133,10 @@ pub fn set_duty(
 
 /// Bans a driver, or lifts the ban.
 ///
-/// A driver that is free or held goes off duty at once, which declines the offer. A driver on a
-/// trip goes off duty when it ends. The booking cancels an accepted next ride, unless it is a trip
-/// by then.
+/// An open offer is declined. A driver without trips goes off duty at once, and another one when their
+/// trips have ended. The driver's actor has a next ride replaced.
 pub fn ban(driver: &mut Driver, ban: Option<Ban>, now: WallMs, events: &mut Vec<EventKind>) {
     driver.ban = ban;
-    if is_banned(driver.ban.as_ref(), now)
-        && let Some(Commitment::Offered { offer }) = &driver.next
-    {
-        let held = offer.id;
-        end_next(driver, held, OfferEnd::Declined, events);
-    }
     leave_if_unfit(driver, now, events);
 }
 
@@ -164,6 +150,7 @@ pub fn set_kyc(driver: &mut Driver, kyc: Option<Kyc>, now: WallMs, events: &mut 
 /// Takes a driver off duty who is banned or not verified.
 fn leave_if_unfit(driver: &mut Driver, now: WallMs, events: &mut Vec<EventKind>) {
     if is_unfit(driver, now) {
+        end_offered(driver, OfferEnd::Declined, events);
         // This is refused during a trip. [`release`] calls it again when the trip ends.
         let _on_a_trip = set_duty(driver, false, now, events);
     }
@@ -171,12 +158,12 @@ fn leave_if_unfit(driver: &mut Driver, now: WallMs, events: &mut Vec<EventKind>)
 
 /// Returns why a driver cannot get an offer now, if so.
 pub fn can_accept(driver: &Driver, now: WallMs) -> Result<(), Code> {
-    match (&driver.current, driver.duty) {
+    match driver.duty {
         _ if is_banned(driver.ban.as_ref(), now) => Err(Code::DriverBanned),
         _ if !is_verified(driver, now) => Err(Code::KycRequired),
-        (Some(_), _) => Err(Code::DriverBusy),
-        (None, Duty::Offline) => Err(Code::DriverOffline),
-        (None, Duty::Online) => Ok(()),
+        _ if !driver.jobs.is_empty() => Err(Code::DriverBusy),
+        Duty::Offline => Err(Code::DriverOffline),
+        Duty::Online => Ok(()),
     }
 }
 
@@ -190,13 +177,20 @@ fn day_of(at: WallMs) -> u32 {
     u32::try_from(at.0 / (24 * 60 * 60 * 1_000)).unwrap_or(u32::MAX)
 }
 
-/// Holds a driver for an offer, if they are on duty and free.
-pub fn hold(driver: &mut Driver, offer: &Offer, events: &mut Vec<EventKind>) -> Result<(), Code> {
-    if driver.commitment(offer.id).is_some() {
+/// Adds an offer to the jobs of a driver who is on duty, if it fits.
+///
+/// # Errors
+/// `DRIVER_BUSY` if another job has no trip yet, if the offer's placement was made for other jobs, or if
+/// the car has no room for it.
+pub fn hold(
+    driver: &mut Driver,
+    offer: &Offer,
+    now: WallMs,
+    seeded_bugs: SeededBugs,
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    if driver.job(offer.id).is_some() {
         return Ok(());
-    }
-    if driver.current.is_some() {
-        return Err(Code::DriverBusy);
     }
     if outcome(driver, offer.id).is_some() {
         return Err(Code::OfferExpired);
@@ -204,61 +198,45 @@ pub fn hold(driver: &mut Driver, offer: &Offer, events: &mut Vec<EventKind>) -> 
     if driver.duty == Duty::Offline {
         return Err(Code::DriverOffline);
     }
-    driver.current = Some(Commitment::Offered { offer: offer.clone() });
+    let is_asked = |job: &Job| job.trip().is_none() || job.offer.booking == offer.booking;
+    let is_leaving = !driver.jobs.is_empty() && is_unfit(driver, now);
+    let is_too_large = offer.spec.load > driver.vehicle.capacity(offer.spec.company);
+    if driver.jobs.iter().any(is_asked) || is_leaving || is_too_large {
+        return Err(Code::DriverBusy);
+    }
+    let (after, insertion) = match (&driver.jobs[..], offer.placement) {
+        ([], _) => (None, Insertion::default()),
+        ([only], Placement::Next) => (only.trip(), Insertion::default()),
+        (_, Placement::Among { insertion, version }) if version == driver.version => {
+            (None, insertion)
+        }
+        _ => return Err(Code::DriverBusy),
+    };
+    driver.jobs.push(Job { offer: offer.clone(), after, state: JobState::Offered });
+    if !itinerary::are_compatible(&driver.vehicle, &driver.jobs)
+        && !seeded_bugs.has(SeededBug::HoldIgnoresRoom)
+    {
+        driver.jobs.pop();
+        return Err(Code::DriverBusy);
+    }
+    insertion.apply(&mut driver.order, (offer.id, Action::Pickup), (offer.id, Action::Dropoff));
     events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
     stand(driver, events);
     Ok(())
 }
 
-/// Holds an offer as the driver's next ride, after the current trip. If that trip is over, the
-/// offer becomes the current one.
-pub fn hold_next(
-    driver: &mut Driver,
-    offer: &Offer,
-    now: WallMs,
-    events: &mut Vec<EventKind>,
-) -> Result<(), Code> {
-    let rides = match &driver.current {
-        Some(Commitment::Accepted { offer: current, trip: Some(_), .. }) => {
-            current.booking != offer.booking
-        }
-        Some(Commitment::Offered { .. } | Commitment::Accepted { .. }) | None => false,
-    };
-    if !rides || driver.is_next(offer.id) {
-        return hold(driver, offer, events);
-    }
-    if outcome(driver, offer.id).is_some() {
-        return Err(Code::OfferExpired);
-    }
-    if driver.next.is_some() || is_banned(driver.ban.as_ref(), now) {
-        return Err(Code::DriverBusy);
-    }
-    driver.next = Some(Commitment::Offered { offer: offer.clone() });
-    driver.version += 1;
-    events.push(EventKind::NextPut { offer: Box::new(offer.clone()) });
-    Ok(())
-}
-
-/// Frees the driver if they hold this offer, because its time ran out.
+/// Ends an offer that the driver has not answered, because its time ran out.
 pub fn expire_hold(
     driver: &mut Driver,
     offer: OfferId,
     seeded_bugs: SeededBugs,
     events: &mut Vec<EventKind>,
 ) {
-    if holds_next(driver, offer) {
-        return end_next(driver, offer, OfferEnd::Expired, events);
-    }
-    match &driver.current {
-        Some(Commitment::Offered { offer: held }) if held.id == offer => {
-            end(driver, offer, OfferEnd::Expired, events);
-        }
-        Some(Commitment::Accepted { offer: taken, .. })
-            if taken.id == offer && seeded_bugs.has(SeededBug::TtlFreesTaken) =>
-        {
-            end(driver, offer, OfferEnd::Expired, events);
-        }
-        Some(Commitment::Offered { .. } | Commitment::Accepted { .. }) | None => {}
+    if driver
+        .job(offer)
+        .is_some_and(|job| job.is_offered() || seeded_bugs.has(SeededBug::TtlFreesTaken))
+    {
+        end(driver, offer, OfferEnd::Expired, events);
     }
 }
 
@@ -268,12 +246,12 @@ pub fn decline(
     offer: OfferId,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
-    match driver.commitment(offer) {
-        Some(Commitment::Offered { .. }) => {
-            end_either(driver, offer, OfferEnd::Declined, events);
+    match driver.job(offer).map(|job| job.state) {
+        Some(JobState::Offered) => {
+            end(driver, offer, OfferEnd::Declined, events);
             return Ok(());
         }
-        Some(Commitment::Accepted { .. }) => return Err(Code::OfferAlreadyAccepted),
+        Some(JobState::Accepted { .. }) => return Err(Code::OfferAlreadyAccepted),
         None => {}
     }
     match outcome(driver, offer) {
@@ -292,82 +270,88 @@ pub fn accept(
     key: Option<u64>,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
-    if let Some(next) = driver.next.as_mut().filter(|next| next.offer().id == offer) {
-        return match next {
-            Commitment::Offered { offer } => {
-                let offer = offer.clone();
-                *next = Commitment::Accepted { offer, accept_key: key, trip: None };
-                driver.version += 1;
-                Ok(())
-            }
-            Commitment::Accepted { accept_key, .. } if *accept_key == key => Ok(()),
-            Commitment::Accepted { .. } => Err(Code::OfferAlreadyAccepted),
-        };
-    }
-    match &driver.current {
-        Some(Commitment::Offered { offer: held }) if held.id == offer => {
-            let offer = held.clone();
-            driver.current = Some(Commitment::Accepted { offer, accept_key: key, trip: None });
+    let Some(job) = driver.jobs.iter_mut().find(|job| job.offer.id == offer) else {
+        let is_taken = driver.accepted().any(|job| job.offer.spec.company == Company::Alone);
+        return Err(match outcome(driver, offer) {
+            _ if is_taken => Code::DriverBusy,
+            Some(OfferEnd::Expired | OfferEnd::Declined) => Code::OfferExpired,
+            Some(OfferEnd::Taken) => Code::OfferTaken,
+            Some(OfferEnd::Done) => Code::OfferAlreadyAccepted,
+            None => Code::OfferNotFound,
+        });
+    };
+    match job.state {
+        JobState::Offered => {
+            job.state = JobState::Accepted { key, trip: None };
+            events.push(EventKind::OfferAccepted { offer });
             stand(driver, events);
-            return Ok(());
+            Ok(())
         }
-        Some(Commitment::Accepted { offer: taken, accept_key, .. }) => {
-            return match (taken.id == offer, *accept_key == key) {
-                (true, true) => Ok(()),
-                (true, false) => Err(Code::OfferAlreadyAccepted),
-                (false, _) => Err(Code::DriverBusy),
-            };
-        }
-        Some(Commitment::Offered { .. }) | None => {}
-    }
-    match outcome(driver, offer) {
-        Some(OfferEnd::Expired | OfferEnd::Declined) => Err(Code::OfferExpired),
-        Some(OfferEnd::Taken) => Err(Code::OfferTaken),
-        Some(OfferEnd::Done) => Err(Code::OfferAlreadyAccepted),
-        None => Err(Code::OfferNotFound),
+        JobState::Accepted { key: first, .. } if first == key => Ok(()),
+        JobState::Accepted { .. } => Err(Code::OfferAlreadyAccepted),
     }
 }
 
 /// Stores the trip that the booking created for an accepted offer.
 pub fn confirm(driver: &mut Driver, offer: OfferId, trip: TripId) {
-    if let Some(Commitment::Accepted { offer: taken, trip: noted, .. }) = &mut driver.current
-        && taken.id == offer
+    if let Some(job) = driver.jobs.iter_mut().find(|job| job.offer.id == offer)
+        && let JobState::Accepted { trip: noted @ None, .. } = &mut job.state
     {
         *noted = Some(trip);
+        // Cells must learn that the car can take a further job.
+        driver.version += u64::from(itinerary::room_beside(driver).is_some());
     }
 }
 
-/// Binds a driver to a trip that their phone has brought back. An offer that they only hold ends.
+/// Binds a driver to a trip that their phone has brought back. An offer that they only hold ends. The
+/// order of the stops was lost, so they are sorted by their deadlines.
 ///
-/// Refused if the trip has ended for this driver, or if they have accepted another offer.
+/// Refused if the trip has ended for this driver, or if it does not fit what they have accepted.
 pub fn readmit(
     driver: &mut Driver,
     offer: &Offer,
-    trip: TripId,
+    (trip, after): (TripId, Option<TripId>),
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     if outcome(driver, offer.id) == Some(OfferEnd::Done) {
         return Err(Code::TripAlreadyEnded);
     }
-    let held = match &driver.current {
-        Some(Commitment::Accepted { offer: taken, .. }) if taken.id == offer.id => {
-            confirm(driver, offer.id, trip);
-            return Ok(());
-        }
-        Some(Commitment::Accepted { .. }) => return Err(Code::DriverBusy),
-        Some(Commitment::Offered { offer }) => Some(offer.id),
-        None => None,
-    };
-    if let Some(held) = held.filter(|held| *held != offer.id) {
-        end(driver, held, OfferEnd::Taken, events);
+    if driver.job(offer.id).is_some_and(|job| !job.is_offered()) {
+        confirm(driver, offer.id, trip);
+        return Ok(());
     }
+    let state = JobState::Accepted { key: None, trip: Some(trip) };
+    let mut jobs: Vec<Job> = driver.accepted().cloned().collect();
+    jobs.push(Job { offer: offer.clone(), after, state });
+    if !itinerary::are_compatible(&driver.vehicle, &jobs) {
+        return Err(Code::DriverBusy);
+    }
+    if driver.job(offer.id).is_none() {
+        end_offered(driver, OfferEnd::Taken, events);
+    }
+    driver.jobs = jobs;
+    driver.order = by_deadline(driver);
     driver.duty = Duty::Online;
-    let offer = offer.clone();
     // A phone whose socket is open learns from the log which booking it has to follow.
     events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
-    driver.current = Some(Commitment::Accepted { offer, accept_key: None, trip: Some(trip) });
+    events.push(EventKind::OfferAccepted { offer: offer.id });
     stand(driver, events);
     Ok(())
+}
+
+/// Returns the stops of all jobs, the most urgent first. Those of a next ride come last.
+fn by_deadline(driver: &Driver) -> Vec<(OfferId, Action)> {
+    let mut stops = Vec::new();
+    for job in &driver.jobs {
+        let Offer { id, spec, .. } = job.offer;
+        stops.push(((driver.is_next(job), spec.pickup_by), (id, Action::Pickup)));
+        stops.push((
+            (driver.is_next(job), spec.dropoff_by.max(spec.pickup_by)),
+            (id, Action::Dropoff),
+        ));
+    }
+    stops.sort_by_key(|(urgency, _)| *urgency);
+    stops.into_iter().map(|(_, stop)| stop).collect()
 }
 
 /// Frees the driver of this offer, held or taken. Returns the offer, or `None` if the driver did
@@ -382,14 +366,14 @@ pub fn release(
     now: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Option<Offer> {
-    let Some(left) = driver.commitment(offer).map(|held| held.offer().clone()) else {
+    let Some(left) = driver.job(offer).map(|job| job.offer.clone()) else {
         if ended.is_none() && outcome(driver, offer).is_none() {
             remember(driver, offer, OfferEnd::Taken);
         }
         return None;
     };
     let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
-    end_either(driver, offer, how, events);
+    end(driver, offer, how, events);
     if ended == Some(TripState::Completed) {
         driver.driven = (day_of(now), trips_today(driver, now) + 1);
     }
@@ -405,51 +389,23 @@ pub fn outcome(driver: &Driver, offer: OfferId) -> Option<OfferEnd> {
     driver.outcomes.iter().rev().find(|(id, _)| *id == offer).map(|(_, end)| *end)
 }
 
-/// Gives up an accepted next ride, after the booking has released the driver.
-pub fn call_off(driver: &mut Driver, offer: OfferId, events: &mut Vec<EventKind>) {
-    if driver.is_next(offer) {
-        end_next(driver, offer, OfferEnd::Declined, events);
-    }
-}
-
-fn holds_next(driver: &Driver, offer: OfferId) -> bool {
-    matches!(&driver.next, Some(Commitment::Offered { offer: held }) if held.id == offer)
-}
-
-fn end_either(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<EventKind>) {
-    if driver.is_next(offer) {
-        end_next(driver, offer, how, events);
-    } else {
+/// Ends the offer that waits for the driver's answer, if there is one.
+fn end_offered(driver: &mut Driver, how: OfferEnd, events: &mut Vec<EventKind>) {
+    if let Some(offer) = driver.offered().map(|offer| offer.id) {
         end(driver, offer, how, events);
     }
 }
 
-/// Ends the offer that was to follow the current trip.
-fn end_next(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<EventKind>) {
-    let Some(left) = driver.next.take() else { return };
-    count(driver, how);
-    remember(driver, offer, how);
-    driver.version += 1;
-    events.push(EventKind::NextEnded { offer, booking: left.offer().booking, how });
-}
-
-/// Ends the current offer, and `next` becomes the current one. If the driver has accepted it, its
-/// trip can be created now.
+/// Removes a job and its stops.
 fn end(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<EventKind>) {
-    driver.current = driver.next.take();
-    count(driver, how);
-    remember(driver, offer, how);
-    events.push(EventKind::OfferEnded { offer, how });
-    if let Some(next) = &driver.current {
-        events.push(EventKind::OfferPut { offer: Box::new(next.offer().clone()) });
-    }
-    stand(driver, events);
-}
-
-fn count(driver: &mut Driver, how: OfferEnd) {
+    driver.jobs.retain(|job| job.offer.id != offer);
+    driver.order.retain(|(of, _)| *of != offer);
     if matches!(how, OfferEnd::Declined | OfferEnd::Expired) {
         driver.refused = driver.refused.saturating_add(1);
     }
+    remember(driver, offer, how);
+    events.push(EventKind::OfferEnded { offer, how });
+    stand(driver, events);
 }
 
 fn remember(driver: &mut Driver, offer: OfferId, how: OfferEnd) {
@@ -462,5 +418,5 @@ fn remember(driver: &mut Driver, offer: OfferId, how: OfferEnd) {
 /// Reports the new availability as an event.
 pub(crate) fn stand(driver: &mut Driver, events: &mut Vec<EventKind>) {
     driver.version += 1;
-    events.push(EventKind::Availability(driver.availability().status));
+    events.push(EventKind::Availability(driver.status()));
 }

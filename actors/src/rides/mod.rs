@@ -4,5 +4,6 @@
 pub mod booking;
 pub mod driver;
 pub mod history;
+pub mod itinerary;
 pub mod rider;
 pub mod trip;

@@ -1,10 +1,12 @@
-//! The state machine of a rider: one active booking at a time.
+//! The state machine of a rider: one active ride at a time, and beside it rides for later and deliveries.
 
 use crate::payments::payment;
 use proto::record::events::event::EventKind;
 use proto::record::payments::{Method, PaymentTerms};
 use proto::record::people::party::{Rating, is_banned};
-use proto::record::{Profile, Rider};
+use proto::record::rides::booking::SCHEDULED_MAX;
+use proto::record::rides::delivery::DELIVERIES_MAX;
+use proto::record::{Booking, BookingState, Profile, Rider};
 use proto::{BookingId, Code, RiderId, WallMs};
 
 /// Returns a new rider.
@@ -24,6 +26,8 @@ pub fn newcomer(id: RiderId, external_id: Option<String>, name: String, profile:
         card: None,
         unpaid: Vec::new(),
         collected: Vec::new(),
+        scheduled: Vec::new(),
+        deliveries: Vec::new(),
     }
 }
 
@@ -44,40 +48,70 @@ pub fn register(
     }
 }
 
-/// Returns an error if the rider may not book now on these terms.
+/// Returns an error if the rider may not book a ride for now on these terms.
 pub fn can_book(rider: &Rider, terms: PaymentTerms, now: WallMs) -> Result<(), Code> {
-    match rider.active {
+    admit(rider, rider.active.map(|_| Code::RiderBusy), terms, now)
+}
+
+/// Returns an error if a booking for later may not open now.
+pub fn can_open(rider: &Rider, booking: &Booking, now: WallMs) -> Result<(), Code> {
+    let grace_ms = booking.schedule.map_or(0, |schedule| schedule.grace_ms);
+    let busy = rider.active.filter(|_| booking.delivery.is_none()).map(|_| Code::RiderBusy);
+    // The booking has its place among the rider's possible debts already.
+    let mut others = rider.clone();
+    finish(&mut others, booking.id);
+    admit(&others, busy, PaymentTerms { method: booking.method, grace_ms }, now)
+}
+
+/// Checks a rider for a further booking. `full` is the refusal if they have no room for one of its kind.
+fn admit(rider: &Rider, full: Option<Code>, terms: PaymentTerms, now: WallMs) -> Result<(), Code> {
+    match full {
         _ if is_banned(rider.ban.as_ref(), now) => Err(Code::RiderBanned),
-        Some(_) => Err(Code::RiderBusy),
+        Some(code) => Err(code),
         None if payment::is_due(rider, terms.grace_ms, now) => Err(Code::PaymentDue),
         None if terms.method == Method::Card && rider.card.is_none() => Err(Code::CardMissing),
         None => Ok(()),
     }
 }
 
-/// Sets the rider's active booking.
+/// Adds a new booking to those of its rider, unless they may not have it.
 pub fn begin(
     rider: &mut Rider,
-    booking: BookingId,
+    booking: &Booking,
     terms: PaymentTerms,
     now: WallMs,
 ) -> Result<(), Code> {
-    can_book(rider, terms, now)?;
-    rider.active = Some(booking);
+    let too_many = |is_full: bool| is_full.then_some(Code::TooManyBookings);
+    let full = if booking.delivery.is_some() {
+        too_many(rider.deliveries.len() >= DELIVERIES_MAX)
+    } else if booking.state == BookingState::Scheduled {
+        too_many(rider.scheduled.len() >= SCHEDULED_MAX)
+    } else {
+        rider.active.map(|_| Code::RiderBusy)
+    };
+    admit(rider, full, terms, now)?;
+    go_on(rider, booking);
     Ok(())
 }
 
-/// Sets the booking that replaces one that has just ended. A ban does not apply here, because it
-/// does not end a ride.
-pub fn go_on(rider: &mut Rider, booking: BookingId) {
-    rider.active = Some(booking);
+/// Adds a booking without a check: one that has opened, was restored, or replaces one that has just
+/// ended. A ban does not apply here, because it does not end a ride.
+pub fn go_on(rider: &mut Rider, booking: &Booking) {
+    finish(rider, booking.id);
+    if booking.delivery.is_some() {
+        rider.deliveries.push(booking.id);
+    } else if booking.state == BookingState::Scheduled {
+        rider.scheduled.push(booking.id);
+    } else {
+        rider.active = Some(booking.id);
+    }
 }
 
-/// Clears the rider's active booking if it is this one.
+/// Removes a booking from those of its rider.
 pub fn finish(rider: &mut Rider, booking: BookingId) {
-    if rider.active == Some(booking) {
-        rider.active = None;
-    }
+    rider.active.take_if(|active| *active == booking);
+    rider.scheduled.retain(|id| *id != booking);
+    rider.deliveries.retain(|id| *id != booking);
 }
 
 #[cfg(test)]

@@ -10,18 +10,36 @@
 //! | cancelled | cancelled | cancelled | cancelled | cancelled | cancelled | cancelled |
 //!
 //! The report about cash follows a completed trip, and changes only who collects the fare.
+//!
+//! The other steps are in the table as those that they resemble, and have further conditions:
+//!
+//! | step | like | condition |
+//! |---|---|---|
+//! | reach a stop | pause | the stop is ahead, and the car is there: [`route`] |
+//! | change the stops | none: the state stays | the ride is private: [`route`] |
+//! | no-show | cancel, after the arrival | the car has waited at the pickup: [`waiting`] |
+//! | undeliverable | resume | the car has waited at the destination: [`waiting`] |
+//! | hand over | end | the proof is right |
+//! | replace | cancel, before the arrival | the cluster takes it |
+
+pub mod route;
+pub mod waiting;
+
+pub use crate::pricing::fare::NO_SHOW;
 
 use crate::payments::payment;
 use crate::pricing::{fare, meter};
 use proto::record::Initiator;
-use proto::record::command::{CodeRule, TripStep};
+use proto::record::command::{CodeRule, TripRules, TripStep, Whereabouts};
 use proto::record::events::event::EventKind;
 use proto::record::payments::Method;
 use proto::record::people::party::Pin;
 use proto::record::rides::booking::{Booking, Offer, OfferState};
+use proto::record::rides::delivery::{Handover, Proof, ProofRule};
 use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{
-    DriverCard, Earned, RiderCard, StartCode, TRIES_MAX, Transition, Trip, TripState,
+    DriverCard, Earned, RiderCard, Route, StartCode, StopState, TRIES_MAX, Transition, Trip,
+    TripState,
 };
 use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
 
@@ -37,8 +55,17 @@ pub const RESTORED: &str = "RESTORED";
 pub const OUTDATED: &str = "OUTDATED";
 /// The reason of the end of a trip that another region has ended before.
 pub const SETTLED: &str = "SETTLED";
+/// The cancel reason of a next ride whose driver's earlier trip takes too long, or who may not go on.
+pub const DRIVER_DELAYED: &str = "DRIVER_DELAYED";
+/// The reason of a transition that changes the stops or the destination.
+pub const STOPS_CHANGED: &str = "STOPS_CHANGED";
+/// The reason of the transition after which goods go back to their sender.
+pub const UNDELIVERABLE: &str = "UNDELIVERABLE";
+/// The reason of the end of a delivery that staff have ended without its proof.
+pub const WITHOUT_PROOF: &str = "WITHOUT_PROOF";
 /// The reasons that only the cluster gives. They decide who is informed of the end of a trip.
-pub const OWN_REASONS: [&str; 4] = [REASSIGNED, RESTORED, OUTDATED, SETTLED];
+pub const OWN_REASONS: [&str; 6] =
+    [REASSIGNED, RESTORED, OUTDATED, SETTLED, NO_SHOW, DRIVER_DELAYED];
 
 /// The parties of a new trip.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,10 +74,9 @@ pub struct Parties {
     /// The rider's own start code.
     pub pin: Option<Pin>,
     pub driver: DriverCard,
-    /// The rule for the code that starts the trip.
-    pub code: CodeRule,
-    /// The highest mean speed of the ride, in km/h; 0 for no limit.
-    pub top_speed_kmh: u32,
+    /// The driver's trip that must end first.
+    pub after: Option<TripId>,
+    pub rules: TripRules,
 }
 
 /// Creates the trip for the accepted offer of a booking. `None` if the booking has no accepted
@@ -62,7 +88,7 @@ pub fn create(
     at: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Option<Trip> {
-    let pin = match parties.code {
+    let pin = match parties.rules.code {
         CodeRule::None => None,
         CodeRule::Trip(digits) => Some(digits),
         CodeRule::RiderOr(digits) => Some(parties.pin.unwrap_or(digits)),
@@ -90,54 +116,62 @@ pub fn create(
         bill: None,
         method: booking.method,
         replaced_by: None,
-        top_speed_kmh: parties.top_speed_kmh,
+        top_speed_kmh: parties.rules.top_speed_kmh,
         was_away: false,
+        spec: offer.spec,
+        after: parties.after,
+        route: Route {
+            stops: booking.stops.iter().map(|place| (place.clone(), StopState::Ahead)).collect(),
+            ..Route::default()
+        },
+        pickup_at: booking.pickup_at(),
+        no_show_ms: parties.rules.no_show_ms,
+        handover: booking.delivery.clone().map(|delivery| {
+            Box::new(Handover {
+                delivery: *delivery,
+                wrong: 0,
+                reference: None,
+                is_returned: false,
+            })
+        }),
     };
     note(&mut trip, None, Initiator::Driver, "", Stamp { at, region: id.region() }, events);
     Some(trip)
 }
 
-/// Returns the state after a step, or the error of the table above.
+/// Returns the state after a step, or the error of the tables above.
 pub fn next(from: TripState, step: &TripStep) -> Result<TripState, Code> {
     use TripState::{Arrived, Assigned, Cancelled, Completed, InProgress, Paused};
+    use TripStep::{
+        Arrive, Cancel, Cash, End, HandOver, NoShow, Pause, Reach, Replace, Reroute, Resume, Start,
+        Undeliverable,
+    };
     match (from, step) {
-        (Assigned | Arrived, TripStep::Arrive) => Ok(Arrived),
-        (Assigned | Arrived, TripStep::Start { .. }) => Ok(InProgress),
-        (Assigned | Arrived, TripStep::Cancel { .. }) => Ok(Cancelled),
-        (Assigned | Arrived, TripStep::Pause | TripStep::Resume | TripStep::End(_)) => {
-            Err(Code::TripNotStarted)
+        (Completed, Cash { .. }) => Ok(Completed),
+        (_, Cash { .. }) => Err(Code::CashNotDue),
+        (Completed, Cancel { .. }) => Err(Code::TripAlreadyCompleted),
+        (Completed, _) => Err(Code::TripAlreadyEnded),
+        (Cancelled, _) => Err(Code::TripCancelled),
+        (_, Reroute(_)) => Ok(from),
+        (Assigned | Arrived, Arrive) => Ok(Arrived),
+        (Assigned | Arrived, Start { .. }) => Ok(InProgress),
+        (Assigned | Arrived, Cancel { .. }) | (Assigned, Replace) | (Arrived, NoShow) => {
+            Ok(Cancelled)
         }
-        (InProgress, TripStep::Pause) => Ok(Paused),
-        (Paused, TripStep::Resume) => Ok(InProgress),
-        (InProgress | Paused, TripStep::End(_)) => Ok(Completed),
-        (InProgress | Paused, TripStep::Arrive | TripStep::Start { .. }) => {
+        (Assigned, NoShow) => Err(Code::WaitLonger),
+        (
+            Assigned | Arrived,
+            Pause | Reach { .. } | Resume | Undeliverable | End(_) | HandOver(..),
+        ) => Err(Code::TripNotStarted),
+        (InProgress, Pause | Reach { .. }) => Ok(Paused),
+        (Paused, Resume | Undeliverable) => Ok(InProgress),
+        (InProgress | Paused, End(_) | HandOver(..)) => Ok(Completed),
+        (InProgress | Paused, Arrive | Start { .. } | NoShow | Replace) | (Arrived, Replace) => {
             Err(Code::TripAlreadyStarted)
         }
-        (InProgress | Paused, TripStep::Cancel { .. }) => Err(Code::CannotCancelInProgress),
-        (InProgress, TripStep::Resume) => Err(Code::TripNotPaused),
-        (Paused, TripStep::Pause) => Err(Code::TripAlreadyPaused),
-        (Completed, TripStep::Cash { .. }) => Ok(Completed),
-        (Assigned | Arrived | InProgress | Paused | Cancelled, TripStep::Cash { .. }) => {
-            Err(Code::CashNotDue)
-        }
-        (Completed, TripStep::Cancel { .. }) => Err(Code::TripAlreadyCompleted),
-        (
-            Completed,
-            TripStep::Arrive
-            | TripStep::Start { .. }
-            | TripStep::Pause
-            | TripStep::Resume
-            | TripStep::End(_),
-        ) => Err(Code::TripAlreadyEnded),
-        (
-            Cancelled,
-            TripStep::Arrive
-            | TripStep::Start { .. }
-            | TripStep::Pause
-            | TripStep::Resume
-            | TripStep::End(_)
-            | TripStep::Cancel { .. },
-        ) => Err(Code::TripCancelled),
+        (InProgress | Paused, Cancel { .. }) => Err(Code::CannotCancelInProgress),
+        (InProgress, Resume | Undeliverable) => Err(Code::TripNotPaused),
+        (Paused, Pause | Reach { .. }) => Err(Code::TripAlreadyPaused),
     }
 }
 
@@ -150,8 +184,7 @@ pub struct Mover {
     pub driver: Option<DriverId>,
     /// The rider's id, if a rider takes the step.
     pub rider: Option<RiderId>,
-    /// Where the car is, if the step cancels a trip after the arrival. `None` if that is unknown.
-    pub car: Option<Point>,
+    pub car: Whereabouts,
 }
 
 /// When and where a trip moves.
@@ -163,7 +196,8 @@ pub struct Stamp {
     pub region: RegionId,
 }
 
-/// Moves a trip. Only its own driver drives it, and only its own parties cancel it.
+/// Moves a trip. Only its own driver drives it, only its rider changes its way, and only these two
+/// cancel it. Staff may take each step.
 ///
 /// A refused step changes nothing, except that a wrong code uses up one try.
 pub fn step(
@@ -173,52 +207,29 @@ pub fn step(
     stamp: Stamp,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
-    let own = match mover.by {
-        Initiator::Driver => mover.driver == Some(trip.driver),
-        Initiator::Rider => mover.rider == Some(trip.rider),
-        Initiator::System => true,
-    };
-    match (own, mover.by, step) {
-        (false, Initiator::Driver, _) => return Err(Code::UnauthorizedDriver),
-        (false, Initiator::Rider | Initiator::System, _) => return Err(Code::Unauthorized),
-        (true, Initiator::Driver | Initiator::System, _)
-        | (true, Initiator::Rider, TripStep::Cancel { .. }) => {}
-        (true, Initiator::Rider, _) => return Err(Code::UnauthorizedDriver),
-    }
-    let to = next(trip.state, step)?;
+    authorize(trip, step, mover)?;
+    let from = trip.state;
+    let to = next(from, step)?;
     if let TripStep::Cash { paid } = step {
         return payment::report_cash(trip, *paid);
     }
-    if to == trip.state {
+    if to == from && *step == TripStep::Arrive {
         return Ok(());
     }
-    if to == TripState::Paused && trip.transitions.len() + 4 > TRANSITIONS_MAX {
+    if from == TripState::Assigned
+        && to != from
+        && !to.is_over()
+        && trip.after.is_some()
+        && !mover.car.is_clear
+    {
+        return Err(Code::EarlierTripOpen);
+    }
+    if to == TripState::Paused && to != from && !has_room(trip) {
         return Err(Code::TripAlreadyPaused);
     }
-    if let TripStep::Start { pin } = step
-        && mover.by == Initiator::Driver
-    {
-        unlock(trip, *pin)?;
-    }
-    let from = trip.state;
+    let reason = take(trip, step, mover, stamp.at)?;
     trip.state = to;
     trip.release_due = to.is_over();
-    let reason = match step {
-        TripStep::Cancel { reason } => {
-            let is_there = mover.car.is_some_and(|car| fare::is_at_pickup(trip, car, 0));
-            trip.was_away = from == TripState::Arrived && trip.top_speed_kmh > 0 && !is_there;
-            reason.as_str()
-        }
-        TripStep::End(ending) => {
-            trip.ending = Some(*ending);
-            ""
-        }
-        TripStep::Arrive
-        | TripStep::Start { .. }
-        | TripStep::Pause
-        | TripStep::Resume
-        | TripStep::Cash { .. } => "",
-    };
     note(trip, Some(from), mover.by, reason, stamp, events);
     if to.is_over() {
         meter::finish(&mut trip.meter, trip.top_speed_kmh);
@@ -228,6 +239,91 @@ pub fn step(
         trip.method = Method::Card; // the driver does not meet the rider to collect a fee
     }
     Ok(())
+}
+
+fn authorize(trip: &Trip, step: &TripStep, mover: Mover) -> Result<(), Code> {
+    let is_riders = matches!(step, TripStep::Reroute(_));
+    match mover.by {
+        Initiator::System => Ok(()),
+        Initiator::Driver if mover.driver != Some(trip.driver) => Err(Code::UnauthorizedDriver),
+        Initiator::Driver if is_riders || *step == TripStep::Replace => Err(Code::Unauthorized),
+        Initiator::Driver => Ok(()),
+        Initiator::Rider if mover.rider != Some(trip.rider) => Err(Code::Unauthorized),
+        Initiator::Rider if is_riders || matches!(step, TripStep::Cancel { .. }) => Ok(()),
+        Initiator::Rider => Err(Code::UnauthorizedDriver),
+    }
+}
+
+/// Returns true if a trip can make a transition that it does not need for its end.
+fn has_room(trip: &Trip) -> bool {
+    trip.transitions.len() + 4 <= TRANSITIONS_MAX
+}
+
+/// Checks the conditions of a step that the state allows, and stores what it brings. Returns the reason
+/// of its transition.
+fn take<'a>(
+    trip: &mut Trip,
+    step: &'a TripStep,
+    mover: Mover,
+    at: WallMs,
+) -> Result<&'a str, Code> {
+    match step {
+        TripStep::Start { pin } if mover.by == Initiator::Driver => unlock(trip, *pin)?,
+        TripStep::Cancel { reason } => {
+            let is_there = mover.car.at.is_some_and(|car| fare::is_at_pickup(trip, car, 0));
+            trip.was_away = trip.state == TripState::Arrived && trip.top_speed_kmh > 0 && !is_there;
+            return Ok(reason);
+        }
+        TripStep::End(ending) => {
+            let reason = hand_over(trip, None, mover.by)?;
+            trip.ending = Some(*ending);
+            return Ok(reason);
+        }
+        TripStep::HandOver(ending, proof) => {
+            hand_over(trip, Some(proof), mover.by)?;
+            trip.ending = Some(*ending);
+        }
+        TripStep::Reach { stop, version } => route::reach(trip, *stop, *version, mover)?,
+        TripStep::Reroute(new) => return route::change(trip, new).map(|()| STOPS_CHANGED),
+        TripStep::NoShow => return waiting::check(trip, mover, at).map(|()| NO_SHOW),
+        TripStep::Undeliverable => {
+            if trip.handover.is_none() || trip.is_returned() {
+                return Err(Code::StopsFixed);
+            }
+            waiting::check(trip, mover, at)?;
+            trip.handover.iter_mut().for_each(|handover| handover.is_returned = true);
+            return Ok(UNDELIVERABLE);
+        }
+        TripStep::Replace => return Ok(DRIVER_DELAYED),
+        TripStep::Arrive
+        | TripStep::Start { .. }
+        | TripStep::Pause
+        | TripStep::Resume
+        | TripStep::Cash { .. } => {}
+    }
+    Ok("")
+}
+
+/// Checks the proof that ends a delivery. Goods that went back need none. Returns the reason of the end.
+fn hand_over(trip: &mut Trip, proof: Option<&Proof>, by: Initiator) -> Result<&'static str, Code> {
+    let Some(handover) = trip.handover.as_mut().filter(|it| !it.is_returned) else { return Ok("") };
+    match (handover.delivery.proof, proof) {
+        (ProofRule::None | ProofRule::Reference, Some(Proof::Reference(reference))) => {
+            handover.reference = Some(reference.clone());
+        }
+        (ProofRule::None, _) => {}
+        (_, None) if by == Initiator::System => return Ok(WITHOUT_PROOF),
+        (ProofRule::Code(pin), Some(Proof::Code(given))) => {
+            try_code(pin, Some(*given), &mut handover.wrong)?
+        }
+        (ProofRule::Code(_) | ProofRule::Reference, _) => return Err(Code::BadRequest),
+    }
+    Ok("")
+}
+
+/// Returns true if a trip was cancelled because its rider did not come.
+pub fn is_no_show(trip: &Trip) -> bool {
+    trip.transitions.last().is_some_and(|last| last.reason == NO_SHOW)
 }
 
 /// Ends a trip whose booking changed to a better driver. It has no bill.
@@ -248,20 +344,21 @@ pub fn close(
     note(trip, Some(from), Initiator::System, reason, stamp, events);
 }
 
-/// Checks the code that starts the trip. A wrong code uses up one try.
+/// Checks the code that starts the trip.
 fn unlock(trip: &mut Trip, given: Option<Pin>) -> Result<(), Code> {
-    let Some(code) = &mut trip.code else { return Ok(()) };
-    if code.wrong >= TRIES_MAX {
+    trip.code.as_mut().map_or(Ok(()), |code| try_code(code.pin, given, &mut code.wrong))
+}
+
+/// Compares a code. A wrong one uses up one try.
+fn try_code(pin: Pin, given: Option<Pin>, wrong: &mut u8) -> Result<(), Code> {
+    if *wrong >= TRIES_MAX {
         return Err(Code::OtpTriesExceeded);
     }
-    match given {
-        Some(given) if given == code.pin => Ok(()),
-        Some(_) => {
-            code.wrong += 1;
-            Err(Code::InvalidOtp)
-        }
-        None => Err(Code::InvalidOtp),
+    if given == Some(pin) {
+        return Ok(());
     }
+    *wrong += u8::from(given.is_some());
+    Err(Code::InvalidOtp)
 }
 
 /// Adds the positions that the driver's phone recorded to a trip's distance. Returns the new ones.
@@ -312,6 +409,7 @@ pub fn cancellation_fee(
     car: Option<Point>,
     stamp: Stamp,
 ) -> Result<u64, Code> {
+    let car = Whereabouts { at: car, ..Whereabouts::default() };
     let mover = Mover { by: Initiator::Rider, driver: None, rider: Some(trip.rider), car };
     let cancel = TripStep::Cancel { reason: String::new() };
     step(&mut trip, &cancel, mover, stamp, &mut Vec::new())?;

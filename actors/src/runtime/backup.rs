@@ -19,7 +19,6 @@ pub(crate) use phones::Backups;
 
 use super::{Runtime, RuntimeDeps};
 use exchange::{Exchange, PhoneCopy};
-use proto::TripId;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{BackupOrders, PhoneState};
 use proto::rpc::BackUp;
@@ -47,7 +46,7 @@ impl Runtime {
             Err(refusal) => return Err(refusal),
         };
         let mut exchange = Exchange::new(self, driver, &app, record);
-        let mut trips: Vec<TripId> = exchange.current().into_iter().collect();
+        let mut trips = exchange.current();
         trips.extend(keys.iter().map(|key| key.trip));
         let mut seen = BTreeSet::new();
         trips.retain(|trip| seen.insert(*trip));

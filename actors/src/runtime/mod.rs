@@ -8,8 +8,7 @@
 //! | driver | driver id | claims, the offer timer, accepts in progress | first message | idle for a while |
 //! | booking | booking id | the dispatch | creation, takeover | the booking is settled |
 //! | watch (`rides/booking/reassign.rs`) | booking id | the search for a better driver, or for a replacement | assignment, takeover, a yield request | the driver has arrived or nearly has |
-//! | promise | booking id | none: it waits for a driver on another ride | the driver's accept, takeover | the driver comes, or the promise ends |
-//! | trip | trip id | the release in progress | first step, takeover | the driver is released, or it is idle |
+//! | trip | trip id | the release in progress; where a waiting car was | first step, takeover | the driver is released, or it is idle |
 //! | trail | partition | points of its trips for the next batch | first point | idle |
 //! | cell | ring key | positions, the demand board | first ping or search | empty for a while, or owned by another node |
 //! | payment | payment id | none | the end of a trip, a request, takeover | its result is known |
@@ -146,6 +145,8 @@ pub struct RuntimeDeps {
     pub monitor: TaskMonitor,
     /// Returns true if the drivers of a city may be in another region.
     pub may_have_left: Arc<dyn Fn(CityId) -> bool + Send + Sync>,
+    /// Returns true if this region serves a city.
+    pub serves: Arc<dyn Fn(CityId) -> bool + Send + Sync>,
     /// Returns the figures of this node that the actors do not have, for the live map.
     pub figures: Arc<dyn Fn() -> NodeFigures + Send + Sync>,
     /// Seeded bugs. None are set outside tests.
@@ -470,6 +471,7 @@ impl Runtime {
     fn recover(&self, group: GroupId, key: &[u8]) {
         match Key::from_bytes(key) {
             Ok(Key::Booking(id)) => self.recover_booking(id),
+            Ok(Key::Due(at, id)) if at <= self.deps().clock.wall() => self.open_booking(id),
             Ok(Key::Driver(id)) => self.tell_driver(id, driver::Message::Recover),
             Ok(Key::Trip(id)) => self.tell_trip(id, trip::Message::Recover),
             Ok(Key::Queue(id)) => self.tell_queue(id, queue::Message::Look),
@@ -502,8 +504,9 @@ impl Runtime {
             // A driver's actor checks by itself whether work is missing, so it always gets the
             // message. It runs while there is work.
             Ok(Key::Driver(_)) => false,
-            // Each scan sends again what the rider's outbox still has.
-            Ok(Key::Rider(_)) => false,
+            // Each scan sends again what the rider's outbox still has, and opens the bookings that are
+            // due.
+            Ok(Key::Rider(_) | Key::Due(..)) => false,
             // A trip in progress needs no actor. A trip that has ended needs one until its driver
             // is released.
             Ok(Key::Trip(id)) => {

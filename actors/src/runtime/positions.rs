@@ -38,6 +38,7 @@ use membership::View;
 use parking_lot::Mutex;
 use proto::record::VehicleType;
 use proto::record::positions::cell::{Candidate, Crowd, Demand, Ping, PingCounts, PingFate};
+use proto::record::positions::cell::{Sharing, SharingQuery};
 use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{AreaCount, LastPosition, Wake};
 use proto::slot::frozen_hash;
@@ -285,6 +286,11 @@ impl Cell {
         supply.search_and_tell(query, now)
     }
 
+    /// Returns the best cars that a booking could share.
+    pub(crate) fn sharing(&self, query: &SharingQuery, now: MonoMs) -> Vec<Sharing> {
+        self.state.lock().supply.sharing(query, now)
+    }
+
     /// Returns how many other bookings on this board wait within the circle of a demand.
     pub(crate) fn waiting_near(&self, demand: &Demand, now: MonoMs) -> u32 {
         let Demand { booking, pickup, radius_m, .. } = *demand;
@@ -496,6 +502,8 @@ mod tests {
             accepts_pct: 100,
             idle_since: WallMs(0),
             next_stop: None,
+            boxes_free: 0,
+            itinerary: None,
         };
         let policy = Policy::default();
         // The driver lets an offer expire, so many milliseconds after the last position.

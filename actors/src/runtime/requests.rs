@@ -10,13 +10,13 @@ use crate::positions::index::{Hits, Query};
 use crate::rides::trip::Mover;
 use crate::runtime::positions::pings_by_cell::PingsByCell;
 use proto::code::{Code, Refusal};
-use proto::record::command::{Command, Entity};
+use proto::record::command::{Command, Entity, Whereabouts};
 use proto::record::positions::cell::{Demand, Ping, PingFate, PingFates};
 use proto::record::positions::pings::{BadPing, PingBatch};
-use proto::record::{Booking, Commitment, Driver, Initiator, Key, Trip};
+use proto::record::{Booking, Driver, Initiator, Key, Trip};
 use proto::rpc::{
-    Accept, ActorRequest, AvailabilityReply, Found, GetAvailability, Moved, PromiseBooking, Push,
-    Rpc, Search, Session, Submit,
+    Accept, ActorRequest, AvailabilityReply, Found, GetAvailability, Moved, Push, Rpc, Search,
+    Session, Submit,
 };
 use proto::{DriverId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,8 @@ pub(crate) const fn needs_no_task(request: &ActorRequest) -> bool {
             | ActorRequest::Pings(_)
             | ActorRequest::GetAvailability(_)
             | ActorRequest::UpdateAvailability(_)
-            | ActorRequest::SetRiderAboard(_)
+            | ActorRequest::SetProgress(_)
+            | ActorRequest::SearchSharing(_)
             | ActorRequest::TellBooking(_)
             | ActorRequest::Wake(_)
             | ActorRequest::Withdraw(_)
@@ -64,6 +65,7 @@ pub(crate) async fn serve(
                 score_ms: rpc.cost_ms.saturating_sub(rpc.priority_ms),
                 contended: rpc.contended,
                 soon: rpc.soon,
+                joins: rpc.joins,
                 reply,
             };
             responder.encode(runtime.call_driver(rpc.driver, message).await)
@@ -72,12 +74,6 @@ pub(crate) async fn serve(
             let responder = rpc.responder();
             let driver = rpc.offer.driver;
             let message = |reply| driver::Message::Hold { offer: Box::new(rpc.offer), reply };
-            responder.encode(runtime.call_driver(driver, message).await)
-        }
-        ActorRequest::HoldNext(rpc) => {
-            let responder = rpc.responder();
-            let driver = rpc.offer.driver;
-            let message = |reply| driver::Message::HoldNext { offer: Box::new(rpc.offer), reply };
             responder.encode(runtime.call_driver(driver, message).await)
         }
         ActorRequest::Accept(rpc) => {
@@ -165,7 +161,9 @@ pub(crate) async fn serve(
             };
             let (booking, at) = runtime.commit(rpc.idempotency, command).await?;
             let booking = Booking::try_from(booking)?;
-            if booking.created_at == at {
+            if !booking.state.is_searching() {
+                // A booking for later has no actor until it is due.
+            } else if booking.created_at == at {
                 // This command has created the booking. A repeat returns an old snapshot.
                 runtime.stage_ended(booking.id, Part::Create, came_us, "OK");
                 runtime.dispatch(booking.clone());
@@ -188,23 +186,17 @@ pub(crate) async fn serve(
             let offer = rpc.offer;
             let driver = rpc.driver;
             let card = rpc.card;
-            let (code, top_speed_kmh) = runtime.trip_rules(booking);
+            let (after, rules) = (rpc.after, runtime.trip_rules(booking));
             let command =
-                Command::Assign { booking, offer, driver, trip: new_id, card, code, top_speed_kmh };
+                Command::Assign { booking, offer, driver, trip: new_id, card, after, rules };
             let assigned = runtime.propose::<Trip>(None, command).await;
             if let Ok(trip) = &assigned {
                 runtime.watch_trip(trip);
+                runtime.watch_next_ride(trip);
                 runtime.0.bookings.assigned(booking, offer);
             }
             responder.encode(assigned)
         }
-        ActorRequest::PromiseBooking(rpc) => {
-            let responder = rpc.responder();
-            let PromiseBooking { booking, offer, driver } = rpc;
-            let command = Command::Promise { booking, offer, driver };
-            responder.encode(runtime.promise(command, booking, offer).await)
-        }
-        ActorRequest::EndPromise(rpc) => rpc.responder().encode(runtime.end_promise(rpc).await),
         ActorRequest::YieldDriver(rpc) => {
             let responder = rpc.responder();
             runtime.yield_driver(rpc.booking, rpc.driver);
@@ -225,25 +217,33 @@ pub(crate) async fn serve(
         ActorRequest::GetTrip(rpc) => rpc.responder().encode(runtime.trip(rpc.trip).await),
         ActorRequest::DriverStep(rpc) => {
             let responder = rpc.responder();
-            let mover =
-                Mover { by: Initiator::Driver, driver: Some(rpc.driver), rider: None, car: None };
+            let mover = Mover {
+                by: Initiator::Driver,
+                driver: Some(rpc.driver),
+                rider: None,
+                car: Whereabouts::default(),
+            };
             responder.encode(runtime.step_trip(rpc.trip, rpc.step, mover, rpc.idempotency).await)
         }
         ActorRequest::RiderStep(rpc) => {
             let responder = rpc.responder();
-            let mover =
-                Mover { by: Initiator::Rider, driver: None, rider: Some(rpc.rider), car: None };
-            let stepped = runtime.step_trip(rpc.trip, rpc.step, mover, rpc.idempotency).await;
-            if let Ok(trip) = &stepped {
-                // The only step of riders is to cancel.
-                runtime.penalise_rider(trip.booking);
-            }
-            responder.encode(stepped)
+            let mover = Mover {
+                by: Initiator::Rider,
+                driver: None,
+                rider: Some(rpc.rider),
+                car: Whereabouts::default(),
+            };
+            responder.encode(runtime.step_trip(rpc.trip, rpc.step, mover, rpc.idempotency).await)
         }
         ActorRequest::RateTrip(rpc) => rpc.responder().encode(runtime.rate(rpc).await),
         ActorRequest::OperatorStep(rpc) => {
             let responder = rpc.responder();
-            let mover = Mover { by: Initiator::System, driver: None, rider: None, car: None };
+            let mover = Mover {
+                by: Initiator::System,
+                driver: None,
+                rider: None,
+                car: Whereabouts::default(),
+            };
             responder.encode(runtime.step_trip(rpc.trip, rpc.step, mover, rpc.idempotency).await)
         }
         ActorRequest::AddTrail(rpc) => rpc.responder().encode(runtime.add_trail(rpc).await),
@@ -313,9 +313,12 @@ pub(crate) async fn serve(
         ActorRequest::HasSocket(rpc) => {
             rpc.responder().encode(Ok(runtime.deps().sockets.has(rpc.session)))
         }
-        ActorRequest::SetRiderAboard(rpc) => {
+        ActorRequest::SearchSharing(rpc) => {
+            rpc.responder().encode(Ok(runtime.search_sharing(&rpc.query)))
+        }
+        ActorRequest::SetProgress(rpc) => {
             let responder = rpc.responder();
-            runtime.note_aboard(rpc);
+            runtime.note_progress(rpc);
             responder.encode(Ok(()))
         }
         ActorRequest::NextInQueue(rpc) => rpc.responder().encode(runtime.next_in_queue(rpc).await),
@@ -363,10 +366,7 @@ impl Runtime {
 
 /// Returns what a phone must show when it connects: the offer that waits for a response.
 fn before(driver: &Driver) -> Vec<Push> {
-    match &driver.current {
-        Some(Commitment::Offered { offer }) => vec![Push::Offer(offer.clone())],
-        Some(Commitment::Accepted { .. }) | None => Vec::new(),
-    }
+    driver.offered().cloned().map(Push::Offer).into_iter().collect()
 }
 
 /// Stores the sockets of a node, and returns the offer that waits for each driver's response.

@@ -89,7 +89,7 @@ impl Runtime {
         ids.extend(checks.open());
         checks.forget_those(|id| !ids.contains(id));
         let trips = ids.into_iter().filter_map(|id| self.applied::<Trip>(Key::Trip(id)));
-        let trips: Vec<Trip> = trips.collect();
+        let trips: Vec<Trip> = trips.filter(|trip| trip.handover.is_none()).collect();
         let drivers: Vec<DriverId> = trips.iter().map(|trip| trip.driver).collect();
         let cars = self.find_cars(drivers).await;
         let now = self.deps().clock.mono();

@@ -363,7 +363,7 @@ impl Runtime {
         if !leads {
             return Some(LocalAvailability::Stale(driver.availability()));
         }
-        self.learn_aboard(&driver);
+        self.learn_progress(&driver);
         Some(LocalAvailability::Authoritative(self.stands(&driver)))
     }
 

@@ -7,6 +7,8 @@
 //! | late | the ride will take over twice the quoted time and 10 min |
 //! | stopped | the car stands still for 10 min, over 500 m from the destination |
 //!
+//! A shared ride gets the time until its deadline on top, and a delivery has no signs.
+//!
 //! The first three follow from the trip and one position. So they are not stored, and a phone that
 //! connects again gets them again.
 //!
@@ -17,6 +19,7 @@ use crate::geo;
 use crate::pricing::{fare, meter};
 use proto::record::Trip;
 use proto::record::pricing::fare::Quote;
+use proto::record::rides::itinerary::Company;
 use proto::record::rides::trip::TripState;
 pub use proto::record::sos::safety::Sign;
 use proto::rpc::LastPosition;
@@ -27,6 +30,8 @@ const PARKING_M: u32 = 500;
 /// These prevent false signs on short rides.
 const DETOUR_M: u32 = 2_000;
 const LATE_S: u64 = 600;
+/// How far a shared car gets on a detour for others, in metres a second.
+const DETOUR_M_PER_S: u32 = 10;
 /// A car that stays within this distance stands still. Positions between high houses are not exact.
 const STILL_M: u32 = 100;
 /// How long a car may stand still, in milliseconds. Most traffic jams move sooner.
@@ -50,9 +55,24 @@ pub const fn is_accurate(car: &LastPosition) -> bool {
 /// Returns the sign of a trip whose car is at a place. `left_s` is the estimated time to where it
 /// is heading, and `at` is when the car was there.
 pub fn sign(trip: &Trip, car: Point, left_s: u32, at: WallMs) -> Option<Sign> {
-    let away_m = geo::distance_m(car, trip.heading()?);
+    let away_m = geo::distance_m(car, trip.heading().filter(|_| trip.handover.is_none())?);
     let takes_s = fare::moving_ms(trip, at) / 1_000 + u64::from(left_s);
-    compare(trip.state, away_m, takes_s, &trip.quote)
+    compare(trip.state, away_m, takes_s, &planned(trip))
+}
+
+/// Returns the way and the time that are normal for a trip. A shared ride may take until its deadline.
+fn planned(trip: &Trip) -> Quote {
+    // By default, the car may be this much earlier than the deadline of the pickup.
+    const PICKUP_SLACK_MS: u64 = 120_000;
+    let Quote { distance_m, duration_s, .. } = trip.quote;
+    if trip.spec.company == Company::Alone {
+        return trip.quote;
+    }
+    let allowed_s =
+        trip.spec.dropoff_by.since(trip.spec.pickup_by).saturating_add(PICKUP_SLACK_MS) / 1_000;
+    let detour_s = u32::try_from(allowed_s).unwrap_or(u32::MAX).saturating_sub(duration_s);
+    let distance_m = distance_m.saturating_add(detour_s.saturating_mul(DETOUR_M_PER_S));
+    Quote { distance_m, duration_s: duration_s + detour_s, ..trip.quote }
 }
 
 fn compare(state: TripState, away_m: u32, takes_s: u64, quote: &Quote) -> Option<Sign> {

@@ -5,7 +5,7 @@ use actors::backup::{OnPhone, RegionTrip, Step, decide, driver_copy, ride_copy};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, Version};
 use proto::record::command::{Command, Entity};
 use proto::record::rides::trip::{Ended, Transition};
-use proto::record::{Commitment, Driver, Key, Offer};
+use proto::record::{Driver, Key};
 use proto::{OfferId, TripId, codec};
 use samples::{dee, release};
 use std::collections::BTreeMap;
@@ -132,10 +132,7 @@ impl Model {
     /// Returns the trip that the driver is bound to, and its offer.
     fn bound(&self) -> Option<(OfferId, TripId)> {
         let driver: Driver = self.regions[self.uses].read(Key::Driver(dee()))?;
-        match driver.current? {
-            Commitment::Accepted { offer: Offer { id, .. }, trip, .. } => Some((id, trip?)),
-            Commitment::Offered { .. } => None,
-        }
+        driver.jobs.first().and_then(|job| Some((job.offer.id, job.trip()?)))
     }
 
     /// Returns what the phone stores of a trip.
@@ -166,7 +163,8 @@ impl Model {
         let before = self.known(trip);
         if before == RegionTrip::Unknown {
             let offer = Box::new(ride.booking.offers[0].0.clone());
-            let bound = self.commit(self.uses, Command::Readmit { driver, offer, trip })?;
+            let bound =
+                self.commit(self.uses, Command::Readmit { driver, offer, trip, after: None })?;
             if bound.is_err() || self.one_in(6) {
                 return Ok(false);
             }

@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use proto::record::backup::Version;
 use proto::record::command::TripStep;
+use proto::record::command::Whereabouts;
 use proto::record::{Initiator, Trip, TripState};
 use proto::{RegionId, WallMs};
 use samples::{ada, assign, create_booking, dee, nth_offer, register, start_offer, terms, trip_id};
@@ -61,7 +62,7 @@ proptest! {
             let steps = ours.transitions.len();
             if moves {
                 let region = [1, 2, 3].map(|number| RegionId::new(number).unwrap())[place];
-                let mover = Mover { by: Initiator::System, driver: None, rider: None, car: None };
+                let mover = Mover { by: Initiator::System, driver: None, rider: None, car: Whereabouts::default() };
                 let stamp = Stamp { at: WallMs(at), region };
                 let next = step(ours.state, starts);
                 trip::step(ours, &next, mover, stamp, &mut Vec::new()).unwrap();

@@ -62,7 +62,12 @@ impl Stage {
             ["readmit", copy] => {
                 let (driver, ride) = self.copies[*copy].clone();
                 let offer = Box::new(ride.booking.offers[0].0.clone());
-                Command::Readmit { driver: Box::new(driver), offer, trip: ride.trip.id }
+                Command::Readmit {
+                    driver: Box::new(driver),
+                    offer,
+                    trip: ride.trip.id,
+                    after: ride.trip.after,
+                }
             }
             ["restore", copy] => self.restore(copy, region),
             ["rehearse", copy] => {

@@ -2,12 +2,14 @@
 
 use super::names::{driver, offer, offer_id, shorten};
 use actors::geo;
+use actors::matching::dispatch::Origin;
 use actors::matching::dispatch::{Dispatch, Effect, Event, Findings, Prospect, Start, Step};
 use actors::policy::Policy;
 use proto::record::Offer;
 use proto::record::matching::explain::Searched;
 use proto::record::positions::cell::{Candidate, Crowd};
 use proto::record::rides::driver::DriverStatus;
+use proto::record::rides::itinerary::Placement;
 use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{DriverId, MonoMs, WallMs};
 use std::collections::{BTreeSet, VecDeque};
@@ -48,16 +50,13 @@ impl Stage {
                 let start = Start::default();
                 self.dispatch = Some(Dispatch::begin(now, policy, start, &mut out));
             }
-            // With a policy that binds drivers. Optionally, the booking has waited for one without
-            // success.
-            ["binds", within, waited @ ..] => {
+            // With a policy that binds drivers. Optionally, the booking replaces one whose driver did not come.
+            ["binds", within, replaces @ ..] => {
                 let next_within_ms =
                     within.strip_suffix('s').unwrap().parse::<u32>().unwrap() * 1_000;
                 let policy = Policy { next_within_ms, ..Policy::default() };
-                let waited_ms =
-                    waited.first().map(|it| it.strip_suffix("ms").unwrap().parse().unwrap());
-                let age_ms = waited_ms.unwrap_or_default();
-                let start = Start { age_ms, waited_ms, ..Start::default() };
+                let origin = Origin { is_replacement: !replaces.is_empty(), ..Origin::default() };
+                let start = Start { origin, ..Start::default() };
                 self.dispatch = Some(Dispatch::begin(now, policy, start, &mut out));
             }
             ["take-up", age_ms, id, to] => {
@@ -68,7 +67,7 @@ impl Stage {
                     offers_made: 1,
                     passed_over: BTreeSet::from([driver(to)]),
                     pending: vec![offer(id, "b1", to, 2)],
-                    waited_ms: None,
+                    origin: Origin::default(),
                 };
                 self.dispatch = Some(Dispatch::begin(now, Policy::default(), start, &mut out));
             }
@@ -212,12 +211,13 @@ fn say(effect: &Effect) -> String {
         ),
         Effect::Start { candidate, attempt } => {
             format!(
-                "start an offer to {} rank {} attempt {attempt}",
-                candidate.driver, candidate.rank
+                "start an offer to {} rank {} attempt {attempt}{}",
+                candidate.driver,
+                candidate.rank,
+                if candidate.placement() == Placement::Next { " as a next ride" } else { "" }
             )
         }
         Effect::Hold(offer) => format!("hold {} for {}", offer.driver, offer.id),
-        Effect::HoldNext(offer) => format!("hold {} next for {}", offer.driver, offer.id),
         Effect::Search { radius_m } => format!("search {radius_m}m"),
         Effect::EndOffer(offer, fate) => format!("end {offer} {fate:?}"),
         Effect::Release(driver, offer) => format!("release {driver} from {offer}"),

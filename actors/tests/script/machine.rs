@@ -9,18 +9,20 @@ use proto::machine::{Applied, Level, StateMachine};
 use proto::record::command::{
     CodeRule, Command, Entity, Idempotency, OfferFate, Outcome, Proposal, RiderChanges, TripStep,
 };
+use proto::record::command::{TripRules, Whereabouts};
 use proto::record::events::event::Event;
 use proto::record::notifications::{ContactsChange, Device, DeviceKind, Private};
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Bill;
 use proto::record::pricing::surge::{SurgeRow, SurgeTable};
 use proto::record::rides::booking::Terms;
+use proto::record::rides::itinerary::{Company, Insertion, JobSpec, Placement};
 use proto::record::rides::rider::OwedRating;
 use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{Ended, Ending};
 use proto::record::sos::safety::Sign;
 use proto::record::{
-    Attempt, AttemptStatus, Ban, Booking, Commitment, Driver, Initiator, Key, Offer, Phone, Rider,
+    Attempt, AttemptStatus, Ban, Booking, Driver, Initiator, Job, Key, Offer, Phone, Rider,
     TripState,
 };
 use proto::{Code, NodeId, Point, RegionId, WallMs, codec};
@@ -160,15 +162,22 @@ fn parse(
                 attempts,
             }
         }
-        // Optionally with the code that starts the trip.
-        ["assign", id, as_trip, code @ ..] => Command::Assign {
+        // Optionally with the code that starts the trip, or with the trip that it follows.
+        ["assign", id, as_trip, more @ ..] => Command::Assign {
             booking: held(id).booking,
             offer: offer_id(id),
             driver: held(id).driver,
             trip: trip(as_trip),
             card: samples::driver(held(id).driver, "driver").card(),
-            code: code.first().map_or(CodeRule::None, |pin| CodeRule::Trip(pin.parse().unwrap())),
-            top_speed_kmh: 0,
+            after: more.get(1).map(|after| trip(after)),
+            rules: TripRules {
+                code: if let [pin] = more {
+                    CodeRule::Trip(pin.parse().unwrap())
+                } else {
+                    CodeRule::None
+                },
+                ..samples::rules()
+            },
         },
         ["released", name] => Command::Released { trip: trip(name) },
         ["surge", city, minute, riders] => {
@@ -186,15 +195,20 @@ fn parse(
             Command::SetSurge { surge_table: SurgeTable { city, minute, rows: vec![row] } }
         }
         ["hold", id] => Command::Hold { offer: held(id) },
-        ["hold-next", id] => Command::HoldNext { offer: held(id) },
-        ["promise", id] => {
-            let Offer { id, booking, driver, .. } = held(id);
-            Command::Promise { booking, offer: id, driver }
+        ["hold-next", id] => {
+            Command::Hold { offer: Offer { placement: Placement::Next, ..held(id) } }
         }
-        ["end-promise", id] => {
-            Command::EndPromise { booking: held(id).booking, offer: offer_id(id) }
+        // A shared ride with this many seats, planned for a version of the driver. Its pickup comes before one other stop.
+        ["hold-shared", id, seats, version] => {
+            let spec = JobSpec {
+                company: Company::Riders,
+                load: seats.parse().unwrap(),
+                ..JobSpec::default()
+            };
+            let insertion = Insertion { after_pickup: 1, after_dropoff: 0 };
+            let placement = Placement::Among { insertion, version: version[1..].parse().unwrap() };
+            Command::Hold { offer: Offer { spec, placement, ..held(id) } }
         }
-        ["let-go", id] => Command::CallOff { driver: held(id).driver, offer: offer_id(id) },
         ["expire-hold", id] => Command::ExpireHold { driver: held(id).driver, offer: offer_id(id) },
         ["decline", id] => Command::Decline { driver: held(id).driver, offer: offer_id(id) },
         ["accept", id] => Command::Accept {
@@ -283,7 +297,7 @@ fn parse(
             Command::StepTrip {
                 trip: trip(name),
                 step: match *step {
-                    "arrive" => TripStep::Arrive,
+                    "arrive" | "arrive-clear" => TripStep::Arrive,
                     "start" => TripStep::Start { pin: None },
                     "pause" => TripStep::Pause,
                     "resume" => TripStep::Resume,
@@ -296,7 +310,7 @@ fn parse(
                 rider: (!is_driver).then(|| rider(who)),
                 rebook: None,
                 region: RegionId::FIRST,
-                car: None,
+                car: Whereabouts { is_clear: *step == "arrive-clear", ..Whereabouts::default() },
             }
         }
         other => panic!("no command {other:?}"),
@@ -378,16 +392,23 @@ fn brief(entity: &Entity) -> String {
     match entity {
         Entity::Rider(rider) => format!("{} active {:?}", rider.id, rider.active),
         Entity::Driver(driver) => {
-            let say = |commitment: &Commitment| match commitment {
-                Commitment::Offered { offer } => format!("held {}", offer.id),
-                Commitment::Accepted { offer, trip, .. } => {
-                    format!("taken {} trip {trip:?}", offer.id)
+            let say = |job: &Job| {
+                let after = job.after.map_or(String::new(), |after| format!(" after {after}"));
+                match job.is_offered() {
+                    true => format!("held {}{after}", job.offer.id),
+                    false => format!("taken {} trip {:?}{after}", job.offer.id, job.trip()),
                 }
             };
-            let current = driver.current.as_ref().map_or("free".into(), say);
-            let next = driver.next.as_ref().map(say).map(|next| format!(" next {next}"));
-            let next = next.unwrap_or_default();
-            format!("{} {:?} {current}{next} v{}", driver.id, driver.duty, driver.version)
+            let jobs = match &driver.jobs[..] {
+                [] => "free".into(),
+                [only] => say(only),
+                jobs => format!(
+                    "{} in the order {:?}",
+                    jobs.iter().map(say).collect::<Vec<_>>().join(", "),
+                    driver.order
+                ),
+            };
+            format!("{} {:?} {jobs} v{}", driver.id, driver.duty, driver.version)
         }
         Entity::Booking(booking) => {
             let offers: Vec<String> = booking
@@ -422,7 +443,9 @@ fn brief(entity: &Entity) -> String {
             let quiet = if trip.rider_card.quiet_ride { " quiet" } else { "" };
             let money = match trip.bill {
                 None => String::new(),
-                Some(Bill::Cancellation { fee_minor }) => format!(" fee {fee_minor}"),
+                Some(Bill::Cancellation { fee_minor } | Bill::NoShow { fee_minor }) => {
+                    format!(" fee {fee_minor}")
+                }
                 Some(Bill::Ride { fare, distance_m, moving_ms, paused_ms, doubt, .. }) => {
                     let total = fare.total_minor;
                     let review = doubt.map_or(String::new(), |doubt| format!(" doubt {doubt:?}"));

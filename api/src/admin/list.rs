@@ -13,13 +13,16 @@ use utoipa::ToSchema;
 /// A booking in a list.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ListedBooking {
+    /// When the rider wants the car, in milliseconds since 1970. Absent if that is at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pickup_at_ms: Option<u64>,
     /// The booking.
     #[serde(with = "text")]
     pub booking_id: BookingId,
     /// The status.
     pub status: BookingStatus,
     /// When the booking got this status, in milliseconds since 1970. While the search is running,
-    /// it is the creation of the booking.
+    /// it is the start of the search.
     pub since_ms: u64,
     /// The city of the pickup.
     pub city_id: u16,

@@ -5,11 +5,12 @@ use super::call::{Call, Party, Request};
 use crate::client::around::Around;
 use crate::{
     Acceptance, Booking, BookingCancellation, BookingsPage, Cluster, Contacts, Driver, DriverFix,
-    DriverMeta, Empty, Fix, FixCounts, Lookup, Nearby, NewBooking, NewDevice, NewDriver, NewOffer,
-    NewQuote, NewRating, NewRider, Offers, Partitions, Quotes, Receipt, RecordedPosition, Rider,
-    TrailReceived, TrailUpload, Trip, TripCancellation, TripCash, TripEnd, TripRating, TripStart,
-    TripsPage,
+    DriverMeta, Empty, Fix, FixCounts, Itinerary, Lookup, Nearby, NewBooking, NewDevice, NewDriver,
+    NewOffer, NewQuote, NewRating, NewRider, NewRoute, Offers, Partitions, Quotes, Receipt,
+    RecordedPosition, Rider, TrailReceived, TrailUpload, Trip, TripCancellation, TripCash, TripEnd,
+    TripPause, TripRating, TripStart, TripsPage,
 };
+use http::Method;
 use proto::ids::{BookingId, DriverId, NodeId, OfferId, RiderId, TripId};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -114,6 +115,11 @@ impl Client {
     pub fn offers(&self, driver: DriverId) -> Call<'_, Offers> {
         self.call(Request::read(format!("/v1/drivers/{driver}/offers")).of(driver.slot()))
     }
+    /// Returns the remaining stops of all trips of a driver.
+    pub fn itinerary(&self, driver: DriverId) -> Call<'_, Itinerary> {
+        self.call(Request::read(format!("/v1/drivers/{driver}/itinerary")).of(driver.slot()))
+    }
+
     /// Accepts an offer. Returns the trip.
     pub fn accept(&self, driver: DriverId, offer: OfferId) -> Call<'_, Trip> {
         let request = Request::change("/v1/trips/accept", &Acceptance { offer_id: offer });
@@ -191,6 +197,34 @@ impl Client {
     pub fn pause(&self, driver: DriverId, trip: TripId) -> Call<'_, Trip> {
         self.step(driver, trip, "pause", &Empty {})
     }
+    /// Pauses a trip at its stop on the way with this number, from 1.
+    pub fn reach_stop(&self, driver: DriverId, trip: TripId, stop: u8) -> Call<'_, Trip> {
+        self.step(driver, trip, "pause", &TripPause { stop: Some(stop), stops_version: None })
+    }
+
+    /// Replaces the remaining stops and the destination of a private ride.
+    pub fn reroute(&self, rider: RiderId, trip: TripId, route: &NewRoute) -> Call<'_, Trip> {
+        let request = Request::change(format!("/v1/trips/{trip}/stops"), route);
+        self.call(
+            Request { method: Method::PUT, ..request }.of(trip.slot()).by(Party::Rider(rider)),
+        )
+    }
+
+    /// Gives up waiting for the rider at the pickup.
+    pub fn no_show(&self, driver: DriverId, trip: TripId) -> Call<'_, Trip> {
+        self.step(driver, trip, "no-show", &Empty {})
+    }
+
+    /// Gives up waiting for the recipient of a delivery. The goods go back to the pickup.
+    pub fn undeliverable(&self, driver: DriverId, trip: TripId) -> Call<'_, Trip> {
+        self.step(driver, trip, "undeliverable", &Empty {})
+    }
+
+    /// Ends a trip with all that the driver reports, such as the proof of a delivery.
+    pub fn end_with(&self, driver: DriverId, trip: TripId, end: &TripEnd) -> Call<'_, Trip> {
+        self.step(driver, trip, "end", end)
+    }
+
     /// Resumes a paused trip.
     pub fn resume(&self, driver: DriverId, trip: TripId) -> Call<'_, Trip> {
         self.step(driver, trip, "resume", &Empty {})
@@ -198,7 +232,7 @@ impl Client {
     /// Ends a trip at the destination, with the distance that the odometer shows, if known.
     pub fn end(&self, driver: DriverId, trip: TripId, odometer_km: Option<f64>) -> Call<'_, Trip> {
         let body = TripEnd { odometer_km, ..TripEnd::default() };
-        self.step(driver, trip, "end", &body)
+        self.end_with(driver, trip, &body)
     }
     /// Reports after a ride in cash whether the driver got the fare. Before that, the driver gets
     /// no other ride.

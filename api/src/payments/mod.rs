@@ -234,6 +234,10 @@ api_enum! {
         TooLong,
         /// The ride took more than twice the quoted time and half an hour.
         TooSlow,
+        /// The driver says that the rider did not come, and gets the cancellation fee.
+        NoShow,
+        /// The driver says that nobody took the goods, and gets the fare twice.
+        Returned,
         /// A reason that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,

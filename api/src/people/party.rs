@@ -163,6 +163,9 @@ pub struct NewVehicle {
     #[serde(default = "four")]
     #[schema(minimum = 1, maximum = 64)]
     pub seats: u8,
+    /// Room for goods, in boxes. With 0, the default, the vehicle takes no deliveries.
+    #[serde(default)]
+    pub boxes: u8,
     /// What the vehicle and its driver offer.
     #[serde(default)]
     #[schema(value_type = Vec<Capability>)]
@@ -191,6 +194,7 @@ impl NewVehicle {
         Self {
             kind,
             seats: 4,
+            boxes: 0,
             capabilities: Vec::new(),
             plate: None,
             make: None,
@@ -208,6 +212,9 @@ pub struct Vehicle {
     pub kind: VehicleType,
     /// Seats for riders.
     pub seats: u8,
+    /// Room for goods, in boxes.
+    #[serde(default)]
+    pub boxes: u8,
     /// What the vehicle and its driver offer.
     #[schema(value_type = Vec<Capability>)]
     pub capabilities: Vec<String>,
@@ -309,15 +316,12 @@ pub struct Driver {
     /// The offer that waits for the driver's answer.
     #[serde(default, with = "text::maybe")]
     pub current_offer_id: Option<OfferId>,
-    /// The booking that the driver has accepted.
+    /// The booking that the driver has accepted; the oldest, if there are several.
     #[serde(default, with = "text::maybe")]
     pub current_booking_id: Option<BookingId>,
     /// The trip of that booking. `null` until the booking has confirmed the driver.
     #[serde(default, with = "text::maybe")]
     pub current_trip_id: Option<TripId>,
-    /// An offer for the driver's next ride, made during the current trip.
-    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
-    pub next_offer_id: Option<OfferId>,
     /// The next booking that the driver has accepted. It starts when the current trip ends.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub next_booking_id: Option<BookingId>,

@@ -1,5 +1,6 @@
 //! Prices before booking.
 
+use crate::delivery::NewDelivery;
 use crate::place::{LatLng, NewPlace};
 use crate::text;
 use proto::record::VehicleType;
@@ -23,10 +24,42 @@ pub struct NewQuote {
     #[serde(default)]
     #[schema(value_type = Vec<Capability>)]
     pub capabilities: Vec<String>,
+    /// True if the rider shares the car with others, for a lower, fixed price. At most 2 seats. It excludes
+    /// `stops`, `pickup_at` and `delivery`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub share: bool,
+    /// Up to three stops between pickup and destination, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 3)]
+    pub stops: Vec<NewPlace>,
+    /// The time of a ride for later, 15 minutes to 30 days ahead (RFC 3339). Without an offset, as in
+    /// `2030-05-17T06:30`, it is the local time of the city. A delivery of `hot_food` may be as near as now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 64)]
+    pub pickup_at: Option<String>,
+    /// The goods, if the booking is a delivery. It excludes `stops` and `seats`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivery: Option<NewDelivery>,
 }
 
 fn one() -> u8 {
     1
+}
+
+impl NewQuote {
+    /// Returns a request for one seat in a private ride that begins at once.
+    pub fn direct(pickup: NewPlace, destination: NewPlace) -> Self {
+        Self {
+            pickup,
+            destination,
+            seats: 1,
+            capabilities: Vec::new(),
+            share: false,
+            stops: Vec::new(),
+            pickup_at: None,
+            delivery: None,
+        }
+    }
 }
 
 /// The prices of a ride.
@@ -42,6 +75,12 @@ pub struct Quotes {
     pub distance_m: u32,
     /// Estimated driving time, in seconds.
     pub duration_s: u32,
+    /// The time of a ride for later, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pickup_at_ms: Option<u64>,
+    /// The time zone in which to show that time, such as `Asia/Kolkata`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
     /// One ride for each vehicle type.
     pub rides: Vec<RideQuote>,
 }

@@ -1,5 +1,6 @@
 //! Bookings, with the search for their drivers.
 
+use crate::delivery::{Delivery, NewDelivery};
 use crate::people::party::Initiator;
 use crate::place::{NewPlace, Place};
 use crate::schema::api_enum;
@@ -43,6 +44,22 @@ pub struct NewBooking {
     /// one, the current prices apply, or the response is `PRICE_CHANGED`.
     #[schema(max_length = 1024)]
     pub quote: Option<String>,
+    /// True if the rider shares the car with others, for a lower, fixed price. At most 2 seats. It excludes
+    /// `stops`, `pickup_at` and `delivery`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub share: bool,
+    /// Up to three stops between pickup and destination, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 3)]
+    pub stops: Vec<NewPlace>,
+    /// The time of a ride for later, 15 minutes to 30 days ahead (RFC 3339). Without an offset, as in
+    /// `2030-05-17T06:30`, it is the local time of the city. A delivery of `hot_food` may be as near as now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 64)]
+    pub pickup_at: Option<String>,
+    /// The goods, if the booking is a delivery. It excludes `stops` and `seats`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivery: Option<NewDelivery>,
 }
 
 fn one() -> u8 {
@@ -60,6 +77,10 @@ impl NewBooking {
             capabilities: Vec::new(),
             payment_method: None,
             quote: None,
+            share: false,
+            stops: Vec::new(),
+            pickup_at: None,
+            delivery: None,
         }
     }
 }
@@ -77,10 +98,10 @@ api_enum! {
     /// The status of a booking.
     #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
     pub enum BookingStatus {
+        /// The booking is for later, and its search has not begun.
+        Scheduled,
         /// The search for a driver is running.
         Pending,
-        /// A driver comes after their current ride.
-        Promised,
         /// A driver is on the way to the pickup, or the rider is aboard.
         Assigned,
         /// The ride is completed.
@@ -98,7 +119,7 @@ impl BookingStatus {
     /// Returns true if the booking has ended.
     pub const fn is_terminal(self) -> bool {
         match self {
-            Self::Pending | Self::Assigned | Self::Promised => false,
+            Self::Scheduled | Self::Pending | Self::Assigned => false,
             Self::Cancelled | Self::RequestExpired | Self::Completed | Self::Paid => true,
         }
     }
@@ -111,7 +132,7 @@ impl BookingStatus {
             | Self::Assigned
             | Self::Cancelled
             | Self::RequestExpired
-            | Self::Promised => false,
+            | Self::Scheduled => false,
         }
     }
 }
@@ -136,12 +157,27 @@ pub struct Booking {
     /// The requested vehicle type.
     #[serde(with = "text")]
     pub vehicle_type: VehicleType,
-    /// Seats that the booking needs.
+    /// Seats that the booking needs, or the boxes of a delivery.
     pub seats: u8,
     /// What the vehicle must offer.
     #[schema(value_type = Vec<Capability>)]
     pub capabilities: Vec<String>,
-    /// The assigned driver, or the driver for whom this is the next ride.
+    /// True if the rider shares the car with others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub share: bool,
+    /// The stops between pickup and destination.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stops: Vec<Place>,
+    /// When the rider wants the car, in milliseconds since 1970. Absent if that is at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pickup_at_ms: Option<u64>,
+    /// The time zone in which to show that time, such as `Asia/Kolkata`. Events of streams do not have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// The goods, if the booking is a delivery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivery: Option<Delivery>,
+    /// The assigned driver.
     #[serde(default, with = "text::maybe")]
     pub driver_id: Option<DriverId>,
     /// The trip, once a driver is assigned.
@@ -206,10 +242,6 @@ api_enum! {
         Cancelled,
         /// The driver was on the way, but the booking changed to a better driver.
         Reassigned,
-        /// The driver comes after their current ride.
-        Promised,
-        /// The driver had accepted the booking as their next ride, but did not come.
-        Lapsed,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Bookings, offers, trips, and the streams that follow them.
 
 pub(crate) mod booking;
+pub(crate) mod itinerary;
 pub(crate) mod launch;
 pub(crate) mod offer;
 pub(crate) mod stream;

@@ -1,7 +1,7 @@
 //! Offers, as their drivers see them.
 
+use super::itinerary::Itinerary;
 use crate::place::LatLng;
-use crate::schema::api_enum;
 use crate::text;
 use proto::ids::{BookingId, DriverId, OfferId};
 use serde::{Deserialize, Serialize};
@@ -64,6 +64,24 @@ pub struct Offer {
     pub expires_in_ms: u64,
     /// How long the app shows the offer, in milliseconds. It is less than the time to answer.
     pub shown_ms: u32,
+    /// True if the rider shares the car with others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub share: bool,
+    /// The boxes, if the booking is a delivery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boxes: Option<u8>,
+    /// The stops between pickup and destination. Absent if the fare is.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stops: Vec<LatLng>,
+    /// When the rider wants the car, in milliseconds since 1970. Absent if that is at once, or if the fare is absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pickup_at_ms: Option<u64>,
+    /// How much later the driver becomes free if they accept, in seconds. Only for a driver who has trips.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adds_sec: Option<u32>,
+    /// The itinerary that the driver has if they accept. Only for a driver who has trips.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub itinerary: Option<Itinerary>,
 }
 
 /// An offer to a driver of the operator's choice.
@@ -78,7 +96,7 @@ pub struct NewOffer {
 /// The open offers of a driver.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Offers {
-    /// The offers: at most one for now, and one for the next ride.
+    /// The offers: at most one.
     pub offers: Vec<Offer>,
 }
 
@@ -89,26 +107,4 @@ pub struct Acceptance {
     /// The offer to accept.
     #[serde(with = "text")]
     pub offer_id: OfferId,
-}
-
-/// An accepted next ride. It starts when the driver's current trip ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct NextRide {
-    /// The accepted offer.
-    #[serde(with = "text")]
-    pub offer_id: OfferId,
-    /// The booking.
-    #[serde(with = "text")]
-    pub booking_id: BookingId,
-    /// Always `PROMISED`.
-    pub status: NextRideStatus,
-}
-
-api_enum! {
-    /// The status of a next ride.
-    #[serde(rename_all = "UPPERCASE")]
-    pub enum NextRideStatus {
-        /// The driver comes after the current trip.
-        Promised,
-    }
 }

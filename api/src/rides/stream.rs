@@ -1,6 +1,7 @@
 //! The messages of the streams: the WebSocket of a driver, and the server-sent events of a booking.
 
 use super::booking::Booking;
+use super::itinerary::Itinerary;
 use super::offer::Offer;
 use super::trip::{Trip, TripStatus};
 use crate::people::party::Initiator;
@@ -53,14 +54,11 @@ pub enum DriverMessage {
         #[serde(skip_serializing_if = "Option::is_none")]
         cursor: Option<String>,
     },
-    /// An offer for the driver's next ride, to answer in the same way.
-    NextOffer {
-        /// The offer.
+    /// The driver's remaining stops, whole, after a change.
+    Itinerary {
+        /// The stops.
         #[serde(flatten)]
-        offer: Box<Offer>,
-        /// True if the driver has accepted it already. It is sent again because the stream begins
-        /// with the current state.
-        accepted: bool,
+        itinerary: Itinerary,
         /// The position after this message.
         #[serde(skip_serializing_if = "Option::is_none")]
         cursor: Option<String>,
@@ -79,7 +77,7 @@ pub enum DriverMessage {
         #[serde(skip_serializing_if = "Option::is_none")]
         cursor: Option<String>,
     },
-    /// A step of the driver's trip, made by any party.
+    /// A step of one of the driver's trips, made by any party.
     Trip {
         /// The trip.
         #[serde(with = "text")]
@@ -136,7 +134,7 @@ impl DriverMessage {
         match self {
             Self::Hello { cursor, .. }
             | Self::Offer { cursor, .. }
-            | Self::NextOffer { cursor, .. }
+            | Self::Itinerary { cursor, .. }
             | Self::OfferEnded { cursor, .. }
             | Self::Trip { cursor, .. }
             | Self::OffDuty { cursor }
@@ -158,8 +156,6 @@ api_enum! {
         Declined,
         /// The booking was cancelled.
         Cancelled,
-        /// The booking no longer waits for the driver's current ride to end.
-        Withdrawn,
         /// A reason that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
@@ -181,8 +177,7 @@ pub struct BookingEvent {
     /// The offer that was made, accepted or ended.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub offer_id: Option<OfferId>,
-    /// The driver who was assigned, who accepted the booking as their next ride, or who no longer
-    /// comes.
+    /// The driver who was assigned.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub driver_id: Option<DriverId>,
     /// The trip of that driver.
@@ -235,16 +230,16 @@ api_enum! {
         Expired,
         /// The ride is completed.
         Completed,
-        /// The trip took a step.
+        /// The trip took a step. If its status stays, its stops were changed.
         Moved,
         /// The driver cancelled, and another booking replaces this one.
         ReplacedBy,
         /// A better driver comes.
         Reassigned,
-        /// A driver comes when their current ride has ended.
-        Promised,
-        /// The driver who had promised to come does not come, and the search continues.
-        LooksOn,
+        /// The search of a booking for later has begun.
+        Opened,
+        /// A booking for later has no driver at the time of its pickup. The search goes on.
+        Overdue,
         /// The search for a driver has a larger radius.
         SearchWidened,
         /// The app asks the rider whether they are safe.
@@ -261,7 +256,7 @@ api_enum! {
     pub enum OfferEnd {
         /// Its time ran out.
         Expired,
-        /// The driver declined it, was busy, or does not come after their current ride.
+        /// The driver declined it, or was busy.
         Declined,
         /// Another driver has the booking, or it was cancelled.
         Taken,
@@ -301,7 +296,8 @@ pub struct DriverPosition {
     pub lng: f64,
     /// When the position was measured, in milliseconds since 1970.
     pub seen_at_ms: u64,
-    /// Estimated driving time, in seconds: to the pickup, or after the start to the destination.
+    /// Estimated driving time to the next place of this trip, in seconds, without the stops of other riders.
+    /// `GET /v1/trips/{id}` has the time with them.
     pub eta_sec: u32,
     /// Why the rider may need help. The app asks them whether they are safe, and shows the
     /// emergency button. It asks once for each trip, also if the event `SAFETY_CHECK` follows.

@@ -1,8 +1,11 @@
 //! Trips, their steps and their prices.
 
+use super::itinerary::Itinerary;
+use crate::delivery::Delivery;
 use crate::payments::PaymentStatus;
 use crate::people::party::{Initiator, Vehicle};
 use crate::place::{LastPosition, LatLng, Place};
+use crate::route::TripStop;
 use crate::schema::api_enum;
 use crate::text;
 use proto::ids::{BookingId, DriverId, PaymentId, RegionId, RiderId, TripId};
@@ -60,6 +63,14 @@ pub struct TripEnd {
     pub dropoff: Option<LatLng>,
     /// The duration of the trip by the driver's clock, in seconds.
     pub actual_duration_sec: Option<u32>,
+    /// The four digits that the recipient told the driver. Required for a delivery with the proof `CODE`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(pattern = "^[0-9]{4}$")]
+    pub otp: Option<String>,
+    /// A text such as the address of a photo. Required for a delivery with the proof `REFERENCE`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 200)]
+    pub reference: Option<String>,
 }
 
 /// The driver's report after a ride that is paid in cash.
@@ -180,8 +191,8 @@ pub struct Trip {
     /// if there is a position from the last minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current_location: Option<LastPosition>,
-    /// Estimated driving time from there, in seconds: to the pickup, or after the start to the
-    /// destination.
+    /// Estimated time from there to the next place of this trip, in seconds: the pickup, a stop on the way, or the
+    /// destination. It includes the stops of other trips that come first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eta_sec: Option<u32>,
     /// Distance with the rider aboard so far, in metres, from the uploaded trail or live positions.
@@ -218,6 +229,40 @@ pub struct Trip {
     /// The booking that searches for another driver, because this one cancelled.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<BookingId>,
+    /// True if the rider shares the car with others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub share: bool,
+    /// True if the driver accepted it during another trip, which must end before this one can begin.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub next_ride: bool,
+    /// How many stops of other trips come before the next place of this one. Only responses to `GET` have it, for
+    /// shared rides, deliveries and next rides.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stops_before: Option<u8>,
+    /// The deadline of the drop-off of a shared ride or delivery, in milliseconds since 1970. No further booking
+    /// delays it beyond that, but traffic may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropoff_by_ms: Option<u64>,
+    /// The stops between pickup and destination. The first has the number 1.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stops: Vec<TripStop>,
+    /// The version of the stops and the destination. It increases when they change, and when a stop is reached.
+    #[serde(default)]
+    pub stops_version: u8,
+    /// When the rider wants the car, in milliseconds since 1970. Absent if that is at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pickup_at_ms: Option<u64>,
+    /// While the driver waits for the rider or the recipient: when they may give up at the earliest, in
+    /// milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_until_ms: Option<u64>,
+    /// The goods, if the trip is a delivery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivery: Option<Delivery>,
+    /// The remaining stops of all trips of the driver. Only responses to the driver's steps have it, and not for a
+    /// private ride without stops. It is current also in the response to a repeated request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub itinerary: Option<Itinerary>,
     /// All steps of the trip, oldest first.
     pub transitions: Vec<Transition>,
 }
@@ -235,6 +280,9 @@ pub struct Fare {
     pub paused_minor: u64,
     /// The amount that surge adds.
     pub surge_minor: u64,
+    /// What a shared ride costs less. This line is subtracted.
+    #[serde(default)]
+    pub discount_minor: u64,
     /// The amount that raises the fare to the minimum.
     pub minimum_minor: u64,
     /// The sum of the lines above.

@@ -323,7 +323,7 @@ test('a booking can be cancelled until it has a driver, its trip until it starts
         return actions({ booking, trip }, () => {}).flatMap(({ children }) => children);
     };
     assert.deepEqual(buttons('PENDING'), ['Offer to a driver', 'Cancel booking']);
-    assert.deepEqual(buttons('PROMISED'), ['Cancel booking']);
+    assert.deepEqual(buttons('SCHEDULED'), ['Cancel booking']);
     assert.deepEqual(buttons('ASSIGNED', { status: 'DRIVER_ARRIVED' }), [
         'Find another driver',
         'Cancel trip',

@@ -162,7 +162,7 @@ test('a page is read again if a change may have been made', async () => {
 });
 
 test('an operator does not cancel a booking in the name of its rider, who would get a strike', async () => {
-    const booking = { booking_id: 'bkg_1', rider_id: 'rdr_1', status: 'PROMISED' };
+    const booking = { booking_id: 'bkg_1', rider_id: 'rdr_1', status: 'SCHEDULED' };
     const [button] = actions({ booking, trip: null, payment: null }, () => {});
     const sent = [];
     globalThis.fetch = async (path, { headers }) => {

@@ -13,6 +13,7 @@ export type Explanation = Schemas['Explanation'];
 export type Search = Schemas['Search'];
 export type ConsideredDriver = Schemas['ConsideredDriver'];
 export type Trip = Schemas['Trip'];
+export type Itinerary = Schemas['Itinerary'];
 export type Trail = Schemas['Trail'];
 export type Receipt = Schemas['Receipt'];
 export type Fare = Schemas['Fare'];

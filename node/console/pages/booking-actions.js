@@ -45,7 +45,7 @@ export function actions({ booking, trip, payment }, again) {
             cancel('The search for a driver ends'),
         ];
     }
-    if (booking.status === 'PROMISED') return [cancel('The driver does not come after their current ride')];
+    if (booking.status === 'SCHEDULED') return [cancel('No driver will be searched for')];
     if (trip && ['IN_PROGRESS', 'PAUSED'].includes(trip.status)) {
         return [button('End trip', () => endOf(trip, name))];
     }
@@ -168,14 +168,19 @@ export function refundOf({ payment_id, total_minor, refunded_minor, currency }, 
  * @param {string} name of the rider
  * @returns {Question}
  */
-export function endOf({ trip_id, driver_id }, name) {
+export function endOf({ trip_id, driver_id, delivery }, name) {
     return {
         title: 'End this trip?',
-        text: `Do this if the driver's phone is dead. It sets the fare, and ${name} can book again.`,
+        text: delivery
+            ? 'It ends without the proof of the handover, and that is recorded.'
+            : `Do this if the driver's phone is dead. It sets the fare, and ${name} can book again.`,
         button: 'End the trip',
         danger: true,
         run: () =>
-            request('POST', `/v1/trips/${trip_id}/end`, { body: {}, headers: { 'X-Driver-ID': driver_id } }),
+            request('POST', `/v1/trips/${trip_id}/end`, {
+                body: {},
+                headers: delivery ? {} : { 'X-Driver-ID': driver_id },
+            }),
     };
 }
 

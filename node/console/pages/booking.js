@@ -10,7 +10,7 @@
 
 import { events, get, Refusal, sleep } from '../api.js';
 import { h, show } from '../dom.js';
-import { ago, distance, duration, money, short, time, words } from '../format.js';
+import { ago, distance, duration, money, short, some, time, words } from '../format.js';
 import { pointOf } from '../geo.js';
 import { loadNames, nameOf, remember, zoneOf } from '../names.js';
 import {
@@ -127,7 +127,7 @@ const over = ({ status }) => status === 'COMPLETED' || status === 'CANCELLED';
 
 /** @param {Known} known */
 const ended = ({ booking, trip }) =>
-    trip ? over(trip) : !['PENDING', 'PROMISED', 'ASSIGNED'].includes(booking.status);
+    trip ? over(trip) : !['PENDING', 'SCHEDULED', 'ASSIGNED'].includes(booking.status);
 
 /**
  * Reads the booking and all that belongs to it.
@@ -262,7 +262,12 @@ function page(known, map, again) {
                     map,
                     facts([
                         ['From', booking.pickup.address || 'pickup'],
+                        ['Via', booking.stops?.map(({ address }) => address || 'a stop').join(', ')],
                         ['To', booking.destination.address || 'destination'],
+                        ['Pickup at', booking.pickup_at_ms ? time(booking.pickup_at_ms, zone) : null],
+                        ['Recipient', booking.delivery?.recipient.name],
+                        ["Recipient's phone", call(booking.delivery?.recipient.phone)],
+                        ['Proof', trip?.delivery?.reference],
                         ['Rider', link(rider_id, nameOf(rider_id))],
                         ["Rider's phone", call(trip?.rider.phone)],
                         ['Driver', driver ? link(trip?.driver_id, driver.name) : null],
@@ -274,7 +279,9 @@ function page(known, map, again) {
                             'Wants',
                             [
                                 words(booking.vehicle_type),
-                                `${booking.seats} seat${booking.seats === 1 ? '' : 's'}`,
+                                booking.delivery
+                                    ? some(booking.seats, 'box', 'boxes')
+                                    : some(booking.seats, 'seat'),
                                 ...booking.capabilities.map(words),
                             ].join(', '),
                         ],
@@ -463,6 +470,7 @@ function bill(receipt, booking, payment) {
         line('Time', fare.time_minor),
         line('Pauses', fare.paused_minor),
         line('Surge', fare.surge_minor),
+        line('Less, for sharing', fare.discount_minor),
         line('Up to the minimum', fare.minimum_minor),
         line('Tax', fare.tax_minor),
     ];

@@ -57,7 +57,7 @@ const WAY = {
 const KINDS = {
     bookings: {
         title: 'Bookings',
-        states: ['PENDING', 'PROMISED', 'ASSIGNED', 'COMPLETED', 'PAID', 'CANCELLED', 'REQUEST_EXPIRED'],
+        states: ['PENDING', 'SCHEDULED', 'ASSIGNED', 'COMPLETED', 'PAID', 'CANCELLED', 'REQUEST_EXPIRED'],
         first: 'PENDING',
         id: (row) => row.booking_id,
         none: 'No booking',
@@ -70,6 +70,7 @@ const KINDS = {
             STATE,
             AGE,
             WAY,
+            { name: 'Pickup', cell: ({ pickup_at_ms }) => (pickup_at_ms ? time(pickup_at_ms) : 'at once') },
             { name: 'Vehicle', cell: ({ vehicle_type }) => words(vehicle_type) },
             { name: 'Driver', cell: ({ driver_id }) => link(driver_id, nameOf(driver_id)) },
             CITY,

@@ -2,11 +2,11 @@
 
 /** @import { Chosen } from './map.js' */
 /** @import { Cell } from '../draw.js' */
-/** @import { Booking, Driver, Incident } from '../dev/types' */
+/** @import { Booking, Driver, Incident, Itinerary } from '../dev/types' */
 
 import { get } from '../api.js';
 import { h, icon } from '../dom.js';
-import { ago, number, words } from '../format.js';
+import { ago, duration, number, words } from '../format.js';
 import { callerOf, openIncidents, placeOf } from '../incidents.js';
 import { loadNames, nameOf } from '../names.js';
 import { facts, filled, link, nodeLink, state } from '../ui.js';
@@ -19,11 +19,12 @@ let last = new AbortController();
 /**
  * @param {HTMLElement} side
  * @param {Chosen | null} chosen
- * @param {{ cells: () => Cell[], close: () => void }} context
+ * @param {{ cells: () => Cell[], close: () => void, plan: (stops: Itinerary['stops']) => void }} context
  * @param {AbortSignal} signal
  */
-export function detail(side, chosen, { cells, close }, signal) {
+export function detail(side, chosen, { cells, close, plan }, signal) {
     last.abort();
+    plan([]);
     side.hidden = chosen === null;
     if (!chosen) return;
     const { signal: ended } = (last = new AbortController());
@@ -34,7 +35,7 @@ export function detail(side, chosen, { cells, close }, signal) {
         content,
     );
     const load = {
-        car: () => driver(chosen.id),
+        car: () => driver(chosen.id, (stops) => both.aborted || plan(stops)),
         booking: () => booking(chosen.id, both),
         cell: async () => cell(cells().find(({ h3 }) => h3 === chosen.id)),
         emergency: async () =>
@@ -45,11 +46,21 @@ export function detail(side, chosen, { cells, close }, signal) {
     both.addEventListener('abort', () => clearInterval(timer));
 }
 
-/** @param {string} id without `drv_` */
-async function driver(id) {
+/** @param {string} id without `drv_` @param {(stops: Itinerary['stops']) => unknown} plan draws them */
+async function driver(id, plan) {
     /** @type {Driver} */
     const found = await get(`/v1/drivers/drv_${id}?stale_ok=true`);
     const { name, vehicle, driver_id, current_booking_id, next_booking_id, rating, acceptance_rate } = found;
+    /** @type {Itinerary} */
+    const { stops } = current_booking_id ? await get(`/v1/drivers/${driver_id}/itinerary`) : { stops: [] };
+    plan(stops);
+    const rows = stops.map(({ action, booking_id, eta_sec }) =>
+        h(
+            'li',
+            link(booking_id, words(action)),
+            typeof eta_sec === 'number' ? ` in ${duration(eta_sec)}` : null,
+        ),
+    );
     const car = [vehicle.color, vehicle.make, vehicle.model].filter(Boolean).join(' ');
     return [
         h('h2', link(driver_id, name)),
@@ -59,6 +70,7 @@ async function driver(id) {
             ['Plate', vehicle.plate],
             ['Booking', current_booking_id ? link(current_booking_id) : null],
             ['Next booking', next_booking_id ? link(next_booking_id) : null],
+            ['Itinerary', rows.length ? h('ol', { class: 'itinerary' }, ...rows) : null],
             ['Rating', rating ? rating.toFixed(1) : null],
             [
                 'Accepts',

@@ -13,6 +13,7 @@ import {
     drawCells,
     drawCounts,
     drawEmergencies,
+    drawItinerary,
     lacksCars,
     NODE_COLOURS,
     nodeColour,
@@ -68,6 +69,8 @@ export function open({ main, signal, query }) {
     let cells = [];
     /** @type {Chosen | null} */
     let chosen = query.get('car') ? { kind: 'car', id: /** @type {string} */ (query.get('car')) } : null;
+    /** The stops of the chosen car. @type {Parameters<typeof drawItinerary>[3]} */
+    let itinerary = [];
     /** The states that are not drawn. @type {Set<string>} */
     const hidden = new Set();
     let areas = config.demo;
@@ -103,6 +106,7 @@ export function open({ main, signal, query }) {
                 const moving = tracks.move(now);
                 const is = (/** @type {string} */ kind) => (chosen?.kind === kind ? chosen.id : null);
                 drawCars(context, view, tracks.cars.values(), { chosen: is('car'), hidden });
+                drawItinerary(context, view, tracks.cars.get(is('car') ?? ''), itinerary);
                 if (areas) drawCounts(context, view, cells);
                 if (!hidden.has('W')) drawBookings(context, view, bookings, is('booking'));
                 if (!hidden.has('S')) drawEmergencies(context, view, emergencies, is('emergency'));
@@ -272,7 +276,15 @@ export function open({ main, signal, query }) {
     }
 
     function context() {
-        return { cells: () => cells, close: () => choose(null) };
+        /** @type {Parameters<typeof detail>[2]['plan']} */
+        const plan = (stops) => {
+            itinerary = stops.map(({ place, action }) => ({
+                ...pointOf(place),
+                isPickup: action === 'PICKUP',
+            }));
+            view.animate();
+        };
+        return { cells: () => cells, close: () => choose(null), plan };
     }
 
     /** Counts what is in sight. */

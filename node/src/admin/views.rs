@@ -9,6 +9,7 @@ use proto::rpc::PaymentReply;
 pub(crate) fn listed_bookings(rows: Vec<ListRow>) -> Vec<api::ListedBooking> {
     let booking = |row: BookingRow| api::ListedBooking {
         booking_id: row.id,
+        pickup_at_ms: row.pickup_at.map(|at| at.0),
         status: booking_status(row.phase),
         since_ms: row.since.0,
         city_id: row.city.0,

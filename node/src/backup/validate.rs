@@ -97,12 +97,12 @@ mod tests {
     fn what_is_wrong_is_named() {
         let key = format!("{TRIP}@1.2");
         let other = "trp_0G000000000000000000000001@1.2";
-        let many: Vec<String> = (1..=9).map(|step| format!("{TRIP}@1.{step}")).collect();
+        let many: Vec<String> = (1..=17).map(|step| format!("{TRIP}@1.{step}")).collect();
         let with = |values: Value| json!({ "app": "a/1", "keys": [], "values": values });
         for (body, says) in [
             (json!({ "app": "", "keys": [] }), "app: must have 1 to 64 characters"),
             (json!({ "app": "a\nb", "keys": [] }), "app: "),
-            (json!({ "app": "a/1", "keys": many }), "keys: may have at most 8"),
+            (json!({ "app": "a/1", "keys": many }), "keys: may have at most 16"),
             (json!({ "app": "a/1", "keys": ["x"] }), "keys: must have a trip and its version"),
             (json!({ "app": "a/1", "keys": [format!("{key}+over")] }), "has ended"),
             (with(json!({ "x": {} })), "values: must begin with `trp_`"),

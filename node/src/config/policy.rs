@@ -101,9 +101,25 @@ policy_args! {
     /// Offer a booking as the next ride to drivers whose trip ends within this time, in
     /// milliseconds. A driver who accepts is bound to it. 0 is off [default: 0]
     next_within_ms: u32, "HANSOM_NEXT_WITHIN_MS";
-    /// Time that a booking waits for such a driver before it searches again, in milliseconds
+    /// Time after its planned pickup at which such a ride gets another driver, in milliseconds
     /// [default: 180000]
     next_patience_ms: u32, "HANSOM_NEXT_PATIENCE_MS";
+    /// Longest detour of a shared ride or a delivery, in milliseconds [default: 300000]
+    detour_max_ms: u32, "HANSOM_DETOUR_MAX_MS";
+    /// Longest delay of its planned pickup by later bookings, in milliseconds [default: 120000]
+    pickup_slack_ms: u32, "HANSOM_PICKUP_SLACK_MS";
+    /// Expected time that a car stands at each stop, in milliseconds [default: 30000]
+    stop_ms: u32, "HANSOM_STOP_MS";
+    /// Discount of a shared ride, in 1/10000 of the fare [default: 2500]
+    share_discount_bp: u32, "HANSOM_SHARE_DISCOUNT_BP";
+    /// Time that a driver waits for a rider or a recipient before they may give up, in milliseconds
+    /// [default: 300000]
+    no_show_ms: u32, "HANSOM_NO_SHOW_MS";
+    /// The same for a shared ride [default: 120000]
+    no_show_shared_ms: u32, "HANSOM_NO_SHOW_SHARED_MS";
+    /// Time before its pickup at which a booking for later begins to search, in milliseconds
+    /// [default: 600000]
+    schedule_lead_ms: u32, "HANSOM_SCHEDULE_LEAD_MS";
     /// Cost that each capability adds to a driver if the booking does not need it, in milliseconds
     /// [default: 0]
     spare_capability_ms: u32, "HANSOM_SPARE_CAPABILITY_MS";

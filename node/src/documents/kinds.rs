@@ -25,7 +25,8 @@ const NAME_MAX: usize = 100;
 
 /// The switches, without `off.`. A feature adds the switch that it reads. Names that end with a dot
 /// need the number of a city or the key of a flag.
-const SWITCHES: &[&str] = &["bookings.", "flag.", "notices", "penalties", "surge", "traces"];
+const SWITCHES: &[&str] =
+    &["bookings.", "flag.", "notices", "penalties", "sharing", "surge", "traces"];
 /// The most switches that a refusal lists. A cluster can have 512 cities.
 const LISTED_MAX: usize = 20;
 

@@ -6,9 +6,10 @@ use serde_json::{Map, Value, json};
 use utoipa::{Modify, OpenApi};
 
 /// Each topic, with the type of its content. `None` if its messages have no more than all others.
-const TOPICS: [(&str, Option<&str>); 20] = [
+const TOPICS: [(&str, Option<&str>); 22] = [
     ("booking.created", Some("BookingCreated")),
     ("booking.cancelled", Some("BookingCancelled")),
+    ("booking.opened", None),
     ("booking.expired", None),
     ("offers.created", Some("OffersCreated")),
     ("offer.declined", Some("OfferDeclined")),
@@ -19,6 +20,7 @@ const TOPICS: [(&str, Option<&str>); 20] = [
     ("trip.started", Some("TripStepped")),
     ("trip.paused", Some("TripStepped")),
     ("trip.resumed", Some("TripStepped")),
+    ("trip.rerouted", Some("TripStepped")),
     ("trip.completed", Some("TripStepped")),
     ("trip.cancelled", Some("TripStepped")),
     ("payment.processing", Some("PaymentStepped")),

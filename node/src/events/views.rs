@@ -1,5 +1,6 @@
 //! Converts events to messages for other systems. The content comes from the event and from record
-//! fields that never change later, so a repeat has the same content.
+//! fields that never change later, so a repeat has the same content. The one exception is
+//! `booking.created`: if the rider changes the destination, a repeat has the new one and its estimate.
 
 use crate::payments::views;
 use crate::people::views::{initiator, names};
@@ -10,7 +11,7 @@ use proto::codec::{self, CodecError};
 use proto::record::events::event::{Event, EventKind, OfferClose};
 use proto::record::payments::{PaymentState, Refunds};
 use proto::record::pricing::fare::{Bill, ONE_BP};
-use proto::record::rides::booking::OfferState;
+use proto::record::rides::itinerary::Company;
 use proto::record::{Booking, BookingState, Key, Payment, Trip, TripState};
 use proto::{BookingId, DriverId, OfferId, WallMs};
 use serde::Serialize;
@@ -62,6 +63,7 @@ pub(crate) fn message(
             let content = members(&source.cancelled(&booking)?);
             (booking, "booking.cancelled", content)
         }
+        EventKind::BookingOpened => (source.booking()?, "booking.opened", BTreeMap::new()),
         EventKind::BookingExpired => (source.booking()?, "booking.expired", BTreeMap::new()),
         EventKind::OfferMade { offer, attempt, radius_m, candidates, .. } => {
             let booking = source.booking()?;
@@ -75,7 +77,7 @@ pub(crate) fn message(
         }
         EventKind::OfferClosed { offer, driver, why } => {
             let booking = source.booking()?;
-            let (topic, content) = closed(&booking, offer, driver, why)?;
+            let (topic, content) = closed(offer, driver, why);
             (booking, topic, content)
         }
         EventKind::SearchWidened { attempt, radius_m, why } => {
@@ -117,10 +119,8 @@ pub(crate) fn message(
         | EventKind::BookingReplaced { .. }
         | EventKind::OfferPut { .. }
         | EventKind::BookingReassigned { .. }
-        | EventKind::NextPut { .. }
-        | EventKind::NextEnded { .. }
-        | EventKind::BookingPromised { .. }
-        | EventKind::PromiseEnded { .. }
+        | EventKind::OfferAccepted { .. }
+        | EventKind::BookingOverdue
         | EventKind::SafetyCheck { .. } => return Ok(None),
     };
     Ok(Some(Message { topic, booking: booking.id, city: booking.need.city.0, content }))
@@ -169,10 +169,13 @@ impl Source<'_> {
         to: TripState,
         trip_event: api::TripEvent,
     ) -> Result<api::TripStepped, BadEvent> {
-        let mut transitions = trip.transitions.iter();
-        let made = transitions.find(|made| made.at == self.at && made.to == to);
+        let is_change = trip_event == api::TripEvent::StopsChanged;
+        let alike = || {
+            trip.transitions.iter().filter(|it| it.to == to && (it.from == Some(to)) == is_change)
+        };
+        let made = alike().find(|made| made.at == self.at);
         // If a phone has brought back the trip, the step is older than its event.
-        let earlier = || trip.transitions.iter().rfind(|it| it.at < self.at && it.to == to);
+        let earlier = || alike().rfind(|it| it.at < self.at);
         let made = made.or_else(earlier).ok_or(BadEvent::Incomplete)?;
         let stepped = api::TripStepped {
             trip_id: trip.id,
@@ -284,6 +287,9 @@ fn created(booking: &Booking) -> api::BookingCreated {
         estimated_duration_sec: quote.duration_s,
         surge_multiplier: f64::from(quote.surge_bp) / f64::from(ONE_BP),
         replaces: booking.replaces,
+        share: booking.need.company == Company::Riders,
+        delivery: booking.delivery.is_some(),
+        pickup_at_ms: booking.pickup_at().map(|at| at.0),
     }
 }
 
@@ -303,41 +309,30 @@ fn created_offer(booking: &Booking, id: OfferId) -> Result<api::CreatedOffer, Ba
 
 /// Returns topic and content of the message about an offer that ended without a trip.
 fn closed(
-    booking: &Booking,
     offer: OfferId,
     driver: DriverId,
     why: OfferClose,
-) -> Result<(&'static str, BTreeMap<String, Value>), BadEvent> {
+) -> (&'static str, BTreeMap<String, Value>) {
     let reason = match why {
         OfferClose::Declined => {
             let content = api::OfferDeclined { offer_id: offer, driver_id: driver };
-            return Ok(("offer.declined", members(&content)));
+            return ("offer.declined", members(&content));
         }
         OfferClose::NotHeld => api::OfferCancelReason::DriverBusy,
         OfferClose::Expired => api::OfferCancelReason::Expired,
         OfferClose::Assigned => api::OfferCancelReason::TripAssigned,
         OfferClose::Cancelled => api::OfferCancelReason::BookingCancelled,
-        OfferClose::Lapsed => api::OfferCancelReason::NextRideEnded,
     };
-    let state = booking.offers.iter().find(|(known, _)| known.id == offer).map(|(_, state)| *state);
-    let status_before = match state.ok_or(BadEvent::Incomplete)? {
-        OfferState::Lapsed { .. } => api::OfferStatusBefore::Promised,
-        OfferState::Pending
-        | OfferState::Accepted
-        | OfferState::Declined
-        | OfferState::Expired
-        | OfferState::Cancelled
-        | OfferState::Reassigned { .. }
-        | OfferState::Promised => api::OfferStatusBefore::Pending,
-    };
+    let status_before = api::OfferStatusBefore::Pending;
     let ended = api::CancelledOffer { offer_id: offer, driver_id: driver, status_before };
     let content = api::OffersCancelled { reason, cancelled_offers: vec![ended] };
-    Ok(("offers.cancelled", members(&content)))
+    ("offers.cancelled", members(&content))
 }
 
 /// Returns the topic and the name of a trip's step.
-const fn step(from: Option<TripState>, to: TripState) -> (&'static str, api::TripEvent) {
+fn step(from: Option<TripState>, to: TripState) -> (&'static str, api::TripEvent) {
     match to {
+        _ if from == Some(to) => ("trip.rerouted", api::TripEvent::StopsChanged),
         TripState::Assigned => ("trip.created", api::TripEvent::OfferAccepted),
         TripState::Arrived => ("trip.arrived", api::TripEvent::DriverArrived),
         TripState::InProgress if matches!(from, Some(TripState::Paused)) => {

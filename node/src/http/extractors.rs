@@ -84,6 +84,15 @@ impl RequestContext {
     pub(crate) fn rider(&self) -> Result<RiderId, Problem> {
         self.rider.ok_or_else(|| Problem::bad("header X-User-ID", "is missing"))
     }
+    /// Returns the rider, or `None` for an operator who names no party. Other callers get the error that the rider is
+    /// missing.
+    pub(crate) fn rider_or_staff(&self) -> Result<Option<RiderId>, Problem> {
+        match self.rider() {
+            Err(_) if self.driver().is_err() && self.identity().operates().is_ok() => Ok(None),
+            rider => rider.map(Some),
+        }
+    }
+
     /// Returns the rider, unless the request also names a driver.
     pub(crate) fn only_rider(&self) -> Option<RiderId> {
         self.rider.filter(|_| self.driver.is_none())

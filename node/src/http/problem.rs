@@ -18,11 +18,13 @@ pub struct Problem {
     pub served: Option<(NodeId, u8)>,
     /// A new quote, if the price has changed.
     pub quote: Option<Box<api::RideQuote>>,
+    /// The current stops of a trip, if they have changed.
+    pub route: Option<Box<api::Route>>,
 }
 
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
-        Self { refusal, served: None, quote: None }
+        Self { refusal, served: None, quote: None, route: None }
     }
 }
 
@@ -117,6 +119,13 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::CashNotDue
         | Code::PaidInCash
         | Code::PayoutTooLarge
+        | Code::TooManyBookings
+        | Code::BookingScheduled
+        | Code::StopsChanged
+        | Code::StopsFixed
+        | Code::EarlierTripOpen
+        | Code::WaitLonger
+        | Code::NotAtPlace
         | Code::TripNotOver => StatusCode::CONFLICT,
     }
 }
@@ -145,6 +154,7 @@ impl Problem {
             owner: owner.map(|owner| owner.to_string()),
             region: region.map(RegionId::get),
             quote: self.quote.as_deref().cloned(),
+            route: self.route.as_deref().cloned(),
             trace_id: crate::http::problem::trace_text(trace),
         }
     }

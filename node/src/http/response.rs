@@ -25,17 +25,8 @@ pub(crate) fn show<T, V: Serialize>(
     served: Served<T>,
     view: impl FnOnce(T) -> V,
 ) -> Reply {
-    show_as(served, |value| (status, view(value)))
-}
-
-/// Like [`show`], but `view` also chooses the status.
-pub(crate) fn show_as<T, V: Serialize>(
-    served: Served<T>,
-    view: impl FnOnce(T) -> (StatusCode, V),
-) -> Reply {
     let Served { by, hops, .. } = served;
-    let (status, shown) = view(served.value()?);
-    let mut response = (status, Json(shown)).into_response();
+    let mut response = (status, Json(view(served.value()?))).into_response();
     mark_served(&mut response, by, hops);
     Ok(response)
 }

@@ -7,6 +7,7 @@ use crate::input::{position, text};
 use api::Fix;
 use proto::record::positions::cell::Ping;
 use proto::record::rides::booking::Need;
+use proto::record::rides::itinerary::VIA_MAX;
 use proto::record::{Place, VehicleType};
 use proto::{DriverId, Point, WallMs};
 use serde::Deserialize;
@@ -15,6 +16,14 @@ use utoipa::IntoParams;
 pub(crate) fn place(field: &str, new: api::NewPlace) -> Result<Place, Problem> {
     let point = point(field, new.lat, new.lng)?;
     Ok(Place { point, address: text::line(&format!("{field}.address"), new.address)? })
+}
+
+/// Checks the stops between a pickup and a destination.
+pub(crate) fn stops(stops: Vec<api::NewPlace>) -> Result<Vec<Place>, Problem> {
+    if stops.len() > VIA_MAX {
+        return Err(Problem::bad("stops", format!("a ride has at most {VIA_MAX}")));
+    }
+    stops.into_iter().enumerate().map(|(n, stop)| place(&format!("stops[{n}]"), stop)).collect()
 }
 
 /// Checks the range of a coordinate. Refuses 0,0, because clients without a position send it.

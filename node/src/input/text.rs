@@ -62,11 +62,16 @@ pub(crate) fn locale(given: Option<String>) -> Result<Option<String>, Problem> {
 /// text becomes empty. Numbers of payment cards are refused, because the cluster may not store them
 /// (PCI DSS).
 pub(crate) fn line(field: &str, given: Option<String>) -> Result<String, Problem> {
+    line_of(TEXT_MAX, field, given)
+}
+
+/// Does the same with another limit of characters.
+pub(crate) fn line_of(max: usize, field: &str, given: Option<String>) -> Result<String, Problem> {
     let text = given.unwrap_or_default();
     let shown = text.chars().filter(|c| !turns_text(*c));
     let spaced: String = shown.map(|c| if c.is_control() { ' ' } else { c }).collect();
     let words: Vec<&str> = spaced.split_whitespace().collect();
-    let line: String = words.join(" ").chars().take(TEXT_MAX).collect();
+    let line: String = words.join(" ").chars().take(max).collect();
     // The check covers the whole text, because the cut may hide the last digits.
     if card_numbers::is_in(&spaced) {
         return Err(card_number(field));

@@ -11,6 +11,7 @@ use learn::{Beat, Learner};
 use proto::Point;
 use proto::record::rides::trail::TrailPiece;
 use roads::{FileError, Roads, Snap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Why driving times can't be estimated by road.
@@ -57,6 +58,37 @@ impl Eta for OnRoads {
             snapped.enumerate().filter_map(|(place, snap)| Some((place, snap?))).unzip();
         for (place, ms) in places.into_iter().zip(self.roads.many_to_one(&on, &to)) {
             estimates[place] = ms;
+        }
+        estimates
+    }
+
+    /// Snaps each place once, and makes one search for all pairs that share their more frequent end.
+    fn between(&self, policy: &Policy, places: &[Point], pairs: &[(usize, usize)]) -> Vec<u64> {
+        let mut estimates = StraightLine.between(policy, places, pairs);
+        if !policy.roads_eta {
+            return estimates;
+        }
+        let snaps: Vec<Option<Snap>> =
+            places.iter().map(|place| self.roads.snap(*place).ok()).collect();
+        let mut uses = vec![0_usize; places.len()];
+        pairs.iter().flat_map(|(from, to)| [from, to]).for_each(|end| uses[*end] += 1);
+        let mut searches: BTreeMap<(usize, bool), (Vec<usize>, Vec<Snap>)> = BTreeMap::new();
+        for (number, &(from, to)) in pairs.iter().enumerate() {
+            let is_outward = uses[from] >= uses[to];
+            let (one, other) = if is_outward { (from, to) } else { (to, from) };
+            if let Some(snap) = &snaps[other] {
+                let (numbers, many) = searches.entry((one, is_outward)).or_default();
+                numbers.push(number);
+                many.push(snap.clone());
+            }
+        }
+        for ((one, is_outward), (numbers, many)) in searches {
+            let Some(one) = &snaps[one] else { continue };
+            let times = match is_outward {
+                true => self.roads.one_to_many(one, &many),
+                false => self.roads.many_to_one(&many, one),
+            };
+            numbers.into_iter().zip(times).for_each(|(number, ms)| estimates[number] = ms);
         }
         estimates
     }
@@ -119,6 +151,10 @@ mod tests {
             town.to_one(&policy, &[near], astray),
             StraightLine.to_one(&policy, &[near], astray)
         );
+        let pairs = [(1, 0), (2, 0), (3, 0), (0, 1), (0, 3), (1, 3)];
+        let places = [goal, near, astray, passed];
+        let singly = pairs.map(|(from, to)| town.drive(&policy, places[from], places[to]).ms);
+        assert_eq!(town.between(&policy, &places, &pairs), singly);
         let drive = town.drive(&policy, passed, goal);
         assert_eq!(drive.ms, times[2]);
         assert!((460..490).contains(&drive.road_m), "three sides of two blocks: {drive:?}");
@@ -161,5 +197,73 @@ mod tests {
             learning.drive(&policy, a, b).ms > built_ms * 18 / 10
         });
         assert!(doubled, "{built_ms} ms, and now {}", learning.drive(&policy, a, b).ms);
+    }
+
+    /// Prints the time of one insertion into 16 cars with two to six stops each. To measure it in a city:
+    /// `HANSOM_CITY=FILE.roads@LAT,LNG cargo test --release -p node --lib insertion -- --nocapture`
+    #[test]
+    fn an_insertion_into_sixteen_cars_finds_a_place_by_road() {
+        use actors::matching::insertion::{Limits, cheapest_of_each};
+        use proto::record::DriverStatus;
+        use proto::record::positions::cell::{Candidate, Sharing};
+        use proto::record::rides::itinerary::{Action, Stop};
+        use proto::units::Clock;
+        use rand::RngExt;
+
+        let city = std::env::var("HANSOM_CITY").ok();
+        let (eta, around) = match city.as_ref().and_then(|city| city.split_once('@')) {
+            Some((path, around)) => {
+                let roads = Arc::new(Roads::open(path.as_ref(), &Settings::default()).unwrap());
+                (
+                    OnRoads { roads, learner: None },
+                    around.split(',').map(|it| it.parse().unwrap()).collect(),
+                )
+            }
+            None => (town(None), vec![41.0, -8.0]),
+        };
+        let policy = Policy::default();
+        let mut rng = crate::random::SeededRandom::from_seed(1).fork();
+        let mut near = |degrees: f64| {
+            let [lat, lng] =
+                [around[0], around[1]].map(|it| it + rng.random_range(-degrees..degrees));
+            Point::from_degrees(lat, lng).unwrap()
+        };
+        let clock = crate::clock::SystemClock::new();
+        let mut took_us: Vec<u64> = (0..500)
+            .map(|_| {
+                let ride = (near(0.001), near(0.01));
+                let car = |n: u64| Sharing {
+                    car: Candidate {
+                        driver: samples::dee(),
+                        point: near(0.005),
+                        at: WallMs(0),
+                        distance_m: 0,
+                        status: DriverStatus::Accepted,
+                        version: 1,
+                        spare: 0,
+                        idle_since: WallMs(0),
+                    },
+                    stops: (0..2 + n % 5)
+                        .map(|_| Stop {
+                            action: Action::Dropoff,
+                            point: near(0.01),
+                            by: WallMs(3_600_000),
+                        })
+                        .collect(),
+                    way_m: 0,
+                };
+                let cars: Vec<Sharing> = (0..16).map(car).collect();
+                let began_us = clock.precise_us();
+                let times = |places: &[Point], pairs: &[(usize, usize)]| {
+                    eta.between(&policy, places, pairs)
+                };
+                let fits =
+                    cheapest_of_each(WallMs(0), ride, &cars, Limits::of(&policy, 600_000), times);
+                assert!(fits.iter().any(Option::is_some));
+                clock.precise_us() - began_us
+            })
+            .collect();
+        took_us.sort_unstable();
+        println!("median {} us, p95 {} us", took_us[250], took_us[475]);
     }
 }

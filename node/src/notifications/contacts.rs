@@ -120,7 +120,8 @@ pub(crate) async fn remove_rider_contact(
 ///
 /// The data of a push has its name in `notice`, the `booking_id`, and the `trip_id` if there is
 /// one. The names are `assigned`, `reassigned`, `arrived`, `started`, `safety_check`, `completed`,
-/// `payment_due`, `expired`, `driver_cancelled`, `searches_again` and `cancelled`.
+/// `payment_due`, `expired`, `driver_cancelled`, `searches_again`, `cancelled`, `opened`,
+/// `overdue`, `no_show` and `driver_delayed`.
 #[utoipa::path(
     put,
     path = "/v1/riders/{id}/devices/{device}",

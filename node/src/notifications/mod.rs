@@ -331,7 +331,8 @@ fn address(
     (texts, city_language): (&Texts, Option<&str>),
     has: impl Fn(Service) -> bool,
 ) -> Vec<Addressed> {
-    let Draft { to: party, medium, message, values, valid_ms, topic, ids, if_away } = draft;
+    let Draft { to: party, medium, message, values, valid_ms, topic, ids, if_away, phone: other } =
+        draft;
     let has_better =
         reach.is_connected || medium == Medium::Sms && !reach.contacts.devices.is_empty();
     if if_away && has_better {
@@ -340,7 +341,7 @@ fn address(
     let Reach { contacts, phone, locale, .. } = reach;
     let recipients: Vec<Recipient> = match medium {
         Medium::Push => contacts.devices.iter().cloned().map(Recipient::Device).collect(),
-        Medium::Sms => phone.iter().cloned().map(Recipient::Phone).collect(),
+        Medium::Sms => other.or_else(|| phone.clone()).into_iter().map(Recipient::Phone).collect(),
         Medium::Mail => contacts.contact.mail.iter().cloned().map(Recipient::Mail).collect(),
     };
     let locales: Vec<&str> = locale.as_deref().into_iter().chain(city_language).collect();

@@ -29,6 +29,7 @@ fn draft(medium: Medium, if_away: bool) -> Draft {
         topic: Some("bkg_1".into()),
         ids: BTreeMap::from([("booking_id", "bkg_1".into())]),
         if_away,
+        phone: None,
     }
 }
 

@@ -70,6 +70,8 @@ pub(crate) const fn doubt(doubt: Doubt) -> api::Doubt {
         Doubt::TooShort => api::Doubt::TooShort,
         Doubt::TooLong => api::Doubt::TooLong,
         Doubt::TooSlow => api::Doubt::TooSlow,
+        Doubt::NoShow => api::Doubt::NoShow,
+        Doubt::Returned => api::Doubt::Returned,
     }
 }
 

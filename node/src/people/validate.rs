@@ -71,10 +71,12 @@ pub(crate) fn driver(new: api::NewDriver) -> Result<(Newcomer, Vehicle), Problem
 }
 
 fn vehicle(new: api::NewVehicle) -> Result<Vehicle, Problem> {
-    let api::NewVehicle { kind, seats: n, capabilities: names, plate, make, model, color } = new;
+    let api::NewVehicle { kind, seats: n, boxes, capabilities: names, plate, make, model, color } =
+        new;
     Ok(Vehicle {
         kind,
         seats: seats("vehicle.seats", n)?,
+        boxes,
         capabilities: capabilities("vehicle.capabilities", &names)?,
         plate: text::line("vehicle.plate", plate)?,
         make: text::line("vehicle.make", make)?,

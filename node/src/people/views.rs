@@ -4,8 +4,8 @@ use proto::record::payments::Card;
 use proto::record::people::party::Rating;
 use proto::record::people::vehicle::Capabilities;
 use proto::record::pricing::fare::ONE_BP;
-use proto::record::rides::driver::{Commitment, DriverStatus};
-use proto::record::{Driver, Duty, Initiator, Phone, Rider, Vehicle};
+use proto::record::rides::driver::DriverStatus;
+use proto::record::{Driver, Initiator, Phone, Rider, Vehicle};
 use proto::rpc::LastPosition;
 use proto::{Code, WallMs};
 
@@ -44,35 +44,26 @@ pub(crate) fn names(capabilities: Capabilities) -> Vec<String> {
 }
 
 pub(crate) fn vehicle(vehicle: Vehicle) -> api::Vehicle {
-    let Vehicle { kind, seats, capabilities, plate, make, model, color } = vehicle;
-    api::Vehicle { kind, seats, capabilities: names(capabilities), plate, make, model, color }
+    let Vehicle { kind, seats, boxes, capabilities, plate, make, model, color } = vehicle;
+    api::Vehicle {
+        kind,
+        seats,
+        boxes,
+        capabilities: names(capabilities),
+        plate,
+        make,
+        model,
+        color,
+    }
 }
 
 pub(crate) fn driver(driver: Driver) -> api::Driver {
-    let mut offer = None;
-    let mut booking = None;
-    let mut trip = None;
-    match &driver.current {
-        Some(Commitment::Offered { offer: held }) => offer = Some(held.id),
-        Some(Commitment::Accepted { offer: taken, trip: of, .. }) => {
-            booking = Some(taken.booking);
-            trip = *of;
-        }
-        None => {}
-    }
-    let mut next_offer = None;
-    let mut next_booking = None;
-    match &driver.next {
-        Some(Commitment::Offered { offer }) => next_offer = Some(offer.id),
-        Some(Commitment::Accepted { offer, .. }) => next_booking = Some(offer.booking),
-        None => {}
-    }
-    let online = driver.duty == Duty::Online;
-    let status = match (&driver.current, online) {
-        (Some(Commitment::Accepted { .. }), _) => api::DriverStatus::OnTrip,
-        (Some(Commitment::Offered { .. }), _) | (None, true) => api::DriverStatus::Online,
-        (None, false) => api::DriverStatus::Offline,
-    };
+    let (next, current): (Vec<_>, Vec<_>) = driver.accepted().partition(|job| driver.is_next(job));
+    let (booking, trip) = current.first().map(|job| (job.offer.booking, job.trip())).unzip();
+    let next_booking = next.first().map(|job| job.offer.booking);
+    let offer = driver.offered().map(|offer| offer.id);
+    let status = driver_status(driver.status());
+    let is_free = driver.status() == DriverStatus::Free;
     let rate = driver.acceptance_bp();
     let verified = driver.kyc.is_some();
     api::Driver {
@@ -90,11 +81,10 @@ pub(crate) fn driver(driver: Driver) -> api::Driver {
         locale: driver.profile.locale,
         rating: mean(driver.rating),
         external_id: driver.external_id,
-        can_accept_bookings: online && verified && driver.current.is_none(),
+        can_accept_bookings: is_free && verified,
         current_offer_id: offer,
         current_booking_id: booking,
-        current_trip_id: trip,
-        next_offer_id: next_offer,
+        current_trip_id: trip.flatten(),
         next_booking_id: next_booking,
     }
 }

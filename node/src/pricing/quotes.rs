@@ -5,12 +5,15 @@ use crate::http::extractors::{JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
+use crate::input::ride::Extras;
 use crate::input::{place, ride};
-use crate::pricing::seal::{Sealed, VALID_MS};
+use crate::pricing::seal::{Sealed, VALID_MS, Way};
 use actors::geo::{Drive, center_of, distance_m};
 use actors::policy::rulebook::Rulebook;
 use actors::policy::rules::Subject;
 use actors::policy::{Policy, RideOrder};
+use actors::pricing::fare;
+use actors::rides::booking::schedule::AHEAD_MIN_MS;
 use actors::runtime::NearbyQuery;
 use actors::seeded_bugs::SeededBug;
 use api::{Car, Cars, NewQuote, Quotes, RideQuote};
@@ -24,12 +27,14 @@ use proto::record::payments::PaymentTerms;
 use proto::record::positions::cell::{Candidate, Seek};
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
 use proto::record::rides::booking::{Need, Terms};
+use proto::record::rides::itinerary::Company;
 use proto::record::{CityId, Rider, VehicleType};
 use proto::rpc::GetRider;
 use proto::slot::frozen_hash;
 use proto::{Point, RiderId, WallMs};
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use utoipa::IntoParams;
@@ -67,29 +72,36 @@ pub(crate) async fn quote(
     call.identity().may_book()?;
     app.documents.ready()?;
     let rider = call.only_rider();
-    let NewQuote { pickup, destination, seats, capabilities } = sent.value;
+    let NewQuote { pickup, destination, seats, capabilities, share, stops, pickup_at, delivery } =
+        sent.value;
     let from = place::place("pickup", pickup)?.point;
     let to = place::place("destination", destination)?.point;
+    let stops: Vec<Point> = place::stops(stops)?.iter().map(|stop| stop.point).collect();
+    let boxes = delivery.map(|delivery| delivery.boxes);
+    let extras =
+        Extras { share, has_stops: !stops.is_empty(), is_later: pickup_at.is_some(), boxes };
+    let need = extras.add_to(ride::need(VehicleType::Sedan, seats, &capabilities)?)?;
     let book = app.documents.current().policy.load_full();
-    let drive = app.eta.drive(&book, from, to);
-    let city = open_city(&app, &book, (from, to), drive)?;
+    let way = Way { stops, ..Way::direct(from, to) };
+    let Surveyed { need, way, drive } = survey(&app, &book, need, way, pickup_at.as_deref())?;
+    let city = need.city;
     let tier = tier(&app, &call, rider).await?;
     let now = app.clock.wall();
     let mut requested = Vec::new();
     for kind in VehicleType::ALL {
-        let need = Need { city, ..ride::need(kind, seats, &capabilities)? };
-        let policy = book.for_subject(&book.subject(&need, from, tier, now));
+        let need = Need { kind, ..need };
+        let policy = policy_of(&book, &need, &way, tier, now);
         let also = policy.also_vehicles;
         requested.push((Need { also, ..need }, policy));
     }
     let search =
-        requested.iter().map(|(need, policy)| priced(&app, &book, policy, *need, (from, drive)));
+        requested.iter().map(|(need, policy)| priced(&app, &book, policy, *need, (&way, drive)));
     let found = join_all(search).await;
     let mut currency = book.tariff.currency;
     let mut rides = Vec::new();
     for ((_, policy), (terms, pickup_s)) in requested.into_iter().zip(found) {
         currency = terms.quote.tariff.currency;
-        let sealed = sealed(rider, &terms, (from, to), now);
+        let sealed = sealed(rider, &terms, &way, now);
         rides.push(RideQuote { pickup_s, ..shown(&app, &policy, &terms, &sealed) });
     }
     // The order is that of all rides from here, so rules for single vehicle types do not matter.
@@ -104,36 +116,88 @@ pub(crate) async fn quote(
         decimals: currency.decimals(),
         distance_m: drive.road_m,
         duration_s: drive.seconds(),
+        pickup_at_ms: way.pickup_at.map(|at| at.0),
+        time_zone: way.pickup_at.and_then(|_| time_zone(&book, city)),
         rides,
     })
     .into_response())
 }
 
 /// Returns a quote for a booking with these terms, which a rider needs after `PRICE_CHANGED`.
-pub(crate) fn new_quote(
-    app: &App,
-    rider: RiderId,
-    terms: &Terms,
-    (from, to): (Point, Point),
-) -> Box<RideQuote> {
+pub(crate) fn new_quote(app: &App, rider: RiderId, terms: &Terms, way: &Way) -> Box<RideQuote> {
     let now = app.clock.wall();
     let book = app.documents.current().policy.load_full();
-    let policy = book.for_subject(&book.subject(&terms.need, from, terms.tier, now));
-    let sealed = sealed(Some(rider), terms, (from, to), now);
+    let policy = policy_of(&book, &terms.need, way, terms.tier, now);
+    let sealed = sealed(Some(rider), terms, way, now);
     Box::new(shown(app, &policy, terms, &sealed))
 }
 
-/// Returns the city that serves a ride and takes new bookings.
-pub(crate) fn open_city(
+/// A ride that its city takes.
+pub(crate) struct Surveyed {
+    /// With the city.
+    pub(crate) need: Need,
+    /// With the time of the pickup.
+    pub(crate) way: Way,
+    /// All legs together.
+    pub(crate) drive: Drive,
+}
+
+/// Finds the city of a ride, checks that it takes the ride, and reads `pickup_at` in its time zone.
+pub(crate) fn survey(
     app: &App,
     book: &Rulebook,
-    (from, to): (Point, Point),
-    drive: Drive,
-) -> Result<CityId, Refusal> {
-    let city = book.cities().serving(from, to)?;
+    need: Need,
+    way: Way,
+    pickup_at: Option<&str>,
+) -> Result<Surveyed, Problem> {
+    let city = serving(book, &way)?;
     is_open(app, city)?;
-    book.cities().allows(city, drive.road_m)?;
-    Ok(city)
+    if need.company == Company::Riders && app.documents.current().is_off("sharing") {
+        return Err(
+            Refusal::new(Code::NotServed, "shared rides are off now; book a private one").into()
+        );
+    }
+    let drive = drive(app, book, &way);
+    book.cities().allows(city, drive.road_m).map_err(Refusal::from)?;
+    let read =
+        |text| ride::pickup_at(text, &book.cities().time_zone(city), &need, app.clock.wall());
+    let way = Way { pickup_at: pickup_at.map(read).transpose()?, ..way };
+    Ok(Surveyed { need: Need { city, ..need }, way, drive })
+}
+
+/// Returns the city of a ride. Each stop must be a possible destination.
+pub(crate) fn serving(book: &Rulebook, way: &Way) -> Result<CityId, Refusal> {
+    for stop in &way.stops {
+        book.cities().serving(way.pickup, *stop)?;
+    }
+    Ok(book.cities().serving(way.pickup, way.destination)?)
+}
+
+/// Returns the sum of the legs of a way.
+pub(crate) fn drive(app: &App, book: &Rulebook, way: &Way) -> Drive {
+    let (mut from, mut sum) = (way.pickup, Drive { ms: 0, road_m: 0 });
+    for to in way.goals() {
+        let leg = app.eta.drive(book, from, to);
+        (from, sum) =
+            (to, Drive { ms: sum.ms + leg.ms, road_m: sum.road_m.saturating_add(leg.road_m) });
+    }
+    sum
+}
+
+/// Returns the policy that prices a ride: that of the time of its pickup.
+pub(crate) fn policy_of(
+    book: &Rulebook,
+    need: &Need,
+    way: &Way,
+    tier: u8,
+    now: WallMs,
+) -> Arc<Policy> {
+    book.for_subject(&book.subject(need, way.pickup, tier, way.pickup_at.unwrap_or(now)))
+}
+
+/// Returns the name of a city's time zone, such as `Asia/Kolkata`.
+pub(crate) fn time_zone(book: &Rulebook, city: CityId) -> Option<String> {
+    book.cities().time_zone(city).iana_name().map(str::to_owned)
 }
 
 /// Refuses a city while an operator has closed it, or while another region serves it.
@@ -172,7 +236,7 @@ pub(crate) fn tier_of(record: Result<Rider, Refusal>) -> Result<u8, Refusal> {
 pub(crate) fn tariff(book: &Rulebook, policy: &Policy, city: CityId) -> Tariff {
     let currency = book.cities().about(city).and_then(|about| about.currency);
     let currency = currency.unwrap_or(policy.tariff.currency);
-    actors::pricing::fare::chargeable(Tariff { currency, ..policy.tariff })
+    fare::chargeable(Tariff { currency, ..policy.tariff })
 }
 
 /// Returns the current price of a ride from this pickup. The other terms have their defaults. The
@@ -182,14 +246,26 @@ pub(crate) async fn price(
     book: &Rulebook,
     policy: &Policy,
     need: Need,
-    (pickup, drive): (Point, Drive),
+    (way, drive): (&Way, Drive),
 ) -> Terms {
     let tariff = tariff(book, policy, need.city);
     let is_off =
         app.documents.current().is_off("surge") && !app.seeded_bugs.has(SeededBug::SurgeAfterOff);
-    let surge_bp = app.surge_tables.surge_bp(policy, &need, pickup, is_off).await;
-    let quote = actors::pricing::fare::quote(tariff, surge_bp, drive.road_m, drive.seconds());
-    Terms { need, quote, tier: 0, payment: PaymentTerms::default() }
+    // Hot food may name any time, which must not be a way around surge.
+    let is_later = way.pickup_at.is_some_and(|at| {
+        need.company != Company::Goods || at.since(app.clock.wall()) >= AHEAD_MIN_MS
+    });
+    let surge_bp = app.surge_tables.surge_bp(policy, &need, way.pickup, is_off || is_later).await;
+    let discount_bp = if need.company == Company::Riders { policy.share_discount_bp } else { 0 };
+    let quote = fare::priced(Quote {
+        tariff,
+        surge_bp,
+        distance_m: drive.road_m,
+        duration_s: drive.seconds(),
+        total_minor: 0,
+        discount_bp,
+    });
+    Terms { need, quote, tier: 0, payment: PaymentTerms::default(), schedule: None }
 }
 
 /// Returns the current price of a ride, and the time until a car can be at the pickup, in seconds.
@@ -198,29 +274,28 @@ pub(crate) async fn priced(
     book: &Rulebook,
     policy: &Policy,
     need: Need,
-    (pickup, drive): (Point, Drive),
+    (way, drive): (&Way, Drive),
 ) -> (Terms, Option<u32>) {
-    tokio::join!(
-        price(app, book, policy, need, (pickup, drive)),
-        pickup_s(app, policy, need, pickup),
-    )
+    let soonest = async {
+        if way.pickup_at.is_some() { None } else { pickup_s(app, policy, need, way.pickup).await }
+    };
+    tokio::join!(price(app, book, policy, need, (way, drive)), soonest)
 }
 
-fn sealed(rider: Option<RiderId>, terms: &Terms, way: (Point, Point), now: WallMs) -> Sealed {
-    let Quote { tariff, surge_bp, .. } = terms.quote;
-    let (pickup, destination) = way;
+fn sealed(rider: Option<RiderId>, terms: &Terms, way: &Way, now: WallMs) -> Sealed {
+    let Quote { tariff, surge_bp, discount_bp, .. } = terms.quote;
     let until = now.plus_ms(VALID_MS);
-    Sealed { rider, need: terms.need, pickup, destination, tariff, surge_bp, until }
+    Sealed { rider, need: terms.need, way: way.clone(), tariff, surge_bp, discount_bp, until }
 }
 
 fn shown(app: &App, policy: &Policy, terms: &Terms, sealed: &Sealed) -> RideQuote {
     let Terms { need, quote, .. } = terms;
     // The range stands for a way and a time that differ from the estimate. A fixed price has none.
     let Tariff { per_km_minor, per_minute_minor, .. } = quote.tariff;
-    let range_pct =
-        if per_km_minor == 0 && per_minute_minor == 0 { 0 } else { policy.quote_range_pct };
+    let is_fixed = need.company != Company::Alone || per_km_minor == 0 && per_minute_minor == 0;
+    let range_pct = if is_fixed { 0 } else { policy.quote_range_pct };
     let part = quote.total_minor * u64::from(range_pct) / 100;
-    let least = actors::pricing::fare::fare(&quote.tariff, quote.surge_bp, 0, 0, 0).total_minor;
+    let least = fare::quoted(&Quote { distance_m: 0, duration_s: 0, ..*quote }).total_minor;
     RideQuote {
         vehicle_type: need.kind,
         seats: policy.seats,

@@ -20,39 +20,68 @@ const MOVED_MAX_M: u32 = 200;
 /// The longest text that is opened, in characters. A quote has some 200.
 const TEXT_MAX: usize = 1_024;
 
+/// Where and when a ride goes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Way {
+    pub(crate) pickup: Point,
+    pub(crate) stops: Vec<Point>,
+    pub(crate) destination: Point,
+    /// `None` if the ride begins at once.
+    pub(crate) pickup_at: Option<WallMs>,
+}
+
+impl Way {
+    /// Returns a way without stops that begins at once.
+    pub(crate) const fn direct(pickup: Point, destination: Point) -> Self {
+        Self { pickup, stops: Vec::new(), destination, pickup_at: None }
+    }
+
+    /// Returns the places after the pickup, in their order.
+    pub(crate) fn goals(&self) -> impl Iterator<Item = Point> {
+        self.stops.iter().copied().chain([self.destination])
+    }
+}
+
 /// The price of a ride, as sealed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sealed {
     /// The rider who requested it. `None` if a gateway requested it for no rider in particular.
     pub(crate) rider: Option<RiderId>,
     pub(crate) need: Need,
-    pub(crate) pickup: Point,
-    pub(crate) destination: Point,
+    pub(crate) way: Way,
     pub(crate) tariff: Tariff,
     pub(crate) surge_bp: u32,
+    pub(crate) discount_bp: u32,
     pub(crate) until: WallMs,
 }
 
 impl Sealed {
     /// Returns true if the quote holds for this booking. The types that may serve it too, and the
     /// prices, may have changed since.
-    pub(crate) fn covers(
-        &self,
-        rider: RiderId,
-        need: &Need,
-        from: Point,
-        to: Point,
-        now: WallMs,
-    ) -> bool {
-        let Need { city, kind, also: _, capabilities, seats } = *need;
+    pub(crate) fn covers(&self, rider: RiderId, need: &Need, way: &Way, now: WallMs) -> bool {
+        let Need { city, kind, also: _, capabilities, seats, company: _ } = *need;
         let quoted = &self.need;
         now < self.until
             && self.rider.is_none_or(|own| own == rider)
             && (quoted.city, quoted.kind, quoted.capabilities, quoted.seats)
                 == (city, kind, capabilities, seats)
-            && distance_m(self.pickup, from) <= MOVED_MAX_M
-            && distance_m(self.destination, to) <= MOVED_MAX_M
+            && is_near(self.way.pickup, way.pickup)
+            && is_near(self.way.destination, way.destination)
+            && self.is_for(need, way)
     }
+
+    /// Returns true if the quote has the company, the stops and the time of a booking. If not, the rider has seen the
+    /// price of something else.
+    pub(crate) fn is_for(&self, need: &Need, way: &Way) -> bool {
+        let Way { stops, pickup_at, .. } = &self.way;
+        (self.need.company, stops.len(), *pickup_at)
+            == (need.company, way.stops.len(), way.pickup_at)
+            && stops.iter().zip(&way.stops).all(|(quoted, booked)| is_near(*quoted, *booked))
+    }
+}
+
+fn is_near(quoted: Point, booked: Point) -> bool {
+    distance_m(quoted, booked) <= MOVED_MAX_M
 }
 
 /// Seals and opens quotes.
@@ -86,7 +115,7 @@ impl QuoteSeal {
 /// | quote | price now | result |
 /// |---|---|---|
 /// | valid | any | the quote's tariff, and the lower of both surges |
-/// | not valid | another tariff | the rider has to see the price first |
+/// | not valid | another tariff, or less discount | the rider has to see the price first |
 /// | not valid, or none | surge above 1.0 | the same |
 /// | not valid, or none | the same tariff, surge 1.0 | the current tariff |
 pub(crate) fn agreed(
@@ -96,7 +125,9 @@ pub(crate) fn agreed(
 ) -> Result<(Tariff, u32), Code> {
     match held {
         Some(held) if is_valid => Ok((held.tariff, held.surge_bp.min(now.surge_bp))),
-        Some(held) if held.tariff != now.tariff => Err(Code::PriceChanged),
+        Some(held) if held.tariff != now.tariff || held.discount_bp > now.discount_bp => {
+            Err(Code::PriceChanged)
+        }
         Some(_) | None if now.surge_bp > ONE_BP => Err(Code::PriceChanged),
         Some(_) | None => Ok((now.tariff, now.surge_bp)),
     }
@@ -117,8 +148,8 @@ mod tests {
         Sealed {
             rider: Some(RiderId::from_raw(7)),
             need: Need::seat(VehicleType::Suv),
-            pickup: at(10.0),
-            destination: at(10.1),
+            way: Way::direct(at(10.0), at(10.1)),
+            discount_bp: 0,
             tariff: Policy::default().tariff,
             surge_bp: 12_000,
             until: WallMs(1_000),
@@ -175,7 +206,9 @@ mod tests {
         let quote = quote();
         let rider = RiderId::from_raw(7);
         let need = quote.need;
-        let holds = |rider, need, from, to, now| quote.covers(rider, &need, from, to, WallMs(now));
+        let holds = |rider, need, from, to, now| {
+            quote.covers(rider, &need, &Way::direct(from, to), WallMs(now))
+        };
         assert!(holds(rider, need, at(10.0), at(10.1), 999));
         assert!(holds(rider, need, at(10.0015), at(10.1), 0), "167 m away");
         assert!(!holds(rider, need, at(10.002), at(10.1), 0), "222 m away");

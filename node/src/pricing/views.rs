@@ -9,6 +9,7 @@ pub(crate) fn fare_lines(fare: &Fare, surge_bp: u32, currency: Currency) -> api:
         time_minor: fare.time_minor,
         paused_minor: fare.paused_minor,
         surge_minor: fare.surge_minor,
+        discount_minor: fare.discount_minor,
         minimum_minor: fare.minimum_minor,
         subtotal_minor: fare.subtotal_minor,
         tax_minor: fare.tax_minor,

@@ -19,7 +19,7 @@ use actors::runtime::deps::{RandomSource as _, Vault as _};
 use futures_util::future::join_all;
 use ledger::Ledger as _;
 use proto::code::Refusal;
-use proto::record::{CityId, Commitment, Driver, Key};
+use proto::record::{CityId, Driver, Key};
 use proto::rpc::{DrillCounts, GetDrill, SettleTrip};
 use proto::{DriverId, RegionId, TripId, WallMs, codec};
 use std::collections::BTreeMap;
@@ -253,10 +253,8 @@ impl RegionService {
             let drivers =
                 live.starting_at(first.clone()).take_while(|(key, _)| key.starts_with(&first));
             for (_, record) in drivers {
-                if let Ok(driver) = codec::decode::<Driver>(record)
-                    && let Some(Commitment::Accepted { trip: Some(trip), .. }) = driver.current
-                {
-                    trips.push((driver.id, driver.city, trip));
+                if let Ok(driver) = codec::decode::<Driver>(record) {
+                    trips.extend(driver.trips().map(|trip| (driver.id, driver.city, trip)));
                 }
             }
         }

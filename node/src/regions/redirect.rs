@@ -60,7 +60,7 @@ pub(crate) async fn serves_driver(
         Ok(record) => {
             *city = Some(record.city);
             // A trip that is under way here goes on.
-            if record.current.is_some() { Ok(()) } else { current.serves_city(record.city) }
+            if record.jobs.is_empty() { current.serves_city(record.city) } else { Ok(()) }
         }
         // The request itself will tell what is wrong.
         Err(_) => Ok(()),

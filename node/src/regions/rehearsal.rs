@@ -64,7 +64,8 @@ impl RegionService {
         let mut offers = ride.booking.offers.iter().map(|(offer, _)| offer);
         let offer = offers.find(|offer| offer.id == ride.trip.offer).cloned();
         let Some(offer) = offer else { return Fate::Unreadable };
-        let readmit = Command::Readmit { driver, offer: Box::new(offer), trip };
+        let readmit =
+            Command::Readmit { driver, offer: Box::new(offer), trip, after: ride.trip.after };
         let restore = Command::Restore { copy: ride, region: self.region };
         for command in [readmit, restore] {
             let command = Box::new(Command::Rehearse { command: Box::new(command) });

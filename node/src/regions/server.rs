@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use proto::TripId;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, KEYS_MAX};
-use proto::record::{CityId, Commitment};
+use proto::record::{CityId, Driver};
 use proto::rpc::{BackUp, ExchangeCopies, GetDriver, GetTrip, RegionRequest, Rpc};
 use std::sync::Arc;
 
@@ -106,14 +106,12 @@ impl RegionServer {
         let Some(Err(elsewhere)) = city.map(|city| self.service.store.serves_city(city)) else {
             return Ok(None);
         };
-        let (is_bound, own) = match driver.and_then(|driver| driver.current) {
-            Some(Commitment::Accepted { trip, .. }) => (true, trip),
-            Some(Commitment::Offered { .. }) | None => (false, None),
-        };
+        let is_bound = driver.as_ref().is_some_and(|driver| driver.accepted().next().is_some());
+        let own: Vec<_> = driver.iter().flat_map(Driver::trips).collect();
         let sent = std::mem::take(&mut request.keys);
         let has_keys = !sent.is_empty();
         for key in sent.into_iter().take(KEYS_MAX) {
-            if own == Some(key.trip) || self.may_know(key.trip, context).await {
+            if own.contains(&key.trip) || self.may_know(key.trip, context).await {
                 request.keys.push(key);
             }
         }

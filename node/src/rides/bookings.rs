@@ -8,13 +8,13 @@ use crate::http::response::{Reply, show};
 use crate::http::stale::{self, Freshness};
 use crate::payments::charges;
 use crate::people::eligibility;
-use crate::pricing::quotes::{self, new_quote, open_city};
-use crate::pricing::seal::agreed;
-use crate::rides::bookings::quotes::price;
+use crate::pricing::quotes::{self, Surveyed, new_quote, price};
+use crate::pricing::seal::{Way, agreed};
 use crate::rides::fares;
 use crate::rides::privacy::{self, Shown};
 use crate::rides::validate::{self, ValidBooking};
 use crate::rides::views::{self, BookingOrOffer};
+use actors::pricing::fare;
 use actors::seeded_bugs::SeededBug;
 use api::{Booking, BookingCancellation, NewBooking, NewOffer};
 use axum::extract::{FromRequestParts, State};
@@ -22,12 +22,14 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use proto::code::Refusal;
 use proto::record::command::{Idempotency, TripStep};
-use proto::record::rides::booking::{Need, Terms};
+use proto::record::people::party::{PINS, Pin};
+use proto::record::pricing::fare::Quote;
+use proto::record::rides::booking::{Need, Schedule, Terms};
 use proto::record::{self, Key};
 use proto::rpc::{
     CancelBooking, CreateBooking, GetBooking, GetDriver, OfferTo, OperatorStep, RiderStep,
 };
-use proto::{BookingId, Code, RiderId};
+use proto::{BookingId, Code, RiderId, WallMs};
 use std::slice;
 
 /// A booking request that load shedding lets in. A refusal comes before the body is parsed.
@@ -49,6 +51,10 @@ impl FromRequestParts<App> for Admitted {
 /// Without a valid quote, the response is `PRICE_CHANGED` while prices have surge, or if they have
 /// changed since the quote. It has a new `quote`. Show its price, and book with it under a new
 /// `Idempotency-Key`.
+///
+/// A booking with `pickup_at` is `SCHEDULED` until its search begins, ten minutes before by default. It has
+/// the tariff of that hour and no surge. A rider can have ten of them and fifty deliveries beside their current
+/// ride.
 #[utoipa::path(
     post,
     path = "/v1/bookings",
@@ -64,12 +70,11 @@ pub(crate) async fn create(
 ) -> Reply {
     let rider = call.rider()?;
     let idempotency = call.idempotency(&sent);
-    let mut valid = validate::valid(sent.value)?;
+    let mut valid = validate::valid(sent.value, || code(&app))?;
     app.documents.ready()?;
     let tier = quotes::tier(&app, &call, Some(rider)).await?;
     let agreed = terms(&app, rider, tier, &mut valid).await;
     let details = valid.details;
-    let way = (details.pickup.point, details.destination.point);
     // The partition stores the code of a refusal, so that a repeated request gets its first
     // response. It does not store `RETRY`, because the city can open again, or come back to this
     // region.
@@ -77,11 +82,12 @@ pub(crate) async fn create(
         |problem: &Problem| matches!(problem.refusal.code, Code::WrongRegion | Code::CityClosed);
     let terms = agreed
         .as_ref()
-        .cloned()
+        .map(|(terms, _)| terms.clone())
         .map_err(|problem| if is_temporary(problem) { Code::Retry } else { problem.refusal.code });
     let request = CreateBooking { rider, details, terms, idempotency };
     let served = app.router.book(request, call.context()).await;
-    show(StatusCode::CREATED, served, views::booking).map_err(|problem| match agreed {
+    let view = |booking| views::zoned(&app, views::booking(booking));
+    show(StatusCode::CREATED, served, view).map_err(|problem| match agreed {
         // The partition has no earlier response, and maybe does not even know the rider.
         Err(own)
             if is_temporary(&own)
@@ -93,12 +99,17 @@ pub(crate) async fn create(
             Problem { served: problem.served, ..own }
         }
         // A repeated request gets its first response, although surge has ended since.
-        Ok(terms) if problem.refusal.code == Code::PriceChanged => {
-            let quote = Some(quotes::new_quote(&app, rider, &terms, way));
+        Ok((terms, way)) if problem.refusal.code == Code::PriceChanged => {
+            let quote = Some(quotes::new_quote(&app, rider, &terms, &way));
             Problem { quote, ..problem }
         }
         Ok(_) | Err(_) => problem,
     })
+}
+
+/// Returns random digits for a delivery.
+fn code(app: &App) -> Pin {
+    Pin(u16::try_from(app.rng.random() % u64::from(PINS)).unwrap_or_default())
 }
 
 /// Returns a booking.
@@ -139,13 +150,14 @@ pub(crate) async fn booking(
         // Only the driver's leader has the time left.
         let request = GetDriver { driver: offer.driver };
         let driver = app.router.served(request, call.context()).await.result.ok();
-        let held = driver.as_ref().and_then(|driver| driver.commitment(offer.id));
-        offer.ttl_ms = held.map_or(offer.ttl_ms, |held| held.offer().ttl_ms);
+        let held = driver.as_ref().and_then(|driver| driver.job(offer.id));
+        offer.ttl_ms = held.map_or(offer.ttl_ms, |held| held.offer.ttl_ms);
     }
     stale::tell(served, old, |shown| match shown {
-        Shown::Booking(booking) => {
-            BookingOrOffer::Booking(Box::new(views::booking_for(call.acts_as(), *booking)))
-        }
+        Shown::Booking(booking) => BookingOrOffer::Booking(Box::new(views::zoned(
+            &app,
+            views::booking_for(call.acts_as(), *booking),
+        ))),
         Shown::Offer(made) => {
             let (offer, booking) = &*made;
             let mut offer = views::offer(offer);
@@ -181,12 +193,7 @@ pub(crate) async fn cancel(
     Id(booking): Id<BookingId>,
     sent: JsonBody<BookingCancellation>,
 ) -> Reply {
-    let rider = match call.rider() {
-        Ok(rider) => Some(rider),
-        Err(_) if call.driver().is_err() && call.identity().operates().is_ok() => None,
-        // Other callers get the error that the rider is missing.
-        Err(missing) => return Err(missing),
-    };
+    let rider = call.rider_or_staff()?;
     let idempotency = call.idempotency(&sent);
     let reason = validate::own_reason(sent.value.reason)?;
     let context = call.context().within_ms(CANCEL_WITHIN_MS);
@@ -260,43 +267,52 @@ pub(crate) async fn offer(
     show(StatusCode::CREATED, app.router.served(request, context).await, view)
 }
 
-/// Returns the terms of a new booking, or why it is refused. If the price has changed, the problem
+/// Returns the terms of a new booking and its way, or why it is refused. If the price has changed, the problem
 /// has a new quote. A booking request that names no payment method gets the usual one.
-pub(crate) async fn terms(
+async fn terms(
     app: &App,
     rider: RiderId,
     tier: u8,
     valid: &mut ValidBooking,
-) -> Result<Terms, Problem> {
-    let from = valid.details.pickup.point;
-    let to = valid.details.destination.point;
+) -> Result<(Terms, Way), Problem> {
+    let details = &mut valid.details;
+    let stops = details.stops.iter().map(|stop| stop.point).collect();
+    let way = Way { stops, ..Way::direct(details.pickup.point, details.destination.point) };
     let book = app.documents.current().policy.load_full();
-    let drive = app.eta.drive(&book, from, to);
-    let city = open_city(app, &book, (from, to), drive)?;
+    let Surveyed { need, way, drive } =
+        quotes::survey(app, &book, valid.need, way, valid.pickup_at.as_deref())?;
     let now = app.clock.wall();
-    let need = Need { city, ..valid.need };
-    let policy = book.for_subject(&book.subject(&need, from, tier, now));
+    let policy = quotes::policy_of(&book, &need, &way, tier, now);
     let need = Need { also: policy.also_vehicles, ..need };
-    let (payment_method, payment) =
-        policy.payment(&valid.details.payment_method).ok_or_else(|| {
-            let allowed = policy.payment_methods.join(", ");
-            Problem::bad("payment_method", format!("this ride can be paid with {allowed}"))
-        })?;
-    valid.details.payment_method = payment_method;
-    let current = Terms { tier, payment, ..price(app, &book, &policy, need, (from, drive)).await };
+    let (payment_method, payment) = policy.payment(&details.payment_method).ok_or_else(|| {
+        let allowed = policy.payment_methods.join(", ");
+        Problem::bad("payment_method", format!("this ride can be paid with {allowed}"))
+    })?;
+    details.payment_method = payment_method;
+    let schedule = way.pickup_at.map(|pickup_at| Schedule {
+        pickup_at,
+        due_at: Some(WallMs(pickup_at.0.saturating_sub(policy.schedule_lead_ms.into()))),
+        grace_ms: payment.grace_ms,
+    });
+    let current =
+        Terms { tier, payment, schedule, ..price(app, &book, &policy, need, (&way, drive)).await };
     if app.seeded_bugs.has(SeededBug::QuoteIgnored) {
-        return Ok(current);
+        return Ok((current, way));
     }
     let held = valid.quote.as_deref().and_then(|text| app.quotes.open(text));
-    let is_valid = held.as_ref().is_some_and(|held| held.covers(rider, &need, from, to, now));
-    match agreed(held.as_ref(), is_valid, &current.quote) {
+    let kept = held.as_ref().filter(|held| held.covers(rider, &need, &way, now));
+    let agreed = match &held {
+        Some(held) if !held.is_for(&need, &way) => Err(Code::PriceChanged),
+        held => agreed(held.as_ref(), kept.is_some(), &current.quote),
+    };
+    match agreed {
         Ok((tariff, surge_bp)) => {
-            let quote =
-                actors::pricing::fare::quote(tariff, surge_bp, drive.road_m, drive.seconds());
-            Ok(Terms { quote, ..current })
+            let discount_bp = kept.map_or(current.quote.discount_bp, |kept| kept.discount_bp);
+            let quote = fare::priced(Quote { tariff, surge_bp, discount_bp, ..current.quote });
+            Ok((Terms { quote, ..current }, way))
         }
         Err(code) => {
-            let quote = Some(new_quote(app, rider, &current, (from, to)));
+            let quote = Some(new_quote(app, rider, &current, &way));
             Err(Problem { quote, ..Refusal::from(code).into() })
         }
     }

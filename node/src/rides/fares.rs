@@ -12,13 +12,12 @@ use std::collections::BTreeMap;
 
 /// How long an offer waits for another node, in milliseconds: half of the time that a push to a
 /// driver's phone has.
-const OFFER_WAITS_MS: u32 = 250;
+pub(crate) const OFFER_WAITS_MS: u32 = 250;
 
 /// Adds to an offer what its driver decides by: money, length and addresses of the ride.
 pub(crate) fn set_ride(offer: &mut Offer, booking: &Booking) {
-    let Quote { tariff, surge_bp, distance_m, duration_s, total_minor } = booking.quote;
-    let (distance_mm, moving_ms) = (u64::from(distance_m) * 1_000, u64::from(duration_s) * 1_000);
-    let fare = actors::pricing::fare::fare(&tariff, surge_bp, distance_mm, moving_ms, 0);
+    let Quote { tariff, distance_m, duration_s, total_minor, .. } = booking.quote;
+    let fare = actors::pricing::fare::quoted(&booking.quote);
     offer.estimated_fare_minor = Some(total_minor);
     offer.estimated_driver_minor = Some(fare.subtotal_minor - fare.platform_minor);
     offer.currency = Some(tariff.currency.to_string());
@@ -27,6 +26,8 @@ pub(crate) fn set_ride(offer: &mut Offer, booking: &Booking) {
     offer.payment_method = Some(booking.payment_method.clone());
     offer.pickup_address = address(&booking.pickup);
     offer.destination_address = address(&booking.destination);
+    offer.stops = booking.stops.iter().map(|stop| stop.point.into()).collect();
+    offer.pickup_at_ms = booking.pickup_at().map(|at| at.0);
 }
 
 fn address(place: &Place) -> Option<String> {
@@ -37,7 +38,7 @@ fn address(place: &Place) -> Option<String> {
 /// read in time.
 pub(crate) async fn add_ride(app: &App, context: Context, offer: &mut Offer) {
     let id = offer.booking_id;
-    // These fields never change, so an old copy of the booking has the right ones.
+    // These fields change only during a trip, so an old copy of the booking has the right ones.
     let mut booking = stale::at_hand::<Booking>(app, Key::Booking(id));
     if booking.is_none() {
         let context = context.within_ms(OFFER_WAITS_MS);

@@ -13,7 +13,7 @@ use crate::payments::charges;
 use crate::people::eligibility;
 use crate::rides::fares;
 use crate::rides::privacy::{self, Reader};
-use crate::rides::views::{booking_for, past_trip};
+use crate::rides::views::{booking_for, past_trip, zoned};
 use api::{BookingsPage, TripsPage};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -54,7 +54,7 @@ pub(crate) async fn bookings(
     }
     let view = |booking: Booking| {
         let total_minor = booking.trip.and_then(|trip| totals.get(&trip).copied());
-        api::Booking { total_minor, ..booking_for(call.acts_as(), booking) }
+        api::Booking { total_minor, ..zoned(&app, booking_for(call.acts_as(), booking)) }
     };
     show(StatusCode::OK, served, |found: Vec<Booking>| {
         // A page that is not full is the last one.

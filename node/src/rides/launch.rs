@@ -10,6 +10,7 @@ use crate::http::problem::{Problem, title};
 use crate::http::response::Reply;
 use crate::input::place;
 use crate::pricing::quotes::{Here, cars_near, is_open, priced, tier_of};
+use crate::pricing::seal::Way;
 use crate::rides::views;
 use crate::{App, people};
 use actors::geo::{Drive, distance_m};
@@ -205,7 +206,8 @@ async fn ride(app: &App, book: &Rulebook, need: Need, here: Point, tier: u8) -> 
     let need = Need { also: policy.also_vehicles, ..need };
     // The price of no distance is the lowest price.
     let nowhere = Drive { ms: 0, road_m: 0 };
-    let (Terms { quote, .. }, pickup_s) = priced(app, book, &policy, need, (here, nowhere)).await;
+    let (Terms { quote, .. }, pickup_s) =
+        priced(app, book, &policy, need, (&Way::direct(here, here), nowhere)).await;
     RideType {
         vehicle_type: need.kind,
         seats: policy.seats,

@@ -3,10 +3,12 @@
 pub(crate) mod bookings;
 pub(crate) mod fares;
 pub(crate) mod history;
+pub(crate) mod itinerary;
 pub(crate) mod launch;
 pub(crate) mod privacy;
 pub mod sockets;
 pub(crate) mod states;
+pub(crate) mod stops;
 pub(crate) mod streaming;
 pub mod streams;
 pub(crate) mod trip_details;
@@ -43,6 +45,10 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(trips::pause))
         .routes(routes!(trips::resume))
         .routes(routes!(trips::end))
+        .routes(routes!(trips::no_show))
+        .routes(routes!(trips::undeliverable))
+        .routes(routes!(stops::reroute))
+        .routes(routes!(itinerary::itinerary))
         .routes(routes!(trips::report_cash))
         .routes(routes!(trips::cancel));
     Routes { served, ..Routes::default() }

@@ -5,6 +5,7 @@
 use crate::auth::Identity;
 use crate::http::extractors::RequestContext;
 use proto::code::{Code, Refusal};
+use proto::record::rides::delivery::Delivery;
 use proto::record::rides::trip::PastTrip;
 use proto::record::{Booking, Offer, OfferState, Place, Trip};
 use proto::{DriverId, Point, RiderId, WallMs};
@@ -67,9 +68,11 @@ pub(crate) fn trip(reader: Reader, mut trip: Trip, now: WallMs) -> Trip {
     match reader {
         Reader::Office => {}
         Reader::Rider => trip.driver_card.phone = None,
-        Reader::Driver if !is_past(ended_at, now) => trip.rider_card.phone = None,
+        Reader::Driver if !is_past(ended_at, now) => hide_phones(&mut trip),
         Reader::Driver => {
-            trip.rider_card.phone = None;
+            hide_phones(&mut trip);
+            trip.handover.iter_mut().for_each(|handover| hide_recipient(&mut handover.delivery));
+            trip.route.stops.iter_mut().for_each(|(place, _)| *place = rough_place(place));
             trip.pickup = rough_place(&trip.pickup);
             trip.destination = rough_place(&trip.destination);
             if let Some(ending) = &mut trip.ending {
@@ -99,10 +102,13 @@ pub(crate) enum Shown {
     Offer(Box<(Offer, Booking)>),
 }
 
-/// Returns the assigned driver, or the one who accepted the booking as their next ride.
+/// Returns the assigned driver.
 pub(crate) fn driver_of(booking: &Booking) -> Option<DriverId> {
-    let comes = |state: &OfferState| matches!(state, OfferState::Accepted | OfferState::Promised);
-    booking.offers.iter().find(|(_, state)| comes(state)).map(|(offer, _)| offer.driver)
+    booking
+        .offers
+        .iter()
+        .find(|(_, state)| *state == OfferState::Accepted)
+        .map(|(offer, _)| offer.driver)
 }
 
 /// Returns the part of a booking that the caller may see. A driver who only got an offer sees that
@@ -129,8 +135,21 @@ pub(crate) fn booking(
     {
         booking.pickup = rough_place(&booking.pickup);
         booking.destination = rough_place(&booking.destination);
+        booking.stops = booking.stops.iter().map(rough_place).collect();
+        booking.delivery.iter_mut().for_each(|delivery| hide_recipient(delivery));
     }
     Ok(Shown::Booking(Box::new(booking)))
+}
+
+fn hide_phones(trip: &mut Trip) {
+    trip.rider_card.phone = None;
+    trip.handover.iter_mut().for_each(|handover| handover.delivery.phone = None);
+}
+
+/// Senders write door codes into the note.
+fn hide_recipient(delivery: &mut Delivery) {
+    delivery.name.clear();
+    delivery.note.clear();
 }
 
 fn rough_place(place: &Place) -> Place {

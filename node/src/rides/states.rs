@@ -11,11 +11,10 @@ use utoipa::Modify;
 /// The states of bookings and offers, as text. They have no table, because dispatch makes most of
 /// their changes.
 const OTHERS: &str = "\n\n**States of a booking:**\n\n\
+    * `SCHEDULED`: it is for later, and its search has not begun.\n\
     * `PENDING`: dispatch is searching for a driver.\n\
-    * `PROMISED`: a driver has accepted it as their next ride. `driver_id` names the driver, who \
-    still has another rider aboard. It becomes `ASSIGNED` when that ride ends, or `PENDING` again \
-    if the driver does not come in time. The policy must allow next rides.\n\
-    * `ASSIGNED`: it has a driver and a trip.\n\
+    * `ASSIGNED`: it has a driver and a trip. The driver may have other trips too: see `share` \
+    and `next_ride` of the trip.\n\
     * `COMPLETED`: the trip is completed.\n\
     * `PAID`: the rider has paid.\n\
     * `REQUEST_EXPIRED`: no driver was found in time.\n\
@@ -30,11 +29,8 @@ const OTHERS: &str = "\n\n**States of a booking:**\n\n\
     * `DECLINED`: the driver declined it, or was no longer available.\n\
     * `EXPIRED`: the driver did not answer in time.\n\
     * `CANCELLED`: the booking was assigned to another driver or cancelled first.\n\
-    * `REASSIGNED`: it was accepted, and then the booking changed to a better driver.\n\
-    * `PROMISED`: the driver accepted it as their next ride. It becomes `ACCEPTED` when the \
-    current ride ends, or `LAPSED`.\n\
-    * `LAPSED`: it was accepted as a next ride, which did not take place.\n\n\
-    Only `PENDING`, `PROMISED` and `ACCEPTED` can change later.\n\n\
+    * `REASSIGNED`: it was accepted, and then the booking changed to a better driver.\n\n\
+    Only `PENDING` and `ACCEPTED` can change later.\n\n\
     **States of a trip.** Each cell shows the new state after a step, or the code with which the \
     step is refused:\n\n";
 
@@ -64,9 +60,12 @@ fn trips() -> String {
         ("resume", TripStep::Resume),
         ("end", TripStep::End(Ending::default())),
         ("cancel", TripStep::Cancel { reason: String::new() }),
+        ("no-show", TripStep::NoShow),
+        ("undeliverable", TripStep::Undeliverable),
     ];
     let names: Vec<&str> = steps.iter().map(|(name, _)| *name).collect();
-    let mut table = format!("| from \\ step | {} |\n|{}\n", names.join(" | "), "---|".repeat(7));
+    let mut table =
+        format!("| from \\ step | {} |\n|{}\n", names.join(" | "), "---|".repeat(steps.len() + 1));
     for state in TripState::ALL {
         let cell = |(_, step): &(&str, TripStep)| match trip::next(state, step) {
             Ok(to) => format!("**{}**", word(to)),

@@ -10,9 +10,10 @@ use crate::http::stale::{self, Freshness};
 use crate::payments::charges;
 use crate::people::eligibility;
 use crate::regions::redirect;
+use crate::rides::itinerary::{self, Workload};
 use crate::rides::privacy::{self, Reader};
 use crate::rides::validate::{Recorded, recorded};
-use crate::rides::views::{self, trip_at, trip_for, trip_paid, trip_status};
+use crate::rides::views::{self, Approach, trip_at, trip_for, trip_paid, trip_status};
 use crate::router::Served;
 use actors::payments::payment::awaits_cash;
 use actors::pricing::{fare, meter};
@@ -20,10 +21,9 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use proto::code::Refusal;
 use proto::record::people::party::Party;
-use proto::record::rides::driver::Commitment;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::{BookingState, Key, Offer, OfferState, Trip};
-use proto::rpc::{AddTrail, GetBooking, GetDriver, GetRider, GetTrip, LastPosition, ReadTrail};
+use proto::rpc::{AddTrail, GetBooking, GetDriver, GetRider, GetTrip, ReadTrail};
 use proto::{Code, DriverId, OfferId, TripId, WallMs};
 
 macro_rules! locate {
@@ -168,7 +168,7 @@ pub(crate) async fn trip(
     if served.result.as_ref().is_ok_and(|trip| trip.state.is_over()) {
         eligibility::not_banned(&app, &call).await?;
     }
-    let at = on_its_way(&app, &served).await;
+    let at = on_its_way(&app, &call, &served).await;
     let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
     let view = |trip| {
         let trip = trip_for(call.only_rider(), seen(&app, &call, trip));
@@ -183,18 +183,17 @@ fn seen(app: &App, call: &RequestContext, trip: Trip) -> Trip {
     privacy::trip(reader, trip, app.clock.wall())
 }
 
-/// Returns the driver's last position, and the estimated driving time from there to the pickup or
-/// the destination, in seconds. `None` if the trip has ended, or without a recent position.
-async fn on_its_way(app: &App, served: &Served<Trip>) -> Option<(LastPosition, u32)> {
-    let trip = served.result.as_ref().ok()?;
-    let to = trip.heading()?;
-    let fix = app.streams.fix(trip.driver).await?;
-    Some((fix, app.streams.eta_s(fix.point, to)))
+async fn on_its_way(app: &App, call: &RequestContext, served: &Served<Trip>) -> Approach {
+    match &served.result {
+        Ok(trip) => itinerary::approach(app, call.context(), trip).await,
+        Err(_) => Approach::default(),
+    }
 }
 
 /// Returns the trip that a rider or driver is on.
 ///
-/// A driver is on it until they have reported the cash.
+/// A driver is on it until they have reported the cash. Of several trips, it is that of the first stop in
+/// their itinerary. A delivery is not the active trip of its sender.
 #[utoipa::path(
     get,
     path = "/v1/trips/active",
@@ -215,7 +214,7 @@ pub(crate) async fn active(State(app): State<App>, call: RequestContext) -> Repl
     let served = app.router.served(GetTrip { trip }, call.context()).await;
     let is_active = |trip: &Trip| !trip.state.is_over() || awaits_cash(trip);
     let served = served.and_then(|trip| needed(Some(trip).filter(is_active)));
-    let at = on_its_way(&app, &served).await;
+    let at = on_its_way(&app, &call, &served).await;
     // A trip whose cash nobody reports stays the driver's active one for ever.
     let view = |trip| trip_at(at, trip_for(call.only_rider(), seen(&app, &call, trip)));
     show(StatusCode::OK, served, view)
@@ -224,12 +223,12 @@ pub(crate) async fn active(State(app): State<App>, call: RequestContext) -> Repl
 /// Returns the trip of the offer that a driver has accepted. Their record names the trip a moment
 /// later than the booking does.
 async fn accepted(app: &App, call: &RequestContext, driver: DriverId) -> Result<TripId, Problem> {
-    let driver = app.router.served(GetDriver { driver }, call.context()).await;
-    let accepted = driver.and_then(|driver| match driver.current {
-        Some(Commitment::Accepted { offer, trip, .. }) => Ok((offer, trip)),
-        Some(Commitment::Offered { .. }) | None => Err(Code::NoActiveTrip.into()),
-    });
-    let (Offer { id, booking, .. }, trip) = accepted.value()?;
+    let driver = app.router.served(GetDriver { driver }, call.context()).await.value()?;
+    if driver.accepted().count() > 1 {
+        return Ok(needed(Workload::of(app, call.context(), driver).await?.first())?);
+    }
+    let job = needed(driver.accepted().next())?;
+    let (Offer { id, booking, .. }, trip) = (job.offer.clone(), job.trip());
     if let Some(trip) = trip {
         return Ok(trip);
     }
@@ -253,7 +252,7 @@ fn decided(
     {
         return Ok(*trip);
     }
-    let is_open = matches!(made, Some(OfferState::Pending | OfferState::Promised));
+    let is_open = made == Some(OfferState::Pending);
     Err(match is_open {
         true => Refusal::new(Code::Retry, "the booking has not confirmed the driver yet"),
         false => Code::NoActiveTrip.into(),

@@ -2,19 +2,24 @@
 
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, show, show_as};
-use crate::rides::{fares, validate, views};
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::rides::{fares, itinerary, validate, views};
+use crate::router::Served;
 use crate::{App, people};
+use actors::pricing::fare;
+use actors::rides::trip::waiting;
 use api::{
-    Acceptance, Driver, Empty, NextRide, Offers, Trip, TripCancellation, TripCash, TripEnd,
+    Acceptance, Driver, Empty, Offers, Trip, TripCancellation, TripCash, TripEnd, TripPause,
     TripStart,
 };
 use axum::extract::State;
 use axum::http::StatusCode;
-use proto::record::Initiator;
 use proto::record::command::{Idempotency, TripStep};
-use proto::rpc::{Accept, Decline, DriverStep, GetDriver, OperatorStep, RiderStep};
-use proto::{DriverId, OfferId, TripId};
+use proto::record::rides::trip::TRIES_MAX;
+use proto::record::{self, Initiator};
+use proto::rpc::{Accept, Decline, DriverStep, GetDriver, GetTrip, OperatorStep, RiderStep};
+use proto::{Code, DriverId, OfferId, TripId};
 
 /// Timeout of an accept, in milliseconds: three commits in two partitions. With this much time, an
 /// overloaded node can respond to the first request, and does not get all the work again with a
@@ -23,21 +28,17 @@ const ACCEPT_WITHIN_MS: u32 = 2_000;
 
 /// Accepts an offer.
 ///
-/// The reply comes when the booking has decided. It is the trip, or an error with the reason. An
-/// offer for the next ride returns 202 and no trip yet. That trip begins when the driver's current
-/// ride ends. It does not begin if the booking is cancelled or does not wait that long. The
-/// driver's stream reports this.
+/// The reply comes when the booking has decided. It is the trip, or an error with the reason.
+///
+/// A driver who has trips may get an offer too: for a next ride, a further shared ride or a further delivery. Its
+/// stops become part of their itinerary.
 #[utoipa::path(
     post,
     path = "/v1/trips/accept",
     tag = "offers",
     params(openapi::ByDriver, openapi::Keyed),
     request_body = Acceptance,
-    responses(
-        (status = 201, description = "The trip", body = Trip),
-        (status = 202, description = "The next ride", body = NextRide),
-        openapi::Accept,
-    ),
+    responses((status = 201, description = "The trip", body = Trip), openapi::Accept),
 )]
 pub(crate) async fn accept(
     State(app): State<App>,
@@ -49,10 +50,12 @@ pub(crate) async fn accept(
     let offer = sent.value.offer_id;
     let context = call.context().within_ms(ACCEPT_WITHIN_MS);
     let request = Accept { driver, offer, idempotency };
-    show_as(app.router.served(request, context).await, views::accepted)
+    let served = app.router.served(request, context).await;
+    let itinerary = itinerary::after_step(&app, context, served.result.as_ref().ok()).await;
+    show(StatusCode::CREATED, served, |trip| Trip { itinerary, ..views::trip(trip) })
 }
 
-/// Declines an offer, or gives up an accepted next ride.
+/// Declines an offer.
 #[utoipa::path(
     post,
     path = "/v1/offers/{id}/decline",
@@ -74,8 +77,8 @@ pub(crate) async fn decline(
 }
 
 macro_rules! driver_steps {
-    ($(#[doc = $doc:literal] $name:ident $path:literal $codes:ident => $step:expr;)*) => {
-        $(#[doc = $doc]
+    ($($(#[doc = $doc:literal])* $name:ident $path:literal $codes:ident => $take:ident($step:expr);)*) => {
+        $($(#[doc = $doc])*
         #[utoipa::path(
             post,
             path = $path,
@@ -91,18 +94,54 @@ macro_rules! driver_steps {
             sent: JsonBody<Empty>,
         ) -> Reply {
             let idempotency = call.idempotency(&sent);
-            driver_step(&app, &call, trip, $step, idempotency).await
+            $take(&app, &call, trip, $step, idempotency).await
         })*
     };
 }
 
 driver_steps! {
     /// Records that the driver has arrived at the pickup.
-    arrive "/v1/trips/{id}/arrive" Arrive => TripStep::Arrive;
-    /// Pauses a trip, for example for a stop on the way.
-    pause "/v1/trips/{id}/pause" Pause => TripStep::Pause;
+    arrive "/v1/trips/{id}/arrive" Arrive => driver_step(TripStep::Arrive);
     /// Continues a paused trip.
-    resume "/v1/trips/{id}/resume" Resume => TripStep::Resume;
+    resume "/v1/trips/{id}/resume" Resume => driver_step(TripStep::Resume);
+    /// Gives up waiting for the rider, which cancels the trip.
+    ///
+    /// The car must have stayed within 500 m of the pickup from `arrive` until the trip's
+    /// `wait_until_ms`: five minutes by default, and two for a shared ride. No other car is sent.
+    /// The rider pays the cancellation fee and gets a strike. The driver's earnings are held until
+    /// staff release them, so that a rider can object.
+    ///
+    /// `WAIT_LONGER` has the time left as `retry_after_ms`. Try again with a new
+    /// `Idempotency-Key`. An operator need not wait, and sends no `X-Driver-ID`.
+    no_show "/v1/trips/{id}/no-show" NoShow => either_step(TripStep::NoShow);
+    /// Gives up waiting for the recipient of a delivery, so that the goods go back.
+    ///
+    /// Send `pause` on arrival at the destination, and wait there as for a no-show. The pickup
+    /// then becomes the last stop of the itinerary. `end` needs no proof there, and the sender
+    /// pays the quote twice.
+    undeliverable "/v1/trips/{id}/undeliverable" Undeliverable => either_step(TripStep::Undeliverable);
+}
+
+/// Pauses a trip.
+///
+/// With `stop`, the driver has arrived at that stop on the way. The car's last position must be within 500 m of it.
+#[utoipa::path(
+    post,
+    path = "/v1/trips/{id}/pause",
+    tag = "trips",
+    params(("id" = TripId, Path), openapi::ByDriver, openapi::Keyed),
+    request_body = TripPause,
+    responses((status = 200, description = "The trip", body = Trip), openapi::Pause),
+)]
+pub(crate) async fn pause(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(trip): Id<TripId>,
+    sent: JsonBody<TripPause>,
+) -> Reply {
+    let TripPause { stop, stops_version: version } = sent.value;
+    let step = stop.map_or(TripStep::Pause, |stop| TripStep::Reach { stop, version });
+    driver_step(&app, &call, trip, step, call.idempotency(&sent)).await
 }
 
 /// Starts a trip, with the rider aboard.
@@ -132,6 +171,9 @@ pub(crate) async fn start(
 ///
 /// The rider cannot book before that. If the driver's phone is dead, a dispatcher or an operator
 /// can end the trip, with `X-Driver-ID`.
+///
+/// A delivery needs its proof: `otp` or `reference`. After five wrong codes, or without the proof, only an operator
+/// can end it, without `X-Driver-ID`. The last transition then has the reason `WITHOUT_PROOF`.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/end",
@@ -147,8 +189,8 @@ pub(crate) async fn end(
     sent: JsonBody<TripEnd>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    let step = TripStep::End(validate::ending(sent.value)?);
-    driver_step(&app, &call, trip, step, idempotency).await
+    let step = validate::end(sent.value)?;
+    either_step(&app, &call, trip, step, idempotency).await
 }
 
 /// Reports whether the rider has paid in cash.
@@ -243,7 +285,7 @@ async fn operator_step(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     let request = OperatorStep { trip, step, idempotency };
-    show(StatusCode::OK, app.router.served(request, call.context()).await, views::trip)
+    respond(app, call, trip, app.router.served(request, call.context()).await, None).await
 }
 
 async fn driver_step(
@@ -254,7 +296,62 @@ async fn driver_step(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     let request = DriverStep { trip, driver: call.driver()?, step, idempotency };
-    show(StatusCode::OK, app.router.served(request, call.context()).await, views::trip)
+    let served = app.router.served(request, call.context()).await;
+    let itinerary = itinerary::after_step(app, call.context(), served.result.as_ref().ok()).await;
+    respond(app, call, trip, served, itinerary).await
+}
+
+/// Returns the response to a step.
+pub(super) async fn respond(
+    app: &App,
+    call: &RequestContext,
+    trip: TripId,
+    served: Served<record::Trip>,
+    itinerary: Option<api::Itinerary>,
+) -> Reply {
+    match show(StatusCode::OK, served, |trip| Trip { itinerary, ..views::trip(trip) }) {
+        Err(problem) => Err(Box::pin(explained(app, call, trip, problem)).await),
+        shown => shown,
+    }
+}
+
+/// Adds to the refusal of a step what the caller needs to go on. The log stores only its code.
+async fn explained(
+    app: &App,
+    call: &RequestContext,
+    trip: TripId,
+    mut problem: Problem,
+) -> Problem {
+    let read = async || app.router.served(GetTrip { trip }, call.context()).await.result.ok();
+    let refusal = &mut problem.refusal;
+    if refusal.code == Code::StopsChanged {
+        problem.route = read().await.map(|trip| Box::new(views::route(&trip)));
+    } else if *refusal == Code::BadRequest.into() {
+        "this delivery needs its proof: otp for CODE, or reference for REFERENCE"
+            .clone_into(&mut refusal.detail);
+    } else if refusal.code == Code::NotAtPlace {
+        "the car's last position must be within 500 m of the place, and under a minute old"
+            .clone_into(&mut refusal.detail);
+    } else if refusal.code == Code::InvalidOtp
+        && let Some(trip) = read().await
+        && let Some(goods) = trip.handover.as_ref().filter(|_| fare::started_at(&trip).is_some())
+    {
+        refusal.detail = format!(
+            "the recipient has another code; {} tries are left",
+            TRIES_MAX.saturating_sub(goods.wrong)
+        );
+    } else if refusal.code == Code::WaitLonger
+        && let Some(trip) = read().await
+    {
+        let left_ms = waiting::ends_at(&trip).map(|at| at.since(app.clock.wall()));
+        refusal.retry_after_ms = left_ms.filter(|ms| *ms > 0).and_then(|ms| u32::try_from(ms).ok());
+        refusal.detail = match left_ms {
+            None => "the wait begins with arrive".to_owned(),
+            Some(0) => "the wait began again when the car was away or sent no position".to_owned(),
+            Some(ms) => format!("wait {} s more", ms.div_ceil(1_000)),
+        };
+    }
+    problem
 }
 
 /// Lists the offers that a driver can answer now.
@@ -272,10 +369,14 @@ pub(crate) async fn offers(
 ) -> Reply {
     call.acts_as().owns_driver(driver)?;
     let served = app.router.served(GetDriver { driver }, call.context()).await;
+    let has_trips = served.result.as_ref().is_ok_and(|driver| driver.trips().next().is_some());
     let mut served = served.and_then(|driver| Ok(views::offers(&driver)));
     if let Ok(Offers { offers }) = &mut served.result {
         for offer in offers {
             fares::add_ride(&app, call.context(), offer).await;
+            if has_trips {
+                itinerary::add_to_offer(&app, call.context(), offer).await;
+            }
         }
     }
     show(StatusCode::OK, served, |offers| offers)

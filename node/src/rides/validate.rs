@@ -1,18 +1,20 @@
 //! Validates requests about bookings and trips, and converts them to records.
 
 use crate::http::problem::Problem;
-use crate::input::place::{Checked, Spot, place};
+use crate::input::place::{Checked, Spot, place, stops};
 use crate::input::position::{self, MILLISECONDS_FROM};
-use crate::input::ride::need;
+use crate::input::ride::{self, Extras};
 use crate::input::text::{self, reason};
 use crate::people::views::initiator;
 use actors::rides::trip::OWN_REASONS;
 use api::{LatLng, RecordedPosition, TrailUpload, TripCancellation, TripEnd, TripStart};
 use proto::code::Refusal;
+use proto::record::command::TripStep;
 use proto::record::payments::METHODS;
 use proto::record::people::party::Pin;
 use proto::record::positions::cell::Ping;
 use proto::record::rides::booking::{BookingDetails, Need};
+use proto::record::rides::delivery::{Delivery, Proof, ProofRule};
 use proto::record::rides::trail::{PIECE_MAX, TrailPoint};
 use proto::record::rides::trip::Ending;
 use proto::record::{Initiator, VehicleType};
@@ -28,13 +30,16 @@ fn spot(field: &str, at: Option<LatLng>) -> Result<Option<Point>, Problem> {
 /// Returns the code with which a trip is started.
 pub(crate) fn pin(start: TripStart) -> Result<Option<Pin>, Problem> {
     spot("location", start.location)?;
-    let Some(otp) = start.otp else { return Ok(None) };
-    // Text that is no code is refused like a wrong code, but does not count as a try.
-    text::pin(&otp).map(Some).map_err(|_| Refusal::from(Code::InvalidOtp).into())
+    start.otp.as_deref().map(code).transpose()
+}
+
+/// Reads four digits. Text that is no code is refused like a wrong code, but does not count as a try.
+fn code(otp: &str) -> Result<Pin, Problem> {
+    text::pin(otp).map_err(|_| Refusal::from(Code::InvalidOtp).into())
 }
 
 /// Checks what the driver reports at the end of a trip.
-pub(crate) fn ending(end: TripEnd) -> Result<Ending, Problem> {
+fn ending(end: TripEnd) -> Result<Ending, Problem> {
     Ok(Ending {
         dropoff: spot("dropoff", end.dropoff)?,
         odometer_m: end.odometer_km.map(odometer_m).transpose()?,
@@ -139,19 +144,78 @@ pub(crate) struct ValidBooking {
     /// The city is not known yet.
     pub(crate) need: Need,
     pub(crate) quote: Option<String>,
+    /// Not read yet, because that needs the time zone of the city.
+    pub(crate) pickup_at: Option<String>,
 }
 
-/// Checks a new booking.
-pub(crate) fn valid(new: api::NewBooking) -> Result<ValidBooking, Problem> {
+/// Checks a new booking. `code` makes the digits that a delivery may need.
+pub(crate) fn valid(
+    new: api::NewBooking,
+    code: impl FnOnce() -> Pin,
+) -> Result<ValidBooking, Problem> {
+    let extras = Extras {
+        share: new.share,
+        has_stops: !new.stops.is_empty(),
+        is_later: new.pickup_at.is_some(),
+        boxes: new.delivery.as_ref().map(|delivery| delivery.boxes),
+    };
+    let kind = new.vehicle_type.unwrap_or(VehicleType::Sedan);
     Ok(ValidBooking {
         details: BookingDetails {
             pickup: place("pickup", new.pickup)?,
             destination: place("destination", new.destination)?,
             payment_method: payment_method(new.payment_method.as_deref().unwrap_or_default())?,
+            stops: stops(new.stops)?,
+            delivery: new.delivery.map(|new| delivery(new, code)).transpose()?.map(Box::new),
         },
-        need: need(new.vehicle_type.unwrap_or(VehicleType::Sedan), new.seats, &new.capabilities)?,
+        need: extras.add_to(ride::need(kind, new.seats, &new.capabilities)?)?,
         quote: new.quote,
+        pickup_at: new.pickup_at,
     })
+}
+
+/// The longest note of a delivery, in characters.
+const NOTE_MAX: usize = 280;
+/// The longest reference that proves a handover, in characters.
+const REFERENCE_MAX: usize = 200;
+
+fn delivery(new: api::NewDelivery, code: impl FnOnce() -> Pin) -> Result<Delivery, Problem> {
+    let Some(api::Recipient { name, phone: phone @ Some(_) }) = new.recipient else {
+        return Err(Problem::bad("delivery.recipient", "needs a name and a phone"));
+    };
+    Ok(Delivery {
+        name: text::name(name)?,
+        phone: text::phone(phone)?,
+        note: text::line_of(NOTE_MAX, "delivery.note", new.note)?,
+        proof: match new.proof {
+            None => ProofRule::None,
+            Some(api::Proof::Code) => ProofRule::Code(code()),
+            Some(api::Proof::Reference) => ProofRule::Reference,
+        },
+    })
+}
+
+/// Returns the step that ends a trip, with the proof of a delivery if the driver sends one.
+pub(crate) fn end(mut end: TripEnd) -> Result<TripStep, Problem> {
+    let proof = match (end.otp.take(), end.reference.take()) {
+        (None, None) => return Ok(TripStep::End(ending(end)?)),
+        (Some(otp), None) => Proof::Code(code(&otp)?),
+        (None, reference @ Some(_)) => {
+            // A reference that is cut would be useless.
+            let reference = text::line_of(REFERENCE_MAX + 1, "reference", reference)?;
+            if !(1..=REFERENCE_MAX).contains(&reference.chars().count()) {
+                return Err(Problem::bad(
+                    "reference",
+                    format!("must have 1 to {REFERENCE_MAX} characters"),
+                ));
+            }
+            Proof::Reference(reference)
+        }
+        (Some(_), Some(_)) => {
+            return Err(Problem::bad("reference", "send either otp or reference"));
+        }
+    };
+    Ok(TripStep::HandOver(ending(end)?, proof))
 }
 
 /// Checks a payment method. It stays empty if the booking names none.
@@ -219,7 +283,7 @@ mod tests {
             cancel_reason(cancellation, Initiator::Driver).unwrap()
         };
         assert_eq!([given("SETTLED"), given(" REASSIGNED\n")], ["settled", "reassigned"]);
-        assert_eq!(given("NO_SHOW"), "NO_SHOW");
+        assert_eq!([given("NO_SHOW"), given("FLAT_TYRE")], ["no_show", "FLAT_TYRE"]);
     }
 
     #[test]

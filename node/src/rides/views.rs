@@ -5,15 +5,17 @@ mod trip;
 
 use crate::people::views::{initiator, names};
 pub(crate) use dispatch::{attempts, search_log};
-pub(crate) use trip::{past_trip, receipt, trail, trip, trip_at, trip_for, trip_paid, trip_status};
+pub(crate) use trip::{
+    Approach, past_trip, receipt, route, trail, trip, trip_at, trip_for, trip_paid, trip_status,
+};
 
+use crate::App;
 use crate::auth::Identity;
-use axum::http::StatusCode;
+use crate::pricing::quotes;
 use proto::record::admin::list::BookingPhase;
 use proto::record::pricing::fare::ONE_BP;
-use proto::record::rides::driver::Commitment;
-use proto::record::{Booking, BookingState, Driver, Offer, OfferState, Place};
-use proto::rpc::AcceptReply;
+use proto::record::rides::itinerary::Company;
+use proto::record::{Booking, BookingState, CityId, Driver, Offer, OfferState, Place};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -45,36 +47,18 @@ pub(crate) fn offer(offer: &Offer) -> api::Offer {
         created_at_ms: offer.created_at.0,
         expires_in_ms: offer.ttl_ms.into(),
         shown_ms: offer.shown_ms,
-    }
-}
-
-/// The reply to an accepted offer: the trip, or the next ride.
-#[derive(Debug, Serialize)]
-#[serde(untagged)]
-pub(crate) enum Accepted {
-    Trip(Box<api::Trip>),
-    Next(api::NextRide),
-}
-
-/// Returns the reply to an accepted offer, with its status: 201 for a trip, 202 for a next ride.
-pub(crate) fn accepted(accepted: AcceptReply) -> (StatusCode, Accepted) {
-    match accepted {
-        AcceptReply::Trip(of) => (StatusCode::CREATED, Accepted::Trip(Box::new(trip(*of)))),
-        AcceptReply::Next { offer: offer_id, booking: booking_id } => {
-            let status = api::NextRideStatus::Promised;
-            let next = api::NextRide { offer_id, booking_id, status };
-            (StatusCode::ACCEPTED, Accepted::Next(next))
-        }
+        share: offer.spec.company == Company::Riders,
+        boxes: (offer.spec.company == Company::Goods).then_some(offer.spec.load),
+        stops: Vec::new(),
+        pickup_at_ms: None,
+        adds_sec: None,
+        itinerary: None,
     }
 }
 
 /// Lists the offers that a driver can answer, without their fares.
 pub(crate) fn offers(driver: &Driver) -> api::Offers {
-    let held = driver.commitments().filter_map(|commitment| match commitment {
-        Commitment::Offered { offer: held } => Some(offer(held)),
-        Commitment::Accepted { .. } => None,
-    });
-    api::Offers { offers: held.collect() }
+    api::Offers { offers: driver.offered().map(offer).into_iter().collect() }
 }
 
 /// A booking. A driver with an open offer for it gets that offer instead.
@@ -88,13 +72,20 @@ pub(crate) enum BookingOrOffer {
 pub(crate) const fn booking_status(phase: BookingPhase) -> api::BookingStatus {
     match phase {
         BookingPhase::Searching => api::BookingStatus::Pending,
-        BookingPhase::Promised => api::BookingStatus::Promised,
+        BookingPhase::Scheduled => api::BookingStatus::Scheduled,
         BookingPhase::Assigned => api::BookingStatus::Assigned,
         BookingPhase::Completed => api::BookingStatus::Completed,
         BookingPhase::Paid => api::BookingStatus::Paid,
         BookingPhase::Cancelled => api::BookingStatus::Cancelled,
         BookingPhase::Expired => api::BookingStatus::RequestExpired,
     }
+}
+
+/// Adds the time zone to a booking for later.
+pub(crate) fn zoned(app: &App, booking: api::Booking) -> api::Booking {
+    let zone =
+        |_| quotes::time_zone(&app.documents.current().policy.load(), CityId(booking.city_id));
+    api::Booking { time_zone: booking.pickup_at_ms.and_then(zone), ..booking }
 }
 
 /// Shows a booking as its rider may see it.
@@ -111,8 +102,15 @@ pub(crate) fn booking_for(caller: Identity, booking: Booking) -> api::Booking {
         cancelled_by = Some(initiator(*by));
         cancellation_reason = Some(reason.clone()).filter(|reason| !reason.is_empty());
     }
-    let has = |state: &OfferState| matches!(state, OfferState::Accepted | OfferState::Promised);
-    let won = booking.offers.iter().find(|(_, state)| has(state));
+    let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
+    let delivery = booking.delivery.as_deref().map(|goods| {
+        let mut shown = trip::delivery(goods, booking.need.seats);
+        shown.code =
+            trip::delivery_code(goods).filter(|_| caller == Identity::Rider(booking.rider));
+        // The driver finds the number in the trip, for as long as they need it.
+        shown.recipient.phone.take_if(|_| matches!(caller, Identity::Driver(_)));
+        shown
+    });
     api::Booking {
         booking_id: booking.id,
         rider_id: booking.rider,
@@ -123,6 +121,11 @@ pub(crate) fn booking_for(caller: Identity, booking: Booking) -> api::Booking {
         capabilities: names(booking.need.capabilities),
         driver_id: won.map(|(offer, _)| offer.driver),
         trip_id: booking.trip,
+        share: booking.need.company == Company::Riders,
+        stops: booking.stops.iter().cloned().map(place).collect(),
+        pickup_at_ms: booking.pickup_at().map(|at| at.0),
+        time_zone: None,
+        delivery,
         dispatch_attempts: attempts(&booking),
         offers: dispatch::offers(&booking, caller),
         cancelled_by,

@@ -11,10 +11,10 @@ use actors::seeded_bugs::SeededBug;
 use actors::sos::incident;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
+use proto::record::Trip;
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Caller, DETAIL_MAX, EntryKind, cut};
-use proto::record::{Commitment, Trip};
 use proto::rpc::{GetBooking, GetDriver, GetReach, GetRider, GetTrip};
 use proto::{IncidentId, WallMs};
 use std::sync::{Arc, Weak};
@@ -67,10 +67,8 @@ async fn read(router: &dyn Router, party: Party, now: WallMs) -> Result<Caller, 
         }
         Party::Driver(driver) => {
             let driver = router.request(GetDriver { driver }, context).await?;
-            let trip = match driver.current {
-                Some(Commitment::Accepted { trip, .. }) => trip,
-                Some(Commitment::Offered { .. }) | None => None,
-            };
+            // Of several trips, the oldest is the most likely to have its rider on board.
+            let trip = driver.trips().next();
             (driver.name, Some(driver.vehicle), trip)
         }
     };

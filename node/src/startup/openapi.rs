@@ -112,8 +112,8 @@ mod tests {
 
     #[test]
     fn the_document_names_each_push() {
-        const NO_PUSHES: [&str; 6] =
-            ["receipt", "bill", "cash_receipt", "fee", "refund", "emergency"];
+        const NO_PUSHES: [&str; 7] =
+            ["receipt", "bill", "cash_receipt", "fee", "refund", "emergency", "delivery_code"];
         let document = serde_json::to_value(crate::startup::routes::document()).unwrap();
         let told = ["riders", "drivers"].map(|people| {
             let path = format!("/v1/{people}/{{id}}/devices/{{device}}");

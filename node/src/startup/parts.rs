@@ -122,6 +122,10 @@ impl NodeParts {
             control_runtime: self.threads.handle(),
             pace: self.threads.pace.clone(),
             monitor: self.monitor.clone(),
+            serves: Arc::new({
+                let documents = documents.clone();
+                move |city| documents.current().serves_city(city).is_ok()
+            }),
             may_have_left: Arc::new(move |city| {
                 documents.current().may_have_left(city, clock.wall())
             }),

@@ -55,7 +55,12 @@ pub(crate) async fn becomes_free(at: SocketAddr, driver: &str) {
 }
 
 /// Sends what a phone has. Returns the status and the response.
-async fn exchange(at: SocketAddr, driver: &str, keys: &[&str], values: Value) -> (u16, Value) {
+pub(crate) async fn exchange(
+    at: SocketAddr,
+    driver: &str,
+    keys: &[&str],
+    values: Value,
+) -> (u16, Value) {
     let body = json!({ "app": "test/1.0", "keys": keys, "values": values });
     insist(at, "POST", &format!("/v1/drivers/{driver}/backup"), &[], body).await
 }

@@ -264,6 +264,10 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
     add("PATCH", format!("/v1/drivers/{driver}"), &d, details);
     add("PUT", format!("/v1/drivers/{driver}/kyc"), &nobody, json!({ "for_s": 3_600 }));
     let mut quoted = new_booking(40.75, -73.98);
+    quoted["pickup_at"] = "2030-05-17T06:30".into();
+    let mut goods = new_booking(40.75, -73.98);
+    goods["delivery"] = json!({ "recipient": { "name": "bo", "phone": "1" }, "boxes": 2, "note": "x", "proof": "CODE" });
+    add("POST", "/v1/bookings".into(), &r, goods);
     quoted["seats"] = 2.into();
     add("POST", "/v1/quotes".into(), &r, quoted);
     add("POST", "/v1/search".into(), &r, json!({ "text": "+49 30 555 0142" }));
@@ -288,7 +292,14 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
         json!({ "odometer_km": 3.2, "dropoff": spot, "actual_duration_sec": 60 }),
     );
     add("POST", format!("/v1/trips/{trip}/cash"), &d, json!({ "paid": true }));
-    for step in ["arrive", "pause", "resume"] {
+    add("POST", format!("/v1/trips/{trip}/pause"), &d, json!({ "stop": 1, "stops_version": 0 }));
+    add(
+        "PUT",
+        format!("/v1/trips/{trip}/stops"),
+        &r,
+        json!({ "stops": [spot], "destination": spot, "stops_version": 0 }),
+    );
+    for step in ["arrive", "pause", "resume", "no-show", "undeliverable"] {
         add("POST", format!("/v1/trips/{trip}/{step}"), &d, nothing.clone());
     }
     add("POST", format!("/v1/trips/{trip}/rating"), &r, json!({ "stars": 5 }));

@@ -14,6 +14,7 @@ mod disk;
 mod failures;
 mod fuzz;
 mod inputs;
+mod itineraries;
 mod late_commits;
 mod live;
 mod names;

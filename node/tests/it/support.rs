@@ -17,8 +17,8 @@ use proto::{MonoMs, NodeId, WallMs};
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 /// The longest time that a test waits for an expected state. Builds share two cores.
@@ -112,7 +112,7 @@ pub(crate) async fn start(config: Config, disks: &Disks, generation: u64) -> Nod
 }
 
 /// Starts a node with another clock or payment service.
-async fn start_by(
+pub(crate) async fn start_by(
     clock: Arc<dyn Clock>,
     provider: Option<Arc<dyn Provider>>,
     config: Config,
@@ -203,9 +203,12 @@ pub(crate) async fn request(
     headers: &[(&str, &str)],
     body: &str,
 ) -> Response {
+    // A new client reads the system's certificates, which starves a node on the same thread. Connections are not kept,
+    // because each test has its own runtime.
+    static CLIENT: LazyLock<reqwest::Client> =
+        LazyLock::new(|| reqwest::Client::builder().pool_max_idle_per_host(0).build().unwrap());
     let method: Method = method.parse().unwrap();
-    let mut request =
-        reqwest::Client::new().request(method, format!("http://{at}{path}")).body(body.to_owned());
+    let mut request = CLIENT.request(method, format!("http://{at}{path}")).body(body.to_owned());
     for (name, value) in headers {
         request = request.header(*name, *value);
     }

@@ -7,15 +7,16 @@
 //! This is a crate of its own, so that the crates that ship are built the same way for tests and
 //! without them.
 
-use proto::record::command::{CodeRule, Command, TripStep};
+use proto::record::command::{CodeRule, Command, TripRules, TripStep, Whereabouts};
 use proto::record::payments::{Card, Method, PaymentTerms};
 use proto::record::people::party::Rating;
 use proto::record::people::vehicle::Capabilities;
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
 use proto::record::rides::booking::{BookingDetails, Need, Terms};
 use proto::record::rides::driver::Kyc;
+use proto::record::rides::itinerary::{JobSpec, Placement};
 use proto::record::rides::trail::Meter;
-use proto::record::rides::trip::{Ended, Ending, RiderCard};
+use proto::record::rides::trip::{Ended, Ending, RiderCard, Route};
 use proto::record::{
     Booking, BookingState, CityId, Driver, Duty, Initiator, Offer, Place, Profile, Rider, Trip,
     TripState, Vehicle, VehicleType,
@@ -68,6 +69,7 @@ pub fn vehicle() -> Vehicle {
         make: String::new(),
         model: String::new(),
         color: String::new(),
+        boxes: 0,
     }
 }
 
@@ -97,18 +99,31 @@ pub fn quote() -> Quote {
         cancel_free_ms: 120_000,
         cancel_fee_minor: 400,
     };
-    Quote { tariff, surge_bp: ONE_BP, distance_m: 0, duration_s: 0, total_minor: 642 }
+    Quote {
+        tariff,
+        surge_bp: ONE_BP,
+        distance_m: 0,
+        duration_s: 0,
+        total_minor: 642,
+        discount_bp: 0,
+    }
 }
 
 /// Returns what a rider asks for, without addresses.
 pub fn details() -> BookingDetails {
-    BookingDetails { pickup: place(""), destination: place(""), payment_method: String::new() }
+    BookingDetails {
+        pickup: place(""),
+        destination: place(""),
+        payment_method: String::new(),
+        stops: Vec::new(),
+        delivery: None,
+    }
 }
 
 /// Returns the terms of one seat in a sedan, which is paid outside the cluster.
 pub fn terms() -> Terms {
     let need = Need::seat(VehicleType::Sedan);
-    Terms { need, quote: quote(), tier: 0, payment: PaymentTerms::default() }
+    Terms { need, quote: quote(), tier: 0, payment: PaymentTerms::default(), schedule: None }
 }
 
 /// Returns [`terms`] with another way to pay.
@@ -133,6 +148,8 @@ pub fn rider(id: RiderId, name: &str) -> Rider {
         card: None,
         unpaid: Vec::new(),
         collected: Vec::new(),
+        scheduled: Vec::new(),
+        deliveries: Vec::new(),
     }
 }
 
@@ -146,8 +163,8 @@ pub fn driver(id: DriverId, name: &str) -> Driver {
         vehicle: vehicle(),
         kyc: Some(Kyc { until: WallMs(u64::MAX), by: "test".into() }),
         duty: Duty::Offline,
-        current: None,
-        next: None,
+        jobs: Vec::new(),
+        order: Vec::new(),
         outcomes: VecDeque::new(),
         version: 1,
         profile: Profile::default(),
@@ -185,6 +202,8 @@ pub fn offer(id: OfferId, booking: BookingId, driver: DriverId) -> Offer {
         created_at: id.created_at(),
         ttl_ms: 15_000,
         shown_ms: 10_000,
+        spec: JobSpec { load: 1, ..JobSpec::default() },
+        placement: Placement::Only,
     }
 }
 
@@ -218,6 +237,12 @@ pub fn trip(offer: &Offer) -> Trip {
         replaced_by: None,
         top_speed_kmh: 150,
         was_away: false,
+        spec: offer.spec,
+        after: None,
+        route: Route::default(),
+        pickup_at: None,
+        no_show_ms: 300_000,
+        handover: None,
     }
 }
 
@@ -260,9 +285,14 @@ pub fn assign(offer: &Offer, trip: TripId) -> Command {
         driver: offer.driver,
         trip,
         card: driver(offer.driver, "dee").card(),
-        code: CodeRule::None,
-        top_speed_kmh: 0,
+        after: None,
+        rules: rules(),
     }
+}
+
+/// Returns the rules of a trip that needs no code, and whose driver is believed.
+pub const fn rules() -> TripRules {
+    TripRules { code: CodeRule::None, top_speed_kmh: 0, no_show_ms: 300_000 }
 }
 
 /// Returns the command for a driver's step of a trip in the first region.
@@ -281,7 +311,16 @@ pub fn step_trip_with(
 ) -> Command {
     let driver = Some(driver);
     let by = Initiator::Driver;
-    Command::StepTrip { trip, step, by, driver, rider: None, rebook, region, car: None }
+    Command::StepTrip {
+        trip,
+        step,
+        by,
+        driver,
+        rider: None,
+        rebook,
+        region,
+        car: Whereabouts::default(),
+    }
 }
 
 /// Returns the commands of a ride from its offer to its end. The driver is not released yet.

@@ -13,8 +13,8 @@ use std::str::FromStr;
 
 /// The most regions in a version. A trip that more regions have moved gets no further backup.
 pub const VERSION_REGIONS_MAX: usize = 8;
-/// The most keys that a phone sends at once. A driver has one trip under way, and a next one.
-pub const KEYS_MAX: usize = 8;
+/// The most keys that a phone sends at once: four for each trip that a driver can have.
+pub const KEYS_MAX: usize = 4 * super::rides::itinerary::JOBS_MAX;
 /// The largest sealed value, in bytes. A trip with the most steps has some 7 KiB.
 pub const VALUE_LEN_MAX: usize = 16 * 1_024;
 

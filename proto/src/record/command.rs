@@ -10,7 +10,7 @@ mod steps;
 pub use changes::{DriverChanges, RiderChanges};
 pub use idempotency::{DRIVERS, Idempotency, StoredResponse, is_drivers};
 pub use outcome::{Entity, Outcome};
-pub use steps::{CodeRule, OfferFate, TripStep};
+pub use steps::{CodeRule, NewRoute, OfferFate, TripRules, TripStep, Whereabouts};
 
 use super::backup::RideCopy;
 use super::events::sink::CursorMove;
@@ -29,7 +29,6 @@ use crate::code::Code;
 use crate::ids::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId};
 use crate::record::people::vehicle::Vehicle;
 use crate::slot::Slot;
-use crate::units::Point;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
@@ -97,7 +96,7 @@ commands! {
         /// The rider's phone number and code.
         profile: Profile,
     } => Key::Rider(*rider);
-    /// Opens a booking for a rider who has none.
+    /// Creates a booking, unless the rider has too many.
     CreateBooking {
         /// The new id.
         booking: BookingId,
@@ -147,10 +146,9 @@ commands! {
         trip: TripId,
         /// The driver's details, for the rider.
         card: DriverCard,
-        /// Which code starts the trip.
-        code: CodeRule,
-        /// The highest mean speed of the ride, in km/h; 0 for no limit.
-        top_speed_kmh: u32,
+        /// The driver's trip that must end first.
+        after: Option<TripId>,
+        rules: TripRules,
     } => Key::Booking(*booking);
     /// Changes the state of a trip.
     StepTrip {
@@ -162,10 +160,9 @@ commands! {
         driver: Option<DriverId>,
         /// The rider, if a rider sends the step.
         rider: Option<RiderId>,
-        /// The id of the booking that replaces this one if the driver cancels.
+        /// The id of the booking that replaces this one if the driver does not come.
         rebook: Option<BookingId>,
-        /// Where the car is. The leader looks it up only to cancel a trip after the arrival.
-        car: Option<Point>,
+        car: Whereabouts,
         /// The region of this cluster.
         region: RegionId,
     } => Key::Trip(*trip);
@@ -196,7 +193,7 @@ commands! {
         /// True for on duty.
         online: bool,
     } => Key::Driver(*driver);
-    /// Sends an offer to a free driver.
+    /// Adds an offer to the jobs of a driver, if it fits.
     Hold {
         /// The offer; names the driver.
         offer: Offer,
@@ -271,33 +268,14 @@ commands! {
         rest_ms: u32,
     } => Key::Booking(offer.booking);
 
-    /// Sends a driver on a trip an offer for the next ride. Works like `Hold` if the trip is over
-    /// by now.
-    HoldNext {
-        /// The offer; names the driver.
-        offer: Offer,
-    } => Key::Driver(offer.driver);
-    /// Records that the booking waits for a driver who accepted it as their next ride. `Assign`
-    /// creates the trip when the driver's current ride has ended.
-    Promise {
+    /// Attends to a booking for later whose [`due_at`](super::rides::booking::Schedule::due_at) has
+    /// come. It begins the search, postpones it, ends the booking, or reports that it has no driver yet.
+    /// Before that time, it changes nothing.
+    OpenBooking {
         booking: BookingId,
-        /// The accepted offer.
-        offer: OfferId,
-        /// The driver who accepted.
-        driver: DriverId,
+        /// Whether this region still serves the booking's city.
+        is_served: bool,
     } => Key::Booking(*booking);
-    /// Ends what `Promise` recorded, or the offer if `Promise` has not arrived. The search
-    /// continues. Refused once there is a trip.
-    EndPromise {
-        booking: BookingId,
-        offer: OfferId,
-    } => Key::Booking(*booking);
-    /// Cancels an accepted next ride. Belongs to the driver's partition, and follows after the
-    /// booking has released the driver.
-    CallOff {
-        driver: DriverId,
-        offer: OfferId,
-    } => Key::Driver(*driver);
     /// Adds live positions of drivers to the measured distances of their trips.
     Sighted {
         /// Trips of one partition, and the positions of their drivers; never empty.
@@ -448,6 +426,8 @@ commands! {
         /// The offer that the driver accepted.
         offer: Box<Offer>,
         trip: TripId,
+        /// The driver's trip that must end first.
+        after: Option<TripId>,
     } => Key::Driver(driver.id);
     /// Takes back a trip from the copy of the driver's phone, or joins both versions. The outcome
     /// is the trip. If the rider has another trip by now, it is cancelled.

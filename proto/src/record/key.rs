@@ -44,6 +44,9 @@ pub enum Key {
     Cursors(Slot),
     /// An adjustment of a driver's balance, by its number. Sorts oldest first.
     Adjustment(DriverId, u32),
+    /// A booking for later, and when the leader must attend to it. It appears only among the open work,
+    /// and has no value.
+    Due(WallMs, BookingId),
 }
 
 impl Key {
@@ -52,7 +55,7 @@ impl Key {
         match self {
             Self::Rider(id) => id.slot(),
             Self::Driver(id) => id.slot(),
-            Self::Booking(id) => id.slot(),
+            Self::Booking(id) | Self::Due(_, id) => id.slot(),
             Self::Trip(id) => id.slot(),
             Self::RiderResponse(id, _) => id.slot(),
             Self::DriverResponse(id, _) => id.slot(),
@@ -110,6 +113,9 @@ impl Key {
             }
             Self::Cursors(slot) => (17, slot.0.to_be_bytes().into()),
             Self::Adjustment(id, number) => (ADJUSTMENT, pair(id.to_raw(), number.into())),
+            Self::Due(at, id) => {
+                (DUE, [&at.0.to_be_bytes()[..], &id.to_raw().to_be_bytes()].concat())
+            }
         };
         [vec![kind], id].concat()
     }
@@ -149,6 +155,7 @@ impl Key {
             ADJUSTMENT => {
                 Self::Adjustment(DriverId::from_raw(narrow(id)?), narrow(id)?.try_into().ok()?)
             }
+            DUE => Self::Due(WallMs(narrow(id)?), BookingId::from_raw(wide(id)?)),
             _ => return None,
         };
         Some(key)
@@ -192,6 +199,7 @@ const ACCOUNTS: u8 = 16;
 const RIDER_CONTACTS: u8 = 18;
 const DRIVER_CONTACTS: u8 = 19;
 const ADJUSTMENT: u8 = 20;
+const DUE: u8 = 21;
 
 fn pair(id: u64, key: u64) -> Vec<u8> {
     (u128::from(id) << 64 | u128::from(key)).to_be_bytes().into()
@@ -213,6 +221,7 @@ impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Rider(id) => fmt::Display::fmt(id, f),
+            Self::Due(at, id) => write!(f, "{id} due at {}ms", at.0),
             Self::Driver(id) => fmt::Display::fmt(id, f),
             Self::Booking(id) => fmt::Display::fmt(id, f),
             Self::Trip(id) => fmt::Display::fmt(id, f),

@@ -23,7 +23,7 @@ pub use people::party::{Ban, Phone, Profile};
 pub use people::vehicle::{Vehicle, VehicleType};
 pub use rides::attempt::{Attempt, AttemptError, AttemptStatus};
 pub use rides::booking::{Booking, BookingState, Offer, OfferState};
-pub use rides::driver::{Commitment, Driver, DriverAvailability, DriverStatus, Duty};
+pub use rides::driver::{Driver, DriverAvailability, DriverStatus, Duty, Job, JobState};
 pub use rides::rider::Rider;
 pub use rides::trip::{Trip, TripState};
 

@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 
 /// The payment methods that a booking can name, as clients see them.
 pub const METHODS: [&str; 3] = ["CASH", "CARD", "EXTERNAL"];
-/// The most unpaid payments of a rider. A rider with this many cannot book.
-pub const UNPAID_MAX: usize = 8;
+/// The most unpaid payments of a rider. Each booking that has not ended counts as one, and a rider with
+/// this many cannot book.
+pub const UNPAID_MAX: usize = 64;
 /// The most held earnings of a driver: 13 KB, and about two weeks of rides.
 pub const HOLDS_MAX: usize = 256;
 /// The longest reference of a provider, in bytes.

@@ -2,7 +2,9 @@
 
 pub mod attempt;
 pub mod booking;
+pub mod delivery;
 pub mod driver;
+pub mod itinerary;
 pub mod rider;
 pub mod trail;
 pub mod trip;

@@ -6,9 +6,9 @@ mod responses;
 mod table;
 
 pub use responses::{
-    AcceptReply, AreaCount, AreaSet, AvailabilityReply, ClaimResponse, DrillCounts, EventPage,
-    Followed, Followee, Following, Found, Happened, HoldResponse, LastPosition, Mark, Now,
-    OfferNews, PaymentReply, Push, Session, SinkState, Turn,
+    AreaCount, AreaSet, AvailabilityReply, ClaimResponse, DrillCounts, EventPage, Followed,
+    Followee, Following, Found, Happened, HoldResponse, LastPosition, Mark, Now, OfferNews,
+    PaymentReply, Push, Session, SinkState, Turn,
 };
 
 pub use table::{Responder, Rpc};
@@ -27,11 +27,12 @@ use crate::record::notifications::Reach;
 use crate::record::payments::{Accounts, DayTotal, PastAdjustment, Refunds};
 use crate::record::people::party::Party;
 use crate::record::people::search::{FoundPeople, SearchText};
-use crate::record::positions::cell::{Candidate, Demand, PingFates, Seek};
+use crate::record::positions::cell::{Candidate, Demand, PingFates, Seek, Sharing, SharingQuery};
 use crate::record::positions::pings::PingBatch;
 use crate::record::pricing::surge::SurgeTable;
 use crate::record::rides::booking::{BookingDetails, Need, Terms};
 use crate::record::rides::driver::DriverAvailability;
+use crate::record::rides::itinerary::Progress;
 use crate::record::rides::trail::TrailPiece;
 use crate::record::rides::trip::{DriverCard, Ended, PastTrip};
 use crate::record::sos::incident::{Numbers, SentEntries};
@@ -116,23 +117,20 @@ Actors(ActorRequest) {
         /// Whether the driver has a rider on board, so that the booking would wait for the end of
         /// that ride.
         soon: bool,
+            /// The version of the driver's record, if the booking would join the itinerary that it has.
+            joins: Option<u64>,
     } -> ClaimResponse, |request| Route::Slot(request.driver.slot());
-    /// Stores an offer at a free driver and pushes it to their phone.
+    /// Stores an offer at its driver and pushes it to their phone.
     HoldDriver {
         /// The offer; names the driver.
         offer: Offer,
     } -> HoldResponse, |request| Route::Slot(request.offer.driver.slot());
-    /// Sends a driver on a trip an offer for the next ride.
-    HoldNext {
-        /// The offer; names the driver.
-        offer: Offer,
-    } -> HoldResponse, |request| Route::Slot(request.offer.driver.slot());
-    /// Accepts an offer. Returns the trip, or that it follows the current ride.
+    /// Accepts an offer. Returns the trip.
     Accept {
         driver: DriverId,
         offer: OfferId,
         idempotency: Option<Idempotency>,
-    } -> AcceptReply, |request| Route::Slot(request.driver.slot());
+    } -> Trip, |request| Route::Slot(request.driver.slot());
     /// Declines an offer.
     Decline {
         driver: DriverId,
@@ -148,15 +146,14 @@ Actors(ActorRequest) {
         /// Whether the driver has cancelled the trip, which counts as a strike.
         with_strike: bool,
     } -> (), |request| Route::Slot(request.driver.slot());
-    /// Reports that a rider got in with a driver, or that the ride was paused. The report
-    /// may be lost: that costs no ride.
-    SetRiderAboard {
-        driver: DriverId,
-        /// The offer that the ride came from.
-        offer: OfferId,
-        /// Whether the ride is in progress.
-        aboard: bool,
-    } -> (), |request| Route::Slot(request.driver.slot());
+    /// Reports how far one of the driver's trips has come. The report may be lost: that costs no
+        /// ride.
+        SetProgress {
+            driver: DriverId,
+            /// The offer that the trip came from.
+            offer: OfferId,
+            progress: Progress,
+        } -> (), |request| Route::Slot(request.driver.slot());
     /// Returns the past trips of a driver, newest first.
     DriverTrips {
         driver: DriverId,
@@ -202,22 +199,9 @@ Actors(ActorRequest) {
         driver: DriverId,
         /// The driver's details, for the rider.
         card: DriverCard,
+            /// The driver's trip that must end first.
+            after: Option<TripId>,
     } -> Trip, |request| Route::Slot(request.booking.slot());
-    /// Asks the booking to wait for a driver who accepted it as their next ride. A refusal
-    /// is final and frees the driver.
-    PromiseBooking {
-        booking: BookingId,
-        /// The accepted offer.
-        offer: OfferId,
-        /// The driver who accepted.
-        driver: DriverId,
-    } -> Booking, |request| Route::Slot(request.booking.slot());
-    /// Reports that a promised driver does not come; the booking continues its search.
-    /// Refused if the driver already has the trip.
-    EndPromise {
-        booking: BookingId,
-        offer: OfferId,
-    } -> Booking, |request| Route::Slot(request.booking.slot());
     /// Asks a booking to give up its driver, who is on the way, for a booking that no other
     /// driver can reach in time. The booking agrees if another driver arrives not much
     /// later. No caller waits for the result, and the request may be lost.
@@ -373,7 +357,12 @@ Actors(ActorRequest) {
         /// within the circle that the node owns.
         copies: bool,
     } -> Found, |request| Route::Node(request.node);
-    /// Requests whose responses nobody waits for, in one message. The node serves them in their order.
+    /// Searches the cells that the node owns for cars with room. Returns the best 16.
+        SearchSharing {
+            node: NodeId,
+            query: SharingQuery,
+        } -> Vec<Sharing>, |request| Route::Node(request.node);
+        /// Requests whose responses nobody waits for, in one message. The node serves them in their order.
     OneWay {
         node: NodeId,
         /// Each is an encoded [`Request`].

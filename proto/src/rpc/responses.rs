@@ -35,15 +35,6 @@ impl ClaimResponse {
     }
 }
 
-/// The result of accepting an offer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AcceptReply {
-    /// The driver's new trip.
-    Trip(Box<Trip>),
-    /// The trip starts when the driver's current ride has ended.
-    Next { offer: OfferId, booking: BookingId },
-}
-
 /// A payment and what was refunded of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PaymentReply {

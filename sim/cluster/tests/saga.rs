@@ -2,13 +2,13 @@
 //! late, repeatedly, out of order or never. Every step may be taken by an actor that has only the
 //! records. These invariants are checked after each step, from the records alone:
 //!
-//! * S1: a driver has at most one trip that is not over.
+//! * S1: a private ride is alone in its car. A next ride waits until the trip before it is over.
 //! * S2: a booking has at most one driver, and its decision never changes, except to a better
 //!   driver before the pickup.
 //! * S3: the driver of a trip that is not over is taken by the offer of that trip.
 //! * S4: an offer that was withdrawn is never shown to its driver again, however late its hold
 //!   arrives.
-//! * S5: the driver whom a booking waits for as a next ride has promised that ride.
+//! * S5: riders who share a car fit into it.
 //!
 //! Several offers of one booking are out at once, to different drivers.
 #![expect(clippy::unwrap_used, reason = "a record that cannot be read must fail the test")]
@@ -20,10 +20,10 @@ use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, Entity, OfferFate, Outcome, TripStep};
 use proto::record::rides::attempt::ATTEMPTS_MAX;
 use proto::record::rides::booking::OfferState;
+use proto::record::rides::itinerary::{Company, Insertion, JobSpec, Placement};
 use proto::record::rides::trip::{Ended, Ending};
 use proto::record::{
-    Attempt, AttemptStatus, Booking, BookingState, Commitment, Driver, Initiator, Key, Offer, Trip,
-    TripState,
+    Attempt, AttemptStatus, Booking, BookingState, Driver, Initiator, Key, Offer, Trip, TripState,
 };
 use proto::{
     BookingId, Code, DriverId, NodeId, OfferId, RegionId, RiderId, Slot, TripId, WallMs, codec,
@@ -56,8 +56,10 @@ struct World {
     at_once: usize,
     /// How often bookings changed to a better driver.
     changes: usize,
-    /// Offers whose bookings waited for the end of another ride.
-    waited: BTreeSet<OfferId>,
+    /// Whether some riders share.
+    shares: bool,
+    /// Trips that had company.
+    shared: BTreeSet<TripId>,
 }
 
 fn rider(n: u64) -> RiderId {
@@ -81,12 +83,13 @@ impl World {
             now: 0,
             at_once: 0,
             changes: 0,
-            waited: BTreeSet::new(),
+            shared: BTreeSet::new(),
+            shares: seed % 2 == 1,
         };
         for n in 0..BOOKINGS {
             let name = format!("rider {n}");
             world.deliver(To::Rider, register_rider(samples::rider(rider(n), &name)));
-            world.deliver(To::Rider, create(n));
+            world.deliver(To::Rider, create(n, world.shares));
         }
         for n in 0..DRIVERS {
             let register = register_driver(samples::driver(driver(n), &format!("driver {n}")));
@@ -108,29 +111,6 @@ impl World {
             assert!(known || done, "S4: {offer} was withdrawn without a mark");
         }
         // These are the only messages that an outcome causes, and not a record.
-        match (&command, &outcome) {
-            (Command::Promise { offer, driver, .. }, Ok(Entity::Booking(booking))) => {
-                let lapsed = |(known, state): &(Offer, OfferState)| {
-                    known.id == *offer && matches!(state, OfferState::Lapsed { .. })
-                };
-                if booking.offers.iter().any(lapsed) {
-                    self.sent.push((To::Driver, release(*driver, *offer, None)));
-                }
-            }
-            (
-                Command::Promise { offer, driver, .. },
-                Err(Code::OfferTaken | Code::OfferExpired),
-            ) => {
-                self.sent.push((To::Driver, release(*driver, *offer, None)));
-            }
-            (Command::EndPromise { offer, .. }, Ok(Entity::Booking(booking))) => {
-                let made = booking.offers.iter().find(|(known, _)| known.id == *offer);
-                let driver = made.unwrap().0.driver;
-                let offer = *offer;
-                self.sent.push((To::Driver, Command::CallOff { driver, offer }));
-            }
-            _ => {}
-        }
         if let Command::Assign { offer, driver, .. } = command {
             match outcome {
                 Ok(Entity::Trip(trip)) => {
@@ -151,9 +131,10 @@ impl World {
         for booking in self.bookings() {
             let id = booking.id;
             if booking.state.is_searching() {
-                let n = self.rng.random_range(0..DRIVERS);
+                // Riders who share must meet in one car.
+                let n = self.rng.random_range(0..if self.shares { 2 } else { DRIVERS });
                 let attempt = booking.attempt.max(1) + u16::from(self.rng.random_bool(0.2));
-                let offer = offer(id, driver(n), attempt);
+                let offer = offer(&booking, driver(n), attempt);
                 all.push((To::Rider, Command::OfferStart { attempts: attempts(&offer), offer }));
                 // Bookings rarely end here, or none would ever get a trip.
                 if self.rng.random_bool(0.03) {
@@ -171,19 +152,9 @@ impl World {
             if matches!(booking.state, BookingState::Assigned { .. }) {
                 // All drivers: most were offered this booking before, or have a ride.
                 for n in 0..DRIVERS {
-                    let offer = offer(id, driver(n), booking.attempt + 1);
+                    let offer = offer(&booking, driver(n), booking.attempt + 1);
                     all.push((To::Rider, Command::Reassign { offer, max: 2, rest_ms: 2 }));
                 }
-            }
-            if let BookingState::Promised { offer, .. } = booking.state
-                && self.rng.random_bool(0.2)
-            {
-                all.push((To::Rider, Command::EndPromise { booking: id, offer }));
-                let by = Initiator::Rider;
-                let reason = String::new();
-                let cancel =
-                    Command::CancelBooking { booking: id, by, reason, attempts: Vec::new() };
-                all.push((To::Rider, cancel));
             }
             for (offer, state) in booking.offers {
                 match state {
@@ -194,61 +165,62 @@ impl World {
                         if self.rng.random_bool(0.1) {
                             all.push((To::Rider, end));
                         }
-                        all.push((To::Driver, Command::HoldNext { offer: offer.clone() }));
-                        all.push((To::Driver, Command::Hold { offer }));
+                        let version = self.driver_record(offer.driver).version;
+                        let insertion = Insertion {
+                            after_pickup: self.rng.random_range(0..4),
+                            after_dropoff: 0,
+                        };
+                        let among = Placement::Among { insertion, version };
+                        // A shared ride seldom waits for the end of another.
+                        let joins =
+                            offer.spec.company == Company::Riders && self.rng.random_bool(0.9);
+                        for placement in if joins {
+                            [among; 3]
+                        } else {
+                            [Placement::Only, Placement::Next, among]
+                        } {
+                            all.push((
+                                To::Driver,
+                                Command::Hold { offer: Offer { placement, ..offer.clone() } },
+                            ));
+                        }
                     }
-                    OfferState::Cancelled | OfferState::Lapsed { .. } => {
+                    OfferState::Cancelled => {
                         let Offer { id, driver, .. } = offer;
                         all.push((To::Driver, release(driver, id, None)));
                     }
                     OfferState::Accepted
                     | OfferState::Declined
                     | OfferState::Expired
-                    | OfferState::Promised
                     | OfferState::Reassigned { .. } => {}
                 }
             }
         }
         for record in self.driver_records() {
             let driver = record.id;
-            match record.next {
-                Some(Commitment::Offered { offer }) => {
-                    let offer = offer.id;
+            for job in record.jobs {
+                let offer = job.offer.id;
+                if job.is_offered() {
                     all.push((To::Driver, Command::Accept { driver, offer, key: None }));
                     if self.rng.random_bool(0.1) {
                         all.push((To::Driver, Command::ExpireHold { driver, offer }));
                         all.push((To::Driver, Command::Decline { driver, offer }));
                     }
-                }
-                Some(Commitment::Accepted { offer, .. }) => {
-                    let booking = offer.booking;
-                    let offer = offer.id;
-                    all.push((To::Rider, Command::Promise { booking, offer, driver }));
-                    all.push((To::Driver, Command::ExpireHold { driver, offer }));
-                    if self.rng.random_bool(0.05) {
-                        all.push((To::Rider, Command::EndPromise { booking, offer }));
+                } else {
+                    let mut assign =
+                        assign(&job.offer, TripId::generate(Slot(1), WallMs(1), self.rng.random()));
+                    if let Command::Assign { after, .. } = &mut assign {
+                        *after = job.after;
                     }
+                    all.extend([
+                        (To::Rider, assign),
+                        (To::Driver, Command::ExpireHold { driver, offer }),
+                    ]);
                 }
-                None => {}
-            }
-            match record.current {
-                Some(Commitment::Offered { offer }) => {
-                    let offer = offer.id;
-                    all.push((To::Driver, Command::Accept { driver, offer, key: None }));
-                    if self.rng.random_bool(0.1) {
-                        all.push((To::Driver, Command::ExpireHold { driver, offer }));
-                        all.push((To::Driver, Command::Decline { driver, offer }));
-                    }
-                }
-                Some(Commitment::Accepted { offer, .. }) => {
-                    let trip = TripId::generate(Slot(1), WallMs(1), self.rng.random());
-                    all.push((To::Rider, assign(&offer, trip)));
-                    all.push((To::Driver, Command::ExpireHold { driver, offer: offer.id }));
-                }
-                None => {}
             }
         }
-        for trip in self.trips() {
+        let trips = self.trips();
+        for trip in &trips {
             let step = match self.rng.random_range(0..3) {
                 0 => TripStep::Start { pin: None },
                 1 => TripStep::End(Ending::default()),
@@ -256,7 +228,12 @@ impl World {
             };
             // If a driver cancels, the booking continues as a new one.
             let rebook = Some(booking(1_000 + self.rng.random_range(0..1_000_000)));
-            let step = step_trip_with(trip.id, trip.driver, step, rebook, RegionId::FIRST);
+            let mut step = step_trip_with(trip.id, trip.driver, step, rebook, RegionId::FIRST);
+            if let Command::StepTrip { car, .. } = &mut step {
+                car.is_clear = !trips
+                    .iter()
+                    .any(|earlier| trip.after == Some(earlier.id) && !earlier.state.is_over());
+            }
             all.push((To::Rider, step));
             if trip.release_due {
                 let ended = Some(Ended { trip: trip.id, state: trip.state, earned: None });
@@ -264,7 +241,7 @@ impl World {
             }
         }
         for n in 0..BOOKINGS {
-            all.push((To::Rider, create(n + BOOKINGS * self.rng.random_range(0..40))));
+            all.push((To::Rider, create(n + BOOKINGS * self.rng.random_range(0..40), self.shares)));
         }
         all
     }
@@ -284,26 +261,33 @@ impl World {
 
     fn check(&mut self) -> Result<(), String> {
         let trips = self.trips();
-        let mut driving: BTreeMap<DriverId, TripId> = BTreeMap::new();
-        for trip in trips.iter().filter(|trip| !trip.state.is_over()) {
-            if let Some(other) = driving.insert(trip.driver, trip.id) {
-                return Err(format!("S1: {} drives {other} and {}", trip.driver, trip.id));
-            }
-            let bytes = self.drivers.read(&Key::Driver(trip.driver).to_bytes()).unwrap();
-            let record: Driver = codec::decode(&bytes).unwrap();
-            let taken = match &record.current {
-                Some(Commitment::Accepted { offer, .. }) => Some(offer.id),
-                _ => None,
-            };
-            if taken != Some(trip.offer) {
+        let open: Vec<&Trip> = trips.iter().filter(|trip| !trip.state.is_over()).collect();
+        let waits = |trip: &Trip| {
+            trip.state == TripState::Assigned
+                && open.iter().any(|earlier| trip.after == Some(earlier.id))
+        };
+        for trip in &open {
+            let record = self.driver_record(trip.driver);
+            if record.job(trip.offer).is_none_or(|job| job.is_offered()) {
                 return Err(format!(
-                    "S3: {} drives {} but is {:?}",
-                    trip.driver, trip.id, record.current
+                    "S3: {} drives {} but has {:?}",
+                    trip.driver, trip.id, record.jobs
                 ));
+            }
+            let in_car: Vec<_> =
+                open.iter().filter(|it| it.driver == trip.driver && !waits(it)).collect();
+            if in_car.len() > 1 && !waits(trip) {
+                self.shared.insert(trip.id);
+                if trip.spec.company == Company::Alone {
+                    return Err(format!("S1: {} has company in {in_car:?}", trip.id));
+                }
+            }
+            if in_car.iter().map(|it| it.spec.load).sum::<u8>() > record.vehicle.seats {
+                return Err(format!("S5: {} is overfilled by {in_car:?}", trip.driver));
             }
         }
         for record in self.driver_records() {
-            for offer in record.commitments().map(Commitment::offer) {
+            for offer in record.jobs.iter().map(|job| &job.offer) {
                 if actors::rides::driver::outcome(&record, offer.id).is_some() {
                     return Err(format!("S4: {} holds {}, which has ended", record.id, offer.id));
                 }
@@ -317,14 +301,6 @@ impl World {
                     return Err(format!("S2: {} changed from {before} to {offer}", booking.id));
                 }
                 self.changes += usize::from(before != offer);
-            }
-            if let BookingState::Promised { offer, driver, .. } = booking.state {
-                let bytes = self.drivers.read(&Key::Driver(driver).to_bytes()).unwrap();
-                let record: Driver = codec::decode(&bytes).unwrap();
-                self.waited.insert(offer);
-                if !matches!(record.commitment(offer), Some(Commitment::Accepted { .. })) {
-                    return Err(format!("S5: {} waits for {driver} without a promise", booking.id));
-                }
             }
             let open = |it: &&Attempt| it.ended_at.is_none();
             let rows = booking.attempts.iter().filter(open).count();
@@ -359,21 +335,34 @@ impl World {
     fn trips(&self) -> Vec<Trip> {
         Self::all(&self.riders, 4)
     }
+    fn driver_record(&self, id: DriverId) -> Driver {
+        codec::decode(&self.drivers.read(&Key::Driver(id).to_bytes()).unwrap()).unwrap()
+    }
+
     fn driver_records(&self) -> Vec<Driver> {
         Self::all(&self.drivers, 2)
     }
 }
 
-fn create(n: u64) -> Command {
-    samples::create_booking(booking(n), rider(n % BOOKINGS), samples::terms())
+/// The first rider books private rides. The others may share, and sometimes do not fit into a car together.
+fn create(n: u64, shares: bool) -> Command {
+    let mut terms = samples::terms();
+    if shares && !n.is_multiple_of(BOOKINGS) {
+        (terms.need.company, terms.need.seats) =
+            (Company::Riders, 2 + u8::from(n.is_multiple_of(7)));
+    }
+    samples::create_booking(booking(n), rider(n % BOOKINGS), terms)
 }
 
 /// The offer of this booking to this driver in this attempt. It always has the same id.
-fn offer(booking: BookingId, driver: DriverId, attempt: u16) -> Offer {
+fn offer(booking: &Booking, driver: DriverId, attempt: u16) -> Offer {
+    let spec =
+        JobSpec { company: booking.need.company, load: booking.need.seats, ..JobSpec::default() };
+    let booking = booking.id;
     let name = format!("{booking} {driver} {attempt}");
     let number = proto::slot::frozen_hash(name.as_bytes());
     let id = OfferId::generate(Slot(1), WallMs(1), number);
-    Offer { attempt, created_at: WallMs(0), ..samples::offer(id, booking, driver) }
+    Offer { attempt, spec, created_at: WallMs(0), ..samples::offer(id, booking, driver) }
 }
 
 /// The attempt of an offer, as one of three leaders records it.
@@ -402,6 +391,8 @@ struct Counts {
     changes: usize,
     /// How many trips were the next rides of their drivers.
     nexts: usize,
+    /// How many had company.
+    shared: usize,
 }
 
 /// Runs one seed. The error names the first violation.
@@ -412,34 +403,43 @@ fn run(seed: u64, steps: u32, seeded_bugs: SeededBugs) -> Result<Counts, String>
         world.check().map_err(|violation| format!("seed {seed} step {n}: {violation}"))?;
     }
     let trips = world.trips();
-    let nexts = trips.iter().filter(|trip| world.waited.contains(&trip.offer)).count();
+    let nexts = trips.iter().filter(|trip| trip.after.is_some()).count();
     let World { at_once, changes, .. } = world;
-    Ok(Counts { trips: trips.len(), at_once, changes, nexts })
+    Ok(Counts { trips: trips.len(), at_once, changes, nexts, shared: world.shared.len() })
 }
 
 #[test]
-fn no_order_of_messages_puts_a_driver_on_two_trips() {
+fn no_order_of_messages_double_books_or_overfills_a_car() {
     let mut all = Counts::default();
     for seed in 0..350 {
-        let Counts { trips, at_once, changes, nexts } =
+        let Counts { trips, at_once, changes, nexts, shared } =
             run(seed, 600, SeededBugs::default()).unwrap();
         all.at_once = all.at_once.max(at_once);
         all.trips += trips;
         all.changes += changes;
         all.nexts += nexts;
+        all.shared += shared;
     }
+    println!("{} changes, {} next rides, {} shared", all.changes, all.nexts, all.shared);
     assert_eq!(all.at_once, 3, "offers of one booking out at once");
     // A saga in which nothing happens violates no invariant either, so these counts must be high
     // enough.
     assert!(all.trips > 100, "only {} trips in all", all.trips);
     assert!(all.changes > 20, "only {} changes in all", all.changes);
+    assert!(all.shared > 20, "only {} shared rides in all", all.shared);
     assert!(all.nexts > 20, "only {} next rides in all", all.nexts);
 }
 
 #[cfg(feature = "seeded-bugs")]
 #[test]
-fn a_timer_that_frees_a_taken_driver_is_found() {
-    let seeded_bugs = SeededBugs::named("ttl-frees-taken").unwrap();
-    let found = (0..10).find_map(|seed| run(seed, 600, seeded_bugs).err());
-    assert!(found.is_some_and(|violation| violation.contains("S1") || violation.contains("S3")));
+fn seeded_bugs_of_the_driver_and_the_trip_are_found() {
+    for (bug, invariants) in [
+        ("ttl-frees-taken", ["S1", "S3"]),
+        ("hold-ignores-room", ["S1", "S5"]),
+        ("next-starts-early", ["S1", "S5"]),
+    ] {
+        let found = (0..100).find_map(|seed| run(seed, 600, SeededBugs::named(bug).unwrap()).err());
+        let found = found.unwrap_or_default();
+        assert!(invariants.iter().any(|invariant| found.contains(invariant)), "{bug}: {found}");
+    }
 }

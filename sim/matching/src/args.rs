@@ -10,13 +10,14 @@ use std::path::PathBuf;
 
 const EXAMPLES: &str = "\
 What is compared, with the same riders, cars and random draws:
-  batch     every N seconds, the assignment that serves the most riders with the least driving
+  batch     every N seconds, the assignment that serves the most riders with the least driving; also
+            every 2 s, where riders wait for a decision about as long as with ours
   nearest   the nearest idle car: without a cap on pickup time, and with a cap tuned for each fleet in
             two ways: for the least penalised wait, and for the same among caps that serve at most one
             point fewer riders than batch
   ours      the shipped cores with their default policy, in a virtual city: dispatch, claims at drivers,
             cells and demand boards; the same for every fleet, unless --set changes it
-  and ours with one part left out or added at a time (--ablations)
+  and ours with one part left out or added at a time (--ablations), or with shared rides (--share-pct)
 
 Examples:
   An invented town, in a few seconds
@@ -33,6 +34,9 @@ Examples:
       --every 5 --seeds 3 --soft-s 180 --patience-s 3600 \\
       --set attempt_ms=60000 --set attempt_cap_pct=[1,3,100] --set ride_weight_pct=0
 
+  Shared rides, if 30 % of the riders are willing, and if all are
+    hansom compare ... --cars 2500 --only ours --share-pct 30,100
+
   The cities for choosing settings, and two variants of the policy beside the shipped one
     hansom compare --cities tune --seeds 5 --only batch,ours \\
       --try crowded_pct=10 --try \"crowded_pct=30 crowded_age_weight_pct=0\"
@@ -45,11 +49,12 @@ Examples:
       --surge none,fixed=1.1,fixed=1.2,fixed=1.5,ratio,feedback
 
 Columns (CSV or CSV.gz, by name): demand pickup_time, pickup_node_lat, pickup_node_lon,
-dropoff_node_lat, dropoff_node_lon; fleet node_lat, node_lon; nodes node, lat, lon; edges from, to,
-length_km, travel_time_s.
+dropoff_node_lat, dropoff_node_lon, and perhaps passengers; fleet node_lat, node_lon; nodes node, lat,
+lon; edges from, to, length_km, travel_time_s.
 
-Reading the table: a short wait may come from serving few riders. So compare `penalised`, in which
-unserved riders count with their whole patience. `+-` is half a 95 % interval over paired seeds.";
+Reading the table: a short wait may come from serving few riders. So compare the riders served first.
+Then compare `penalised`, the wait in which unserved riders count with their whole patience.
+`+-` is half a 95 % interval over paired seeds.";
 
 /// An invalid `--set`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -64,7 +69,7 @@ pub struct BadSetting {
 /// A contender, as named by `--only`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Who {
-    /// The optimal assignment at regular intervals.
+    /// The optimal assignment at the intervals of --batch-s, and every 2 s.
     Batch,
     /// The nearest car, without a cap.
     Nearest,
@@ -80,7 +85,7 @@ impl Who {
 }
 
 /// Flags that the set of cities would ignore.
-const NOT_FOR_CITIES: [&str; 12] = [
+const NOT_FOR_CITIES: [&str; 14] = [
     "demand",
     "references",
     "cars",
@@ -88,6 +93,8 @@ const NOT_FOR_CITIES: [&str; 12] = [
     "tune_seeds",
     "soft_s",
     "ablations",
+    "share_pct",
+    "scheduled_pct",
     "surge",
     "riders_pct",
     "event_riders",
@@ -171,10 +178,17 @@ pub struct Args {
     /// Also run ours with one part left out or added at a time
     #[arg(long)]
     pub ablations: bool,
+    /// Also run ours with shared rides, once for each share of the riders who are willing, in percent.
+    /// Cars have four seats, and parties of over two ride alone
+    #[arg(long, value_name = "PCT,PCT", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..=100))]
+    pub share_pct: Vec<u8>,
+    /// Also run ours with so many percent of the riders booking for later, from minute 20 on
+    #[arg(long, value_name = "PCT", value_parser = clap::value_parser!(u8).range(..=100))]
+    pub scheduled_pct: Option<u8>,
     /// Compare rules for surge instead of policies, each with the first: none, fixed=1.5, ratio
     /// (of bookings to free cars), feedback (the shipped rule), feedback-soon (counts half of the
     /// cars that come free within 2 minutes)
-    #[arg(long, value_name = "RULE,RULE", value_delimiter = ',', conflicts_with_all = ["only", "ablations"])]
+    #[arg(long, value_name = "RULE,RULE", value_delimiter = ',', conflicts_with_all = ["only", "ablations", "share_pct", "scheduled_pct"])]
     pub surge: Vec<Rule>,
     /// How strongly riders react to surge: by how many percent bookings fall if the price rises by
     /// one percent
@@ -241,7 +255,7 @@ impl Args {
             (policy.reassign_gain_ms, policy.reassign_left_ms) = (gain_ms, gain_ms);
         }
         policy.check().map_err(|error| bad(error.to_string()))?;
-        Ok(Ours { policy, boards: true, roads: true, surge: None })
+        Ok(Ours { policy, boards: true, roads: true, surge: None, share_pct: 0, scheduled_pct: 0 })
     }
 
     /// Returns whether a contender runs.

@@ -2,10 +2,11 @@
 //! a batch. Each of them sees everything, and needs no messages to the cars.
 
 use crate::event_queue::Queue;
-use crate::fleet::Fleet;
+use crate::fleet::{Arrival, Fleet, Reached};
 use crate::random_draws::Draws;
 use pathfinding::kuhn_munkres::kuhn_munkres_min;
 use pathfinding::matrix::Matrix;
+use proto::record::rides::itinerary::Insertion;
 use proto::units::Clock;
 use std::collections::BTreeSet;
 
@@ -35,8 +36,7 @@ pub struct Reference {
 enum Due {
     Rpc(usize),
     Response(usize, usize),
-    Arrive(usize, u32),
-    RideOver(usize),
+    Arrive(Arrival),
     Round,
 }
 
@@ -85,16 +85,14 @@ pub fn run(
                 run.look(now_ms, Some(rider), None)
             }
             Due::Response(rider, car) => run.responded(now_ms, rider, car),
-            Due::Arrive(rider, leg) => {
-                if let Some((car, over_ms)) = run.street.pick_up(rider, leg) {
-                    run.queue.push(over_ms, Due::RideOver(car));
+            Due::Arrive(arrival) => match run.street.reach(arrival) {
+                Some(Reached::Stop(_, next)) => {
+                    run.queue.push(next.at_ms, Due::Arrive(next));
+                    false
                 }
-                false
-            }
-            Due::RideOver(car) => {
-                run.street.set_free(car);
-                run.look(now_ms, None, Some(car))
-            }
+                Some(Reached::End) => run.look(now_ms, None, Some(arrival.car)),
+                None => false,
+            },
             Due::Round => {
                 if let Rule::Batch(every_ms) = policy.rule
                     && (to_come > 0 || !run.waiting.is_empty() || !run.requested.is_empty())
@@ -184,8 +182,8 @@ impl Run<'_, '_> {
     fn responded(&mut self, now_ms: u64, rider: usize, car: usize) -> bool {
         self.requested.remove(&car);
         if self.draws.respond(rider, car).0 {
-            let (pickup_ms, leg) = self.street.send(car, rider, now_ms);
-            self.queue.push(pickup_ms, Due::Arrive(rider, leg));
+            let arrival = self.street.send(car, rider, Insertion::default(), now_ms);
+            self.queue.push(arrival.at_ms, Due::Arrive(arrival));
             return false;
         }
         self.declined.insert((rider, car));

@@ -1,5 +1,6 @@
 //! A city as plain values: its roads, its requests for rides, and the places where cars stand.
 
+use proto::record::rides::itinerary::Action;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use roads::{Map, Matrix, MatrixError, NEVER, OFF_ROAD_MAX_M};
@@ -15,6 +16,23 @@ pub struct Request {
     pub from: u32,
     /// The junction of the drop-off.
     pub to: u32,
+    /// Number of people, at least 1.
+    pub passengers: u8,
+}
+
+impl Request {
+    /// Returns the request of one person.
+    pub const fn new(at_ms: u64, from: u32, to: u32) -> Self {
+        Self { at_ms, from, to, passengers: 1 }
+    }
+
+    /// Returns the junction of the pickup or of the drop-off.
+    pub const fn place(&self, action: Action) -> u32 {
+        match action {
+            Action::Pickup => self.from,
+            Action::Dropoff => self.to,
+        }
+    }
 }
 
 /// The city on which the policies are compared.
@@ -110,7 +128,7 @@ pub fn town(plan: Plan, step: &(dyn Fn() + Sync)) -> Result<City, MatrixError> {
         .map(|_| {
             let at_ms = rng.random_range(0..plan.window_ms.max(1));
             let from = if rng.random() { busy(&mut rng) } else { anywhere(&mut rng) };
-            Request { at_ms, from, to: anywhere(&mut rng) }
+            Request::new(at_ms, from, anywhere(&mut rng))
         })
         .collect();
     requests.retain(|it| network.ms(it.from, it.to) < NEVER && it.from != it.to);

@@ -6,7 +6,7 @@ use crate::args::{Args, Who};
 use crate::city::{City, Request};
 use crate::contest::{Contender, Terms};
 use crate::random_draws::{Draws, Realism};
-use crate::score::{Difference, Score};
+use crate::score::{Difference, Score, TIE_SHARE};
 use crate::shipped_policy::Ours;
 use indicatif::ProgressBar;
 use parking_lot::Mutex;
@@ -27,6 +27,8 @@ const FEWER: f64 = 0.01;
 pub enum Role {
     /// The optimal assignment at regular intervals.
     Batch,
+    /// The same every two seconds.
+    QuickBatch,
     /// The nearest car, without a cap.
     Plain,
     /// The nearest car, with the cap of the least penalised wait, however few riders it serves.
@@ -38,6 +40,10 @@ pub enum Role {
     Ours,
     /// The shipped policy with one part left out or added.
     Ablation,
+    /// The shipped policy with riders who are willing to share.
+    Sharing,
+    /// Ours with bookings for later.
+    Scheduling,
     /// The shipped policy with a rule for surge.
     Surge,
 }
@@ -53,8 +59,8 @@ pub struct Row {
     pub mean: Score,
     /// Penalised wait minus that of each other policy, in seconds.
     pub penalised: BTreeMap<Role, Difference>,
-    /// Share served minus that of `batch`.
-    pub share: Option<Difference>,
+    /// Share served minus that of each other policy.
+    pub share: BTreeMap<Role, Difference>,
     /// Cost as in the published runs, minus that of plain nearest, in minutes.
     pub cost: Option<Difference>,
     /// The result of each seed.
@@ -82,8 +88,8 @@ pub struct Table {
     pub world: String,
     /// Every policy with every cap.
     pub swept: Vec<Swept>,
-    /// The policies that ran, in this order: batch, plain nearest, nearest tuned in two ways, ours,
-    /// and the ablations of ours. Or ours with each rule for surge.
+    /// The policies that ran, in this order: both batches, plain nearest, nearest tuned in two ways,
+    /// ours, the ablations of ours, and ours with sharing. Or ours with each rule for surge.
     pub rows: Vec<Row>,
     /// Lower bound on the cost of every policy, in minutes as in the published runs, as a mean over
     /// the seeds. `None` if lateness has no cost, or if the city is too large.
@@ -169,6 +175,7 @@ fn contenders(args: &Args, ours: &Ours, swept: &[(Contender, Score)]) -> Vec<(Ro
     let mut all = Vec::new();
     if args.runs(Who::Batch) {
         all.push((Role::Batch, Contender::batch(terms)));
+        all.push((Role::QuickBatch, Contender::quick_batch(terms)));
     }
     if args.runs(Who::Nearest) {
         all.push((Role::Plain, Contender::plain(terms)));
@@ -189,6 +196,8 @@ fn contenders(args: &Args, ours: &Ours, swept: &[(Contender, Score)]) -> Vec<(Ro
         all.push((Role::Ours, ships));
         all.extend(ablations.into_iter().map(|it| (Role::Ablation, it)));
     }
+    all.extend(args.share_pct.iter().map(|pct| (Role::Sharing, Contender::sharing(ours, *pct))));
+    all.extend(args.scheduled_pct.map(|pct| (Role::Scheduling, Contender::scheduling(ours, pct))));
     let surging = args.surge().map(|surge| (Role::Surge, Contender::surging(ours, surge)));
     all.extend(surging);
     all
@@ -203,14 +212,17 @@ fn row(
     let against = |than: &[Score], of: fn(&Score) -> f64| {
         Difference::of(runs.iter().zip(than).map(|(this, that)| (of(this), of(that))))
     };
-    let penalised = others.iter().filter(|(role, _)| **role < Role::Ours);
+    let against_all = |of: fn(&Score) -> f64| {
+        let baselines = others.iter().filter(|(role, _)| **role < Role::Ours);
+        baselines.map(|(role, it)| (*role, against(it, of))).collect()
+    };
     let other = |role| others.get(&role).copied();
     Row {
         role,
         policy: contender.name.clone(),
         mean: Score::mean(runs),
-        penalised: penalised.map(|(role, it)| (*role, against(it, |it| it.penalised_s))).collect(),
-        share: other(Role::Batch).map(|it| against(it, |it| it.share)),
+        penalised: against_all(|it| it.penalised_s),
+        share: against_all(|it| it.share),
         cost: other(Role::Plain).map(|it| against(it, |it| it.cost_min)),
         runs: runs.to_vec(),
     }
@@ -231,15 +243,20 @@ pub fn steps(args: &Args, ours: &Ours) -> u64 {
         false => 0,
     };
     let checked = Who::ALL.into_iter().filter(|who| args.runs(*who)).count();
-    let checked = checked + usize::from(tuned) + ablations + args.surge().count();
+    let second_rows = usize::from(tuned) + usize::from(args.runs(Who::Batch));
+    let checked = checked
+        + second_rows
+        + ablations
+        + args.share_pct.len()
+        + args.scheduled_pct.iter().len()
+        + args.surge().count();
     swept * args.tune_seeds + checked as u64 * args.seeds
 }
 
 /// Returns the index of the policy with the least penalised wait among those that serve at least
 /// this share. If there is none, returns the one that serves the most.
 fn least(scores: &[(Contender, Score)], share: f64) -> usize {
-    // A difference of one rider in ten thousand does not count.
-    let fits = |score: &&(usize, &Score)| score.1.share >= share - 1e-4;
+    let fits = |score: &&(usize, &Score)| score.1.share >= share - TIE_SHARE;
     let all: Vec<(usize, &Score)> = scores.iter().map(|(_, score)| score).enumerate().collect();
     let best = all.iter().filter(fits).min_by(|a, b| a.1.penalised_s.total_cmp(&b.1.penalised_s));
     let most = || all.iter().max_by(|a, b| a.1.share.total_cmp(&b.1.share));

@@ -42,6 +42,10 @@ pub struct Terms {
     pub batch_ms: u64,
 }
 
+/// The interval of the second batch policy, in milliseconds. Its riders wait for a decision about as long
+/// as ours, so it is the fairer opponent.
+pub const QUICK_BATCH_MS: u64 = 2_000;
+
 /// Pickup caps of the sweep, in seconds. The riders' patience is one more.
 pub const CAPS_S: [u64; 6] = [60, 90, 120, 150, 200, 250];
 
@@ -90,6 +94,23 @@ impl Contender {
     pub fn batch(terms: Terms) -> Self {
         let name = format!("batch {} s", terms.batch_ms / 1_000);
         Self { name, ..Self::reference(2, Rule::Batch(terms.batch_ms), terms.patience_ms) }
+    }
+
+    /// Returns the optimal assignment at intervals of [`QUICK_BATCH_MS`].
+    pub fn quick_batch(terms: Terms) -> Self {
+        Self::batch(Terms { batch_ms: QUICK_BATCH_MS, ..terms })
+    }
+
+    /// Returns the shipped policy, with so many percent of the riders willing to share.
+    pub fn sharing(ours: &Ours, share_pct: u8) -> Self {
+        let name = format!("ours, {share_pct} % willing to share");
+        Self { name, ..Self::ours(&Ours { share_pct, ..ours.clone() }) }
+    }
+
+    /// Returns the shipped policy, with so many percent of the riders booking for later.
+    pub fn scheduling(ours: &Ours, scheduled_pct: u8) -> Self {
+        let name = format!("ours, {scheduled_pct} % book for later");
+        Self { name, ..Self::ours(&Ours { scheduled_pct, ..ours.clone() }) }
     }
 
     /// Returns the shipped policy.

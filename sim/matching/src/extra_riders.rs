@@ -38,7 +38,7 @@ impl ExtraRiders {
             let first = rng.random_range(0..known);
             let ends = (first..first + known).map(|at| requests[at % known].to);
             let to = { ends }.find(|to| *to != from && roads.ms(from, *to) < NEVER);
-            requests.extend(to.map(|to| Request { at_ms, from, to }));
+            requests.extend(to.map(|to| Request::new(at_ms, from, to)));
         }
         requests.sort_by_key(|request| request.at_ms);
         requests

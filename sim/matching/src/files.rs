@@ -29,9 +29,15 @@ pub fn city(files: &Files, step: &(dyn Fn() + Sync)) -> Result<City, CompareErro
     let stands: Vec<u32> = stands.into_iter().filter_map(|place| network.near(place)).collect();
     let rides = demand::rides(&files.demand)?;
     let all_rides = rides.len();
-    let requests = rides.into_iter().filter_map(|demand::Ride { at_ms, pickup, dropoff }| {
-        Some(Request { at_ms, from: network.near(pickup)?, to: network.near(dropoff)? })
-    });
+    let requests =
+        rides.into_iter().filter_map(|demand::Ride { at_ms, pickup, dropoff, passengers }| {
+            Some(Request {
+                at_ms,
+                from: network.near(pickup)?,
+                to: network.near(dropoff)?,
+                passengers,
+            })
+        });
     let requests: Vec<Request> = requests.collect();
     for (what, none) in [("ride", requests.is_empty()), ("stand", stands.is_empty())] {
         if none {
@@ -85,10 +91,10 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             path
         };
-        let rides = "pickup_time,pickup_node_lat,pickup_node_lon,dropoff_node_lat,dropoff_node_lon\n\
-                     2013-11-18 16:00:05,40.0,-73.0,40.009,-73.0\n\
-                     2013-11-18 16:00:06,0,0,40.009,-73.0\n\
-                     2013-11-18 16:00:01,40.01,-73.0,40.0,-73.0\n";
+        let rides = "pickup_time,pickup_node_lat,pickup_node_lon,dropoff_node_lat,dropoff_node_lon,passengers\n\
+                     2013-11-18 16:00:05,40.0,-73.0,40.009,-73.0,3\n\
+                     2013-11-18 16:00:06,0,0,40.009,-73.0,\n\
+                     2013-11-18 16:00:01,40.01,-73.0,40.0,-73.0,0\n";
         let mut files = Files {
             demand: file("demand.csv", rides),
             fleet: file("fleet.csv", "idx,node_lat,node_lon\n0,40.0,-73.0\n"),
@@ -96,8 +102,8 @@ mod tests {
             edges: file("edges.csv", "from,to,length_km,travel_time_s\n0,1,1.2,300\n1,0,1.2,250\n"),
         };
         let read = city(&files, &|| {}).unwrap();
-        assert_eq!(read.requests[0], Request { at_ms: 0, from: 1, to: 0 });
-        assert_eq!(read.requests[1], Request { at_ms: 4_000, from: 0, to: 1 });
+        assert_eq!(read.requests[0], Request::new(0, 1, 0));
+        assert_eq!(read.requests[1], Request { passengers: 3, ..Request::new(4_000, 0, 1) });
         assert_eq!(read.stands, [0]);
         assert_eq!(read.left_out, LeftOut { rides: 1, stands: 0 });
         assert_eq!((read.network.ms(0, 1), read.network.ms(1, 0)), (300_000, 250_000));

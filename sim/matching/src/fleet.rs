@@ -1,37 +1,35 @@
 //! The cars and riders of a run, and what happened to them. Policies differ in the cars that they
-//! send. Everything after that is the same for all of them.
+//! send. Everything after that is the same for all of them: a car drives to its stops in their order.
 
 use crate::city::Request;
 use crate::surge::Figures;
+use proto::record::rides::itinerary::{Action, Insertion};
 use roads::Matrix;
 
-/// Time for boarding, and also for alighting, in milliseconds.
+/// Time for boarding, and also for alighting, in milliseconds. It is what the insertion assumes.
 pub const DWELL_MS: u64 = 30_000;
+/// Seats of each car.
+pub const SEATS: u8 = 4;
 
-/// What a car does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Does {
-    /// It stands, or stops at the next junction.
-    Idle,
-    /// It drives to a rider, since a time in milliseconds.
-    Fetches(usize, u64),
-    /// It carries a rider.
-    Carries(usize),
-}
+/// A stop of a car: the rider, and what they do there.
+pub type Stop = (usize, Action);
 
 /// A car.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Default)]
 pub struct Car {
-    /// The junction where the car is. If it drives to a rider, the junction that it left. If it has
-    /// a rider, the end of the ride.
+    /// The junction where the car stands, or the one from which it drives to its next stop.
     pub at: u32,
-    /// Time when the car is at that junction, or was there, in milliseconds.
+    /// Time when the car can leave that junction, or has left it, in milliseconds.
     pub ready_ms: u64,
-    /// What it does.
-    pub does: Does,
+    /// The remaining stops, in their order.
+    pub stops: Vec<Stop>,
+    /// True from the first stop that is added until the last rider has got out.
+    is_busy: bool,
+    /// Rises with each change of the stops, so that an arrival that was planned before is recognised.
+    leg: u32,
     /// Time with a rider aboard, in milliseconds. The driver earns by this time.
     pub earning_ms: u64,
-    /// Time on the way to riders, in milliseconds.
+    /// Time on the way to riders without one aboard, in milliseconds.
     pub fetching_ms: u64,
 }
 
@@ -40,14 +38,50 @@ pub struct Car {
 pub struct Rider {
     /// The car that was sent.
     pub car: Option<usize>,
-    /// Time of the pickup, in milliseconds.
+    /// Time of the pickup, in milliseconds. Until then, it is the time that was planned first.
     pub pickup_ms: u64,
+    /// Time of the arrival at the destination, in milliseconds.
+    pub dropoff_ms: u64,
     /// Whether the rider was picked up.
     pub served: bool,
     /// How often the car was replaced by another.
     pub swaps: u16,
-    /// Rises with every car that is sent, so that the arrival of a cancelled car is recognised.
-    pub leg: u32,
+    /// Whether the rider books a shared ride.
+    pub shares: bool,
+    /// Whether the rider has booked for later. A car that is early waits for them.
+    pub is_scheduled: bool,
+    /// The deadlines for pickup and drop-off, in milliseconds. Only a shared ride with a car has them.
+    pub by_ms: Option<(u64, u64)>,
+    /// Whether a rider of another booking was in the car at the same time.
+    pub had_company: bool,
+}
+
+/// The next moment at which something happens to a car. [`Fleet::reach`] takes it then.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Arrival {
+    pub car: usize,
+    /// The time, in milliseconds.
+    pub at_ms: u64,
+    leg: u32,
+}
+
+/// What happened at an [`Arrival`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reached {
+    /// The car has arrived at this stop. Contains the next arrival.
+    Stop(Stop, Arrival),
+    /// The last rider has got out, and the car is free.
+    End,
+}
+
+/// A point of a car's way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Passage {
+    pub junction: u32,
+    /// When the car can leave it, in milliseconds.
+    pub at_ms: u64,
+    /// The distance from [`Car::at`].
+    metres: u64,
 }
 
 /// The state of a run.
@@ -73,20 +107,11 @@ pub struct Fleet<'a> {
 impl<'a> Fleet<'a> {
     /// Creates a run with all cars idle at their stands.
     pub fn new(roads: &'a Matrix, requests: &'a [Request], stands: &[u32]) -> Self {
-        let car = |at: &u32| Car {
-            at: *at,
-            ready_ms: 0,
-            does: Does::Idle,
-            earning_ms: 0,
-            fetching_ms: 0,
-        };
-        let cars = stands.iter().map(car).collect();
-        let riders = vec![Rider::default(); requests.len()];
         Self {
             roads,
             requests,
-            cars,
-            riders,
+            cars: stands.iter().map(|at| Car { at: *at, ..Car::default() }).collect(),
+            riders: vec![Rider::default(); requests.len()],
             deadhead_m: 0,
             driven_m: 0,
             surge: None,
@@ -94,132 +119,164 @@ impl<'a> Fleet<'a> {
         }
     }
 
-    /// Returns whether a car can be sent now.
+    /// Returns whether a car has no rider and no stops.
     pub fn is_free(&self, car: usize) -> bool {
-        self.cars[car].does == Does::Idle
+        !self.cars[car].is_busy
     }
 
-    /// Returns the driving time to a rider, in milliseconds. It counts from where the car is, or
-    /// from where its ride ends.
+    /// Returns whether a car carries its last rider, or that rider is getting out.
+    pub fn is_ending(&self, car: usize) -> bool {
+        self.cars[car].is_busy && self.cars[car].stops.len() <= 1
+    }
+
+    /// Returns the rider that a car is on its way to, if that rider rides alone and at once.
+    pub fn fetches(&self, car: usize) -> Option<usize> {
+        let (rider, action) = *self.cars[car].stops.first()?;
+        let Rider { shares, is_scheduled, .. } = self.riders[rider];
+        (action == Action::Pickup && !shares && !is_scheduled).then_some(rider)
+    }
+
+    /// Returns the riders of a car, whether they are aboard or wait for it.
+    pub fn jobs(&self, car: usize) -> impl Iterator<Item = usize> {
+        let dropoffs = self.cars[car].stops.iter().filter(|(_, action)| *action == Action::Dropoff);
+        dropoffs.map(|(rider, _)| *rider)
+    }
+
+    /// Returns the junction of a stop.
+    pub fn junction(&self, (rider, action): Stop) -> u32 {
+        self.requests[rider].place(action)
+    }
+
+    /// Returns the junction where a car is free, now or after its last stop.
+    pub fn free_at(&self, car: usize) -> u32 {
+        let Car { at, stops, .. } = &self.cars[car];
+        stops.last().map_or(*at, |stop| self.junction(*stop))
+    }
+
+    /// Returns the driving time from [`Self::free_at`] to a rider, in milliseconds.
     pub fn eta_ms(&self, car: usize, rider: usize) -> u64 {
-        self.roads.ms(self.cars[car].at, self.requests[rider].from).into()
+        self.roads.ms(self.free_at(car), self.requests[rider].from).into()
     }
 
-    /// Returns the duration of a rider's ride, in milliseconds.
+    /// Returns the duration of a rider's direct ride, in milliseconds.
     pub fn ride_ms(&self, rider: usize) -> u64 {
         let Request { from, to, .. } = self.requests[rider];
         self.roads.ms(from, to).into()
     }
 
-    /// Returns how long until the car can leave from its junction, in milliseconds.
+    /// Returns how long until the car can leave from [`Self::free_at`], in milliseconds.
     pub fn ready_in_ms(&self, car: usize, now_ms: u64) -> u64 {
-        self.cars[car].ready_ms.saturating_sub(now_ms)
+        let last_ms = self.arrivals(car).last().map(|(_, at_ms)| at_ms + DWELL_MS);
+        last_ms.unwrap_or(self.cars[car].ready_ms).saturating_sub(now_ms)
     }
 
-    /// Sends an idle car to a rider. Returns the time of the pickup, and the number of this leg.
-    pub fn send(&mut self, car: usize, rider: usize, now_ms: u64) -> (u64, u32) {
-        debug_assert!(self.is_free(car), "car {car} is sent twice");
-        let leaves_ms = self.cars[car].ready_ms.max(now_ms);
-        let pickup_ms = leaves_ms + self.eta_ms(car, rider);
-        self.cars[car].does = Does::Fetches(rider, leaves_ms);
-        let known = &mut self.riders[rider];
-        (known.car, known.pickup_ms, known.leg) = (Some(car), pickup_ms, known.leg + 1);
-        (pickup_ms, known.leg)
+    /// Returns the stops of a car, each with the time of the arrival there.
+    fn arrivals(&self, car: usize) -> impl Iterator<Item = (Stop, u64)> {
+        let Car { at, ready_ms, stops, .. } = &self.cars[car];
+        stops.iter().scan((*at, *ready_ms), |(at, leaves_ms), stop| {
+            let at_ms = *leaves_ms + u64::from(self.roads.ms(*at, self.junction(*stop)));
+            let at_ms = at_ms.max(self.requests[stop.0].at_ms);
+            (*at, *leaves_ms) = (self.junction(*stop), at_ms + DWELL_MS);
+            Some((*stop, at_ms))
+        })
     }
 
-    /// Cancels the car that is on its way to a rider, and returns it. The car is idle at the next
-    /// junction.
-    pub fn call_off(&mut self, rider: usize, now_ms: u64) -> Option<usize> {
-        let car = self.riders[rider].car?;
-        let Does::Fetches(_, left_ms) = self.cars[car].does else { return None };
-        let (at, at_ms, metres) = self.way_so_far(car, now_ms)?;
-        self.deadhead_m += metres;
-        self.driven_m += metres;
+    /// Adds a rider to the stops of a car, which turns at its next junction if it must. Earlier arrivals
+    /// of this car are void.
+    pub fn send(&mut self, car: usize, rider: usize, place: Insertion, now_ms: u64) -> Arrival {
+        self.drive_until(car, now_ms);
         let known = &mut self.cars[car];
-        known.fetching_ms += at_ms - left_ms;
-        (known.at, known.ready_ms, known.does) = (at, at_ms, Does::Idle);
+        place.apply(&mut known.stops, (rider, Action::Pickup), (rider, Action::Dropoff));
+        (known.is_busy, known.leg) = (true, known.leg + 1);
+        known.ready_ms = known.ready_ms.max(now_ms);
+        let pickup = self.arrivals(car).find(|((of, _), _)| *of == rider);
+        self.riders[rider].pickup_ms = pickup.map_or(now_ms, |(_, at_ms)| at_ms);
+        self.riders[rider].car = Some(car);
+        self.next_arrival(car)
+    }
+
+    /// Cancels a car that [fetches](Self::fetches) a rider. It is free at the next junction.
+    pub fn call_off(&mut self, car: usize, now_ms: u64) {
+        let Some(rider) = self.fetches(car) else { return };
+        self.drive_until(car, now_ms);
+        let known = &mut self.cars[car];
+        known.stops.clear();
+        (known.is_busy, known.leg) = (false, known.leg + 1);
         self.riders[rider].car = None;
-        Some(car)
     }
 
-    /// Returns the rider that a car is on its way to, and the driving time to another rider, in
-    /// milliseconds. It counts from where the car is now.
-    pub fn eta_from_way_ms(&self, car: usize, rider: usize, now_ms: u64) -> Option<(usize, u64)> {
-        let Does::Fetches(of, _) = self.cars[car].does else { return None };
-        let (at, at_ms, _) = self.way_so_far(car, now_ms)?;
-        let drive_ms: u64 = self.roads.ms(at, self.requests[rider].from).into();
-        Some((of, at_ms.saturating_sub(now_ms) + drive_ms))
-    }
-
-    /// Returns the next junction of a car on its way to a rider, when the car is there, and the
-    /// metres driven by then.
-    fn way_so_far(&self, car: usize, now_ms: u64) -> Option<(u32, u64, u64)> {
-        let Does::Fetches(rider, left_ms) = self.cars[car].does else { return None };
-        let mut at = self.cars[car].at;
-        let mut at_ms = left_ms;
-        let mut metres = 0;
-        while at_ms < now_ms
-            && let Some(road) = self.roads.next(at, self.requests[rider].from)
-        {
-            (at, at_ms) = (road.to, at_ms + u64::from(road.ms));
-            metres += u64::from(road.metres);
-        }
-        Some((at, at_ms, metres))
-    }
-
-    /// Picks up a rider, if the car was not cancelled. Returns the car, and the time when the ride
-    /// ends.
-    pub fn pick_up(&mut self, rider: usize, leg: u32) -> Option<(usize, u64)> {
-        let Rider { car: Some(car), pickup_ms, served: false, leg: newest, .. } =
-            self.riders[rider]
-        else {
+    /// Lets a car arrive. Returns `None` if its stops have changed since the arrival was planned.
+    pub fn reach(&mut self, Arrival { car, at_ms, leg }: Arrival) -> Option<Reached> {
+        if leg != self.cars[car].leg {
             return None;
+        }
+        let Some((rider, action)) = self.cars[car].stops.first().copied() else {
+            self.cars[car].is_busy = false;
+            return Some(Reached::End);
         };
-        let Does::Fetches(_, left_ms) = self.cars[car].does else { return None };
-        if leg != newest {
-            return None;
-        }
-        let Request { from, to, .. } = self.requests[rider];
-        let ride_ms = self.ride_ms(rider);
-        let fetched_m = self.metres(self.cars[car].at, from);
-        self.deadhead_m += fetched_m;
-        self.driven_m += fetched_m + self.metres(from, to);
-        self.riders[rider].served = true;
+        self.drive_until(car, u64::MAX);
         let known = &mut self.cars[car];
-        known.fetching_ms += pickup_ms - left_ms;
-        known.earning_ms += ride_ms;
-        (known.at, known.ready_ms) = (to, pickup_ms + 2 * DWELL_MS + ride_ms);
-        known.does = Does::Carries(rider);
-        Some((car, known.ready_ms))
+        known.stops.remove(0);
+        (known.at, known.ready_ms) = (self.requests[rider].place(action), at_ms + DWELL_MS);
+        match action {
+            Action::Dropoff => self.riders[rider].dropoff_ms = at_ms,
+            Action::Pickup => {
+                (self.riders[rider].served, self.riders[rider].pickup_ms) = (true, at_ms);
+                let aboard: Vec<usize> = self.aboard(car).collect();
+                for rider in &aboard {
+                    self.riders[*rider].had_company |= aboard.len() > 1;
+                }
+            }
+        }
+        Some(Reached::Stop((rider, action), self.next_arrival(car)))
     }
 
-    /// Returns the junction that a car with a rider reaches next, or has reached; `None` for other
-    /// cars.
-    pub fn passes(&self, car: usize, now_ms: u64) -> Option<u32> {
-        let Car { at: goal, ready_ms, does: Does::Carries(rider), .. } = self.cars[car] else {
-            return None;
-        };
-        let mut at = self.requests[rider].from;
-        let mut at_ms = (ready_ms - DWELL_MS).saturating_sub(self.roads.ms(at, goal).into());
-        while at_ms < now_ms
-            && let Some(road) = self.roads.next(at, goal)
+    fn aboard(&self, car: usize) -> impl Iterator<Item = usize> {
+        self.jobs(car).filter(|rider| self.riders[*rider].served)
+    }
+
+    fn next_arrival(&self, car: usize) -> Arrival {
+        let Car { ready_ms, leg, .. } = self.cars[car];
+        let at_ms = self.arrivals(car).next().map_or(ready_ms, |(_, at_ms)| at_ms);
+        Arrival { car, at_ms, leg }
+    }
+
+    /// Returns the first junction that a car reaches at `now_ms` or later. It does not pass its next stop.
+    pub fn passes(&self, car: usize, now_ms: u64) -> Passage {
+        let Car { at, ready_ms, stops, .. } = &self.cars[car];
+        let mut passage = Passage { junction: *at, at_ms: *ready_ms, metres: 0 };
+        let goal = stops.first().map_or(*at, |stop| self.junction(*stop));
+        while passage.at_ms < now_ms
+            && let Some(road) = self.roads.next(passage.junction, goal)
         {
-            (at, at_ms) = (road.to, at_ms + u64::from(road.ms));
+            passage.junction = road.to;
+            passage.at_ms += u64::from(road.ms);
+            passage.metres += u64::from(road.metres);
         }
-        Some(at)
+        passage
     }
 
-    /// Makes a car idle after its ride.
-    pub fn set_free(&mut self, car: usize) {
-        self.cars[car].does = Does::Idle;
+    /// Returns from where a car can change its way if it is told so at `then_ms`, and the stops that it
+    /// has left by then.
+    pub fn turns(&self, car: usize, then_ms: u64) -> (Passage, &[Stop]) {
+        let passage = self.passes(car, then_ms);
+        match (self.cars[car].stops.split_first(), self.next_arrival(car).at_ms) {
+            (Some((_, rest)), at_ms) if at_ms <= then_ms => {
+                (Passage { at_ms: at_ms + DWELL_MS, ..passage }, rest)
+            }
+            _ => (passage, &self.cars[car].stops),
+        }
     }
 
-    fn metres(&self, from: u32, to: u32) -> u64 {
-        let mut at = from;
-        let mut metres = 0;
-        while let Some(road) = self.roads.next(at, to) {
-            (at, metres) = (road.to, metres + u64::from(road.metres));
-        }
-        metres
+    /// Moves a car to the junction that it [passes](Self::passes), and counts the drive.
+    fn drive_until(&mut self, car: usize, now_ms: u64) {
+        let Passage { junction, at_ms, metres } = self.passes(car, now_ms);
+        let is_empty = self.aboard(car).next().is_none();
+        let known = &mut self.cars[car];
+        let driving_ms = if is_empty { &mut known.fetching_ms } else { &mut known.earning_ms };
+        *driving_ms += at_ms - known.ready_ms;
+        (known.at, known.ready_ms) = (junction, at_ms);
+        self.driven_m += metres;
+        self.deadhead_m += if is_empty { metres } else { 0 };
     }
 }

@@ -118,6 +118,16 @@ impl Draws {
         number.powf(-1.0 / elasticity).min(ACCEPTED_MAX)
     }
 
+    /// Returns whether a rider is among the `pct` percent who are willing to share their ride.
+    pub fn is_willing(&self, rider: usize, pct: u8) -> bool {
+        self.draw(8, rider, 0) % 100 < pct.into()
+    }
+
+    /// Returns whether a rider is among the `pct` percent who book for later.
+    pub fn books_ahead(&self, rider: usize, pct: u8) -> bool {
+        self.draw(9, rider, 0) % 100 < pct.into()
+    }
+
     /// Returns some number, for tests that need different places with every seed.
     #[cfg(test)]
     pub(crate) fn some_number(&self, n: usize) -> u64 {

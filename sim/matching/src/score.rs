@@ -1,9 +1,18 @@
 //! The figures of a run.
 
-use crate::fleet::{DWELL_MS, Fleet};
+use crate::fleet::{DWELL_MS, Fleet, Rider};
 use crate::lower_bound::LATE_TWICE;
 use crate::surge::Figures;
 use serde::Serialize;
+use std::cmp::Ordering;
+
+/// A difference of one rider in ten thousand does not count.
+pub const TIE_SHARE: f64 = 1e-4;
+/// A stop counts as late if the car arrives this long after its deadline, in milliseconds. Less comes
+/// from the time between search and acceptance.
+const LATE_MS: u64 = 2_000;
+/// A drop-off counts as very late from this time after its deadline on, in milliseconds.
+const VERY_LATE_MS: u64 = 120_000;
 
 /// The figures of one run. In the penalised wait, a rider who was not served counts with the whole
 /// patience. So a policy gains nothing by dropping the difficult riders.
@@ -43,6 +52,21 @@ pub struct Score {
     /// Cost as in the published runs, in minutes: driving, and twice the lateness of pickups, since
     /// the rider also arrives late.
     pub cost_min: f64,
+    /// Mean time by which served riders arrive later than if a car had left with them at once, in
+    /// seconds. It is the wait plus the detour.
+    pub delay_s: f64,
+    /// Share of the served riders who were in the car together with another booking, 0 to 1.
+    pub company_share: f64,
+    /// Share of the stops of shared rides that the car reached after their deadline, 0 to 1.
+    pub late_share: f64,
+    /// Share of the drop-offs of shared rides that were over two minutes late, 0 to 1.
+    pub very_late_share: f64,
+    /// Share of the served riders among those who ride alone and at once, 0 to 1. It is 0 if there are none.
+    pub private_share: f64,
+    /// Share of the served riders among those who book for later, 0 to 1.
+    pub scheduled_share: f64,
+    /// Share of the riders who book for later and whose car is at most a minute late, 0 to 1.
+    pub on_time_share: f64,
     /// Share of the searches of the shipped policy in a crowded place, 0 to 1.
     pub crowded_share: f64,
     /// What surge did. `None` if the run has no rule for it.
@@ -75,7 +99,32 @@ impl Score {
         let driving_ms: u64 = street.cars.iter().map(|car| car.earning_ms + car.fetching_ms).sum();
         let swaps: u64 = street.riders.iter().map(|rider| u64::from(rider.swaps)).sum();
         let online_ms = over_ms as f64 * street.cars.len().max(1) as f64;
+        let delays_ms =
+            street.riders.iter().enumerate().filter(|(_, it)| it.served).map(|(number, it)| {
+                it.dropoff_ms.saturating_sub(
+                    street.requests[number].at_ms + DWELL_MS + street.ride_ms(number),
+                )
+            });
+        let count = |which: &dyn Fn(&Rider) -> bool| {
+            street.riders.iter().filter(|it| which(it)).count() as f64
+        };
+        let shared = count(&|it| it.by_ms.is_some()).max(1.0);
+        let is_plain = |it: &Rider| !it.shares && !it.is_scheduled;
+        let scheduled = count(&|it| it.is_scheduled).max(1.0);
+        let on_time = served()
+            .filter(|(it, request)| it.is_scheduled && it.pickup_ms <= request.at_ms + 60_000);
+        let late_pickups =
+            count(&|it| it.by_ms.is_some_and(|(by_ms, _)| it.pickup_ms > by_ms + LATE_MS));
+        let late_dropoffs =
+            |ms| count(&|it| it.by_ms.is_some_and(|(_, by_ms)| it.dropoff_ms > by_ms + ms));
         Self {
+            delay_s: s(delays_ms.sum()) / n.max(1.0),
+            company_share: count(&|it| it.had_company) / n.max(1.0),
+            late_share: (late_pickups + late_dropoffs(LATE_MS)) / (2.0 * shared),
+            very_late_share: late_dropoffs(VERY_LATE_MS) / shared,
+            private_share: count(&|it| it.served && is_plain(it)) / count(&is_plain).max(1.0),
+            scheduled_share: count(&|it| it.served && it.is_scheduled) / scheduled,
+            on_time_share: on_time.count() as f64 / scheduled,
             served: n,
             share: n / all,
             wait_mean_s: sum_s / n.max(1.0),
@@ -119,6 +168,13 @@ impl Score {
             driving_min: of(|it| it.driving_min),
             late_min: of(|it| it.late_min),
             cost_min: of(|it| it.cost_min),
+            delay_s: of(|it| it.delay_s),
+            company_share: of(|it| it.company_share),
+            late_share: of(|it| it.late_share),
+            very_late_share: of(|it| it.very_late_share),
+            private_share: of(|it| it.private_share),
+            scheduled_share: of(|it| it.scheduled_share),
+            on_time_share: of(|it| it.on_time_share),
             crowded_share: of(|it| it.crowded_share),
             surge: Figures::mean(&runs.iter().map(|it| it.surge).collect::<Vec<_>>()),
         }
@@ -150,6 +206,14 @@ pub struct Difference {
 }
 
 impl Difference {
+    /// Compares the difference with 0. It is equal if the interval contains 0, or the mean is within `tie`.
+    pub fn sign(&self, tie: f64) -> Ordering {
+        match self.mean.abs() > self.half.unwrap_or(f64::INFINITY).max(tie) {
+            true => self.mean.total_cmp(&0.0),
+            false => Ordering::Equal,
+        }
+    }
+
     /// Computes the differences `this - that` of pairs `(this, that)`.
     pub fn of(pairs: impl IntoIterator<Item = (f64, f64)>) -> Self {
         let off: Vec<f64> = pairs.into_iter().map(|(this, that)| this - that).collect();

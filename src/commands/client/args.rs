@@ -3,7 +3,7 @@
 use super::error::CommandError;
 use crate::commands::Bearer;
 use api::client::{Key, Party, Token};
-use api::{NewBooking, NewDriver, NewQuote, NewVehicle};
+use api::{NewBooking, NewDelivery, NewDriver, NewPlace, NewQuote, NewVehicle, Proof, Recipient};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use proto::record::VehicleType;
 use proto::{BookingId, DriverId, OfferId, Point, RiderId, TripId};
@@ -133,6 +133,64 @@ pub(super) struct EndArgs {
     /// Odometer reading, in kilometres.
     #[arg(long, value_name = "KM")]
     pub(super) odometer: Option<f64>,
+    /// Code that the recipient of a delivery told the driver.
+    #[arg(long, value_name = "CODE", conflicts_with = "reference")]
+    pub(super) otp: Option<String>,
+    /// Other proof of a delivery, such as the address of a photo.
+    #[arg(long, value_name = "TEXT")]
+    pub(super) reference: Option<String>,
+}
+
+/// The options of `pause`.
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct PauseArgs {
+    #[command(flatten)]
+    pub(super) step: StepArgs,
+    /// Number of the stop on the way at which the car has arrived, from 1.
+    #[arg(long, value_name = "N")]
+    pub(super) stop: Option<u8>,
+}
+
+/// The options of `reroute`.
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct RerouteArgs {
+    /// Rider, by id or name.
+    #[arg(long, value_parser = rider)]
+    pub(super) rider: RiderId,
+    /// Stop on the way as lat,lng. Can be repeated. These replace the stops that are ahead, so
+    /// without any, the car drives straight to the destination.
+    #[arg(long, value_name = "LAT,LNG", value_parser = place, allow_hyphen_values = true)]
+    pub(super) via: Vec<Point>,
+    /// New destination as lat,lng; without it, the destination stays.
+    #[arg(long, value_name = "LAT,LNG", value_parser = place, allow_hyphen_values = true)]
+    pub(super) to: Option<Point>,
+}
+
+/// The options that make a booking more than a private ride at once.
+#[derive(Debug, Clone, clap::Args)]
+struct KindArgs {
+    /// Share the car with other riders, for a lower, fixed price. Cars need --capability shared.
+    #[arg(long)]
+    share: bool,
+    /// Stop on the way as lat,lng. Can be given three times.
+    #[arg(long, value_name = "LAT,LNG", value_parser = place, allow_hyphen_values = true)]
+    via: Vec<Point>,
+    /// Book for later, as in 2030-05-17T06:30. Without an offset, this is the time of the city.
+    #[arg(long, value_name = "TIME")]
+    pickup_at: Option<String>,
+    /// Send goods that take this many boxes. Cars need --boxes too.
+    #[arg(long, value_name = "N")]
+    boxes: Option<u8>,
+}
+
+impl KindArgs {
+    fn stops(&self) -> Vec<NewPlace> {
+        self.via.iter().copied().map(Into::into).collect()
+    }
+
+    fn delivery(&self) -> Option<NewDelivery> {
+        self.boxes.map(|boxes| NewDelivery { recipient: None, boxes, note: None, proof: None })
+    }
 }
 
 /// The options of `cash`.
@@ -277,12 +335,42 @@ pub(super) struct BookingArgs {
     /// has expired or is for another ride, the current prices apply.
     #[arg(long, value_name = "TEXT")]
     quote: Option<String>,
+    #[command(flatten)]
+    kind: KindArgs,
+    /// Name of the person who takes the goods.
+    #[arg(long, value_name = "NAME", requires_all = ["boxes", "recipient_phone"])]
+    recipient: Option<String>,
+    /// Their phone number.
+    #[arg(long, value_name = "NUMBER", requires = "recipient")]
+    recipient_phone: Option<String>,
+    /// Note for the driver of a delivery.
+    #[arg(long, requires = "boxes")]
+    note: Option<String>,
+    /// What the driver needs to end a delivery.
+    #[arg(long, requires = "boxes", value_parser = ["code", "reference"])]
+    proof: Option<String>,
 }
 
 impl BookingArgs {
     pub(super) fn new_booking(&self) -> NewBooking {
+        let delivery = self.kind.delivery().map(|goods| NewDelivery {
+            recipient: self
+                .recipient
+                .clone()
+                .map(|name| Recipient { name, phone: self.recipient_phone.clone() }),
+            note: self.note.clone(),
+            proof: self
+                .proof
+                .as_ref()
+                .map(|proof| if proof == "code" { Proof::Code } else { Proof::Reference }),
+            ..goods
+        });
         NewBooking {
             vehicle_type: Some(self.vehicle),
+            share: self.kind.share,
+            stops: self.kind.stops(),
+            pickup_at: self.kind.pickup_at.clone(),
+            delivery,
             seats: self.seats,
             capabilities: self.capability.clone(),
             payment_method: self.pay.clone(),
@@ -307,6 +395,8 @@ pub(super) struct QuoteArgs {
     /// Number of seats.
     #[arg(long, default_value_t = 1)]
     seats: u8,
+    #[command(flatten)]
+    kind: KindArgs,
 }
 
 impl QuoteArgs {
@@ -316,6 +406,10 @@ impl QuoteArgs {
             destination: self.to.into(),
             seats: self.seats,
             capabilities: Vec::new(),
+            share: self.kind.share,
+            stops: self.kind.stops(),
+            pickup_at: self.kind.pickup_at.clone(),
+            delivery: self.kind.delivery(),
         }
     }
 }
@@ -335,7 +429,10 @@ pub(super) struct NewDriverArgs {
     /// Seats for riders.
     #[arg(long, default_value_t = 4)]
     seats: u8,
-    /// Capability of the vehicle: child_seat, wheelchair, ... Can be repeated.
+    /// Room for goods, in boxes. With 0, the driver gets no deliveries.
+    #[arg(long, default_value_t = 0)]
+    boxes: u8,
+    /// Capability of the vehicle: shared, child_seat, wheelchair, ... Can be repeated.
     #[arg(long, value_name = "NAME")]
     capability: Vec<String>,
     /// Number plate.
@@ -355,6 +452,7 @@ impl NewDriverArgs {
             seats: self.seats,
             capabilities: self.capability.clone(),
             plate: Some(self.plate.clone()),
+            boxes: self.boxes,
             ..NewVehicle::new(self.vehicle)
         };
         let kyc_verified = !self.unverified;

@@ -7,12 +7,13 @@ use super::event_printer::{ClientEvent, EventPrinter, LOOK_EVERY, steps};
 use super::phone::Phone;
 use super::tables::{Milliseconds, cash_due, degrees};
 use api::client::{Failure, Party};
-use api::{Driver, Fix, Offer, Trip, TripStatus};
+use api::{Driver, Fix, Offer, Place, StopStatus, Trip, TripStatus, TripStop};
 use node::print;
 use node::startup::told_to_stop;
 use proto::units::Clock as _;
 use proto::{Code, DriverId, MonoMs, OfferId, Point, RegionId, TripId};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::PathBuf;
 
@@ -26,12 +27,18 @@ const DOUBTS_MAX: u8 = 3;
 /// seconds. A release takes a second while a partition changes its leader.
 const RELEASE_LOOKS_MAX: u8 = 10;
 
+/// The number of trips whose printed steps are remembered.
+const SEEN_MAX: usize = 64;
+
 /// The options of `drive`.
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = "\
 Examples:
   Accept every offer and complete each trip
     hansom client drive --name dee --at 40.7580,-73.9855 --accept
+
+  Take shared rides and deliveries too
+    hansom client drive --name dee --at 40.7580,-73.9855 --accept --capability shared --boxes 4
 
   Show the offers, and respond to them from another terminal
     hansom client drive --name dee --at 40.7580,-73.9855
@@ -79,6 +86,8 @@ struct Car<'a> {
     /// The offer that was printed last.
     offer: Option<OfferId>,
     leg: Option<Leg>,
+    /// The number of steps that were printed, for the latest trips.
+    seen: BTreeMap<TripId, u32>,
     phone: Option<Phone>,
     /// The region in which the driver went on duty. `None` if the client does not know it.
     region: Option<RegionId>,
@@ -90,8 +99,7 @@ struct Car<'a> {
 #[derive(Debug)]
 struct Leg {
     trip: TripId,
-    /// The number of steps of the trip that were printed.
-    seen: u32,
+    stops_version: u8,
     status: TripStatus,
     since: MonoMs,
     from: Point,
@@ -102,13 +110,19 @@ impl Leg {
     fn new(trip: &Trip, since: MonoMs, from: Point, home: Point) -> Self {
         let to = match trip.status {
             TripStatus::DriverAssigned => trip.pickup.at.point().ok(),
-            TripStatus::InProgress => trip.destination.at.point().ok(),
+            TripStatus::InProgress => goal(trip).at.point().ok(),
             TripStatus::DriverArrived | TripStatus::Paused => None,
             TripStatus::Completed | TripStatus::Cancelled => Some(home),
         };
-        let seen = 0;
         let to = to.unwrap_or(from);
-        Self { trip: trip.trip_id, seen, status: trip.status, since, from, to }
+        Self {
+            trip: trip.trip_id,
+            stops_version: trip.stops_version,
+            status: trip.status,
+            since,
+            from,
+            to,
+        }
     }
 
     /// Returns the driver's position on this leg, if the leg takes `leg_ms`.
@@ -120,6 +134,18 @@ impl Leg {
         let lng = between(self.from.lng(), self.to.lng());
         Point::from_degrees(lat, lng).unwrap_or(self.to)
     }
+}
+
+/// Returns the next stop on the way of a trip, with its number.
+fn next_stop(trip: &Trip) -> Option<(&TripStop, u8)> {
+    trip.stops.iter().zip(1..).find(|(stop, _)| stop.status == StopStatus::Ahead)
+}
+
+/// Returns where a trip under way goes next.
+fn goal(trip: &Trip) -> &Place {
+    let is_returned = trip.delivery.as_ref().is_some_and(|goods| goods.returned);
+    let end = if is_returned { &trip.pickup } else { &trip.destination };
+    next_stop(trip).map_or(end, |(stop, _)| &stop.place)
 }
 
 /// Acts as a driver. Returns the driver's state at the end.
@@ -152,6 +178,7 @@ async fn act(
         pinged: None,
         offer: None,
         leg: None,
+        seen: BTreeMap::new(),
         phone,
         region: context.client.region(),
         joined: None,
@@ -257,7 +284,12 @@ impl Car<'_> {
         let client = &self.printer.context.client;
         if let Some(driver) = self.printer.heard(client.driver(self.driver).send().await)? {
             self.respond(&driver).await?;
-            self.follow(driver.current_trip_id).await?;
+            // Of several trips, the active one is that of the next stop.
+            let active = match driver.current_trip_id {
+                Some(_) => client.active_trip(Party::Driver(self.driver)).send().await.ok(),
+                None => None,
+            };
+            self.follow(active.map(|trip| trip.trip_id).or(driver.current_trip_id)).await?;
         }
         Ok(())
     }
@@ -371,6 +403,11 @@ impl Car<'_> {
         let since = self.show(&trip)?;
         let now = self.printer.context.clock.mono();
         if self.leg_ms.is_some_and(|leg_ms| now.since(since) >= leg_ms) {
+            // Some steps need the car at their place.
+            if self.leg.as_ref().is_some_and(|leg| leg.to != self.at) {
+                self.pinged = None;
+                self.ping().await?;
+            }
             self.step(&trip).await?;
         }
         Ok(())
@@ -380,17 +417,20 @@ impl Car<'_> {
     fn show(&mut self, trip: &Trip) -> Result<MonoMs, CommandError> {
         let now = self.printer.context.clock.mono();
         let before = self.leg.take().filter(|leg| leg.trip == trip.trip_id);
-        let mut leg = match before {
-            Some(leg) if leg.status == trip.status => leg,
-            before => {
-                let seen = before.map_or(0, |leg| leg.seen);
-                Leg { seen, ..Leg::new(trip, now, self.at, self.home) }
+        let leg = match before {
+            Some(leg) if leg.status == trip.status && leg.stops_version == trip.stops_version => {
+                leg
             }
+            _ => Leg::new(trip, now, self.at, self.home),
         };
         // A new region may lack the last steps. They are repeated, and printed again.
         let last = trip.transitions.iter().map(|step| step.sequence).max().unwrap_or(0);
-        leg.seen = leg.seen.min(last);
-        let news = steps(&mut leg.seen, trip);
+        let seen = self.seen.entry(trip.trip_id).or_default();
+        *seen = last.min(*seen);
+        let news = steps(seen, trip);
+        if self.seen.len() > SEEN_MAX {
+            self.seen.pop_first();
+        }
         let since = leg.since;
         self.leg = Some(leg);
         if let Some(phone) = self.phone.as_mut().filter(|_| !news.is_empty()) {
@@ -410,7 +450,22 @@ impl Car<'_> {
             // Only the rider has the code, so the user starts the trip.
             TripStatus::DriverArrived if trip.otp_required => return Ok(()),
             TripStatus::DriverArrived => client.start(driver, id, None),
-            TripStatus::InProgress => client.end(driver, id, None),
+            TripStatus::InProgress => match (next_stop(trip), &trip.delivery) {
+                (Some((_, stop)), _) => client.reach_stop(driver, id, stop),
+                // Only the user has the proof. They end the trip, or report that nobody is there.
+                (None, Some(goods)) if goods.proof.is_some() && !goods.returned => {
+                    print::print_message(format_args!(
+                        "the delivery needs its proof\n  hansom client end {id} --driver {driver} --otp CODE (or --reference), or undeliverable"
+                    ));
+                    client.pause(driver, id)
+                }
+                (None, _) => client.end(driver, id, None),
+            },
+            TripStatus::Paused
+                if trip.stops.iter().any(|stop| stop.status == StopStatus::Reached) =>
+            {
+                client.resume(driver, id)
+            }
             TripStatus::Completed if cash_due(trip).is_some() => {
                 client.report_cash(driver, id, true)
             }
@@ -433,7 +488,7 @@ mod tests {
         let point = |lat| Point::from_degrees(lat, -73.0).unwrap();
         let leg = Leg {
             trip: TripId::from_raw(1),
-            seen: 0,
+            stops_version: 0,
             status: TripStatus::InProgress,
             since: MonoMs(1_000),
             from: point(40.0),

@@ -1,8 +1,8 @@
 //! The commands that send one request. They look up a trip or an offer that is not named.
 
 use super::args::{
-    CancelArgs, Cancelled, CashArgs, DriverArgs, EndArgs, Freshness, Keyed, RateArgs, ResponseArgs,
-    RiddenArgs, RiderArgs, StartArgs, StepArgs,
+    CancelArgs, Cancelled, CashArgs, DriverArgs, EndArgs, Freshness, Keyed, PauseArgs, RateArgs,
+    RerouteArgs, ResponseArgs, RiddenArgs, RiderArgs, StartArgs, StepArgs,
 };
 use super::context::CommandContext;
 use super::error::CommandError;
@@ -10,7 +10,8 @@ use super::{Command, Register, drive, ride, tables};
 use crate::commands::client::ride::current;
 use api::client::{Around, Call, Client, Failure, Party};
 use api::{
-    Booking, BookingStatus, DriverMeta, DriverStatus, Fix, Offers, PastTrip, Trip, TripStatus,
+    Booking, BookingStatus, DriverMeta, DriverStatus, Fix, NewPlace, NewRoute, Offers, PastTrip,
+    Trip, TripEnd, TripStatus,
 };
 use node::print;
 use proto::units::Clock as _;
@@ -30,6 +31,7 @@ const CHECK_WITHIN_MS: u64 = 1_000;
 const FRESH_MS: u64 = 10_000;
 
 /// Runs a command. Returns what it prints at the end.
+#[expect(clippy::too_many_lines, reason = "a table of all commands")]
 pub(super) async fn run(
     context: &CommandContext,
     command: Command,
@@ -87,10 +89,22 @@ pub(super) async fn run(
             step(context, args, |client, driver, trip| client.start(driver, trip, otp.as_deref()))
                 .await
         }
-        Command::Pause(args) => step(context, args, Client::pause).await,
+        Command::Pause(PauseArgs { step: args, stop: None }) => {
+            step(context, args, Client::pause).await
+        }
+        Command::Pause(PauseArgs { step: args, stop: Some(stop) }) => {
+            step(context, args, |client, driver, trip| client.reach_stop(driver, trip, stop)).await
+        }
+        Command::NoShow(args) => step(context, args, Client::no_show).await,
+        Command::Undeliverable(args) => step(context, args, Client::undeliverable).await,
+        Command::Reroute(args) => reroute(context, args).await,
+        Command::Itinerary { driver } => {
+            context.show(client.itinerary(driver), tables::itinerary).await
+        }
         Command::Resume(args) => step(context, args, Client::resume).await,
-        Command::End(EndArgs { step: args, odometer }) => {
-            step(context, args, |client, driver, trip| client.end(driver, trip, odometer)).await
+        Command::End(EndArgs { step: args, odometer, otp, reference }) => {
+            let end = TripEnd { odometer_km: odometer, otp, reference, ..TripEnd::default() };
+            step(context, args, |client, driver, trip| client.end_with(driver, trip, &end)).await
         }
         Command::Cash(CashArgs { step: args, unpaid }) => {
             step(context, args, |client, driver, trip| client.report_cash(driver, trip, !unpaid))
@@ -132,6 +146,21 @@ pub(super) async fn run(
             None => Err(nobody()),
         },
     }
+}
+
+async fn reroute(
+    context: &CommandContext,
+    RerouteArgs { rider, via, to }: RerouteArgs,
+) -> Result<String, CommandError> {
+    let trip = context.request(context.client.active_trip(Party::Rider(rider))).await?;
+    let api::Place { at, address } = trip.destination;
+    let route = NewRoute {
+        stops: via.into_iter().map(Into::into).collect(),
+        destination: to
+            .map_or(NewPlace { lat: at.lat, lng: at.lng, address: Some(address) }, Into::into),
+        stops_version: trip.stops_version,
+    };
+    context.show(context.client.reroute(rider, trip.trip_id, &route), tables::trip).await
 }
 
 fn nobody() -> CommandError {

@@ -22,6 +22,8 @@ use std::pin::pin;
 Examples:
   hansom client ride --name ada --from 40.7585,-73.9850 --to 40.7128,-74.0060
   hansom client ride --name ada --from 40.7585,-73.9850 --to 40.7128,-74.0060 --vehicle suv --seats 5
+  hansom client ride --name ada --from 40.7585,-73.9850 --to 40.7128,-74.0060 --share
+  hansom client ride --name ada --from 40.7585,-73.9850 --via 40.7484,-73.9857 --to 40.7128,-74.0060
 
 Shows each change with the seconds since the start. Ctrl-C cancels the booking. Exit status: 0 if
 the ride was completed, 1 if it was not.")]
@@ -108,9 +110,14 @@ impl Printed {
 /// Acts as a rider. Returns the summary of the ride.
 pub(super) async fn run(context: &CommandContext, args: RideArgs) -> Result<String, CommandError> {
     let printer = EventPrinter::new(context);
+    let wanted = args.new_booking.new_booking();
+    if wanted.pickup_at.is_some() || wanted.delivery.is_some() {
+        let sentence = "ride follows the rider's one active ride; use hansom client book for later rides and deliveries";
+        return Err(CommandError::Usage(sentence.to_owned()));
+    }
     let registered = context.request(context.client.register_rider(&args.name)).await;
     let rider = registered.map_err(CommandError::repeatable)?.rider_id;
-    let call = context.client.book(rider, &args.new_booking.new_booking());
+    let call = context.client.book(rider, &wanted);
     let call = match args.keyed.key {
         Some(key) => call.keyed(key),
         None => call,

@@ -2,8 +2,9 @@
 
 use crate::commands::word;
 use api::{
-    Booking, BookingOffer, Driver, Fare, FixCounts, LatLng, Nearby, Offer, Offers, PastTrip,
-    PaymentStatus, Place, Quotes, Receipt, Rider, Trip, TripRating, TripSummary, Vehicle,
+    Booking, BookingOffer, Delivery, Driver, Fare, FixCounts, Itinerary, LatLng, Nearby, Offer,
+    Offers, PastTrip, PaymentStatus, Place, Quotes, Receipt, Rider, Trip, TripRating, TripSummary,
+    Vehicle,
 };
 use node::print::{list, record};
 use proto::WallMs;
@@ -139,7 +140,11 @@ pub(super) fn booking(booking: &Booking, now: WallMs) -> String {
         ("status", Some(word(&booking.status))),
         ("cancelled by", booking.cancelled_by.as_ref().map(word)),
         ("from", Some(at(&booking.pickup))),
+        ("via", lines(booking.stops.iter().map(at))),
         ("to", Some(at(&booking.destination))),
+        ("pickup at", booking.pickup_at_ms.and_then(|ms| local(ms, booking.time_zone.as_deref()))),
+        ("shared", yes_no(true).filter(|_| booking.share)),
+        ("delivery", booking.delivery.as_ref().map(delivery)),
         ("wants", Some(format!("{}, {}", booking.vehicle_type, seats(booking.seats)))),
         ("estimated price", amount(booking.estimated_fare_minor, &booking.currency)),
         ("attempt", Some(booking.attempt.to_string())),
@@ -148,6 +153,39 @@ pub(super) fn booking(booking: &Booking, now: WallMs) -> String {
         ("trip", maybe(booking.trip_id)),
         ("made", Some(ago(now, booking.created_at_ms))),
     ])
+}
+
+fn lines(lines: impl Iterator<Item = String>) -> Option<String> {
+    Some(lines.collect::<Vec<_>>().join("\n")).filter(|text| !text.is_empty())
+}
+
+/// Formats a time as the clocks of a city show it.
+fn local(ms: u64, zone: Option<&str>) -> Option<String> {
+    let at = jiff::Timestamp::from_millisecond(ms.try_into().ok()?).ok()?;
+    Some(at.in_tz(zone.unwrap_or("UTC")).ok()?.strftime("%F %R %Z").to_string())
+}
+
+fn delivery(goods: &Delivery) -> String {
+    let code = goods.code.as_ref().map_or(String::new(), |code| format!(", code {code}"));
+    let returned = if goods.returned { ", back to the sender" } else { "" };
+    format!("{} boxes for {}{code}{returned}", goods.boxes, goods.recipient.name)
+}
+
+pub(super) fn itinerary(itinerary: &Itinerary, _: WallMs) -> String {
+    let rows = itinerary.stops.iter().map(|stop| {
+        let eta = stop.eta_sec.map_or(String::new(), |s| format!("in {s} s"));
+        [
+            word(&stop.action),
+            at(&stop.place),
+            stop.load.to_string(),
+            eta,
+            maybe(stop.trip_id).unwrap_or_default(),
+        ]
+    });
+    match itinerary.stops.is_empty() {
+        true => "the driver has no stop ahead".to_owned(),
+        false => list(["action", "at", "load", "arrival", "trip"], rows),
+    }
 }
 
 /// Returns the fare of a completed trip, with its currency.
@@ -173,7 +211,11 @@ pub(super) fn trip(trip: &Trip, now: WallMs) -> String {
     let steps: Vec<String> = trip
         .transitions
         .iter()
-        .map(|step| format!("{} by {}, {}", word(&step.to), word(&step.by), ago(now, step.at_ms)))
+        .map(|step| {
+            let why =
+                if step.reason.is_empty() { String::new() } else { format!(" ({})", step.reason) };
+            format!("{} by {}, {}{why}", word(&step.to), word(&step.by), ago(now, step.at_ms))
+        })
         .collect();
     record([
         ("trip", Some(trip.trip_id.to_string())),
@@ -182,7 +224,15 @@ pub(super) fn trip(trip: &Trip, now: WallMs) -> String {
         ("driver", Some(trip.driver_id.to_string())),
         ("status", Some(word(&trip.status))),
         ("from", Some(at(&trip.pickup))),
+        (
+            "via",
+            lines(
+                trip.stops.iter().map(|stop| format!("{} {}", at(&stop.place), word(&stop.status))),
+            ),
+        ),
         ("to", Some(at(&trip.destination))),
+        ("shared", yes_no(true).filter(|_| trip.share)),
+        ("delivery", trip.delivery.as_ref().map(delivery)),
         ("odometer", trip.odometer_km.map(|km| format!("{km} km"))),
         ("payment", payment(trip)),
         ("steps", Some(steps.join("\n"))),
@@ -219,6 +269,7 @@ pub(super) fn receipt(receipt: &Receipt, now: WallMs) -> String {
         ("time", line(|fare| fare.time_minor)),
         ("pauses", line(|fare| fare.paused_minor)),
         ("surge", line(|fare| fare.surge_minor)),
+        ("less, for sharing", line(|fare| fare.discount_minor)),
         ("up to the minimum", line(|fare| fare.minimum_minor)),
         ("tax", line(|fare| fare.tax_minor)),
         ("cancellation fee", receipt.cancellation_fee_minor.and_then(price)),

@@ -1,7 +1,7 @@
 //! The cost of a driver for a booking, in milliseconds: the pickup time, with additions and
 //! deductions of the policy. All values are integers, so that every node gets the same result.
 
-use crate::matching::dispatch::events::Prospect;
+use crate::matching::dispatch::events::{Origin, Prospect};
 use crate::policy::{ATTEMPTS, Policy};
 use proto::record::matching::explain::Filter;
 use proto::record::positions::cell::Crowd;
@@ -22,13 +22,15 @@ pub fn arrival_ms(policy: &Policy, prospect: &Prospect) -> u64 {
 }
 
 /// Returns the value that the matcher sorts by: the arrival time, minus the credit for waiting,
-/// plus a surcharge for each capability that the booking does not need.
+/// plus a surcharge for each capability that the booking does not need. In a shared car, the cost of the
+/// insertion replaces the arrival time.
 pub fn cost_ms(policy: &Policy, prospect: &Prospect) -> i64 {
     let spare = u64::from(prospect.candidate.spare);
     let surcharge_ms = spare * u64::from(policy.spare_capability_ms);
     let signed = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
-    signed(arrival_ms(policy, prospect).saturating_add(surcharge_ms))
-        - signed(credit_ms(policy, prospect))
+    let arrival_ms = signed(arrival_ms(policy, prospect));
+    let base_ms = prospect.shared.map_or(arrival_ms, |fit| fit.cost_ms.into());
+    base_ms.saturating_add(signed(surcharge_ms)) - signed(credit_ms(policy, prospect))
 }
 
 /// The facts about a booking that decide which drivers it may be offered to.
@@ -42,17 +44,16 @@ pub struct BookingFactors {
     pub attempt: u16,
     /// Estimated length of the ride, in milliseconds.
     pub ride_ms: u64,
-    /// True if a promise of a driver on another ride has lapsed.
-    pub promise_lapsed: bool,
+    pub origin: Origin,
     /// True if the widest search found no free driver that could arrive in time.
     pub stranded: bool,
 }
 
 /// Returns true if the driver would be offered the booking as their next ride. Their current ride
-/// must end soon enough for the policy, and a booking whose promise has lapsed gets no second one.
+/// must end soon enough for the policy, and the booking must not replace another.
 pub fn binds(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> bool {
     let within = 1..=u64::from(policy.next_within_ms);
-    within.contains(&prospect.free_in_ms) && !factors.promise_lapsed
+    within.contains(&prospect.free_in_ms) && !factors.origin.is_replacement
 }
 
 /// Checks whether the driver may be offered to a booking, or counted on by it.
@@ -60,7 +61,7 @@ pub fn fits(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> Re
     let BookingFactors { age_ms, .. } = factors;
     let counted_on =
         prospect.free_in_ms <= policy.soon_ms.into() && may_wait(policy, prospect, age_ms);
-    // A promised driver stops the booking's clock, so the booking cannot expire meanwhile.
+    // A next ride is assigned at once, so its booking cannot expire meanwhile.
     if prospect.free_in_ms > 0 && !counted_on && !binds(policy, prospect, factors) {
         return Err(Filter::Busy);
     }
@@ -90,7 +91,12 @@ pub fn within_ms(policy: &Policy, age_ms: u32) -> u64 {
 /// milliseconds. `None` if the booking must not request one.
 pub fn appeal_ms(policy: &Policy, factors: BookingFactors) -> Option<u64> {
     let may = policy.yield_ms > 0 && counts_as_stranded(policy, factors);
-    may.then(|| cap_ms(policy, factors).min(within_ms(policy, factors.age_ms)))
+    may.then(|| wait_max_ms(policy, factors))
+}
+
+/// Returns how long a driver who gets an offer now may take to the pickup, in milliseconds.
+pub fn wait_max_ms(policy: &Policy, factors: BookingFactors) -> u64 {
+    cap_ms(policy, factors).min(within_ms(policy, factors.age_ms))
 }
 
 /// Returns true if the driver's current ride ends before a booking of this age expires.
@@ -142,7 +148,11 @@ pub fn priority_ms(policy: &Policy, factors: BookingFactors, arrival_ms: u64) ->
 
 /// Returns the priority of a booking that no free driver could reach in time.
 fn stranded_ms(policy: &Policy, factors: BookingFactors) -> i64 {
-    if counts_as_stranded(policy, factors) { policy.stranded_ms.into() } else { 0 }
+    if factors.origin.is_scheduled || counts_as_stranded(policy, factors) {
+        policy.stranded_ms.into()
+    } else {
+        0
+    }
 }
 
 /// Returns true if a booking is stranded and few others wait. Then the others can get another
@@ -216,7 +226,7 @@ mod tests {
             crowd: Crowd { recent: 100 - u32::try_from(SERVED_BEFORE).unwrap(), waiting },
             attempt: 1,
             ride_ms: 0,
-            promise_lapsed: false,
+            origin: Origin::default(),
             stranded: false,
         }
     }
@@ -249,8 +259,9 @@ mod tests {
         let next = |free_in_ms| Prospect { free_in_ms, ..prospect(40_000) };
         assert_eq!(fits(&policy, &next(60_000), factors(59_000, 0)), Ok(()));
         assert_eq!(fits(&policy, &next(60_001), factors(0, 0)), Err(Filter::Busy));
-        let promise_lapsed = BookingFactors { promise_lapsed: true, ..factors(0, 0) };
-        assert_eq!(fits(&policy, &next(60_000), promise_lapsed), Err(Filter::Busy));
+        let origin = Origin { is_replacement: true, ..Origin::default() };
+        let replacement = BookingFactors { origin, ..factors(0, 0) };
+        assert_eq!(fits(&policy, &next(60_000), replacement), Err(Filter::Busy));
         assert_eq!(ending_m(&policy), 553);
     }
 

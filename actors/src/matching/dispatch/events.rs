@@ -1,9 +1,11 @@
 //! Events and effects of a dispatch.
 
+use crate::matching::insertion::Fit;
 use proto::record::Offer;
 use proto::record::command::OfferFate;
 use proto::record::matching::explain::{Dropped, SearchedNode};
 use proto::record::positions::cell::{Candidate, Crowd};
+use proto::record::rides::itinerary::{Insertion, Placement};
 use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{BookingId, DriverId, MonoMs, OfferId, WallMs};
 use std::collections::BTreeSet;
@@ -27,6 +29,9 @@ pub struct Ranked {
     pub binds: bool,
     /// The version of the driver's record that the search knew. 0 if it knew none.
     pub version: u64,
+    /// Where the booking goes in the driver's itinerary, which is that of `version`. `None` if the
+    /// driver has no other stops by then.
+    pub insertion: Option<Insertion>,
 }
 
 /// A driver that a search or a board returned, with estimates that the actor adds.
@@ -40,13 +45,31 @@ pub struct Prospect {
     pub free_in_ms: u64,
     /// How long a free driver has waited for a ride, in milliseconds.
     pub idle_ms: u64,
+    /// How the booking fits into the itinerary, if it would share the car with others.
+    pub shared: Option<Fit>,
+}
+
+impl Ranked {
+    /// Returns where the stops of an offer to this driver go.
+    pub const fn placement(&self) -> Placement {
+        match self.insertion {
+            Some(insertion) => Placement::Among { insertion, version: self.version },
+            None if self.binds => Placement::Next,
+            None => Placement::Only,
+        }
+    }
 }
 
 impl Prospect {
     /// Returns a free driver, with the estimated driving time to the pickup.
     pub fn free(candidate: Candidate, eta_ms: u64, now: WallMs) -> Self {
         let idle_ms = now.since(candidate.idle_since);
-        Self { candidate, eta_ms, free_in_ms: 0, idle_ms }
+        Self { candidate, eta_ms, free_in_ms: 0, idle_ms, shared: None }
+    }
+
+    /// Returns a driver who would serve the booking together with others.
+    pub fn sharing(candidate: Candidate, fit: Fit) -> Self {
+        Self { candidate, eta_ms: fit.wait_ms.into(), free_in_ms: 0, idle_ms: 0, shared: Some(fit) }
     }
 }
 
@@ -85,8 +108,16 @@ pub struct Start {
     pub passed_over: BTreeSet<DriverId>,
     /// Offers that were pending when the last actor stopped.
     pub pending: Vec<Offer>,
-    /// Time that lapsed promises took, in milliseconds. `None` if there was none.
-    pub waited_ms: Option<u64>,
+    pub origin: Origin,
+}
+
+/// How a booking came to search, if not by a request for a ride now.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Origin {
+    /// It replaces a booking whose driver did not come. So it waits for no further driver on another ride.
+    pub is_replacement: bool,
+    /// It was booked for later. So it has the priority of a stranded booking.
+    pub is_scheduled: bool,
 }
 
 /// An event for a dispatch.
@@ -146,8 +177,6 @@ pub enum Effect {
     },
     /// Hold the driver of a recorded offer. Response: `Held`.
     Hold(Box<Offer>),
-    /// Hold a driver with a rider aboard for their next ride. Response: `Held`.
-    HoldNext(Box<Offer>),
     /// Record that an offer ended.
     EndOffer(OfferId, OfferFate),
     /// Free the driver of an offer that can no longer become a trip.

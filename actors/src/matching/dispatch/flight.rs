@@ -21,8 +21,8 @@ pub(super) struct Out {
 #[derive(Debug, Default)]
 pub(super) struct Flight {
     claiming: BTreeMap<DriverId, Ranked>,
-    /// Drivers whose offer is being recorded. The value is true for an offer of a next ride.
-    starting: BTreeMap<DriverId, bool>,
+    /// Drivers whose offer is being recorded.
+    starting: BTreeSet<DriverId>,
     holding: BTreeSet<OfferId>,
     out: BTreeMap<OfferId, Out>,
 }
@@ -47,7 +47,7 @@ impl Flight {
 
     /// Returns true if the driver is being claimed, or their offer is being recorded.
     pub(super) fn has_request_to(&self, driver: DriverId) -> bool {
-        self.claiming.contains_key(&driver) || self.starting.contains_key(&driver)
+        self.claiming.contains_key(&driver) || self.starting.contains(&driver)
     }
 
     pub(super) fn claim(&mut self, candidate: Ranked) {
@@ -60,12 +60,11 @@ impl Flight {
     }
 
     pub(super) fn start(&mut self, candidate: &Ranked) {
-        self.starting.insert(candidate.driver, candidate.binds);
+        self.starting.insert(candidate.driver);
     }
 
-    /// Removes the record of an offer after its response. Returns true if the offer is for a next
-    /// ride.
-    pub(super) fn started(&mut self, driver: DriverId) -> Option<bool> {
+    /// Removes the record of an offer after its response. Returns false if none was under way.
+    pub(super) fn started(&mut self, driver: DriverId) -> bool {
         self.starting.remove(&driver)
     }
 

@@ -136,7 +136,8 @@ impl Dispatch {
         let eta_s = u32::try_from(arrival_ms.div_ceil(1_000)).unwrap_or(u32::MAX);
         let cost_ms = cost::cost_ms(&self.policy, prospect);
         let soon = prospect.free_in_ms > 0;
-        Ok(Ranked { driver, rank: 1, distance_m, eta_s, cost_ms, soon, binds, version })
+        let insertion = prospect.shared.map(|fit| fit.insertion);
+        Ok(Ranked { driver, rank: 1, distance_m, eta_s, cost_ms, soon, binds, version, insertion })
     }
 
     /// Returns true if a driver that was first counted on at `since` should have been free by now.
@@ -201,7 +202,9 @@ impl Dispatch {
         offer: Option<Offer>,
         out: &mut Vec<Effect>,
     ) {
-        let Some(binds) = self.flight.started(driver) else { return };
+        if !self.flight.started(driver) {
+            return;
+        }
         // A refusal means that the booking was settled. That event follows.
         let Some(offer) = offer else {
             self.next_search_at = self.rebid_at(now, REBID_MS);
@@ -210,8 +213,7 @@ impl Dispatch {
         self.fruitless = 0;
         self.flight.hold(offer.id);
         self.recorded(now, &offer);
-        let offer = Box::new(offer);
-        out.push(if binds { Effect::HoldNext(offer) } else { Effect::Hold(offer) });
+        out.push(Effect::Hold(Box::new(offer)));
     }
 
     /// Sends the offer of an operator to its driver. The search goes on.

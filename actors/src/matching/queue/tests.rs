@@ -79,6 +79,8 @@ fn availability(n: usize, status: DriverStatus, version: u64) -> DriverAvailabil
         accepts_pct,
         idle_since,
         next_stop,
+        boxes_free: 0,
+        itinerary: None,
     }
 }
 
@@ -467,7 +469,7 @@ fn a_record_that_lacks_the_trip_is_read_again_though_its_version_stays() {
     let mut three = Three::new();
     assert_eq!(three.watch.to_read(MonoMs(0)).len(), 3);
     let accepted = record(0, DriverStatus::Accepted, 1);
-    three.watch.read(MonoMs(0), driver(0), Some(accepted));
+    three.watch.read(MonoMs(0), driver(0), Some(accepted.clone()));
     three.sees(500, 0, true);
     assert!(!three.watch.to_read(MonoMs(500)).contains(&driver(0)), "not at once");
     three.sees(1_000, 0, true);

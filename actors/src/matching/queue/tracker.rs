@@ -18,7 +18,7 @@ use super::changes;
 use crate::positions::meets;
 use proto::record::matching::queue::{Queue, QueueStep};
 use proto::record::rides::booking::Need;
-use proto::record::rides::driver::{Commitment, Driver, DriverAvailability, DriverStatus};
+use proto::record::rides::driver::{Driver, DriverAvailability, DriverStatus};
 use proto::{BookingId, DriverId, MonoMs, Point, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,7 +65,7 @@ pub struct SeenDriver {
 }
 
 /// What the leader needs of a driver's record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DriverRecord {
     /// The driver's status and capabilities.
     pub availability: DriverAvailability,
@@ -85,13 +85,13 @@ impl DriverRecord {
 
 impl From<&Driver> for DriverRecord {
     fn from(driver: &Driver) -> Self {
-        let rides = matches!(driver.current, Some(Commitment::Accepted { trip: Some(_), .. }));
+        let rides = driver.trips().next().is_some();
         Self { availability: driver.availability(), refused: driver.refused, rides }
     }
 }
 
 /// The known facts about a waiting driver.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct WaitingDriver {
     /// When the driver was last seen in the zone. At first, when this leader began.
     inside_at: MonoMs,
@@ -137,10 +137,10 @@ impl WaitingDriver {
     }
 
     fn has_left(&self, looked_at: Option<MonoMs>, rules: &Rules) -> bool {
-        let ended = |record: DriverRecord| {
+        let ended = |record: &DriverRecord| {
             record.rides || record.availability.status == DriverStatus::Offline
         };
-        self.record.is_some_and(ended) || self.unseen_ms(looked_at) > rules.grace_ms
+        self.record.as_ref().is_some_and(ended) || self.unseen_ms(looked_at) > rules.grace_ms
     }
 
     /// Returns the time from the driver's last position in the zone to the last complete poll, in
@@ -155,10 +155,10 @@ impl WaitingDriver {
             return now.since(sent_at) >= RETRY_AFTER_MS;
         }
         let Some(read_at) = self.read_at else { return true };
-        let read = self.record.map(|record| record.availability.version);
+        let read = self.record.as_ref().map(|record| record.availability.version);
         let unseen = self.seen_at.is_none_or(|seen_at| seen_at < now);
         // The version of the record stays the same when the driver gets the trip.
-        let undecided = self.record.is_some_and(|record| record.expects_trip());
+        let undecided = self.record.as_ref().is_some_and(|record| record.expects_trip());
         read < self.status.map(|(version, _)| version)
             || unseen && now.since(read_at) >= READ_AGAIN_MS
             || undecided && now.since(read_at) >= RETRY_AFTER_MS
@@ -276,7 +276,11 @@ impl QueueTracker {
         };
         (known.silent_since, known.sent_at, known.read_at) = (None, None, Some(now));
         known.stands(record.availability.version, record.availability.status);
-        if known.record.is_none_or(|old| old.availability.version <= record.availability.version) {
+        if known
+            .record
+            .as_ref()
+            .is_none_or(|old| old.availability.version <= record.availability.version)
+        {
             known.record = Some(record);
         }
     }
@@ -291,7 +295,7 @@ impl QueueTracker {
             if known.has_left(self.looked_at, rules) {
                 return Some(QueueStep::Leave(driver));
             }
-            let refused = known.record?.refused;
+            let refused = known.record.as_ref()?.refused;
             Some(QueueStep::Refused { driver, refused, limit: rules.refusals })
         });
         let mut coming: Vec<(MonoMs, WallMs, DriverId)> =
@@ -311,9 +315,10 @@ impl QueueTracker {
             let for_another =
                 known.named.is_some_and(|(other, until)| other != booking && now < until);
             // A vehicle does not change, so a record that has been read can rule the driver out.
-            let unfit = known.record.is_some_and(|DriverRecord { availability, .. }| {
-                availability.seats_free > 0 && !meets(&availability, need)
-            });
+            let unfit =
+                known.record.as_ref().is_some_and(|DriverRecord { availability, .. }| {
+                    availability.seats_free > 0 && !meets(availability, need)
+                });
             if not.contains(&driver) || elsewhere || for_another || unfit {
                 continue;
             }

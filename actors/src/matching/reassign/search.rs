@@ -220,6 +220,7 @@ impl ReassignSearch {
                     soon: false,
                     binds: false,
                     version: best.candidate.version,
+                    insertion: None,
                 };
                 self.doing = Doing::Claims(candidate);
                 out.push(Effect::Claim(candidate));

@@ -37,6 +37,8 @@ fn availability() -> DriverAvailability {
         accepts_pct: 100,
         idle_since: WallMs(0),
         next_stop: None,
+        boxes_free: 0,
+        itinerary: None,
     }
 }
 

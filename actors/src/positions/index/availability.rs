@@ -6,6 +6,7 @@ use super::{Bucket, Entry, NOWHERE, Supply};
 use proto::record::people::vehicle::Capabilities;
 use proto::record::positions::cell::Candidate;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus};
+use proto::record::rides::itinerary::Itinerary;
 use proto::record::{CityId, VehicleType};
 use proto::{DriverId, MonoMs, WallMs};
 
@@ -32,13 +33,15 @@ pub enum AvailabilityChange {
 /// A [`DriverAvailability`] without the id, which the entry has.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct IndexedAvailability {
-    pub(super) version: u64,
+    /// The version in 32 bits, which a driver does not use up in a century.
+    pub(super) version: u32,
     /// [`Capabilities`] in 16 bits, so that a driver fits into one cache line.
     pub(super) capabilities: u16,
     pub(super) city: CityId,
     pub(super) kind: VehicleType,
     pub(super) status: DriverStatus,
     pub(super) seats_free: u8,
+    pub(super) boxes_free: u8,
     pub(super) accepts_pct: u8,
 }
 
@@ -78,7 +81,7 @@ impl Supply {
             .slot_of
             .get(&availability.driver)
             .and_then(|slot| self.entries[*slot as usize].known);
-        if known.is_some_and(|known| known.version >= availability.version) {
+        if known.is_some_and(|known| u64::from(known.version) >= availability.version) {
             return AvailabilityChange::Ignored;
         }
         self.note(availability, now, now.plus_ms(RETRY_AFTER_MS))
@@ -92,12 +95,13 @@ impl Supply {
     ) -> AvailabilityChange {
         let DriverAvailability { driver, status, kind, capabilities, seats_free, version, .. } =
             *availability;
-        let DriverAvailability { city, accepts_pct, idle_since, next_stop, .. } = *availability;
+        let DriverAvailability { city, accepts_pct, idle_since, next_stop, boxes_free, .. } =
+            *availability;
         let Some(slot) = self.slot_of.get(&driver).copied() else {
             return AvailabilityChange::Ignored;
         };
         let entry = &mut self.entries[slot as usize];
-        let newer = entry.known.is_none_or(|known| version >= known.version);
+        let newer = entry.known.is_none_or(|known| version >= known.version.into());
         let Some(Bucket { area, .. }) = self.buckets.get(entry.bucket as usize) else {
             return AvailabilityChange::Ignored; // a ghost
         };
@@ -106,12 +110,13 @@ impl Supply {
         }
         let capabilities = u16::try_from(capabilities.0).unwrap_or(u16::MAX);
         let known = IndexedAvailability {
-            version,
+            version: u32::try_from(version).unwrap_or(u32::MAX),
             capabilities,
             city,
             kind,
             status,
             seats_free,
+            boxes_free,
             accepts_pct,
         };
         let area = &mut self.areas[*area as usize];
@@ -131,6 +136,10 @@ impl Supply {
         match next_stop.filter(|_| status == DriverStatus::Accepted) {
             Some(stop) => self.stops.insert(slot, stop),
             None => self.stops.remove(&slot),
+        };
+        match &availability.itinerary {
+            Some(itinerary) => self.itineraries.insert(slot, Itinerary::clone(itinerary)),
+            None => self.itineraries.remove(&slot),
         };
         let was_free = before.is_some_and(|known| known.status == DriverStatus::Free);
         if was_free || status != DriverStatus::Free {

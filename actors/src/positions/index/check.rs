@@ -47,7 +47,7 @@ impl Supply {
             let ghost = entry.bucket == NOWHERE;
             assert!(!ghost || entry.known.is_none(), "{entry:?} is a ghost with an availability");
         }
-        for slot in stops.keys() {
+        for slot in stops.keys().chain(self.itineraries.keys()) {
             let entry = &entries[*slot as usize];
             let taken = entry.known.is_some_and(|known| known.status == DriverStatus::Accepted);
             assert!(taken && entry.bucket != NOWHERE, "{entry:?} has no ride");

@@ -170,7 +170,12 @@ impl Entry {
     }
 
     /// Returns the driver as a result of the search, or the reason why they are left out.
-    fn candidate(&self, query: &Query, flat: &Flat, now: MonoMs) -> Result<Candidate, Filter> {
+    pub(super) fn candidate(
+        &self,
+        query: &Query,
+        flat: &Flat,
+        now: MonoMs,
+    ) -> Result<Candidate, Filter> {
         let known = self.known.ok_or(Filter::Unknown)?;
         let IndexedAvailability {
             version,
@@ -179,8 +184,10 @@ impl Entry {
             kind,
             status,
             seats_free,
+            boxes_free,
             accepts_pct,
         } = known;
+        let version = version.into();
         let Self { driver, point, at, seen, .. } = *self;
         let sought = match query.seek {
             Seek::Free => status == DriverStatus::Free,
@@ -208,10 +215,12 @@ impl Entry {
                 kind,
                 capabilities: Capabilities(capabilities.into()),
                 seats_free,
+                boxes_free,
                 version,
                 accepts_pct,
                 idle_since,
                 next_stop,
+                itinerary: None,
             };
             unmet(&availability, &need).map_or(Ok(()), Err)?;
             spare = spare_of(&availability, &need);

@@ -1,5 +1,6 @@
 mod ending;
 mod oracle;
+mod sharing;
 mod view;
 
 use super::*;
@@ -50,6 +51,8 @@ fn availability(id: u64, status: DriverStatus, version: u64) -> DriverAvailabili
         accepts_pct: 80,
         idle_since: IDLE_SINCE,
         next_stop: None,
+        boxes_free: 0,
+        itinerary: None,
     }
 }
 

@@ -63,13 +63,6 @@ pub(super) fn won(booking: &mut Booking, number: u16) {
     }
 }
 
-/// Reopens the attempt whose driver does not come.
-pub(super) fn go_on(booking: &mut Booking, number: u16) {
-    if let Some(row) = booking.attempts.iter_mut().rfind(|row| row.number == number) {
-        (row.status, row.error, row.ended_at) = (AttemptStatus::OffersSent, None, None);
-    }
-}
-
 /// Ends the open rows of a cancelled booking.
 pub(super) fn called_off(booking: &mut Booking) {
     booking.attempts.iter_mut().for_each(|row| end(row, AttemptStatus::Cancelled, None));
@@ -113,8 +106,8 @@ pub fn offers<'a>(
 /// offer. Otherwise the booking would count as new under each leader, and live its whole time
 /// again.
 pub fn age_ms(booking: &Booking, now: WallMs) -> u64 {
-    if booking.created_at <= now {
-        return now.since(booking.created_at);
+    if booking.opened_at <= now {
+        return now.since(booking.opened_at);
     }
     let rows = booking.attempts.iter().map(|row| row.started_at);
     let offers = booking.offers.iter().map(|(offer, _)| offer.created_at);

@@ -11,6 +11,7 @@
 
 use proto::record::events::event::EventKind;
 use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, OfferState};
+use proto::record::rides::itinerary::Company;
 use proto::record::{Trip, TripState};
 use proto::{Code, OfferId, TripId, WallMs};
 
@@ -23,7 +24,7 @@ pub struct Limits {
     pub rest_ms: u32,
 }
 
-/// Records the intent to change the driver. Refused if the current driver has arrived, another
+/// Records the intent to change the driver. Refused if the ride is not private, the driver has arrived, another
 /// offer is pending, this driver had an offer before, or a limit is reached.
 pub fn reassign(
     booking: &mut Booking,
@@ -41,12 +42,19 @@ pub fn reassign(
     }
     let on_the_way = trip.filter(|trip| trip.id == has && trip.state == TripState::Assigned);
     let since = on_the_way.and_then(|trip| trip.transitions.first()).map(|birth| birth.at);
+    let is_private = on_the_way.is_some_and(|trip| trip.spec.company == Company::Alone);
     let rested = since.is_some_and(|since| at.since(since) >= limits.rest_ms.into());
     let has_pending = booking.offers.iter().any(|(_, state)| is_pending(*state));
     let requested = booking.offers.iter().any(|(known, _)| known.driver == offer.driver)
         || booking.passed_over.contains(&offer.driver);
     let full = changes(booking) >= limits.max.into() || booking.offers.len() >= OFFERS_MAX;
-    if !rested || has_pending || requested || full || offer.attempt <= booking.attempt {
+    if !is_private
+        || !rested
+        || has_pending
+        || requested
+        || full
+        || offer.attempt <= booking.attempt
+    {
         return Err(Code::OfferExpired);
     }
     booking.attempt = offer.attempt;
@@ -69,9 +77,7 @@ pub fn former(booking: &Booking) -> impl Iterator<Item = (OfferId, TripId)> {
         | OfferState::Accepted
         | OfferState::Declined
         | OfferState::Expired
-        | OfferState::Cancelled
-        | OfferState::Promised
-        | OfferState::Lapsed { .. } => None,
+        | OfferState::Cancelled => None,
     })
 }
 

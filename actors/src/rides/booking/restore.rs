@@ -4,11 +4,11 @@
 //! The booking goes on with the latest trip. Like every former trip, the others stay in its list of
 //! offers.
 
-use super::{Decision, assign, promise};
-use proto::record::events::event::{EventKind, OfferClose};
+use super::{Decision, assign};
+use proto::record::events::event::EventKind;
 use proto::record::rides::booking::{Booking, OFFERS_MAX, OfferState};
 use proto::record::{Offer, Trip};
-use proto::{Code, TripId, WallMs};
+use proto::{Code, TripId};
 
 /// Gives a booking to the driver of a restored trip. `copy` is the booking that came with it.
 /// Returns the booking's former trip, which ends.
@@ -16,10 +16,8 @@ pub fn take_over(
     booking: &mut Booking,
     copy: &Booking,
     trip: &Trip,
-    at: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Result<Option<TripId>, Code> {
-    promise::lapse(booking, at, OfferClose::Assigned, events);
     add_offers(booking, copy, OfferState::Pending);
     match assign(booking, trip.offer, trip.driver, trip.id, events)? {
         Decision::Created(_, former) => Ok(former),
@@ -49,13 +47,7 @@ fn add_offers(booking: &mut Booking, copy: &Booking, state: OfferState) {
 
 fn came_to_nothing((_, state): &(Offer, OfferState)) -> bool {
     match state {
-        OfferState::Declined
-        | OfferState::Expired
-        | OfferState::Cancelled
-        | OfferState::Lapsed { .. } => true,
-        OfferState::Pending
-        | OfferState::Accepted
-        | OfferState::Reassigned { .. }
-        | OfferState::Promised => false,
+        OfferState::Declined | OfferState::Expired | OfferState::Cancelled => true,
+        OfferState::Pending | OfferState::Accepted | OfferState::Reassigned { .. } => false,
     }
 }

@@ -1,7 +1,7 @@
 //! Start of a driver's waiting time. It counts in the driver's favour when several could get a
 //! booking.
 
-use proto::record::rides::driver::{Commitment, Driver, Duty};
+use proto::record::rides::driver::{Driver, Duty};
 use proto::{Code, WallMs};
 
 /// Changes a driver, and stores when the waiting time began if this change began it. That is when
@@ -24,7 +24,7 @@ pub fn noting_idle(
 
 /// Returns true if the driver is on duty and has no accepted ride.
 pub(super) fn waits(driver: &Driver) -> bool {
-    driver.duty == Duty::Online && !matches!(driver.current, Some(Commitment::Accepted { .. }))
+    driver.duty == Duty::Online && driver.accepted().next().is_none()
 }
 
 #[cfg(test)]
@@ -32,6 +32,7 @@ mod tests {
     use super::*;
     use crate::rides::driver;
     use crate::seeded_bugs::SeededBugs;
+
     use proto::record::TripState;
     use proto::record::events::event::EventKind;
     use samples::nth_offer;
@@ -44,8 +45,11 @@ mod tests {
             noting_idle(dee, WallMs(now), |dee| change(dee, &mut Vec::new())).unwrap();
             dee.idle_since.0
         };
-        let hold =
-            |n| move |dee: &mut Driver, events: &mut _| driver::hold(dee, &nth_offer(n), events);
+        let hold = |n| {
+            move |dee: &mut Driver, events: &mut _| {
+                driver::hold(dee, &nth_offer(n), WallMs(0), SeededBugs::default(), events)
+            }
+        };
         let accept = |n: u64| {
             move |dee: &mut Driver, events: &mut Vec<EventKind>| {
                 driver::accept(dee, nth_offer(n).id, None, events)

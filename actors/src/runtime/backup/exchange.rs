@@ -10,9 +10,9 @@ use crate::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, RideCopy, VALUE_LEN_MAX, Version};
 use proto::record::rides::trip::Ended;
-use proto::record::{Commitment, Driver, Offer};
+use proto::record::{Driver, Offer};
 use proto::rpc::{GetRideCopy, RestoreTrip, SettleTrip};
-use proto::{DriverId, OfferId, TripId};
+use proto::{DriverId, TripId};
 use tracing::warn;
 
 /// What a phone has of one trip.
@@ -60,17 +60,9 @@ impl<'a> Exchange<'a> {
         Self { runtime, driver, app, record, orders: BackupOrders::default() }
     }
 
-    /// Returns the offer that the driver has accepted, and its trip, if there is one.
-    fn bound(&self) -> Option<(OfferId, Option<TripId>)> {
-        match self.record.as_ref()?.current.as_ref()? {
-            Commitment::Accepted { offer, trip, .. } => Some((offer.id, *trip)),
-            Commitment::Offered { .. } => None,
-        }
-    }
-
-    /// Returns the trip that this region has for the driver.
-    pub(super) fn current(&self) -> Option<TripId> {
-        self.bound()?.1
+    /// Returns the trips that this region has for the driver.
+    pub(super) fn current(&self) -> Vec<TripId> {
+        self.record.iter().flat_map(Driver::trips).collect()
     }
 
     /// Compares one trip on the phone with the same trip in this region.
@@ -102,7 +94,7 @@ impl<'a> Exchange<'a> {
             }
             Step::GiveUp { delete } => {
                 self.orders.delete.extend(delete);
-                return if self.current() == Some(trip) { self.free().await } else { Ok(()) };
+                return self.free(trip).await;
             }
             Step::Restore { from } => self.restore(&known, &from, &held).await?,
             Step::Settle { from } => self.settle(&known, &from, &held).await?,
@@ -186,7 +178,7 @@ impl<'a> Exchange<'a> {
             let mut offers = ride.booking.offers.iter().map(|(offer, _)| offer);
             let offer = offers.find(|offer| offer.id == ride.trip.offer);
             let offer = offer.cloned().ok_or_else(|| unreadable(from))?;
-            self.readmit(driver, offer, from.trip).await?;
+            self.readmit(driver, offer, (from.trip, ride.trip.after)).await?;
         }
         let router = &self.runtime.deps().router;
         let restored =
@@ -195,7 +187,7 @@ impl<'a> Exchange<'a> {
         if restored.state.is_over() {
             vault.count_restoration(Restoration::Refused);
             if is_new && !restored.release_due {
-                self.free().await?; // nobody else does it
+                self.free(from.trip).await?; // nobody else does it
             }
         } else {
             vault.count_restoration(Restoration::Restored);
@@ -211,7 +203,7 @@ impl<'a> Exchange<'a> {
         &mut self,
         copy: Box<Driver>,
         offer: Offer,
-        trip: TripId,
+        trip: (TripId, Option<TripId>),
     ) -> Result<(), Refusal> {
         let offer = Box::new(offer);
         let message = |reply| Message::Readmit { copy, offer, trip, reply };
@@ -264,8 +256,11 @@ impl<'a> Exchange<'a> {
     }
 
     /// Frees the driver from a trip that is not under way here, without an effect on their record.
-    async fn free(&self) -> Result<(), Refusal> {
-        let Some((offer, _)) = self.bound() else { return Ok(()) };
+    async fn free(&self, trip: TripId) -> Result<(), Refusal> {
+        let mut jobs = self.record.iter().flat_map(|driver| &driver.jobs);
+        let Some(offer) = jobs.find(|job| job.trip() == Some(trip)).map(|job| job.offer.id) else {
+            return Ok(());
+        };
         let message = |reply| Message::Release { offer, ended: None, with_strike: false, reply };
         self.runtime.call_driver(self.driver, message).await
     }

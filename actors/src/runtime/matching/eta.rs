@@ -11,6 +11,11 @@ use proto::record::rides::trail::TrailPiece;
 pub trait Eta: Send + Sync + 'static {
     /// Returns the time from each of these places to one, in their order.
     fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64>;
+    /// Returns the time for each pair of indices into `places`, from the first to the second.
+    fn between(&self, policy: &Policy, places: &[Point], pairs: &[(usize, usize)]) -> Vec<u64> {
+        pairs.iter().map(|(from, to)| self.drive(policy, places[*from], places[*to]).ms).collect()
+    }
+
     /// Returns the drive from one place to another.
     fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive;
     /// Receives what a phone recorded on a trip, to learn how long drives took. Does nothing by

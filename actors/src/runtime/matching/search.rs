@@ -2,6 +2,7 @@
 //! deadline count.
 
 pub(crate) mod ending_rides;
+mod sharing;
 
 use crate::matching::dispatch::Prospect;
 use crate::matching::hedge::Hedge;

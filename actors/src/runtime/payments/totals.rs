@@ -2,8 +2,10 @@
 //! until it is past the first day.
 
 use crate::payments::totals::{DAYS_MAX, Totals};
+use crate::rides::booking::schedule::AHEAD_MAX_MS;
 use crate::runtime::Runtime;
 use proto::code::{Code, Refusal};
+use proto::record::Booking;
 use proto::record::payments::DayTotal;
 use proto::record::people::party::Party;
 use proto::rpc::{DriverTrips, GetTotals, RiderBookings};
@@ -69,9 +71,12 @@ impl Runtime {
         totals: &mut Totals,
     ) -> Result<(), Refusal> {
         let mut before = None;
+        let mut is_complete = false;
         for _ in 0..PAGES_MAX {
             let page = self.bookings_of(RiderBookings { rider, before, max: PAGE }).await?;
-            for trip in page.iter().filter_map(|booking| booking.trip) {
+            // A ride may have been booked long before it began.
+            let may_count = |booking: &&Booking| booking.opened_at.plus_ms(RIDE_MAX_MS) >= first;
+            for trip in page.iter().filter(may_count).filter_map(|booking| booking.trip) {
                 let trip = self.trip(trip).await?;
                 let ended_at = trip.transitions.last().map(|last| last.at);
                 if let Some((earned, at)) = crate::rides::trip::earned(&trip).zip(ended_at) {
@@ -86,14 +91,17 @@ impl Runtime {
             match page.last() {
                 Some(last)
                     if page.len() == usize::from(PAGE)
-                        && last.created_at.plus_ms(RIDE_MAX_MS) >= first =>
+                        && last.created_at.plus_ms(AHEAD_MAX_MS + RIDE_MAX_MS) >= first =>
                 {
                     before = Some(last.id);
                 }
                 Some(_) | None => return Ok(()),
             }
+            is_complete =
+                page.last().is_some_and(|last| last.created_at.plus_ms(RIDE_MAX_MS) < first);
         }
-        Err(too_many())
+        // A rider with thousands of earlier bookings does not lose their totals for that.
+        if is_complete { Ok(()) } else { Err(too_many()) }
     }
 }
 

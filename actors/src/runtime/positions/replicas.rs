@@ -79,7 +79,10 @@ impl Runtime {
             let queue = &mut waiting.entry(node).or_default().availabilities;
             let room = WAITING_MAX.saturating_sub(queue.len());
             queue.extend(
-                availabilities.iter().take(room).map(|availability| (ring_key, *availability)),
+                availabilities
+                    .iter()
+                    .take(room)
+                    .map(|availability| (ring_key, availability.clone())),
             );
         }
     }

@@ -7,22 +7,21 @@ mod candidates;
 mod chosen;
 mod explain;
 mod offer;
-mod promise;
 mod reassign;
 mod release;
 mod yield_request;
 
-use crate::matching::dispatch::{Dispatch, Effect, Event, Prospect, Ranked, Start};
-use crate::policy::Policy;
-use crate::rides::booking::{self, attempts};
+use crate::matching::dispatch::{Dispatch, Effect, Event, Origin, Prospect, Ranked, Start};
+use crate::rides::booking::{self, attempts, schedule};
 use crate::runtime::registry::Registry;
 use crate::runtime::stages::Part;
 use crate::runtime::{REDRIVE_FIRST_MS, REDRIVE_MAX_MS, Runtime, RuntimeDeps};
+use futures_util::future::join;
 use proto::code::Refusal;
 use proto::record::command::Command;
 use proto::record::matching::explain::Explanation;
 use proto::record::positions::cell::{Candidate, Demand};
-use proto::record::{Attempt, Booking, BookingState, Offer};
+use proto::record::{Attempt, Booking, BookingState, Key, Offer};
 use proto::rpc::{HoldResponse, OfferNews, Withdraw};
 use proto::{BookingId, Code, DriverId, MonoMs, OfferId};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -43,8 +42,6 @@ pub(crate) struct Bookings {
     actors: Registry<BookingId, Message>,
     /// Actors that search for a better driver.
     watches: Registry<BookingId, reassign::Message>,
-    /// Actors that wait for a driver on another ride.
-    promises: Registry<BookingId, promise::Message>,
 }
 
 impl Bookings {
@@ -55,13 +52,12 @@ impl Bookings {
 
     /// Returns true if a booking has an actor of any kind.
     pub(crate) fn has(&self, id: BookingId) -> bool {
-        self.actors.has(id) || self.watches.has(id) || self.promises.has(id)
+        self.actors.has(id) || self.watches.has(id)
     }
 
-    /// Reports that a booking has the driver of this offer. Its search and its promise end.
+    /// Reports that a booking has the driver of this offer. Its search ends.
     pub(crate) fn assigned(&self, id: BookingId, offer: OfferId) {
         self.actors.send_if_running(id, Message::Settled(Some(offer)));
-        self.promises.send_if_running(id, promise::Message::Look);
     }
 
     /// Reports that an offer ended, to the actor that made it.
@@ -80,7 +76,6 @@ impl Bookings {
     pub(crate) fn stop_those(&self, which: impl Fn(&BookingId) -> bool) {
         self.actors.stop_those(&which);
         self.watches.stop_those(&which);
-        self.promises.stop_those(&which);
     }
 
     /// Stops all actors.
@@ -170,7 +165,6 @@ impl Actor for BookingActor {
                 Ok(booking) => {
                     // A booking with a driver may have an offer to a better one in progress.
                     self.runtime.watch_booking(&booking);
-                    self.runtime.run_promise(&booking);
                     self.runtime.0.bookings.actors.retire(self.id, &myself);
                 }
                 Err(refusal) if refusal.code == Code::NotOwner => {
@@ -204,7 +198,7 @@ impl Actor for BookingActor {
                     self.runtime.0.counters.assignments.add(1);
                     self.runtime.overload().assigned();
                     let RuntimeDeps { stages, clock, .. } = self.runtime.deps();
-                    stages.assigned(clock.wall().since(running.booking.created_at));
+                    stages.assigned(clock.wall().since(running.booking.opened_at));
                 }
                 self.step(&myself, state, Event::Settled(won)).await;
             }
@@ -257,10 +251,13 @@ impl BookingActor {
             offers_made: booking.offers.len(),
             passed_over: offered.chain(booking.passed_over.iter().copied()).collect(),
             pending: booking::pending(&booking).cloned().collect(),
-            waited_ms: booking::promise::waited_ms(&booking),
+            origin: Origin {
+                is_replacement: booking.replaces.is_some(),
+                is_scheduled: schedule::is_booked_ahead(&booking),
+            },
         };
         let mut effects = Vec::new();
-        let policy = Policy::clone(&deps.policy.load().of(&booking));
+        let policy = schedule::policy_of(&deps.policy.load().of(&booking), &booking);
         let dispatch = Dispatch::begin(now, policy, start, &mut effects);
         let partitions = &deps.partitions;
         let led = partitions.ledger().leadership();
@@ -310,9 +307,8 @@ impl BookingActor {
                 }
                 Effect::Hold(offer) => {
                     let chosen = running.chosen.take_if(|(id, _)| *id == offer.id);
-                    self.hold(myself, *offer, false, chosen.map(|(_, reply)| reply));
+                    self.hold(myself, *offer, chosen.map(|(_, reply)| reply));
                 }
-                Effect::HoldNext(offer) => self.hold(myself, *offer, true, None),
                 Effect::EndOffer(offer, fate) => {
                     let command = Command::OfferEnd { booking: self.id, offer, fate };
                     let ended = self.runtime.propose::<Booking>(None, command).await;
@@ -329,7 +325,7 @@ impl BookingActor {
                 Effect::WakeAt(at) => self.wake_at(myself, running, at),
                 Effect::Finish => {
                     let outcome = if running.found { "ASSIGNED" } else { "ENDED" };
-                    let began_us = self.id.created_at().0.saturating_mul(1_000);
+                    let began_us = running.booking.opened_at.0.saturating_mul(1_000);
                     self.runtime.stage_ended(self.id, Part::Dispatch, began_us, outcome);
                     self.withdraw(running);
                     self.save_explanation(running);
@@ -352,7 +348,7 @@ impl BookingActor {
         let runtime = self.runtime.clone();
         let myself = myself.clone();
         let pickup = running.booking.pickup.point;
-        let need = running.booking.need;
+        let need = runtime.need(&running.booking);
         let now = runtime.deps().clock.mono();
         let age_ms = running.dispatch.age_ms(now);
         let priority_ms = running.dispatch.priority_ms(now, 0);
@@ -360,11 +356,20 @@ impl BookingActor {
             let _own_mailbox = myself.cast(Message::Happened(Event::Deferred));
             return;
         }
+        let dropoff = running.booking.destination.point;
+        let wait_max_ms = running.dispatch.wait_max_ms(now);
+        let early_ms =
+            running.booking.pickup_at().map_or(0, |at| at.since(runtime.deps().clock.wall()));
         let passed_over = running.dispatch.passed_over().iter().copied().collect();
         let demand = Demand { booking: self.id, pickup, need, age_ms, radius_m, priority_ms };
         let policy = runtime.deps().policy.load().of(&running.booking);
         tokio::spawn(async move {
-            let found = runtime.candidates(&policy, demand, passed_over).await;
+            let alone = runtime.candidates(&policy, demand, passed_over);
+            let sharing = runtime.cars_to_share(&policy, need, (pickup, dropoff), wait_max_ms);
+            let (mut found, shared) = join(alone, sharing).await;
+            // A car with other jobs cannot wait for the time of a pickup, and has no place in a queue.
+            let may_join = |car: &Prospect| car.eta_ms >= early_ms && !found.queued;
+            found.candidates.extend(shared.into_iter().filter(may_join));
             let _actor_gone = myself.cast(Message::Happened(Event::Found(found)));
         });
     }
@@ -449,13 +454,13 @@ impl BookingActor {
         });
     }
 
-    /// Sends an offer to its driver, as their next ride if a rider is on board.
-    fn hold(&self, myself: &ActorRef<Message>, offer: Offer, next: bool, reply: Option<HoldReply>) {
+    /// Sends an offer to its driver.
+    fn hold(&self, myself: &ActorRef<Message>, offer: Offer, reply: Option<HoldReply>) {
         let runtime = self.runtime.clone();
         let myself = myself.clone();
         tokio::spawn(async move {
             let here = || myself.get_status() <= ractor::ActorStatus::Running;
-            let response = runtime.put(&offer, next, here).await;
+            let response = runtime.put(&offer, here).await;
             if let Some(reply) = reply {
                 let _caller_gone = reply.send(response);
             }
@@ -472,10 +477,9 @@ impl BookingActor {
         match self.runtime.propose::<Booking>(None, command).await {
             Ok(booking) => {
                 let won = match booking.state {
-                    BookingState::Assigned { offer, .. } | BookingState::Promised { offer, .. } => {
-                        Some(offer)
-                    }
-                    BookingState::Open
+                    BookingState::Assigned { offer, .. } => Some(offer),
+                    BookingState::Scheduled
+                    | BookingState::Open
                     | BookingState::Offering
                     | BookingState::Cancelled { .. }
                     | BookingState::Expired
@@ -519,6 +523,22 @@ impl Runtime {
     /// Starts the search for a driver of a new booking.
     pub(crate) fn dispatch(&self, booking: Booking) {
         self.tell_booking(booking.id, Message::Begin(Box::new(booking)));
+    }
+
+    /// Attends to a booking for later that is due, and starts its search if it opens. After a failure, the
+    /// next scan for open work tries again.
+    pub(crate) fn open_booking(&self, id: BookingId) {
+        let Some(booking) = self.applied::<Booking>(Key::Booking(id)) else { return };
+        let is_served = (self.deps().serves)(booking.need.city);
+        let runtime = self.clone();
+        tokio::spawn(async move {
+            let command = Command::OpenBooking { booking: id, is_served };
+            match runtime.propose::<Booking>(None, command).await {
+                Ok(booking) if booking.state.is_searching() => runtime.recover_booking(id),
+                Ok(_) => {}
+                Err(refusal) => debug!(booking = %id, %refusal, "failed to open a booking"),
+            }
+        });
     }
 
     /// Continues the search from the state in the booking's record.

@@ -13,11 +13,9 @@ mod push_queue;
 mod readmit;
 mod silence;
 
-use crate::matching::claim::Claims;
+use crate::matching::claim::{Claim, Claims};
 use crate::runtime::registry::{Registry, Reply, response_of};
 use crate::runtime::{REDRIVE_MAX_MS, Runtime};
-use accepts::{BookingRequest, Decision};
-use next::has_next;
 use penalty::strikes;
 use presence::DriverPresence;
 use proto::code::{Code, Refusal};
@@ -25,10 +23,9 @@ use proto::record::Key;
 use proto::record::command::{Command, Idempotency};
 use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::trip::Ended;
-use proto::record::{Commitment, Driver, Duty, Offer, Trip};
+use proto::record::{Driver, Duty, Job, JobState, Offer, Trip};
 use proto::rpc::{
-    AcceptReply, ClaimResponse, HoldResponse, OfferNews, Push, Session, TellBooking,
-    UpdateAvailability,
+    ClaimResponse, HoldResponse, OfferNews, Push, Session, TellBooking, UpdateAvailability,
 };
 use proto::{BookingId, DriverId, MonoMs, OfferId, TripId, WallMs};
 use push_queue::PushQueue;
@@ -46,14 +43,14 @@ const IDLE_MS: u64 = 30_000;
 pub(crate) struct Drivers {
     actors: Registry<DriverId, Message>,
     presence: DriverPresence,
-    /// Limits the queries to trips whether their riders are on board.
-    aboard_places: Arc<Semaphore>,
+    /// Limits the queries to trips how far they have come.
+    progress_places: Arc<Semaphore>,
 }
 
 impl Drivers {
     pub(crate) fn new() -> Self {
-        let aboard_places = Arc::new(Semaphore::new(availability::REQUESTED_MAX));
-        Self { actors: Registry::default(), presence: DriverPresence::default(), aboard_places }
+        let progress_places = Arc::new(Semaphore::new(availability::REQUESTED_MAX));
+        Self { actors: Registry::default(), presence: DriverPresence::default(), progress_places }
     }
 
     /// Returns the number of actors.
@@ -111,21 +108,18 @@ pub(crate) enum Message {
         contended: bool,
         /// The booking only counts on the driver, and makes no offer.
         soon: bool,
+        /// The version of the record whose itinerary the booking would join.
+        joins: Option<u64>,
         reply: Reply<ClaimResponse>,
     },
     Hold {
         offer: Box<Offer>,
         reply: Reply<HoldResponse>,
     },
-    /// The same, for a ride after the driver's current trip.
-    HoldNext {
-        offer: Box<Offer>,
-        reply: Reply<HoldResponse>,
-    },
     Accept {
         offer: OfferId,
         idempotency: Option<Idempotency>,
-        reply: Reply<AcceptReply>,
+        reply: Reply<Trip>,
     },
     Decline {
         offer: OfferId,
@@ -150,7 +144,8 @@ pub(crate) enum Message {
     Readmit {
         copy: Box<Driver>,
         offer: Box<Offer>,
-        trip: TripId,
+        /// The trip, and the one that it follows.
+        trip: (TripId, Option<TripId>),
         reply: Reply<Driver>,
     },
     /// That trip goes on.
@@ -161,15 +156,7 @@ pub(crate) enum Message {
     /// The booking gave its definite response to an accepted offer.
     Decided {
         offer: OfferId,
-        decision: Box<Result<Decision, Refusal>>,
-    },
-    /// The booking responded to the request to release the driver from an accepted next ride.
-    LetGo {
-        offer: OfferId,
-        idempotency: Option<Idempotency>,
-        response: Result<(), Refusal>,
-        /// `None` if the request did not come from the driver.
-        reply: Option<Reply<Driver>>,
+        decision: Box<Result<Trip, Refusal>>,
     },
     /// The time limit of an offer has passed.
     OfferDue(OfferId),
@@ -191,9 +178,7 @@ struct State {
     claimants: BTreeMap<u64, Reply<ClaimResponse>>,
     next_ticket: u64,
     /// The accept that the booking is being called about, and the callers that wait for it.
-    deciding: Option<(OfferId, Vec<Reply<AcceptReply>>)>,
-    /// The accepted next ride, and when its booking last confirmed that it waits for the driver.
-    promised: Option<(OfferId, MonoMs)>,
+    deciding: Option<(OfferId, Vec<Reply<Trip>>)>,
     phone: PushQueue,
     /// When an offer or a ride ended last, as far as this actor has seen it.
     freed_at: WallMs,
@@ -223,7 +208,6 @@ impl Actor for DriverActor {
             claimants: BTreeMap::new(),
             next_ticket: 0,
             deciding: None,
-            promised: None,
             phone: PushQueue::default(),
             freed_at: WallMs(0),
             timed: None,
@@ -272,19 +256,14 @@ impl Actor for DriverActor {
             Message::Claim { booking, score_ms, soon: true, reply, .. } => {
                 self.count_on(state, booking, score_ms, reply);
             }
-            Message::Claim { booking, score_ms, contended, soon: false, reply } => {
-                self.claim(&myself, state, booking, score_ms, contended, reply);
+            Message::Claim { booking, score_ms, contended, soon: false, joins, reply } => {
+                let claim = Claim { ticket: 0, booking, score_ms, contended };
+                self.claim(&myself, state, claim, joins, reply);
             }
             Message::ClaimsDue => self.close_claims(&myself, state),
             Message::Hold { offer, reply: to } => {
-                let command = Command::Hold { offer: Offer::clone(&offer) };
-                let response = self.hold(&myself, state, *offer, command).await;
-                reply(to, response);
-            }
-            Message::HoldNext { offer, reply: to } => {
                 state.claims.count_on_no_more(offer.booking);
-                let command = Command::HoldNext { offer: Offer::clone(&offer) };
-                let response = self.hold(&myself, state, *offer, command).await;
+                let response = self.hold(&myself, state, *offer).await;
                 reply(to, response);
             }
             Message::OfferDue(offer) => self.offer_due(&myself, state, offer).await,
@@ -294,19 +273,13 @@ impl Actor for DriverActor {
             Message::Decided { offer, decision } => {
                 self.decided(&myself, state, offer, *decision).await;
             }
-            Message::Decline { offer, idempotency, reply } if has_next(state, offer) => {
-                self.call_off(&myself, state, offer, idempotency, Some(reply));
-            }
-            Message::LetGo { offer, idempotency, response, reply } => {
-                self.let_go(state, offer, idempotency, response, reply).await;
-            }
             Message::Decline { offer, idempotency, reply: to } => {
                 let response = self.decline(state, offer, idempotency).await;
                 reply(to, response);
             }
             Message::Release { offer, ended, with_strike, reply: to } => {
                 let nothing_came = ended.is_none();
-                let response = self.release(&myself, state, offer, ended, with_strike).await;
+                let response = self.release(state, offer, ended, with_strike).await;
                 if nothing_came {
                     // The caller needs to know that the phone gets no more pushes about this offer.
                     let flushed = state.phone.flushed();
@@ -321,7 +294,7 @@ impl Actor for DriverActor {
             Message::Change { command, idempotency, reply: to } => {
                 let response = self.change(state, *command, idempotency).await;
                 reply(to, response);
-                self.leave_next_if_unfit(&myself, state);
+                self.leave_next_if_unfit(state);
             }
             Message::Resumed(trip) => self.resumed(state, &trip),
             Message::Recover => {
@@ -330,7 +303,7 @@ impl Actor for DriverActor {
             }
             Message::Readmit { .. } | Message::Idle => {}
         }
-        self.penalise(&myself, state, strikes_before).await;
+        self.penalise(state, strikes_before).await;
         Ok(())
     }
 }
@@ -339,21 +312,17 @@ impl Actor for DriverActor {
 fn refuse(message: Message, refusal: Refusal) {
     match message {
         Message::Claim { reply: to, .. } => reply(to, Err(refusal)),
-        Message::Hold { reply: to, .. } | Message::HoldNext { reply: to, .. } => {
-            reply(to, Err(refusal));
-        }
+        Message::Hold { reply: to, .. } => reply(to, Err(refusal)),
         Message::Accept { reply: to, .. } => reply(to, Err(refusal)),
         Message::Decline { reply: to, .. }
         | Message::Readmit { reply: to, .. }
-        | Message::Change { reply: to, .. }
-        | Message::LetGo { reply: Some(to), .. } => {
+        | Message::Change { reply: to, .. } => {
             reply(to, Err(refusal));
         }
         Message::Release { reply: to, .. } => reply(to, Err(refusal)),
         Message::Recover
         | Message::Resumed(_)
         | Message::Decided { .. }
-        | Message::LetGo { reply: None, .. }
         | Message::OfferDue(_)
         | Message::ClaimsDue
         | Message::Idle => debug!(%refusal, "dropped a message to a driver"),
@@ -362,7 +331,7 @@ fn refuse(message: Message, refusal: Refusal) {
 
 impl DriverActor {
     fn leave_if_idle(&self, myself: &ActorRef<Message>, state: &mut State) {
-        let committed = state.driver.as_ref().is_some_and(|driver| driver.current.is_some());
+        let committed = state.driver.as_ref().is_some_and(|driver| !driver.jobs.is_empty());
         let now = self.runtime.deps().clock.mono();
         if state.busy_since_idle
             || committed
@@ -383,12 +352,12 @@ impl DriverActor {
         command: Command,
         idempotency: Option<Idempotency>,
     ) -> Result<Driver, Refusal> {
-        let had = state.driver.iter().flat_map(Driver::commitments);
-        let had: Vec<_> = had.map(|it| (it.offer().booking, it.offer().id)).collect();
+        let had = state.driver.iter().flat_map(|driver| &driver.jobs);
+        let had: Vec<_> = had.map(|it| (it.offer.booking, it.offer.id)).collect();
         self.propose(state, idempotency, command).await?;
         let driver = state.driver.clone().ok_or(Code::DriverNotFound)?;
         for (booking, offer) in had {
-            if driver.commitment(offer).is_none() {
+            if driver.job(offer).is_none() {
                 self.tell_booking(booking, offer, OfferNews::Declined);
             }
         }
@@ -400,23 +369,20 @@ impl DriverActor {
     /// outcome.
     fn recover(&self, myself: &ActorRef<Message>, state: &mut State) {
         let Some(driver) = state.driver.clone() else { return };
-        for commitment in driver.commitments() {
-            match commitment {
-                Commitment::Offered { offer } if state.timed != Some(offer.id) => {
-                    // The timer starts again, so a hold lasts at most its time limit once per
-                    // leader.
-                    self.watch(myself, state, offer);
-                    if !driver.is_next(offer.id) {
-                        state.phone.push(&self.runtime, self.id, Push::Offer(offer.clone()));
-                    }
+        for job in &driver.jobs {
+            match job.state {
+                JobState::Offered if state.timed != Some(job.offer.id) => {
+                    // The timer starts again, so a hold lasts at most its time limit once per leader.
+                    self.watch(myself, state, &job.offer);
+                    state.phone.push(&self.runtime, self.id, Push::Offer(job.offer.clone()));
                 }
-                Commitment::Accepted { offer, trip: None, .. } => {
-                    self.have_decided(myself, state, &driver, offer);
+                JobState::Accepted { trip: None, .. } => {
+                    self.have_decided(myself, state, &driver, job)
                 }
-                Commitment::Offered { .. } | Commitment::Accepted { .. } => {}
+                JobState::Offered | JobState::Accepted { .. } => {}
             }
         }
-        self.leave_next_if_unfit(myself, state);
+        self.leave_next_if_unfit(state);
     }
 
     /// Starts the timer of an offer.
@@ -431,28 +397,20 @@ impl DriverActor {
         myself.send_after(Duration::from_millis(ttl_ms), move || Message::OfferDue(id));
     }
 
-    /// Calls the booking of an accepted offer, unless that is in progress or got a response
-    /// recently.
+    /// Calls the booking of an accepted offer, unless that is in progress.
     fn have_decided(
         &self,
         myself: &ActorRef<Message>,
         state: &mut State,
         driver: &Driver,
-        offer: &Offer,
+        job: &Job,
     ) {
-        let deciding = state.deciding.as_ref().map(|(deciding, _)| *deciding);
-        if deciding == Some(offer.id) {
+        if state.deciding.as_ref().is_some_and(|(deciding, _)| *deciding == job.offer.id) {
             return;
         }
-        let request = if driver.is_next(offer.id) {
-            BookingRequest::about_next(offer.id, state.promised, self.runtime.deps().clock.mono())
-        } else {
-            Some(BookingRequest::Trip(driver.card()))
-        };
-        let Some(request) = request else { return };
-        self.decide(myself, offer.booking, offer.id, request);
+        self.decide(myself, driver, job);
         // Callers that wait for the outcome of another offer must retry.
-        let waiters = state.deciding.replace((offer.id, Vec::new()));
+        let waiters = state.deciding.replace((job.offer.id, Vec::new()));
         for to in waiters.into_iter().flat_map(|(_, waiters)| waiters) {
             reply(to, Err(Code::Retry.into()));
         }
@@ -498,13 +456,12 @@ impl DriverActor {
         }
         if driver.duty == Duty::Online {
             let now = self.runtime.deps().clock.mono();
-            let before = state.driver.as_ref().map(|known| known.availability().status);
+            let before = state.driver.as_ref().map(|known| known.status());
             self.runtime.0.drivers.presence.expect_position_after(before, self.id, now);
         }
         let not_older = state.driver.as_ref().is_none_or(|known| known.version <= driver.version);
         if not_older {
-            let was_busy = state.driver.as_ref().is_some_and(|known| known.current.is_some());
-            if was_busy && driver.current.is_none() {
+            if state.driver.as_ref().is_some_and(|known| known.jobs.len() > driver.jobs.len()) {
                 state.freed_at = self.runtime.deps().clock.wall();
             }
             state.driver = Some(driver);
@@ -524,17 +481,16 @@ fn recover_later(myself: &ActorRef<Message>) {
 
 /// Returns true if the driver has this offer or has accepted it.
 fn holds(state: &State, offer: OfferId) -> bool {
-    state.driver.as_ref().is_some_and(|driver| driver.commitment(offer).is_some())
+    state.driver.as_ref().is_some_and(|driver| driver.job(offer).is_some())
 }
 
-/// Returns the booking of the driver's current offer or ride.
+/// Returns the booking of the driver's latest job.
 fn committed_to(state: &State) -> Option<BookingId> {
-    let current = state.driver.as_ref().and_then(|driver| driver.current.as_ref());
-    current.map(|current| current.offer().booking)
+    state.driver.as_ref()?.jobs.last().map(|job| job.offer.booking)
 }
 
 fn is_free(state: &State) -> bool {
-    state.driver.as_ref().is_some_and(|driver| driver.availability().status == DriverStatus::Free)
+    state.driver.as_ref().is_some_and(|driver| driver.status() == DriverStatus::Free)
 }
 
 impl Runtime {

@@ -36,8 +36,8 @@ const REPLY_MAX: usize = 700_000;
 const EVENT_SIZE: usize = 256;
 /// Size of a booking with 64 offers and a trip with a hundred pauses.
 const BOOKING_SIZE: usize = 24_000;
-/// Size of a driver with the current offer and the last ones.
-const DRIVER_SIZE: usize = 4_000;
+/// Size of a driver with four jobs and the outcomes of the last offers.
+const DRIVER_SIZE: usize = 5_000;
 
 /// Returns true if a response contains the records. For a driver, the events are enough after the
 /// first response.
@@ -121,7 +121,7 @@ impl Runtime {
             response.now = Some(now);
         }
         for Happened { what, .. } in &mut response.events {
-            if let EventKind::OfferPut { offer } | EventKind::NextPut { offer } = what {
+            if let EventKind::OfferPut { offer } = what {
                 self.set_time_left(offer);
             }
         }

@@ -3,26 +3,29 @@
 
 mod live_positions;
 mod trail;
+mod watch;
 
 use crate::payments::payment;
 use crate::people::strikes;
 use crate::policy::StartRule;
-use crate::rides::trip::{Mover, Stamp};
+use crate::rides::trip::{Mover, Stamp, is_no_show};
 use crate::runtime::registry::{Registry, Reply, response_of};
 use crate::runtime::sos::Checks;
 use crate::runtime::{IN_FLIGHT_MAX, REDRIVE_FIRST_MS, REDRIVE_MAX_MS, Runtime, RuntimeDeps};
 use live_positions::Live;
 use proto::code::{Code, Refusal};
-use proto::record::command::{CodeRule, Command, Idempotency, TripStep};
+use proto::record::command::{CodeRule, Command, Idempotency, TripRules, TripStep, Whereabouts};
 use proto::record::people::party::{PINS, Pin};
+use proto::record::rides::itinerary::Company;
 use proto::record::rides::trip::Ended;
-use proto::record::{Booking, Key, Trip, TripState};
-use proto::rpc::{ReleaseDriver, Request, Rpc};
-use proto::{BookingId, GroupId, PaymentId, Point, TripId};
+use proto::record::{Booking, Initiator, Key, Trip, TripState};
+use proto::rpc::{GetTrip, ReleaseDriver, Request, Rpc};
+use proto::{BookingId, GroupId, PaymentId, Point, TripId, WallMs};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 use tracing::warn;
+use watch::Watch;
 
 /// An actor without steps stops after this many milliseconds.
 const IDLE_MS: u64 = 10_000;
@@ -94,6 +97,10 @@ pub(crate) enum Message {
     Recover,
     /// The driver has been released.
     Released,
+    /// Check a trip that waits for its driver, or whose driver waits.
+    Look,
+    /// The waiting car was elsewhere at this time, or was not found.
+    Away(WallMs),
     Idle,
 }
 
@@ -106,6 +113,7 @@ struct TripActor {
 struct State {
     releasing: bool,
     stepped_since_idle: bool,
+    watch: Watch,
 }
 
 impl Actor for TripActor {
@@ -129,7 +137,10 @@ impl Actor for TripActor {
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            Message::Step { command, idempotency, reply } => {
+            Message::Step { mut command, idempotency, reply } => {
+                if let Command::StepTrip { car, .. } = &mut *command {
+                    car.away_at = state.watch.unseen_at(self.runtime.deps().clock.wall());
+                }
                 state.stepped_since_idle = true;
                 let stepped = self.runtime.propose::<Trip>(idempotency, *command).await;
                 match &stepped {
@@ -138,6 +149,10 @@ impl Actor for TripActor {
                     Err(refusal) if refusal.code.retryable() => {
                         let pause = Duration::from_millis(REDRIVE_MAX_MS);
                         myself.send_after(pause, || Message::Recover);
+                    }
+                    // A new leader begins to watch the car now.
+                    Err(refusal) if refusal.code == Code::WaitLonger && !state.watch.is_on() => {
+                        let _own_mailbox = myself.cast(Message::Recover);
                     }
                     Err(_) => {}
                 }
@@ -169,8 +184,10 @@ impl Actor for TripActor {
                     }
                 }
             }
+            Message::Look => self.look(&myself, &mut state.watch),
+            Message::Away(at) => state.watch.away_at = Some(at),
             Message::Idle => {
-                if state.releasing || state.stepped_since_idle {
+                if state.releasing || state.watch.is_on() || state.stepped_since_idle {
                     state.stepped_since_idle = false;
                     myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
                 } else {
@@ -188,11 +205,14 @@ impl TripActor {
         // A repeated step gets its first response, and the trip may have ended since.
         let live = &self.runtime.0.trips.live;
         match self.runtime.applied::<Trip>(Key::Trip(self.id)) {
-            Some(newest) => live.note(&newest),
+            Some(newest) => {
+                live.note(&newest);
+                self.watch(myself, &mut state.watch, &newest);
+            }
             None => live.forget_those(|trip| trip == self.id),
         }
         self.release_if_due(myself, state, trip);
-        self.runtime.tell_aboard(trip);
+        self.runtime.tell_progress(trip);
         self.runtime.unwatch(trip);
         if trip.release_due && payment::is_charged(trip) {
             self.runtime.work_on_payment(PaymentId::of(trip.id));
@@ -238,7 +258,7 @@ pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
     let offer = trip.offer;
     let earned = crate::rides::trip::earned(trip);
     let ended = Ended { trip: trip.id, state: trip.state, earned };
-    let with_strike = strikes::is_for_driver(&trip.transitions, trip.was_away);
+    let with_strike = strikes::is_for_driver(&trip.transitions, strikes::has_not_waited(trip));
     Some(ReleaseDriver { driver, offer, ended: Some(ended), with_strike }.wrap())
 }
 
@@ -247,41 +267,76 @@ impl Runtime {
         self.0.trips.actors.tell(id, message, || (TripActor { runtime: self.clone(), id }, ()));
     }
 
-    /// Returns the rule for the code that starts the trip of a booking, and its top speed in km/h.
-    /// This node leads the partition of the booking, so its replica has the record.
-    pub(crate) fn trip_rules(&self, booking: BookingId) -> (CodeRule, u32) {
+    /// Returns the settings that the trip of a booking keeps. This node leads the partition of the booking,
+    /// so its replica has the record.
+    pub(crate) fn trip_rules(&self, booking: BookingId) -> TripRules {
         let RuntimeDeps { policy, rng, .. } = self.deps();
         let digits = || Pin(u16::try_from(rng.random() % u64::from(PINS)).unwrap_or_default());
         let book = policy.load();
         let booking: Option<Booking> = self.applied(Key::Booking(booking));
-        let (rule, top_speed_kmh) =
-            booking.map_or((book.start_code, book.top_speed_kmh), |booking| {
-                let policy = book.of(&booking);
-                (policy.start_code, policy.top_speed_kmh)
-            });
-        let code = match rule {
+        let own = booking.as_ref().map(|booking| book.of(booking));
+        let policy = own.as_deref().unwrap_or(&book);
+        let code = match policy.start_code {
             StartRule::None => CodeRule::None,
             StartRule::PerTrip => CodeRule::Trip(digits()),
             StartRule::Pin => CodeRule::RiderOr(digits()),
         };
-        (code, top_speed_kmh)
+        let is_shared = booking.is_some_and(|booking| booking.need.company == Company::Riders);
+        let no_show_ms = if is_shared { policy.no_show_shared_ms } else { policy.no_show_ms };
+        TripRules { code, top_speed_kmh: policy.top_speed_kmh, no_show_ms }
     }
 
-    /// Returns where the car of a trip is whose driver has reported the arrival. `None` for other
-    /// trips, and if the driver was not seen lately.
-    async fn waiting_car(&self, trip: TripId) -> Option<Point> {
-        let trip: Trip = self.applied(Key::Trip(trip))?;
-        if trip.state != TripState::Arrived || trip.top_speed_kmh == 0 {
-            return None;
+    /// Returns where the car of a trip is. `None` if the driver was not seen lately, or is believed anyway.
+    async fn car_of(&self, trip: &Trip) -> Option<Point> {
+        let driver = Some(trip.driver).filter(|_| trip.top_speed_kmh > 0)?;
+        self.find_cars([driver]).await.get(&driver).map(|seen| seen.point)
+    }
+
+    /// Returns true if the trip that this one follows has ended. The read is safe, because an ended trip
+    /// never begins again. A trip that was lost with its region counts as over.
+    async fn is_clear(&self, trip: &Trip) -> Result<bool, Refusal> {
+        let Some(earlier) = trip.after else { return Ok(true) };
+        match self.deps().router.request(GetTrip { trip: earlier }, self.background()).await {
+            Ok(earlier) => Ok(earlier.state.is_over()),
+            Err(refusal) if refusal.code == Code::TripNotFound => Ok(true),
+            Err(refusal) => Err(refusal),
         }
-        self.find_cars([trip.driver]).await.get(&trip.driver).map(|seen| seen.point)
+    }
+
+    /// Looks up what a step needs from other nodes. The steps of a plain ride need nothing.
+    async fn whereabouts(&self, id: TripId, step: &TripStep) -> Result<Whereabouts, Refusal> {
+        let unknown = Whereabouts::default();
+        let begins = matches!(step, TripStep::Arrive | TripStep::Start { .. });
+        let cancels = matches!(step, TripStep::Cancel { .. });
+        let has_place =
+            matches!(step, TripStep::Reach { .. } | TripStep::NoShow | TripStep::Undeliverable);
+        if !begins && !cancels && !has_place {
+            return Ok(unknown);
+        }
+        // A new leader may not have applied the trip yet.
+        let trip: Trip = match self.applied(Key::Trip(id)) {
+            Some(trip) => trip,
+            None => self.trip(id).await?,
+        };
+        let is_clear =
+            begins && (trip.state != TripState::Assigned || self.is_clear(&trip).await?);
+        let needs_car = has_place || cancels && trip.state == TripState::Arrived;
+        let at = if needs_car { self.car_of(&trip).await } else { None };
+        Ok(Whereabouts { at, is_clear, ..unknown })
+    }
+
+    /// Starts the actor of a new trip that follows another, so that it does not wait for ever.
+    pub(crate) fn watch_next_ride(&self, trip: &Trip) {
+        if trip.after.is_some() {
+            self.tell_trip(trip.id, Message::Recover);
+        }
     }
 
     /// Returns what it would cost the rider to cancel a trip now, in minor units.
     pub(crate) async fn cancellation_fee(&self, id: TripId) -> Result<u64, Refusal> {
         let trip = self.trip(id).await?;
         let booking = self.booking(trip.booking).await?;
-        let car = self.waiting_car(id).await;
+        let car = if trip.state == TripState::Arrived { self.car_of(&trip).await } else { None };
         let stamp = Stamp { at: self.deps().clock.wall(), region: self.deps().region };
         Ok(crate::rides::trip::cancellation_fee(trip, &booking, car, stamp)?)
     }
@@ -298,13 +353,17 @@ impl Runtime {
         let region = deps.region;
         let Mover { by, driver, rider, .. } = mover;
         let cancels = matches!(step, TripStep::Cancel { .. });
-        let car = if cancels { Box::pin(self.waiting_car(trip)).await } else { None };
-        let calls_off = cancels && by == proto::record::Initiator::Driver;
+        let car = Box::pin(self.whereabouts(trip, &step)).await?;
+        let calls_off = cancels && by == Initiator::Driver || step == TripStep::Replace;
         let rebook = calls_off.then(|| deps.booking_id(trip.slot()));
         let command =
             Box::new(Command::StepTrip { trip, step, by, driver, rider, rebook, car, region });
         let (reply, response) = oneshot::channel();
         self.tell_trip(trip, Message::Step { command, idempotency, reply });
-        response_of("the trip's actor", response).await
+        let trip = response_of("the trip's actor", response).await?;
+        if cancels && by == Initiator::Rider || is_no_show(&trip) {
+            self.penalise_rider(trip.booking);
+        }
+        Ok(trip)
     }
 }

@@ -191,7 +191,7 @@ fn a_phone_sends_the_keys_of_its_newest_trips_if_it_has_too_many() {
         store.set(&key(at), b"value").unwrap();
     }
     let sent = Exchange::default().request(APP, &store).unwrap().keys;
-    let newest: Vec<String> = (13..=20).rev().map(|at| key(at).to_string()).collect();
+    let newest: Vec<String> = (5..=20).rev().map(|at| key(at).to_string()).collect();
     assert_eq!(sent, newest);
 }
 

@@ -97,6 +97,21 @@ const fn english(message: Message) -> [&'static str; 2] {
             "Hello {rider},\n\nyou cancelled after the driver was on the way. The fee is {total}.\n\n\
              Ride: {trip}\n",
         ],
+        Message::Opened => ["Your ride is coming up", "We are looking for your driver now."],
+        Message::Overdue => {
+            ["No driver yet", "Your ride has no driver yet. We keep looking for a few minutes."]
+        }
+        Message::NoShow => {
+            ["Your driver has left", "{driver} waited at the pickup and did not find you."]
+        }
+        Message::DriverDelayed => [
+            "Your driver is delayed",
+            "{driver} cannot come in time. We are looking for another driver.",
+        ],
+        Message::DeliveryCode => [
+            "Delivery",
+            "A delivery from {sender} is on its way. Give the driver the code {code} when you have it.",
+        ],
         Message::Emergency => [
             "Emergency",
             "{name} has pressed the emergency button during a ride. Place: {place}. Car: {car}.",
@@ -166,6 +181,17 @@ const fn hindi(message: Message) -> [&'static str; 2] {
             "नमस्ते {rider},\n\nआपने ड्राइवर के निकलने के बाद राइड रद्द की। शुल्क {total} है।\n\n\
              राइड: {trip}\n",
         ],
+        Message::Opened => ["आपकी राइड का समय होने वाला है", "हम अब आपका ड्राइवर ढूँढ रहे हैं।"],
+        Message::Overdue => {
+            ["अभी तक कोई ड्राइवर नहीं", "आपकी राइड के लिए अभी ड्राइवर नहीं मिला है। हम कुछ मिनट और ढूँढेंगे।"]
+        }
+        Message::NoShow => ["आपके ड्राइवर चले गए", "{driver} ने पिकअप पर इंतज़ार किया, पर आप नहीं मिले।"],
+        Message::DriverDelayed => {
+            ["आपके ड्राइवर को देर हो रही है", "{driver} समय पर नहीं आ सकते। हम दूसरा ड्राइवर ढूँढ रहे हैं।"]
+        }
+        Message::DeliveryCode => {
+            ["डिलीवरी", "{sender} की डिलीवरी रास्ते में है। सामान मिलने पर ड्राइवर को कोड {code} बताएँ।"]
+        }
         Message::Emergency => {
             ["आपात स्थिति", "{name} ने राइड के दौरान इमरजेंसी बटन दबाया है। जगह: {place}। गाड़ी: {car}।"]
         }

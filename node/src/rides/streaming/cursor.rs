@@ -4,6 +4,7 @@
 //! a client that has changed the region gets the current state.
 
 use crate::rides::streams::{Job, Place};
+use proto::record::rides::itinerary::JOBS_MAX;
 use proto::rpc::Mark;
 use proto::{RegionId, WallMs};
 use std::fmt;
@@ -66,14 +67,11 @@ fn part(part: Option<impl fmt::Display>) -> String {
     part.map_or_else(|| NONE.to_owned(), |part| part.to_string())
 }
 
-/// Writes a driver's position as text, with the current time.
+/// Writes a driver's position as text, with the current time. The last part shows that it is complete.
 pub(crate) fn of_driver(own: RegionId, now: WallMs, place: &Place) -> String {
-    let Place { mark: Mark { index, n }, job, ahead } = place;
-    let offer = job.map(|job| job.offer);
-    let booking = job.map(|job| job.booking);
-    let told = job.and_then(|job| job.told);
-    let job = [part(offer), part(booking), part(told)].join(".");
-    format!("{own}-{index}.{n}.{}.{job}.{}", now.0, part(*ahead))
+    let Place { mark: Mark { index, n }, jobs, ahead } = place;
+    let jobs = jobs.iter().map(|job| format!(".{}.{}.{}", job.offer, job.booking, part(job.told)));
+    format!("{own}-{index}.{n}.{}.{}{}.{NONE}", now.0, part(*ahead), jobs.collect::<String>())
 }
 
 /// Parses a driver's position. `None` if the text is malformed, too old or from another region.
@@ -83,15 +81,16 @@ pub(crate) fn driver_after(own: RegionId, now: WallMs, text: &str) -> Option<Pla
     }
     let text = text.strip_prefix(&format!("{own}-"))?;
     let parts: Vec<&str> = text.split('.').collect();
-    let [index, n, at, offer, booking, told, ahead] = parts[..] else { return None };
+    let [index, n, at, ahead, jobs @ .., NONE] = &parts[..] else { return None };
     let mark = Mark { index: index.parse().ok()?, n: n.parse().ok()? };
-    let job = match (part(offer)?, part(booking)?, part(told)?) {
-        (Some(offer), Some(booking), told) => Some(Job { offer, booking, told }),
-        (None, None, None) => None,
-        _ => return None,
+    let (jobs, []) = jobs.as_chunks() else { return None };
+    let job = |[offer, booking, told]: &[&str; 3]| {
+        Some(Job { offer: offer.parse().ok()?, booking: booking.parse().ok()?, told: part(told)? })
     };
+    let jobs =
+        jobs.iter().map(job).collect::<Option<Vec<_>>>().filter(|jobs| jobs.len() <= JOBS_MAX)?;
     let good = now.since(WallMs(at.parse().ok()?)) <= GOOD_MS;
-    good.then_some(Place { mark, job, ahead: part(ahead)? })
+    good.then_some(Place { mark, jobs, ahead: part(ahead)? })
 }
 
 #[cfg(test)]
@@ -125,20 +124,21 @@ mod tests {
         let mark = Mark { index: 70_000, n: u32::MAX };
         let offer = OfferId::generate(Slot(7), WallMs(5), 1);
         let booking = BookingId::generate(Slot(7), WallMs(5), 2);
-        let job = |told| Some(Job { offer, booking, told });
-        for (job, ahead) in [(None, None), (job(None), Some(offer)), (job(Some(208)), None)] {
-            let place = Place { mark, job, ahead };
+        let job = |told| Job { offer, booking, told };
+        for (jobs, ahead) in
+            [(vec![], None), (vec![job(None)], Some(offer)), (vec![job(Some(208)); JOBS_MAX], None)]
+        {
+            let place = Place { mark, jobs, ahead };
             let text = of_driver(OWN, now, &place);
             let after = |now| driver_after(OWN, now, &text);
-            assert_eq!(after(now), Some(place), "{text}");
-            assert_eq!(after(now.plus_ms(GOOD_MS)), Some(place));
+            assert_eq!(after(now), Some(place.clone()), "{text}");
+            assert_eq!(after(now.plus_ms(GOOD_MS)), Some(place.clone()));
             assert_eq!(after(now.plus_ms(GOOD_MS + 1)), None, "too old");
             assert_eq!(after(WallMs(0)), Some(place), "from a clock that is ahead");
             assert_eq!(driver_after(other(), now, &text), None, "it is a place in another log");
             for cut in 0..text.len() - 1 {
                 let cut = &text[..cut];
-                let last = text.len() - 1;
-                assert!(driver_after(OWN, now, cut).is_none() || cut.len() >= last, "{cut}");
+                assert_eq!(driver_after(OWN, now, cut), None, "{cut}");
             }
         }
         for text in

@@ -4,7 +4,7 @@ use super::cursor;
 use crate::people::views::initiator;
 use crate::rides::streams::{DriverEvent, Told, Why};
 use crate::rides::views::{offer, trip_status};
-use api::{DriverMessage, OfferEndReason};
+use api::{DriverMessage, Itinerary, OfferEndReason};
 use proto::{DriverId, NodeId, RegionId, WallMs};
 
 const fn offer_end_reason(why: Why) -> OfferEndReason {
@@ -13,11 +13,11 @@ const fn offer_end_reason(why: Why) -> OfferEndReason {
         Why::Expired => OfferEndReason::Expired,
         Why::Declined => OfferEndReason::Declined,
         Why::Cancelled => OfferEndReason::Cancelled,
-        Why::Withdrawn => OfferEndReason::Withdrawn,
     }
 }
 
-/// Converts an event for a driver to the message that `node` in the region `own` sends at `now`.
+/// Converts an event for a driver to the message that `node` in the region `own` sends at `now`. The caller
+/// adds what needs other records: the ride of an offer, and the stops of an itinerary.
 pub(crate) fn message(
     now: WallMs,
     (own, node): (RegionId, NodeId),
@@ -28,8 +28,8 @@ pub(crate) fn message(
     match told.news {
         DriverEvent::Hello { afresh } => DriverMessage::Hello { driver_id, node, afresh, cursor },
         DriverEvent::Offer(made) => DriverMessage::Offer { offer: Box::new(offer(&made)), cursor },
-        DriverEvent::Next { offer: made, accepted } => {
-            DriverMessage::NextOffer { offer: Box::new(offer(&made)), accepted, cursor }
+        DriverEvent::Itinerary => {
+            DriverMessage::Itinerary { itinerary: Itinerary::default(), cursor }
         }
         DriverEvent::OfferEnded { offer: offer_id, booking: booking_id, why } => {
             let reason = offer_end_reason(why);

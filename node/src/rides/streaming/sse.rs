@@ -93,8 +93,8 @@ pub(crate) struct LastEvent {
 /// change:
 ///
 /// * `REASSIGNED`: a better driver comes, with the trip `trip_id`. The earlier trip has ended.
-/// * `PROMISED`: a driver comes when their current ride has ended.
-/// * `LOOKS_ON`: that driver does not come, and the search continues.
+/// * `OPENED`: the search of a booking for later has begun.
+/// * `OVERDUE`: it has no driver at the time of its pickup, and the search continues.
 /// * `SAFETY_CHECK`: ask the rider whether they are safe, and send their answer to
 ///   `/v1/trips/{id}/safety-check`.
 ///
@@ -226,10 +226,6 @@ fn happened(
         | EventKind::BookingReassigned { driver, trip } => {
             BookingEvent { driver_id: Some(driver), trip_id: Some(trip), ..told }
         }
-        EventKind::BookingPromised { driver, offer }
-        | EventKind::PromiseEnded { driver, offer } => {
-            BookingEvent { driver_id: Some(driver), offer_id: Some(offer), ..told }
-        }
         EventKind::BookingCancelled { by } => BookingEvent { by: Some(initiator(by)), ..told },
         EventKind::TripMoved { from, to, by } => BookingEvent {
             from: from.map(trip_status),
@@ -248,8 +244,9 @@ fn happened(
         | EventKind::Availability(_)
         | EventKind::OfferEnded { .. }
         | EventKind::OfferPut { .. }
-        | EventKind::NextPut { .. }
-        | EventKind::NextEnded { .. }
+        | EventKind::OfferAccepted { .. }
+        | EventKind::BookingOpened
+        | EventKind::BookingOverdue
         | EventKind::BookingCreated
         | EventKind::BookingExpired
         | EventKind::PaymentChanged { .. }
@@ -263,7 +260,7 @@ fn happened(
 const fn offer_close(why: OfferClose) -> OfferEnd {
     match why {
         OfferClose::Expired => OfferEnd::Expired,
-        OfferClose::Declined | OfferClose::NotHeld | OfferClose::Lapsed => OfferEnd::Declined,
+        OfferClose::Declined | OfferClose::NotHeld => OfferEnd::Declined,
         OfferClose::Assigned | OfferClose::Cancelled => OfferEnd::Taken,
     }
 }
@@ -282,16 +279,15 @@ const fn name(what: &EventKind) -> Option<EventName> {
         EventKind::TripMoved { .. } => EventName::Moved,
         EventKind::BookingReplaced { .. } => EventName::ReplacedBy,
         EventKind::BookingReassigned { .. } => EventName::Reassigned,
-        EventKind::BookingPromised { .. } => EventName::Promised,
-        EventKind::PromiseEnded { .. } => EventName::LooksOn,
+        EventKind::BookingOpened => EventName::Opened,
+        EventKind::BookingOverdue => EventName::Overdue,
         EventKind::SearchWidened { .. } => EventName::SearchWidened,
         EventKind::SafetyCheck { .. } => EventName::SafetyCheck,
         EventKind::Registered
         | EventKind::Availability(_)
         | EventKind::OfferPut { .. }
         | EventKind::OfferEnded { .. }
-        | EventKind::NextPut { .. }
-        | EventKind::NextEnded { .. }
+        | EventKind::OfferAccepted { .. }
         | EventKind::PaymentChanged { .. }
         | EventKind::PaymentCorrected { .. }
         | EventKind::PaymentRefunded { .. } => return None,

@@ -21,10 +21,11 @@ use crate::input::place::{Checked, ping};
 use crate::input::position;
 use crate::regions::redirect;
 use crate::rides::fares;
+use crate::rides::itinerary::{self, Workload};
 use crate::rides::sockets::Connection;
 use crate::rides::streaming::driver_events::message;
 use crate::rides::streaming::sse::{LastEvent, Since};
-use crate::rides::streams::{DriverStreamHandle, SOCKETS_MAX, Told};
+use crate::rides::streams::{DriverEvent, DriverStreamHandle, SOCKETS_MAX, Told};
 use actors::runtime::deps::Context;
 use api::{AppMessage, DriverMessage};
 use axum::extract::State;
@@ -36,6 +37,7 @@ use binary::{Response, Unfit, made};
 use proto::code::{Code, Refusal};
 use proto::edge::Refused;
 use proto::record::CityId;
+use proto::record::rides::itinerary::Placement;
 use proto::rpc::RegisterSession;
 use proto::{DriverId, MonoMs, WallMs};
 use std::time::Duration;
@@ -113,11 +115,12 @@ impl End {
 /// * `hello`: the first message, with `driver_id`, `node` and `afresh`. `afresh` is true if the
 ///   stream begins with the current state, and not with the missed events.
 /// * `offer`: an offer to answer, sent at once. It has the fields of `GET /v1/drivers/{id}/offers`.
-/// * `next_offer`: an offer for the next ride. It has the fields of `offer`, and `accepted`.
+/// * `itinerary`: all remaining `stops`, as `GET /v1/drivers/{id}/itinerary` has them. It follows
+///   `hello` and each step, unless the driver's only trip is a private ride without stops.
 /// * `offer_ended`: an offer can no longer be answered. The app may not have received it before. It
-///   has `offer_id`, `booking_id` and `reason`: `FILLED_BY_ANOTHER_DRIVER`, `EXPIRED`, `DECLINED`,
-///   `CANCELLED` or `WITHDRAWN`.
-/// * `trip`: a step of the trip, made by any party. It has `trip_id`, `booking_id`, `sequence`
+///   has `offer_id`, `booking_id` and `reason`: `FILLED_BY_ANOTHER_DRIVER`, `EXPIRED`, `DECLINED`
+///   or `CANCELLED`.
+/// * `trip`: a step of a trip, made by any party. It has `trip_id`, `booking_id`, `sequence`
 ///   (from 1), `from`, `status`, `by`, `reason` and `at_ms`.
 /// * `off_duty`: the driver is offline, so the app can stop sending positions. Reasons are three
 ///   minutes without a position, a ban, or the end of the verification. It also follows a `hello`
@@ -308,11 +311,21 @@ impl OpenSocket {
     async fn show(&self, socket: &mut WebSocket, told: Told) -> Result<(), End> {
         let now = self.app.clock.wall();
         let from = (self.app.documents.current().region(), self.app.node);
-        let mut message = message(now, from, self.driver, told);
-        if let DriverMessage::Offer { offer, .. } | DriverMessage::NextOffer { offer, .. } =
-            &mut message
-        {
-            fares::add_ride(&self.app, self.context, offer).await;
+        let Self { app, context, driver, .. } = self;
+        let has_trips =
+            matches!(&told.news, DriverEvent::Offer(offer) if offer.placement != Placement::Only);
+        let mut message = message(now, from, *driver, told);
+        if let DriverMessage::Offer { offer, .. } = &mut message {
+            fares::add_ride(app, *context, offer).await;
+            if has_trips {
+                Box::pin(itinerary::add_to_offer(app, *context, offer)).await;
+            }
+        } else if let DriverMessage::Itinerary { itinerary, .. } = &mut message {
+            // The app must not drive by an old itinerary. It gets the current one after it has reconnected.
+            let read = Box::pin(Workload::read(app, *context, *driver)).await;
+            let again =
+                |_| End::Closed(close_code::AGAIN, "reconnect with the last cursor".to_owned());
+            *itinerary = read.map_err(again)?.itinerary(app);
         }
         say(socket, &message).await
     }

@@ -17,17 +17,18 @@ use news::why;
 pub(crate) use news::{DriverEvent, Job, Place, Told, Why};
 use proto::record::events::event::EventKind;
 use proto::record::rides::driver::OfferEnd;
-use proto::record::{Commitment, Driver, DriverStatus, Offer, Trip};
+use proto::record::rides::itinerary::Placement;
+use proto::record::{Driver, DriverStatus, Offer, Trip};
 use proto::rpc::{Followed, Followee, Following, Happened, Mark, Now, Push};
 use proto::{BookingId, DriverId, OfferId, TripId};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// How many sent offers a stream remembers, so that a late push does not send one again. The
 /// driver's record remembers as many.
 const SHOWN_MAX: usize = 32;
 
-/// What is known of the booking of the current offer or trip.
-#[derive(Debug, Default)]
+/// What is known of the booking of a job.
+#[derive(Debug, Clone, Copy, Default)]
 struct Ride {
     after: Option<Mark>,
     trip: Option<TripId>,
@@ -61,12 +62,12 @@ pub(super) struct DriverStream {
     caught_up: bool,
     /// Events that were not sent yet. The first is an end that waits for its booking to be read.
     waiting: VecDeque<Happened>,
-    ride: Ride,
+    rides: BTreeMap<OfferId, Ride>,
     /// The pending offer. It is not sent until the log was read to its end, because the log may end
     /// the offer.
     unshown: Option<Box<Offer>>,
-    /// The same for an offer of a next ride.
-    unshown_next: Option<Box<Offer>>,
+    /// True if the itinerary is to be sent. A private ride without stops has none worth a message.
+    is_rerouted: bool,
     /// True if the driver is off duty and this was not sent yet. It is not sent until the log was
     /// read to its end, because they may be on duty again.
     off_duty: bool,
@@ -78,29 +79,35 @@ pub(super) struct DriverStream {
 
 impl DriverStream {
     pub(super) fn new(driver: DriverId, place: Option<Place>) -> Self {
-        let mut stream = Self {
+        let shown = place
+            .iter()
+            .flat_map(|place| place.jobs.iter().map(|job| job.offer).chain(place.ahead));
+        Self {
             driver,
+            read: place.as_ref().map(|place| place.mark),
+            shown: shown.collect(),
             place,
-            read: place.map(|place| place.mark),
             begun: false,
             caught_up: false,
             waiting: VecDeque::new(),
-            ride: Ride::default(),
+            rides: BTreeMap::new(),
             unshown: None,
-            unshown_next: None,
+            is_rerouted: false,
             off_duty: false,
-            shown: VecDeque::new(),
             ended: None,
-        };
-        if let Some(Place { job, ahead, .. }) = place {
-            let shown = job.map(|job| job.offer).into_iter().chain(ahead);
-            shown.for_each(|offer| stream.note_shown(offer));
         }
-        stream
     }
 
-    fn job(&self) -> Option<Job> {
-        self.place.and_then(|place| place.job)
+    fn jobs(&self) -> &[Job] {
+        self.place.as_ref().map_or(&[], |place| &place.jobs)
+    }
+
+    fn job_mut(&mut self, offer: OfferId) -> Option<&mut Job> {
+        self.place.as_mut()?.jobs.iter_mut().find(|job| job.offer == offer)
+    }
+
+    fn ride(&self, offer: OfferId) -> Ride {
+        self.rides.get(&offer).copied().unwrap_or_default()
     }
 
     fn note_shown(&mut self, offer: OfferId) {
@@ -114,7 +121,7 @@ impl DriverStream {
     }
 
     fn told(&self, news: DriverEvent) -> Told {
-        Told { news, place: self.place }
+        Told { news, place: self.place.clone() }
     }
 
     /// Handles a push. An offer is sent ahead of the log if the driver has no other offer or trip,
@@ -123,7 +130,7 @@ impl DriverStream {
     /// two may both be open, it is unknown which is the later.
     pub(super) fn pushed(&mut self, push: Push) -> Vec<Told> {
         let offer = match push {
-            Push::Offer(offer) => offer,
+            Push::Offer(offer) if offer.placement == Placement::Only => offer,
             Push::OfferEnded { offer, .. } => {
                 self.note_shown(offer);
                 self.ended = self.ended.filter(|ended| is_later(*ended, offer)).or(Some(offer));
@@ -132,11 +139,11 @@ impl DriverStream {
                 }
                 return Vec::new();
             }
-            Push::Trip { .. } => return Vec::new(),
+            Push::Offer(_) | Push::Trip { .. } => return Vec::new(),
         };
-        // A later offer implies that the earlier ones have ended, even if their end was not pushed.
+        // The driver had no other job when they got this offer. So earlier ones have ended, even if their end was not pushed.
         let over = |offer| self.ended.is_some_and(|ended| !is_later(offer, ended));
-        let free = self.job().is_none_or(|job| over(job.offer)) || !self.waiting.is_empty();
+        let free = self.jobs().iter().all(|job| over(job.offer)) || !self.waiting.is_empty();
         let free = free && self.ended.is_none_or(|ended| is_later(offer.id, ended));
         let Some(place) = &mut self.place else { return Vec::new() };
         if !self.caught_up || !free || place.ahead.is_some() || self.shown.contains(&offer.id) {
@@ -150,24 +157,24 @@ impl DriverStream {
     /// Returns the current position in the log without an event. A stream can't continue from a
     /// position that is too old.
     pub(super) fn still(&self) -> Option<Told> {
-        let rests = self.begun
-            && self.waiting.is_empty()
-            && self.unshown.is_none()
-            && self.unshown_next.is_none()
-            && !self.off_duty;
+        let rests =
+            self.begun && self.waiting.is_empty() && self.unshown.is_none() && !self.off_duty;
         rests.then(|| self.told(DriverEvent::Still))
     }
 
-    fn call_booking(&self) -> Option<Following> {
+    /// Returns the queries for the bookings whose trips go on, and for the one whose end waits.
+    fn call_bookings(&self) -> impl Iterator<Item = Following> {
+        let first = self.waiting.front().map(|happened| &happened.what);
         // The greeting must be the first message.
-        let Job { booking, told, .. } = self.job().filter(|_| self.begun)?;
-        let confirm = !self.waiting.is_empty();
-        let Ride { after, trip, former, over, .. } = self.ride;
-        let of = match former {
-            Some(trip) => Followee::Former { booking, trip },
-            None => Followee::Booking { booking, trip },
-        };
-        (confirm || (told.is_some() && !over)).then_some(Following { of, after, confirm })
+        self.jobs().iter().filter(|_| self.begun).filter_map(move |&Job { offer, booking, told }| {
+let confirm = matches!(first, Some(EventKind::OfferEnded { offer: ended, .. }) if *ended == offer);
+let Ride { after, trip, former, over, .. } = self.ride(offer);
+let of = match former {
+Some(trip) => Followee::Former { booking, trip },
+None => Followee::Booking { booking, trip },
+};
+(confirm || (told.is_some() && !over)).then_some(Following { of, after, confirm })
+})
     }
 
     /// Handles new events of the driver's own log.
@@ -195,37 +202,27 @@ impl DriverStream {
 
     /// Begins with the current state of the driver.
     fn begin(&mut self, mark: Mark, driver: Driver) -> Vec<Told> {
-        let taken = matches!(driver.current, Some(Commitment::Accepted { .. }));
-        let job = |offer: &Offer| Job {
-            offer: offer.id,
-            booking: offer.booking,
-            told: taken.then_some(0),
-        };
-        let current = driver.current.as_ref().map(Commitment::offer);
-        self.place = Some(Place { mark, job: current.map(job), ahead: None });
-        self.ride = Ride { afresh: taken, ..Ride::default() };
+        let jobs = driver.jobs.iter().map(|job| Job {
+            offer: job.offer.id,
+            booking: job.offer.booking,
+            told: (!job.is_offered()).then_some(0),
+        });
+        self.place = Some(Place { mark, jobs: jobs.collect(), ahead: None });
+        let ride = Ride { afresh: true, ..Ride::default() };
+        self.rides = driver.accepted().map(|job| (job.offer.id, ride)).collect();
         self.begun = true;
         // A late push must not send an offer that has ended already.
         driver.outcomes.iter().for_each(|(offer, _)| self.note_shown(*offer));
-        self.off_duty = driver.availability().status == DriverStatus::Offline;
-        let place = self.place.filter(|place| place.job.is_none() && !self.off_duty);
-        let mut told = vec![Told { news: DriverEvent::Hello { afresh: true }, place }];
-        if let Some(offer) = current {
-            self.note_shown(offer.id);
-            if !taken {
-                told.push(self.told(DriverEvent::Offer(Box::new(offer.clone()))));
-            }
-        }
-        if let Some(next) = &driver.next {
-            let offer = Box::new(next.offer().clone());
-            self.note_shown(offer.id);
-            let accepted = matches!(next, Commitment::Accepted { .. });
-            told.push(self.told(DriverEvent::Next { offer, accepted }));
-        }
-        told
+        driver.jobs.iter().for_each(|job| self.note_shown(job.offer.id));
+        self.off_duty = driver.status() == DriverStatus::Offline;
+        let place = self.place.clone().filter(|place| place.jobs.is_empty() && !self.off_duty);
+        let hello = Told { news: DriverEvent::Hello { afresh: true }, place };
+        let offer =
+            driver.offered().map(|offer| self.told(DriverEvent::Offer(Box::new(offer.clone()))));
+        [hello].into_iter().chain(offer).collect()
     }
 
-    /// Handles the state of the booking of the current offer or trip.
+    /// Handles the state of the booking of a job.
     fn hear_booking(
         &mut self,
         requested: BookingId,
@@ -233,44 +230,47 @@ impl DriverStream {
         response: Followed,
     ) -> Vec<Told> {
         let mut told = Vec::new();
-        let Some(job) = self.job().filter(|job| job.booking == requested) else { return told };
-        if after != self.ride.after {
+        let Some(job) = self.jobs().iter().copied().find(|job| job.booking == requested) else {
+            return told;
+        };
+        let ride = self.rides.entry(job.offer).or_default();
+        if after != ride.after {
             return told;
         }
-        self.ride.after = Some(response.upto);
-        let Some(Now::Booking(ride)) = response.now else { return told };
-        let (booking, trip) = *ride;
-        self.ride.trip = booking.trip;
-        self.ride.why = why(&booking, job.offer);
+        ride.after = Some(response.upto);
+        let Some(Now::Booking(now)) = response.now else { return told };
+        let (booking, trip) = *now;
+        ride.trip = booking.trip;
+        ride.why = why(&booking, job.offer);
         let former = reassign::former(&booking).find(|(offer, _)| *offer == job.offer);
-        self.ride.former = former.map(|(_, trip)| trip);
+        ride.former = former.map(|(_, trip)| trip);
         // A cursor that names another driver's booking reveals nothing about it.
         let trip = trip.filter(|trip| trip.driver == self.driver && trip.offer == job.offer);
         if let Some(trip) = trip {
+            let is_plain =
+                trip.is_plain() && self.jobs().iter().filter(|job| job.told.is_some()).count() < 2;
             self.tell_steps(trip, &mut told);
+            self.is_rerouted |= !is_plain && (after.is_none() || !told.is_empty());
         }
         self.drain(&mut told);
         told
     }
 
     fn tell_steps(&mut self, trip: Trip, told: &mut Vec<Told>) {
-        let over = trip.state.is_over();
+        let ride = self.rides.entry(trip.offer).or_default();
+        ride.over = trip.state.is_over();
         let last = trip.transitions.last().map_or(0, |step| step.sequence);
-        let Some(job) = self.place.as_mut().and_then(|place| place.job.as_mut()) else { return };
+        let skipped = if std::mem::take(&mut ride.afresh) { last.saturating_sub(1) } else { 0 };
+        let Some(job) = self.job_mut(trip.offer) else { return };
         // A trip exists, so the driver has accepted the offer, even if the log was not read that
         // far yet.
-        let from = job.told.get_or_insert(0);
-        if std::mem::take(&mut self.ride.afresh) {
-            *from = last.saturating_sub(1).max(*from);
-        }
-        let from = *from;
+        let from = *job.told.insert(job.told.unwrap_or(0).max(skipped));
         for step in trip.transitions.into_iter().filter(|step| step.sequence > from) {
-            if let Some(job) = self.place.as_mut().and_then(|place| place.job.as_mut()) {
+            if let Some(job) = self.job_mut(trip.offer) {
                 job.told = Some(step.sequence);
             }
             told.push(self.told(DriverEvent::Trip { trip: trip.id, booking: trip.booking, step }));
         }
-        self.ride.over = over;
     }
 
     /// Sends the waiting events, up to an end whose booking must be read first. After the last
@@ -292,7 +292,7 @@ impl DriverStream {
         self.move_to(self.read);
         // If an offer was sent ahead of the log, the offers before it in the log have ended,
         // however far the log was read.
-        let ahead = self.place.is_some_and(|place| place.ahead.is_some());
+        let ahead = self.place.as_ref().is_some_and(|place| place.ahead.is_some());
         if self.caught_up
             && let Some(offer) = self.unshown.take()
             && !ahead
@@ -300,13 +300,6 @@ impl DriverStream {
         {
             self.note_shown(offer.id);
             told.push(self.told(DriverEvent::Offer(offer)));
-        }
-        if self.caught_up
-            && let Some(offer) = self.unshown_next.take()
-            && !self.shown.contains(&offer.id)
-        {
-            self.note_shown(offer.id);
-            told.push(self.told(DriverEvent::Next { offer, accepted: false }));
         }
         if self.caught_up && std::mem::take(&mut self.off_duty) {
             told.push(self.told(DriverEvent::OffDuty));
@@ -326,35 +319,18 @@ impl DriverStream {
                 if place.ahead == Some(offer.id) {
                     place.ahead = None;
                 }
-                if place.job.is_none_or(|job| job.offer != offer.id) {
-                    let (offer, booking) = (offer.id, offer.booking);
-                    place.job = Some(Job { offer, booking, told: None });
-                    self.ride = Ride::default();
+                if place.jobs.iter().all(|job| job.offer != offer.id) {
+                    place.jobs.push(Job { offer: offer.id, booking: offer.booking, told: None });
                 }
-                (self.unshown, self.unshown_next) = (Some(offer), None);
+                self.unshown = Some(offer);
                 Step::Nothing
             }
-            EventKind::NextPut { offer } => {
-                self.unshown_next = Some(offer);
-                Step::Nothing
-            }
-            EventKind::NextEnded { offer, booking, how } => {
-                self.unshown_next = None;
-                self.note_shown(offer);
-                let why = match how {
-                    OfferEnd::Expired => Why::Expired,
-                    OfferEnd::Declined => Why::Declined,
-                    OfferEnd::Taken | OfferEnd::Done => Why::Withdrawn,
-                };
-                Step::Send(DriverEvent::OfferEnded { offer, booking, why })
-            }
-            EventKind::Availability(DriverStatus::Accepted) => {
+            EventKind::OfferAccepted { offer } => {
                 self.unshown = None;
-                if let Some(job) = &mut place.job {
+                if let Some(job) = self.job_mut(offer) {
                     job.told.get_or_insert(0);
-                    let offer = job.offer;
-                    self.note_shown(offer);
                 }
+                self.note_shown(offer);
                 Step::Nothing
             }
             EventKind::Availability(status) => {
@@ -363,19 +339,21 @@ impl DriverStream {
             }
             EventKind::OfferEnded { offer, how } => {
                 self.ended = self.ended.filter(|ended| *ended != offer);
-                let Some(job) = place.job.filter(|job| job.offer == offer) else {
+                let Some(job) = place.jobs.iter().copied().find(|job| job.offer == offer) else {
                     return Step::Nothing; // It ended before the state with which the stream began.
                 };
+                let ride = self.rides.get(&offer).copied().unwrap_or_default();
                 let why = match how {
                     OfferEnd::Expired => Some(Why::Expired),
                     OfferEnd::Declined => Some(Why::Declined),
-                    OfferEnd::Done if self.ride.over => None,
-                    OfferEnd::Taken if self.ride.why.is_some() => self.ride.why,
+                    OfferEnd::Done if ride.over => None,
+                    OfferEnd::Taken if ride.why.is_some() => ride.why,
                     OfferEnd::Done | OfferEnd::Taken => return Step::Wait,
                 };
-                place.job = None;
+                place.jobs.retain(|job| job.offer != offer);
+                self.rides.remove(&offer);
+                self.unshown.take_if(|unshown| unshown.id == offer);
                 self.note_shown(offer);
-                (self.ride, self.unshown) = (Ride::default(), None);
                 let ended = |why| DriverEvent::OfferEnded { offer, booking: job.booking, why };
                 why.map_or(Step::Nothing, |why| Step::Send(ended(why)))
             }
@@ -388,8 +366,8 @@ impl DriverStream {
             | EventKind::BookingCompleted
             | EventKind::BookingReplaced { .. }
             | EventKind::BookingReassigned { .. }
-            | EventKind::BookingPromised { .. }
-            | EventKind::PromiseEnded { .. }
+            | EventKind::BookingOpened
+            | EventKind::BookingOverdue
             | EventKind::PaymentChanged { .. }
             | EventKind::PaymentCorrected { .. }
             | EventKind::PaymentRefunded { .. }
@@ -420,42 +398,48 @@ impl StreamState for DriverStream {
         // Waiting events are sent before the log is read further, so that at most one response
         // waits.
         let log = self.waiting.is_empty().then_some(Following { of, after, confirm });
-        log.into_iter().chain(self.call_booking()).collect()
+        log.into_iter().chain(self.call_bookings()).collect()
     }
 
     fn rests(&self) -> bool {
-        let busy = self.job().is_some() && !self.ride.over;
-        let unshown = self.unshown.is_some() || self.unshown_next.is_some();
+        let busy = self.jobs().iter().any(|job| !self.ride(job.offer).over);
+        let unshown = self.unshown.is_some();
         self.begun && self.caught_up && self.waiting.is_empty() && !busy && !unshown
     }
 
     /// An offer may have ended beyond a follower's log, and its rider may have the confirmation.
     fn needs_leader(&self, response: &Followed) -> bool {
-        let is_unsent = |happened: &Happened| {
-            matches!(&happened.what, EventKind::OfferPut { offer } | EventKind::NextPut { offer }
-                if !self.shown.contains(&offer.id))
-        };
+        let is_unsent = |happened: &Happened| matches!(&happened.what, EventKind::OfferPut { offer } if !self.shown.contains(&offer.id));
         !self.caught_up || response.events.iter().any(is_unsent)
     }
 
     fn apply_events(&mut self, question: &Following, response: Followed) -> (Vec<Told>, Next) {
-        let requested = |stream: &Self| {
-            stream.call_booking().map(|requests| {
-                (stream.job().map(|job| job.booking), stream.ride.former, requests.confirm)
-            })
+        let requested = |stream: &Self| -> Vec<_> {
+            // That a booking has got its trip is no reason to ask again at once.
+            let subject = |of| {
+                if let Followee::Booking { booking, .. } = of {
+                    Followee::Booking { booking, trip: None }
+                } else {
+                    of
+                }
+            };
+            stream.call_bookings().map(|query| (subject(query.of), query.confirm)).collect()
         };
         let requested_before = requested(self);
         let waited = !self.waiting.is_empty();
         let behind = !self.caught_up && response.more;
-        let told = match question.of {
+        let mut told = match question.of {
             Followee::Driver(_) => self.hear_log(question.after, response),
             Followee::Booking { booking, .. } | Followee::Former { booking, .. } => {
                 self.hear_booking(booking, question.after, response)
             }
         };
+        if std::mem::take(&mut self.is_rerouted) {
+            told.push(self.told(DriverEvent::Itinerary));
+        }
         let requests = requested(self);
         let goes_on = behind || (waited && self.waiting.is_empty());
-        let hurry = goes_on || (requests.is_some() && requests != requested_before);
+        let hurry = goes_on || requests.iter().any(|query| !requested_before.contains(query));
         (told, if hurry { Next::Hurry } else { Next::Wait })
     }
 }

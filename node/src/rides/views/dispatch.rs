@@ -10,10 +10,7 @@ use proto::record::{Attempt, AttemptError, AttemptStatus, Booking, Offer, OfferS
 /// Lists all offers of a booking, as `asker` may see them.
 pub(crate) fn offers(booking: &Booking, caller: Identity) -> Vec<api::BookingOffer> {
     let made = |(offer, state): &(Offer, OfferState)| {
-        let comes = matches!(
-            state,
-            OfferState::Accepted | OfferState::Reassigned { .. } | OfferState::Promised
-        );
+        let comes = matches!(state, OfferState::Accepted | OfferState::Reassigned { .. });
         let named = comes || caller == Identity::Driver(offer.driver) || caller.acts_for_others();
         api::BookingOffer {
             offer_id: offer.id,
@@ -39,8 +36,6 @@ const fn offer_status(state: OfferState) -> api::OfferStatus {
         OfferState::Expired => api::OfferStatus::Expired,
         OfferState::Cancelled => api::OfferStatus::Cancelled,
         OfferState::Reassigned { .. } => api::OfferStatus::Reassigned,
-        OfferState::Promised => api::OfferStatus::Promised,
-        OfferState::Lapsed { .. } => api::OfferStatus::Lapsed,
     }
 }
 

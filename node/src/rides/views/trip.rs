@@ -4,11 +4,14 @@ use super::place;
 use crate::people::views::{initiator, vehicle};
 use crate::pricing::views::fare_lines;
 use actors::payments::payment::is_charged;
+use actors::rides::trip::waiting;
 use proto::record::payments::Method;
 use proto::record::pricing::fare::{Bill, Measure};
+use proto::record::rides::delivery::{Delivery, ProofRule};
+use proto::record::rides::itinerary::Company;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
-use proto::record::rides::trip::{DriverCard, PastTrip, Transition};
-use proto::record::{Phone, Trip, TripState};
+use proto::record::rides::trip::{DriverCard, PastTrip, StopState, Transition};
+use proto::record::{Phone, Place, Trip, TripState};
 use proto::rpc::LastPosition;
 use proto::{PaymentId, RiderId, WallMs};
 
@@ -36,21 +39,75 @@ fn transition(transition: Transition) -> api::Transition {
     }
 }
 
-/// Shows a trip as `rider` may see it. Without a rider, the start code is left out.
+/// Shows a trip as `rider` may see it. Without a rider, the codes are left out.
 pub(crate) fn trip_for(rider: Option<RiderId>, of: Trip) -> api::Trip {
     let otp = of.code.filter(|_| {
         let waits = matches!(of.state, TripState::Assigned | TripState::Arrived);
         waits && rider == Some(of.rider)
     });
-    api::Trip { otp: otp.map(|code| code.pin.to_string()), ..trip(of) }
+    let goods = of.handover.as_ref().filter(|_| rider == Some(of.rider));
+    let code = goods.and_then(|handover| delivery_code(&handover.delivery));
+    let shown = trip(of);
+    let delivery = shown.delivery.map(|delivery| api::Delivery { code, ..delivery });
+    api::Trip { otp: otp.map(|code| code.pin.to_string()), delivery, ..shown }
 }
 
-/// Adds the driver's position and the estimated driving time from there, in seconds.
-pub(crate) fn trip_at(at: Option<(LastPosition, u32)>, trip: api::Trip) -> api::Trip {
+/// Shows a delivery without its code.
+pub(super) fn delivery(delivery: &Delivery, boxes: u8) -> api::Delivery {
+    let Delivery { name, phone, note, proof } = delivery.clone();
+    api::Delivery {
+        recipient: api::Recipient { name, phone: phone.map(|Phone(number)| number) },
+        boxes,
+        note,
+        proof: match proof {
+            ProofRule::None => None,
+            ProofRule::Code(_) => Some(api::Proof::Code),
+            ProofRule::Reference => Some(api::Proof::Reference),
+        },
+        code: None,
+        reference: None,
+        returned: false,
+    }
+}
+
+pub(super) fn delivery_code(delivery: &Delivery) -> Option<String> {
+    match delivery.proof {
+        ProofRule::Code(code) => Some(code.to_string()),
+        ProofRule::None | ProofRule::Reference => None,
+    }
+}
+
+pub(crate) fn route(trip: &Trip) -> api::Route {
+    let stop = |(at, state): &(Place, StopState)| api::TripStop {
+        place: place(at.clone()),
+        status: match state {
+            StopState::Ahead => api::StopStatus::Ahead,
+            StopState::Reached => api::StopStatus::Reached,
+            StopState::Skipped => api::StopStatus::Skipped,
+        },
+    };
+    api::Route {
+        stops: trip.route.stops.iter().map(stop).collect(),
+        destination: place(trip.destination.clone()),
+        stops_version: trip.route.version,
+    }
+}
+
+/// How a car comes to the next place of a trip.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Approach {
+    /// The driver's position, and the estimated time from there in seconds.
+    pub(crate) at: Option<(LastPosition, u32)>,
+    /// The stops of other trips that come first.
+    pub(crate) stops_before: Option<u8>,
+}
+
+/// Adds where the car is, and when it comes.
+pub(crate) fn trip_at(Approach { at, stops_before }: Approach, trip: api::Trip) -> api::Trip {
     let eta_sec = at.map(|(_, eta_s)| eta_s);
     let current_location =
         at.map(|(fix, _)| api::LastPosition { at: fix.point.into(), at_ms: fix.at.0 });
-    api::Trip { current_location, eta_sec, ..trip }
+    api::Trip { current_location, eta_sec, stops_before, ..trip }
 }
 
 /// Adds the current status of the payment, if it is known.
@@ -89,8 +146,24 @@ pub(crate) fn trip(trip: Trip) -> api::Trip {
     let fare = fare(&trip);
     let called_off = trip.state == TripState::Cancelled;
     let (payment_status, payment_id) = payment(&trip);
+    let api::Route { stops, destination, stops_version } = route(&trip);
+    let delivery = trip.handover.as_ref().map(|handover| api::Delivery {
+        reference: handover.reference.clone(),
+        returned: handover.is_returned,
+        ..delivery(&handover.delivery, trip.spec.load)
+    });
     api::Trip {
         trip_id: trip.id,
+        share: trip.spec.company == Company::Riders,
+        next_ride: trip.after.is_some(),
+        stops_before: None,
+        dropoff_by_ms: (trip.spec.company != Company::Alone).then_some(trip.spec.dropoff_by.0),
+        stops,
+        stops_version,
+        pickup_at_ms: trip.pickup_at.map(|at| at.0),
+        wait_until_ms: waiting::ends_at(&trip).map(|at| at.0),
+        delivery,
+        itinerary: None,
         booking_id: trip.booking,
         rider_id: trip.rider,
         driver_id: trip.driver,
@@ -129,7 +202,7 @@ pub(crate) fn trip(trip: Trip) -> api::Trip {
         payment_id,
         replaced_by: trip.replaced_by,
         pickup: place(trip.pickup),
-        destination: place(trip.destination),
+        destination,
         transitions: trip.transitions.into_iter().map(transition).collect(),
     }
 }
@@ -178,7 +251,7 @@ pub(crate) fn receipt(
     let ended_at_ms = trip.transitions.last()?.at.0;
     let platform = trip.bill.map(|bill| match bill {
         Bill::Ride { fare, .. } => fare.platform_minor,
-        Bill::Cancellation { .. } => 0,
+        Bill::Cancellation { .. } | Bill::NoShow { .. } => 0,
     });
     let total_minor = trip.bill.map_or(0, |bill| bill.total_minor());
     let (payment_status, payment_id) = payment(&trip);

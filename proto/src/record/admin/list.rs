@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 pub enum BookingPhase {
     /// The search for a driver is running.
     Searching,
-    /// A driver comes after their current ride.
-    Promised,
+    /// The booking is for later.
+    Scheduled,
     /// The booking has a driver.
     Assigned,
     /// The trip is completed.
@@ -31,7 +31,7 @@ impl From<&BookingState> for BookingPhase {
     fn from(state: &BookingState) -> Self {
         match state {
             BookingState::Open | BookingState::Offering => Self::Searching,
-            BookingState::Promised { .. } => Self::Promised,
+            BookingState::Scheduled => Self::Scheduled,
             BookingState::Assigned { .. } => Self::Assigned,
             BookingState::Completed => Self::Completed,
             BookingState::Paid => Self::Paid,
@@ -108,7 +108,7 @@ pub struct BookingRow {
     pub rider_name: Option<String>,
     /// The state.
     pub phase: BookingPhase,
-    /// When the state last changed. A search counts from the creation of the booking.
+    /// When the state last changed. A search counts from its start.
     pub since: WallMs,
     /// The city of the pickup.
     pub city: CityId,
@@ -120,6 +120,8 @@ pub struct BookingRow {
     pub trip: Option<TripId>,
     pub pickup: Place,
     pub destination: Place,
+    /// When the rider wants the car. `None` if that is at once.
+    pub pickup_at: Option<WallMs>,
 }
 
 /// A trip in a list.

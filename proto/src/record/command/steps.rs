@@ -1,7 +1,11 @@
 //! Steps of trips and offers, as commands name them.
 
+use crate::record::Place;
 use crate::record::people::party::Pin;
+use crate::record::pricing::fare::Quote;
+use crate::record::rides::delivery::Proof;
 use crate::record::rides::trip::Ending;
+use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 
 /// One step of a trip.
@@ -30,6 +34,58 @@ pub enum TripStep {
         /// Whether the driver got the whole fare.
         paid: bool,
     },
+    /// A pause at one of the stops on the way. Earlier stops that are ahead count as skipped.
+    Reach {
+        /// The number of the stop, from 1.
+        stop: u8,
+        /// The version of the stops that the driver saw, if their app names it.
+        version: Option<u8>,
+    },
+    /// Replaces the remaining stops and the destination.
+    Reroute(Box<NewRoute>),
+    /// The driver gives up waiting for the rider.
+    NoShow,
+    /// Nobody takes the goods, so they go back to the sender.
+    Undeliverable,
+    /// Ends a delivery with its proof.
+    HandOver(Ending, Proof),
+    /// Cancels a next ride whose driver cannot come, so that another booking replaces it. Only the
+    /// cluster takes this step.
+    Replace,
+}
+
+/// The new way of a trip.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewRoute {
+    /// The version of the stops that the rider saw.
+    pub version: u8,
+    /// The stops that are ahead from now on.
+    pub stops: Vec<Place>,
+    pub destination: Place,
+    /// The estimate for the whole ride, with the tariff and the surge of the booking.
+    pub quote: Quote,
+}
+
+/// What the leader of a trip knows of its car, for steps that need it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Whereabouts {
+    /// The last position. `None` if there is none, or if the step needs none.
+    pub at: Option<Point>,
+    /// When the car was last found elsewhere, or not at all, although its driver said that they waited.
+    pub away_at: Option<WallMs>,
+    /// Whether the trip that this one follows is over. Another partition has that trip.
+    pub is_clear: bool,
+}
+
+/// The settings of the policy that a trip keeps from its assignment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TripRules {
+    /// Which code starts the trip.
+    pub code: CodeRule,
+    /// The highest mean speed of the ride, in km/h; 0 for no limit.
+    pub top_speed_kmh: u32,
+    /// How long the driver waits before they may give up, in milliseconds.
+    pub no_show_ms: u32,
 }
 
 /// Why a booking ended an offer.

@@ -84,7 +84,7 @@ pub enum EventKind {
     BookingExpired,
     /// The booking's trip is completed.
     BookingCompleted,
-    /// A trip changed its state.
+    /// A trip changed its state. If the state stays, its stops were changed.
     TripMoved {
         /// The state before. `None` for a new trip.
         from: Option<TripState>,
@@ -110,31 +110,12 @@ pub enum EventKind {
         /// The new trip.
         trip: TripId,
     },
-    /// A driver received an offer for a ride after the current one.
-    NextPut {
-        /// The full offer.
-        offer: Box<Offer>,
-    },
-    /// An offer for a next ride ended before the current ride did.
-    NextEnded {
-        offer: OfferId,
-        /// The offer's booking.
-        booking: BookingId,
-        /// How the offer ended.
-        how: OfferEnd,
-    },
-    /// A booking has a driver who comes after their current ride.
-    BookingPromised {
-        driver: DriverId,
-        /// The accepted offer.
-        offer: OfferId,
-    },
-    /// The promised driver does not come, and the search continues.
-    PromiseEnded {
-        driver: DriverId,
-        /// The offer that was promised.
-        offer: OfferId,
-    },
+    /// A driver accepted an offer. Its booking has not decided yet.
+    OfferAccepted { offer: OfferId },
+    /// The search of a booking for later has begun.
+    BookingOpened,
+    /// A booking for later has no driver at the time of its pickup. The search goes on.
+    BookingOverdue,
     /// A payment was opened or has another state.
     PaymentChanged {
         /// The new state.
@@ -194,6 +175,4 @@ pub enum OfferClose {
     Assigned,
     /// The booking was cancelled.
     Cancelled,
-    /// The driver was to come after their current ride, and does not come.
-    Lapsed,
 }

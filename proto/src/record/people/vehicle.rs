@@ -133,8 +133,13 @@ impl Capabilities {
         ("air_conditioning", 1 << 3),
         ("female_driver", 1 << 4),
         ("box", 1 << 5),
-        ("hot_food", 1 << 6),
+        ("hot_food", Self::HOT_FOOD.0),
+        ("shared", Self::SHARED.0),
     ];
+    /// Food that must stay hot.
+    pub const HOT_FOOD: Self = Self(1 << 6);
+    /// The driver takes shared rides.
+    pub const SHARED: Self = Self(1 << 7);
     /// Returns true if these capabilities include all of `need`.
     pub const fn cover(self, need: Self) -> bool {
         self.0 & need.0 == need.0
@@ -156,4 +161,6 @@ pub struct Vehicle {
     pub model: String,
     /// The colour; may be empty.
     pub color: String,
+    /// Room for goods, in boxes. With 0, the vehicle takes no deliveries.
+    pub boxes: u8,
 }

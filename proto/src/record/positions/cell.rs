@@ -4,6 +4,7 @@
 use crate::ids::{BookingId, DriverId};
 use crate::record::rides::booking::Need;
 use crate::record::rides::driver::DriverStatus;
+use crate::record::rides::itinerary::Stop;
 use crate::units::{Point, WallMs};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -185,4 +186,28 @@ impl Ending {
     pub fn way_m(&self) -> u32 {
         self.left_m.saturating_add(self.car.distance_m)
     }
+}
+
+/// A search for cars that a shared ride or a delivery could join.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharingQuery {
+    pub pickup: Point,
+    pub dropoff: Point,
+    /// The longest way of a car to the pickup, along its stops, in straight metres.
+    pub radius_m: u32,
+    /// The requirements of the booking.
+    pub need: Need,
+    /// Drivers without a ping for longer than this are left out, in milliseconds.
+    pub fresh_ms: u32,
+}
+
+/// A car that a booking could share.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sharing {
+    pub car: Candidate,
+    /// The remaining stops, in their order.
+    pub stops: Vec<Stop>,
+    /// What the cars are ranked by: the way to the pickup, plus the way that the insertion adds, in
+    /// straight metres.
+    pub way_m: u32,
 }

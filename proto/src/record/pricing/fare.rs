@@ -121,10 +121,12 @@ pub struct Quote {
     pub duration_s: u32,
     /// The price if the estimates are right, tax included.
     pub total_minor: u64,
+    /// The discount of a shared ride, in basis points of the fare with surge.
+    pub discount_bp: u32,
 }
 
 /// A fare, line by line. The subtotal is the sum of base, distance, time, pauses, surge and the
-/// supplement up to the minimum. The total is the subtotal plus tax.
+/// supplement up to the minimum, less the discount. The total is the subtotal plus tax.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fare {
     /// The base price.
@@ -137,6 +139,8 @@ pub struct Fare {
     pub paused_minor: u64,
     /// The surcharge for surge.
     pub surge_minor: u64,
+    /// What a shared ride costs less. This line is subtracted.
+    pub discount_minor: u64,
     /// The supplement up to the minimum price.
     pub minimum_minor: u64,
     /// The sum of the lines above.
@@ -175,6 +179,10 @@ pub enum Doubt {
     TooLong,
     /// The ride took much longer than quoted.
     TooSlow,
+    /// The driver says that the rider did not come.
+    NoShow,
+    /// The driver says that nobody took the goods.
+    Returned,
 }
 
 /// The charge for a trip.
@@ -202,6 +210,11 @@ pub enum Bill {
         /// The fee, tax included.
         fee_minor: u64,
     },
+    /// The rider did not come to the pickup.
+    NoShow {
+        /// The fee, tax included.
+        fee_minor: u64,
+    },
 }
 
 impl Bill {
@@ -209,7 +222,7 @@ impl Bill {
     pub const fn total_minor(&self) -> u64 {
         match self {
             Self::Ride { fare, .. } => fare.total_minor,
-            Self::Cancellation { fee_minor } => *fee_minor,
+            Self::Cancellation { fee_minor } | Self::NoShow { fee_minor } => *fee_minor,
         }
     }
     /// Returns why the driver's earnings wait for staff, if they do.
@@ -217,6 +230,7 @@ impl Bill {
         match self {
             Self::Ride { doubt, .. } => *doubt,
             Self::Cancellation { .. } => None,
+            Self::NoShow { .. } => Some(Doubt::NoShow),
         }
     }
     /// Returns what the driver receives: the fare before tax minus the platform's share, or the
@@ -224,7 +238,7 @@ impl Bill {
     pub const fn driver_minor(&self) -> u64 {
         match self {
             Self::Ride { fare, .. } => fare.subtotal_minor - fare.platform_minor,
-            Self::Cancellation { fee_minor } => *fee_minor,
+            Self::Cancellation { fee_minor } | Self::NoShow { fee_minor } => *fee_minor,
         }
     }
 }

@@ -1,5 +1,7 @@
 //! A booking and the offers made for it.
 
+use super::delivery::Delivery;
+use super::itinerary::{Company, JobSpec, Placement};
 use crate::ids::{BookingId, DriverId, OfferId, RiderId, TripId};
 use crate::record::payments::{Card, Method, PaymentTerms};
 use crate::record::people::vehicle::{Capabilities, VehicleTypes};
@@ -10,6 +12,8 @@ use serde::{Deserialize, Serialize};
 
 /// The most offers of one booking. A booking that needs more expires.
 pub const OFFERS_MAX: usize = 64;
+/// The most scheduled rides of one rider that have not opened yet.
+pub const SCHEDULED_MAX: usize = 10;
 
 /// What a booking requires of a vehicle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,15 +26,18 @@ pub struct Need {
     pub also: VehicleTypes,
     /// The required capabilities.
     pub capabilities: Capabilities,
-    /// Seats needed, 1 or more.
+    /// Seats needed, 1 or more. For [`Company::Goods`], these are boxes.
     pub seats: u8,
+    /// What may be in the car at the same time.
+    pub company: Company,
 }
 
 impl Need {
     /// Returns the need for one seat in a vehicle of this type, in city 1.
     pub fn seat(kind: VehicleType) -> Self {
         let also = VehicleTypes::default();
-        Self { city: CityId(1), kind, also, capabilities: Capabilities::default(), seats: 1 }
+        let capabilities = Capabilities::default();
+        Self { city: CityId(1), kind, also, capabilities, seats: 1, company: Company::Alone }
     }
 }
 
@@ -41,6 +48,22 @@ pub struct BookingDetails {
     pub destination: Place,
     /// How the rider pays, as the client named it.
     pub payment_method: String,
+    /// Stops between pickup and destination, in their order.
+    pub stops: Vec<Place>,
+    /// The goods, if the booking is a delivery.
+    pub delivery: Option<Box<Delivery>>,
+}
+
+/// The times of a booking for later.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Schedule {
+    /// When the rider wants the car.
+    pub pickup_at: WallMs,
+    /// When the leader must look at the booking next: to open it, or to tell the rider that it has no
+    /// driver at `pickup_at`. `None` after both.
+    pub due_at: Option<WallMs>,
+    /// The [`PaymentTerms::grace_ms`] with which the rider is checked when the booking opens.
+    pub grace_ms: u64,
 }
 
 /// What the node that receives a booking has found out about it: city, price and limits. It reads
@@ -55,6 +78,8 @@ pub struct Terms {
     pub tier: u8,
     /// How the booking is paid.
     pub payment: PaymentTerms,
+    /// The times of a booking for later.
+    pub schedule: Option<Schedule>,
 }
 
 /// An offer of a booking to one driver.
@@ -86,6 +111,9 @@ pub struct Offer {
     pub ttl_ms: u32,
     /// How long the driver's phone shows the offer, in milliseconds; less than `ttl_ms`.
     pub shown_ms: u32,
+    /// What the booking takes of the car, and its deadlines.
+    pub spec: JobSpec,
+    pub placement: Placement,
 }
 
 /// The state of an offer for its booking.
@@ -106,19 +134,13 @@ pub enum OfferState {
         /// The trip that the booking gave up.
         trip: TripId,
     },
-    /// The driver comes after their current ride.
-    Promised,
-    /// The driver was promised but did not come. The booking continued without them or was
-    /// cancelled.
-    Lapsed {
-        /// How long the booking had waited for the driver, in milliseconds.
-        waited_ms: u32,
-    },
 }
 
 /// The state of a booking.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BookingState {
+    /// The booking is for later, and its search has not begun.
+    Scheduled,
     /// The search for a driver is running; no offer is pending.
     Open,
     /// At least one offer is pending.
@@ -143,14 +165,6 @@ pub enum BookingState {
     Completed,
     /// The trip is paid.
     Paid,
-    /// A driver with a rider on board comes next. The trip starts only after their current ride.
-    Promised {
-        /// The accepted offer.
-        offer: OfferId,
-        driver: DriverId,
-        /// When the driver was promised.
-        since: WallMs,
-    },
 }
 
 impl BookingState {
@@ -162,7 +176,7 @@ impl BookingState {
     /// Returns true if the booking has ended.
     pub const fn is_over(&self) -> bool {
         match self {
-            Self::Open | Self::Offering | Self::Assigned { .. } | Self::Promised { .. } => false,
+            Self::Scheduled | Self::Open | Self::Offering | Self::Assigned { .. } => false,
             Self::Cancelled { .. } | Self::Expired | Self::Completed | Self::Paid => true,
         }
     }
@@ -210,6 +224,16 @@ pub struct Booking {
     /// The card that the rider had saved when they booked. It is charged even if they remove or
     /// replace it during the ride.
     pub card: Option<Card>,
+    /// Stops between pickup and destination. They follow the changes of its trip, as `destination` and
+    /// `quote` do.
+    pub stops: Vec<Place>,
+    /// The goods, if the booking is a delivery.
+    pub delivery: Option<Box<Delivery>>,
+    /// The times of a booking for later.
+    pub schedule: Option<Schedule>,
+    /// When its search began. The age of a booking counts from here. Until a booking for later opens,
+    /// this is `created_at`.
+    pub opened_at: WallMs,
 }
 
 impl Booking {
@@ -221,8 +245,8 @@ impl Booking {
         terms: Terms,
         at: WallMs,
     ) -> Self {
-        let BookingDetails { pickup, destination, payment_method } = details;
-        let Terms { need, quote, tier, payment } = terms;
+        let BookingDetails { pickup, destination, payment_method, stops, delivery } = details;
+        let Terms { need, quote, tier, payment, schedule } = terms;
         Self {
             id,
             rider,
@@ -245,6 +269,15 @@ impl Booking {
             passed_over: Vec::new(),
             attempts: Vec::new(),
             card: None,
+            stops,
+            delivery,
+            schedule,
+            opened_at: at,
         }
+    }
+
+    /// Returns when the rider wants the car. `None` if that is at once.
+    pub fn pickup_at(&self) -> Option<WallMs> {
+        self.schedule.map(|schedule| schedule.pickup_at)
     }
 }

@@ -1,6 +1,7 @@
-//! A driver: their details, whether they work, and the lock that keeps them from two trips at once.
+//! A driver: their details, whether they work, and the jobs that they are committed to.
 
 use super::booking::Offer;
+use super::itinerary::{Action, Itinerary};
 use super::trip::DriverCard;
 use crate::ids::{DriverId, OfferId, TripId};
 use crate::record::payments::Hold;
@@ -25,27 +26,41 @@ pub enum Duty {
     Online,
 }
 
-/// What a driver is committed to.
+/// A booking that a driver is offered or serves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Commitment {
-    /// The driver has an offer to answer. A timer can free them.
-    Offered { offer: Offer },
-    /// The driver accepted. Only the booking's response or the end of the trip frees them; no timer
+pub struct Job {
+    pub offer: Offer,
+    /// The driver's trip that must end before this job can begin.
+    pub after: Option<TripId>,
+    pub state: JobState,
+}
+
+/// How far a driver is committed to a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobState {
+    /// The driver has an offer to answer. A timer can end the job.
+    Offered,
+    /// The driver accepted. Only the booking's response or the end of the trip ends the job; no timer
     /// does.
     Accepted {
-        offer: Offer,
         /// The idempotency key of the accept request, hashed.
-        accept_key: Option<u64>,
+        key: Option<u64>,
         /// The trip. `None` until the booking has confirmed it.
         trip: Option<TripId>,
     },
 }
 
-impl Commitment {
-    /// Returns the offer that created the commitment.
-    pub const fn offer(&self) -> &Offer {
-        match self {
-            Self::Offered { offer } | Self::Accepted { offer, .. } => offer,
+impl Job {
+    /// Returns true if the driver has not answered the offer.
+    pub const fn is_offered(&self) -> bool {
+        matches!(self.state, JobState::Offered)
+    }
+
+    /// Returns the trip, once the booking has confirmed the driver.
+    pub const fn trip(&self) -> Option<TripId> {
+        match self.state {
+            JobState::Offered => None,
+            JobState::Accepted { trip, .. } => trip,
         }
     }
 }
@@ -79,11 +94,12 @@ pub struct Driver {
     pub kyc: Option<Kyc>,
     /// Whether the driver is on duty.
     pub duty: Duty,
-    /// The offer or trip that the driver is committed to. There is at most one.
-    pub current: Option<Commitment>,
-    /// A commitment to follow the current one, which is then a trip. It becomes a trip only after
-    /// the current one has ended.
-    pub next: Option<Commitment>,
+    /// The offers and trips that the driver is committed to, at most
+    /// [`JOBS_MAX`](super::itinerary::JOBS_MAX). At most one has no trip.
+    pub jobs: Vec<Job>,
+    /// The pickup and the drop-off of each job, in the planned order. A stop stays here after it was
+    /// served, because only its trip knows that. The order is advice: a driver may take another one.
+    pub order: Vec<(OfferId, Action)>,
     /// The last offers that ended, oldest first, at most [`OUTCOMES_MAX`].
     pub outcomes: VecDeque<(OfferId, OfferEnd)>,
     /// Increases with every change of the driver's availability, so that a late message can't undo
@@ -140,7 +156,7 @@ pub enum DriverStatus {
     Offline,
     /// On duty and free.
     Free,
-    /// The driver has an offer to answer.
+    /// The driver has an offer to answer, and no other job.
     Offered,
     /// The driver accepted an offer or is on a trip.
     Accepted,
@@ -156,22 +172,13 @@ pub enum NextStop {
         /// The place.
         at: Point,
         /// True if bookings near the place may count on the driver. They may not while the ride is
-        /// paused or if the driver has a next ride.
+        /// paused or if the driver has further stops.
         counts: bool,
     },
 }
 
-/// What is known of the rider on board. The driver's record does not contain it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Aboard {
-    /// The offer that the ride came from.
-    pub offer: OfferId,
-    /// Whether the ride is paused.
-    pub paused: bool,
-}
-
 /// What the cell index needs of a driver besides their position.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DriverAvailability {
     pub driver: DriverId,
     /// Whether the driver can be matched.
@@ -182,6 +189,8 @@ pub struct DriverAvailability {
     /// The capabilities of vehicle and driver.
     pub capabilities: Capabilities,
     pub seats_free: u8,
+    /// Room for goods, in boxes.
+    pub boxes_free: u8,
     /// The version of the driver's record that these values come from. The highest wins.
     pub version: u64,
     /// [`Driver::acceptance_bp`] in whole percent; 100 if the driver has answered no offer yet.
@@ -191,6 +200,9 @@ pub struct DriverAvailability {
     /// there, `seats_free` counts the seats that are free there. The driver's record does not say
     /// who is on board, so this changes without a new version.
     pub next_stop: Option<NextStop>,
+    /// The remaining stops, if the car can take a further shared ride or delivery. They too change
+    /// without a new version.
+    pub itinerary: Option<Box<Itinerary>>,
 }
 
 impl DriverAvailability {
@@ -204,41 +216,30 @@ impl DriverAvailability {
 }
 
 impl Driver {
-    /// Returns the driver's availability, with what is known of the rider on board. If the rider
-    /// belongs to the current trip, the driver is going to the end of that trip.
-    pub fn availability_aboard(&self, aboard: Option<Aboard>) -> DriverAvailability {
-        let availability = self.availability();
-        let Some(Commitment::Accepted { offer, trip: Some(_), .. }) = &self.current else {
-            return availability;
-        };
-        let Some(aboard) = aboard.filter(|aboard| aboard.offer == offer.id) else {
-            return availability;
-        };
-        let counts = !aboard.paused && self.next.is_none();
-        let seats_free = if counts { self.vehicle.seats } else { availability.seats_free };
-        let next_stop = Some(NextStop::Dropoff { at: offer.destination, counts });
-        DriverAvailability { next_stop, seats_free, ..availability }
+    /// Returns whether the driver can be matched.
+    pub fn status(&self) -> DriverStatus {
+        match self.duty {
+            _ if self.accepted().next().is_some() => DriverStatus::Accepted,
+            _ if !self.jobs.is_empty() => DriverStatus::Offered,
+            Duty::Online => DriverStatus::Free,
+            Duty::Offline => DriverStatus::Offline,
+        }
     }
-    /// Returns the driver's availability, according to the record.
+
+    /// Returns the driver's availability according to the record, which does not know the progress of
+    /// trips.
     pub fn availability(&self) -> DriverAvailability {
-        let next_stop = match &self.current {
-            Some(Commitment::Accepted { offer, .. }) => Some(NextStop::Pickup(offer.pickup)),
-            Some(Commitment::Offered { .. }) | None => None,
-        };
-        let status = match (self.duty, &self.current) {
-            (_, Some(Commitment::Accepted { .. })) => DriverStatus::Accepted,
-            (_, Some(Commitment::Offered { .. })) => DriverStatus::Offered,
-            (Duty::Online, None) => DriverStatus::Free,
-            (Duty::Offline, None) => DriverStatus::Offline,
-        };
-        let seats_free = if status == DriverStatus::Accepted { 0 } else { self.vehicle.seats };
+        let next_stop = self.accepted().next().map(|job| NextStop::Pickup(job.offer.pickup));
+        let status = self.status();
+        let free = |capacity: u8| if status == DriverStatus::Accepted { 0 } else { capacity };
         DriverAvailability {
             driver: self.id,
             status,
             city: self.city,
             kind: self.vehicle.kind,
             capabilities: self.vehicle.capabilities,
-            seats_free,
+            seats_free: free(self.vehicle.seats),
+            boxes_free: free(self.vehicle.boxes),
             version: self.version,
             accepts_pct: self
                 .acceptance_bp()
@@ -246,16 +247,16 @@ impl Driver {
                 .unwrap_or(100),
             idle_since: self.idle_since,
             next_stop,
+            itinerary: None,
         }
     }
     /// Returns the share of recent offers that the driver accepted, in basis points. It covers the
     /// last [`OUTCOMES_MAX`] offers. Offers that were filled or cancelled before the driver
     /// answered do not count. `None` if no offer counts.
     pub fn acceptance_bp(&self) -> Option<u32> {
-        let on_trip = matches!(self.current, Some(Commitment::Accepted { .. }));
         let count =
             |wanted: OfferEnd| self.outcomes.iter().filter(|(_, end)| *end == wanted).count();
-        let accepted = count(OfferEnd::Done) + usize::from(on_trip);
+        let accepted = count(OfferEnd::Done) + self.accepted().count();
         let requested = accepted + count(OfferEnd::Declined) + count(OfferEnd::Expired);
         u32::try_from((accepted * 10_000).checked_div(requested)?).ok()
     }
@@ -266,102 +267,26 @@ impl Driver {
         let phone = profile.phone.clone();
         DriverCard { name, phone, vehicle: vehicle.clone() }
     }
-    /// Returns the current commitment, then the next.
-    pub fn commitments(&self) -> impl Iterator<Item = &Commitment> {
-        self.current.iter().chain(&self.next)
-    }
-    /// Returns the commitment that came from this offer, current or next.
-    pub fn commitment(&self, offer: OfferId) -> Option<&Commitment> {
-        self.commitments().find(|commitment| commitment.offer().id == offer)
-    }
-    /// Returns true if this offer follows the driver's current ride.
-    pub fn is_next(&self, offer: OfferId) -> bool {
-        self.next.as_ref().is_some_and(|next| next.offer().id == offer)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{BookingId, Slot};
-
-    fn offer(n: u64) -> Offer {
-        let created_at = WallMs(1);
-        Offer {
-            id: OfferId::generate(Slot(1), created_at, n),
-            booking: BookingId::generate(Slot(1), created_at, n),
-            driver: DriverId::from_raw(1),
-            attempt: 1,
-            rank: 1,
-            distance_m: 0,
-            eta_s: 0,
-            cost_ms: 0,
-            pickup: Point::from_e7(1, 1).unwrap(),
-            destination: Point::from_e7(2, 2).unwrap(),
-            created_at,
-            ttl_ms: 15_000,
-            shown_ms: 12_000,
-        }
+    /// Returns the jobs that the driver has accepted.
+    pub fn accepted(&self) -> impl Iterator<Item = &Job> {
+        self.jobs.iter().filter(|job| !job.is_offered())
     }
 
-    fn dee() -> Driver {
-        Driver {
-            holds: Vec::new(),
-            adjustments: 0,
-            id: DriverId::from_raw(1),
-            external_id: None,
-            name: "dee".into(),
-            city: CityId(1),
-            vehicle: Vehicle {
-                kind: VehicleType::Sedan,
-                seats: 4,
-                capabilities: Capabilities(0),
-                plate: String::new(),
-                make: String::new(),
-                model: String::new(),
-                color: String::new(),
-            },
-            kyc: None,
-            duty: Duty::Online,
-            current: None,
-            next: None,
-            outcomes: VecDeque::new(),
-            version: 1,
-            profile: Profile::default(),
-            ban: None,
-            driven: (0, 0),
-            refused: 0,
-            idle_since: WallMs(0),
-            rating: Rating::default(),
-            rated: VecDeque::new(),
-            strikes: 0,
-            balances: BTreeMap::new(),
-        }
+    /// Returns the offer that waits for the driver's answer.
+    pub fn offered(&self) -> Option<&Offer> {
+        self.jobs.iter().find(|job| job.is_offered()).map(|job| &job.offer)
     }
 
-    #[test]
-    fn a_driver_goes_to_the_pickup_and_then_to_the_end_of_the_ride() {
-        let mut dee = dee();
-        let riding = |n| Some(Aboard { offer: offer(n).id, paused: false });
-        let going = |dee: &Driver, aboard| {
-            let availability = dee.availability_aboard(aboard);
-            (availability.next_stop, availability.seats_free)
-        };
-        assert_eq!(going(&dee, riding(1)), (None, 4));
-        dee.current = Some(Commitment::Offered { offer: offer(1) });
-        assert_eq!(going(&dee, riding(1)), (None, 4), "an offer is no ride");
-        let trip = Some(TripId::generate(Slot(1), WallMs(1), 1));
-        dee.current = Some(Commitment::Accepted { offer: offer(1), accept_key: None, trip });
-        let pickup = Some(NextStop::Pickup(offer(1).pickup));
-        assert_eq!(going(&dee, None), (pickup, 0));
-        assert_eq!(going(&dee, riding(2)), (pickup, 0), "that rider got out");
-        let dropoff = |counts| Some(NextStop::Dropoff { at: offer(1).destination, counts });
-        assert_eq!(going(&dee, riding(1)), (dropoff(true), 4));
-        assert_eq!(dee.availability_aboard(riding(1)).ends(), Some(offer(1).destination));
-        let paused = Some(Aboard { offer: offer(1).id, paused: true });
-        assert_eq!(going(&dee, paused), (dropoff(false), 0));
-        assert_eq!(dee.availability_aboard(paused).ends(), None);
-        dee.next = Some(Commitment::Offered { offer: offer(2) });
-        assert_eq!(going(&dee, riding(1)), (dropoff(false), 0), "the next ride has the seats");
+    /// Returns the driver's trips.
+    pub fn trips(&self) -> impl Iterator<Item = TripId> {
+        self.jobs.iter().filter_map(Job::trip)
+    }
+    /// Returns the job that came from this offer.
+    pub fn job(&self, offer: OfferId) -> Option<&Job> {
+        self.jobs.iter().find(|job| job.offer.id == offer)
+    }
+    /// Returns true if a job follows a trip that is still one of the driver's jobs.
+    pub fn is_next(&self, job: &Job) -> bool {
+        job.after.is_some_and(|after| self.trips().any(|trip| trip == after))
     }
 }

@@ -14,7 +14,7 @@ pub struct Rider {
     pub external_id: Option<String>,
     /// The name that drivers see. Several riders may have the same.
     pub name: String,
-    /// The active booking, from its creation to the end of its trip. There is at most one.
+    /// The active ride, from the start of its search to the end of its trip. There is at most one.
     pub active: Option<BookingId>,
     /// The rider's phone number, code, language and preferences.
     pub profile: Profile,
@@ -37,6 +37,18 @@ pub struct Rider {
     /// An outbox: the trips that the rider has paid by card, and whose drivers' partitions have not
     /// acknowledged that yet. An entry stays for a moment, or as long as that partition is down.
     pub collected: Vec<(TripId, DriverId)>,
+    /// The rides for later that have not opened, at most
+    /// [`SCHEDULED_MAX`](super::booking::SCHEDULED_MAX).
+    pub scheduled: Vec<BookingId>,
+    /// The deliveries that have not ended, at most [`DELIVERIES_MAX`](super::delivery::DELIVERIES_MAX).
+    pub deliveries: Vec<BookingId>,
+}
+
+impl Rider {
+    /// Returns the bookings that have not ended.
+    pub fn bookings(&self) -> impl Iterator<Item = BookingId> {
+        self.active.iter().chain(&self.scheduled).chain(&self.deliveries).copied()
+    }
 }
 
 /// A rider's last completed trip, and who has rated it.

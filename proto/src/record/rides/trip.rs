@@ -1,5 +1,7 @@
 //! A trip, from assignment to its end.
 
+use super::delivery::Handover;
+use super::itinerary::{Company, JobSpec, Progress, Stage};
 use super::trail::Meter;
 use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
 use crate::record::payments::Method;
@@ -181,6 +183,46 @@ pub struct Trip {
     /// Whether the car was not at the pickup when its driver said so: at the start of the ride, or
     /// when the trip was cancelled after the arrival.
     pub was_away: bool,
+    /// What the trip takes of the car, and its deadlines.
+    pub spec: JobSpec,
+    /// The driver's trip that must end before this one can begin. Riders never get this id.
+    pub after: Option<TripId>,
+    /// The stops between pickup and destination.
+    pub route: Route,
+    /// When the rider wants the car. `None` if that is at once.
+    pub pickup_at: Option<WallMs>,
+    /// How long the driver waits for a rider or a recipient before they may give up, in milliseconds.
+    pub no_show_ms: u32,
+    /// The goods, if the trip is a delivery.
+    pub handover: Option<Box<Handover>>,
+}
+
+/// The stops of a private ride between its pickup and its destination.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Route {
+    /// In their order. Those that are ahead come last.
+    pub stops: Vec<(Place, StopState)>,
+    /// Increases when the stops or the destination are changed, and when a stop is reached.
+    pub version: u8,
+    /// How often they were changed.
+    pub changes: u8,
+}
+
+/// The state of a stop on the way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StopState {
+    Ahead,
+    /// The driver has paused there.
+    Reached,
+    /// The driver has paused at a later stop.
+    Skipped,
+}
+
+impl Route {
+    /// Returns the stops in a state.
+    pub fn those(&self, state: StopState) -> impl Iterator<Item = &Place> {
+        self.stops.iter().filter(move |(_, it)| *it == state).map(|(place, _)| place)
+    }
 }
 
 /// What the driver reports when they end a trip.
@@ -195,13 +237,47 @@ pub struct Ending {
 }
 
 impl Trip {
-    /// Returns where the driver goes: to the pickup, then to the destination. `None` if the trip is
-    /// over.
-    pub const fn heading(&self) -> Option<Point> {
-        match self.state {
-            TripState::Assigned | TripState::Arrived => Some(self.pickup.point),
-            TripState::InProgress | TripState::Paused => Some(self.destination.point),
-            TripState::Completed | TripState::Cancelled => None,
+    /// Returns the next place of this trip: the pickup, a stop on the way, or its end. `None` if the
+    /// trip is over. A shared car may serve other trips first.
+    pub fn heading(&self) -> Option<Point> {
+        let Progress { stage, via, dropoff, .. } = self.progress();
+        match stage {
+            Stage::Fetching => Some(self.pickup.point),
+            Stage::Driving | Stage::Paused => via.or(Some(dropoff)),
+            Stage::Over => None,
+        }
+    }
+
+    /// Returns true if it carries goods that nobody took.
+    pub fn is_returned(&self) -> bool {
+        self.handover.as_ref().is_some_and(|handover| handover.is_returned)
+    }
+
+    /// Returns where the trip ends: at its destination, or at the pickup if goods go back.
+    pub fn dropoff(&self) -> &Place {
+        if self.is_returned() { &self.pickup } else { &self.destination }
+    }
+
+    /// Returns true for a private ride to its first destination, which follows no other trip.
+    pub fn is_plain(&self) -> bool {
+        self.spec.company == Company::Alone
+            && self.after.is_none()
+            && self.route == Route::default()
+    }
+
+    /// Returns what its driver's partition needs for the itinerary.
+    pub fn progress(&self) -> Progress {
+        Progress {
+            sequence: self.transitions.last().map_or(0, |last| last.sequence),
+            stage: match self.state {
+                TripState::Assigned | TripState::Arrived => Stage::Fetching,
+                TripState::InProgress => Stage::Driving,
+                TripState::Paused => Stage::Paused,
+                TripState::Completed | TripState::Cancelled => Stage::Over,
+            },
+            via: self.route.those(StopState::Ahead).next().map(|place| place.point),
+            dropoff: self.dropoff().point,
+            is_returning: self.is_returned(),
         }
     }
 }

@@ -57,14 +57,20 @@ pub(super) fn population(
             acceptance: 0.88,
             declines_once: false,
             ignoring: 0.08,
+            sharing: if plan.shares { 0.7 } else { 0.0 },
             driver_cancels: 0.08,
             rider_cancels: 0.2,
             ..quiet
         },
     };
-    // Slow cars leave time for a change of the driver, for a next ride, or for the loss of a region.
-    let is_slow = plan.changes || plan.nexts || plan.regions > 1 || seed.is_multiple_of(SLOW_IN);
-    let speed_mps = if is_slow && workload == Workload::Chaotic { 170.0 } else { 600.0 };
+    // Slow cars leave time for a change of the driver, for a next ride, for company, or for the loss of a region.
+    let is_slow = plan.changes
+        || plan.nexts
+        || plan.shares
+        || plan.regions > 1
+        || seed.is_multiple_of(SLOW_IN);
+    let slow_mps = if plan.shares { 70.0 } else { 170.0 };
+    let speed_mps = if is_slow && workload == Workload::Chaotic { slow_mps } else { 600.0 };
     let setup = Setup {
         seed,
         addresses: lines.addresses.clone(),
@@ -115,6 +121,10 @@ pub(super) async fn drive(city: Rc<City>, n: usize) {
         "name": name, "external_id": name, "kyc_verified": true,
         "vehicle": { "type": "SEDAN", "seats": 4, "capabilities": [], "plate": format!("{n}") },
     });
+    if city.plan.shares {
+        // With three seats, the riders often do not fit.
+        (body["vehicle"]["seats"], body["vehicle"]["capabilities"]) = (json!(3), json!(["shared"]));
+    }
     if city.plan.office {
         body["city_id"] = json!(home_of(n));
     }

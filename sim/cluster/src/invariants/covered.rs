@@ -51,6 +51,8 @@ pub struct Done {
     pub changed: usize,
     /// Trips that their drivers had accepted during another.
     pub nexts: usize,
+    /// Shared rides that joined another one.
+    pub joined: usize,
     /// Changes of the policy by operators.
     pub edits: usize,
     /// Offers to drivers whom operators chose.
@@ -138,6 +140,7 @@ mod tests {
         carried: 12,
         changed: 0,
         nexts: 0,
+        joined: 0,
         edits: 0,
         chosen: 0,
         checks: Checks { listed: 0, parked: 0, ratings: 0, slopes: 0 },

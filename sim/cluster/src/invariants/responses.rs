@@ -54,9 +54,9 @@ pub fn of_honest_client(
             ["BOOKING_ENDED", "CANNOT_CANCEL_IN_PROGRESS", "BOOKING_ALREADY_ASSIGNED"]
                 .contains(&code)
         }
-        // The next ride is no longer this driver's, or has become a trip.
+        // The offer for a next ride has ended, and the driver is on a trip.
         "accept" if next_rides && code == "DRIVER_BUSY" => true,
-        "decline" if next_rides && code == "OFFER_ALREADY_ACCEPTED" => true,
+        "arrive" if next_rides && code == "EARLIER_TRIP_OPEN" => true,
         "accept" | "decline" | "arrive" | "start" | "end" | "cancel" | "online" => {
             LATE.contains(&code)
         }

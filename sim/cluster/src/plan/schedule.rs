@@ -104,6 +104,8 @@ pub struct Schedule {
     pub changes: bool,
     /// Whether drivers may accept their next ride during another.
     pub nexts: bool,
+    /// Whether most riders share a car.
+    pub shares: bool,
     /// Whether riders pay by card.
     pub pays: bool,
     /// Whether there are two cities, and operators who change prices and offer bookings to drivers.
@@ -174,6 +176,7 @@ impl Schedule {
             drivers,
             changes,
             nexts,
+            shares: seed % 4 == 3,
             pays: false,
             office: false,
             calls: false,
@@ -225,6 +228,7 @@ impl Schedule {
             regions: 2,
             changes: false,
             nexts: false,
+            shares: false,
             pays: false,
             office: false,
             calls: false,
@@ -250,6 +254,7 @@ impl Schedule {
             drivers: RUSH_DRIVERS,
             changes: false,
             nexts: false,
+            shares: false,
             pays: false,
             office: false,
             calls: false,
@@ -277,6 +282,7 @@ impl Schedule {
             drivers: 4,
             changes: false,
             nexts: false,
+            shares: false,
             pays: false,
             office: false,
             calls: false,
@@ -374,6 +380,7 @@ impl fmt::Display for Schedule {
             (false, true) => "drivers may accept a next ride",
             (false, false) => "each booking keeps its driver",
         };
+        let shares = if self.shares { ", riders share cars" } else { "" };
         let pays = if self.pays { ", riders pay by card" } else { "" };
         let calls = if self.calls { ", riders call for help" } else { "" };
         let map = if self.map { ", an operator opens the live map" } else { "" };
@@ -381,7 +388,7 @@ impl fmt::Display for Schedule {
         writeln!(
             f,
             "{initial_nodes} nodes{regions}, syncs of {sync_takes:?}, {riders} riders, \
-             {drivers} drivers ({may}{pays}{calls}{map}), {cities}, faults end at {heal:?}, over by {end:?}"
+             {drivers} drivers ({may}{shares}{pays}{calls}{map}), {cities}, faults end at {heal:?}, over by {end:?}"
         )?;
         for Due { at, lasts, fault } in faults {
             writeln!(f, "  {:>6} ms, for {:>5}: {fault:?}", at.as_millis(), lasts.as_millis())?;

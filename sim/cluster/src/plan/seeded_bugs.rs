@@ -32,7 +32,7 @@ pub struct SeededBug {
 }
 
 /// All bugs.
-pub const ALL: [SeededBug; 29] = [
+pub const ALL: [SeededBug; 32] = [
     bug("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
     bug("ack-before-sync", "a write counts as durable before the sync", POWER),
     bug("vote-not-written", "a vote is sent but not written to disk", POWER),
@@ -43,6 +43,9 @@ pub const ALL: [SeededBug; 29] = [
     bug("release-frees-all", "a release frees the driver of any commitment", &[]),
     bug("assign-again-refused", "a booking refuses a repeated assign", &[]),
     bug("accept-again-refused", "a repeated accept of a driver is refused", &[]),
+    bug("hold-ignores-room", "a shared ride counts as one seat whatever it needs", &[]),
+    bug("next-starts-early", "a next ride can begin during the trip before it", &[]),
+    bug("private-ride-shared", "a private ride is matched like a shared one", &[]),
     bug("read-without-barrier", "a former leader still serves reads", CUTS),
     bug("hash-order", "a booking's offers are stored in hash order", &[]),
     paid("confirm-before-commit", "a payment intent is confirmed before it is committed"),

@@ -72,6 +72,9 @@ const CHANGING: &[&str] = &[
 const NEXT: &[&str] =
     &["--next-within-ms", "2000", "--next-patience-ms", "3000", "--speed-cms", "200000"];
 
+/// Node flags for shared rides. Riders get in and out at once.
+const SHARE: &[&str] = &["--stop-ms", "150"];
+
 /// Node flags for simulation runs in two regions. The keys are equal in both. Trips take seconds,
 /// so phones back them up 200 times as often as usual.
 const PHONES: &[&str] = &[
@@ -309,9 +312,10 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     };
     let changing = if plan.changes { CHANGING } else { &[] };
     let next = if plan.nexts { NEXT } else { &[] };
+    let share = if plan.shares { SHARE } else { &[] };
     let centre = if plan.calls { CENTRE } else { &[] };
     let phones = if plan.regions > 1 { PHONES } else { &[] };
-    let flags = flags.iter().chain(changing).chain(next).chain(centre).chain(phones);
+    let flags = flags.iter().chain(changing).chain(next).chain(share).chain(centre).chain(phones);
     let flags = flags.map(|flag| (*flag).to_owned()).chain(seeded).collect();
     let Schedule { initial_nodes, regions, sync_takes, request_takes, .. } = *plan;
     let provider = plan.pays.then(|| Arc::new(SimulatedProvider::new(job.seed)));
@@ -370,6 +374,7 @@ fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trac
             !matches!(
                 one,
                 checker::Violation::TwoTrips { evidence: checker::Evidence::Records, .. }
+                    | checker::Violation::Overfilled { evidence: checker::Evidence::Records, .. }
             )
         });
     }
@@ -388,6 +393,7 @@ fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trac
         bookings: at_end.bookings.len(),
         carried: carried.count(),
         changed: at_end.trips.values().filter(|t| t.is().is_some_and(|t| t.reassigned)).count(),
+        joined: usize::try_from(city.counters.joined_rides.get()).unwrap_or(usize::MAX),
         nexts: usize::try_from(city.counters.next_rides.get()).unwrap_or(usize::MAX),
         edits: city.office.edits.get(),
         chosen: city.office.chosen.get(),

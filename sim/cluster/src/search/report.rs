@@ -99,6 +99,8 @@ pub struct Figures {
     pub changed: usize,
     /// Trips that their drivers had accepted during another.
     pub nexts: usize,
+    /// Shared rides that joined another one.
+    pub joined: usize,
     /// Changes of the policy by operators.
     pub edits: usize,
     /// Offers to drivers whom operators chose.
@@ -202,6 +204,7 @@ impl Figures {
         self.carried += done.carried;
         self.changed += done.changed;
         self.nexts += done.nexts;
+        self.joined += done.joined;
         self.edits += done.edits;
         self.chosen += done.chosen;
         self.checks += done.checks;
@@ -288,8 +291,8 @@ impl Figures {
         row(
             "bookings",
             format!(
-                "{}, {} completed, {} by a better driver, {} as a next ride",
-                self.bookings, self.carried, self.changed, self.nexts
+                "{}, {} completed, {} by a better driver, {} as a next ride, {} joined others",
+                self.bookings, self.carried, self.changed, self.nexts, self.joined
             ),
         );
         if self.edits > 0 {

@@ -1,5 +1,5 @@
 //! An exhaustive search of the saga as a model: two bookings, two drivers, two attempts each. It
-//! covers `next` (a driver accepts a ride that follows the current one) and `Reassign` (a booking
+//! covers shared rides, `next` (a driver accepts a ride that follows the current one) and `Reassign` (a booking
 //! changes to a better driver before the pickup).
 //!
 //! Messages may be lost, late, repeated and out of order, and any node may crash between any two
@@ -7,17 +7,17 @@
 //! cleared. Any later step may act on it, or none. The state needs no queues, and covers every
 //! crash, because actors are stateless and use only the records.
 //!
-//! * S1: a driver has at most one trip on the road.
+//! * S1: a private ride is alone in its car.
 //! * S2: a booking has at most one trip on the road.
 //! * S3: the driver of a trip on the road is taken by the offer of that trip.
 //! * S4: an offer that was withdrawn is never shown to its driver again.
-//! * S5: the driver whom a booking waits for as a next ride has promised that ride.
+//! * S5: riders who share a car fit into it.
 //!
 //! `tests/saga.rs` checks the shipped code against the same invariants, at random.
 
 mod state;
 
-use state::{ATTEMPTS, BOOKINGS, Booking, DRIVERS, Driver, Offer, Offers, Phase, Promise, State};
+use state::{ATTEMPTS, BOOKINGS, Booking, DRIVERS, Driver, Job, Offer, Offers, Phase, State};
 use stateright::{Checker, Expectation, HasDiscoveries, Model, Property};
 use std::fmt::Debug;
 
@@ -26,6 +26,10 @@ use std::fmt::Debug;
 struct Saga {
     next: bool,
     reassign: bool,
+    /// Which bookings share a car.
+    shares: [bool; 2],
+    /// Whether a car has the seats for both.
+    has_room: bool,
     bug: Option<SeededBug>,
 }
 
@@ -38,10 +42,12 @@ enum SeededBug {
     RepeatedAssignIsRefused,
     /// A booking accepts an offer that it has ended.
     AssignIgnoresEnd,
-    /// A ride promised as the next one becomes a trip at once.
-    NextIsATripAtOnce,
-    /// A promoted ride begins while the previous one is still on the road.
-    PromoteWithoutEnd,
+    /// A next ride begins while the previous one is still on the road.
+    NextStartsEarly,
+    /// A driver gets an offer while another job has no trip yet.
+    TwoQuestions,
+    HoldIgnoresSeats,
+    HoldIgnoresCompany,
     /// The old driver is freed when a better one gets the offer, not when they accept.
     ReassignFreesFirst,
     /// A booking changes drivers and leaves the old trip on the road.
@@ -58,22 +64,19 @@ enum Step {
     NextAttempt(u8),
     OfferEnd(Offer),
     Cancel(u8),
-    /// A booking stops waiting for a driver on another ride.
-    EndPromise(Offer),
     PickUp(u8),
     End(u8),
-    Hold(Offer),
+    Hold(Offer, Placement),
     Expire(Offer),
     Accept(Offer),
-    Assign(Offer, Slot),
-    Promote(Offer),
+    Assign(Offer),
     Release(Offer),
 }
 
-/// Whether a driver accepted the current or the next ride.
+/// Where an offer goes if its driver has another job. The search may choose either.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Slot {
-    Current,
+enum Placement {
+    Among,
     Next,
 }
 
@@ -82,25 +85,30 @@ impl Saga {
         self.bug == Some(bug)
     }
 
-    fn hold(self, state: &mut State, offer: Offer) {
+    fn hold(self, state: &mut State, offer: Offer, placement: Placement) {
+        let all_share = self.shares == [true; 2] || self.makes(SeededBug::HoldIgnoresCompany);
+        let fits = self.has_room || self.makes(SeededBug::HoldIgnoresSeats);
         let driver = &mut state.drivers[offer.driver()];
         if driver.done.has(offer) && !self.makes(SeededBug::OutcomesForgotten) {
             return;
         }
-        let room = match (driver.current, driver.next) {
-            (None, None) => &mut driver.current,
-            (Some(Promise::Accepted(current)), None)
-                if self.next && current.booking() != offer.booking() =>
+        let after = match driver.jobs[1 - offer.booking()] {
+            _ if driver.jobs[offer.booking()].is_some() => return,
+            None => None,
+            Some(other)
+                if !state.assigned.has(other.offer) && !self.makes(SeededBug::TwoQuestions) =>
             {
-                &mut driver.next
+                return;
             }
-            _ => return,
+            Some(other) if placement == Placement::Next && self.next => Some(other.offer),
+            Some(_) if all_share && fits => None,
+            Some(_) => return,
         };
-        *room = Some(Promise::Held(offer));
+        driver.jobs[offer.booking()] = Some(Job { offer, is_accepted: false, after });
         state.back_again |= driver.done.has(offer);
     }
 
-    fn assign(self, state: &mut State, offer: Offer, slot: Slot) {
+    fn assign(self, state: &mut State, offer: Offer) {
         let booking = offer.booking();
         let Booking { phase, pending, .. } = state.bookings[booking];
         let stands = pending.has(offer) || self.makes(SeededBug::AssignIgnoresEnd);
@@ -108,19 +116,12 @@ impl Saga {
             Phase::Open if stands => {
                 state.bookings[booking].pending.drop(offer);
                 state.settle_all(booking);
-                match slot {
-                    Slot::Next if !self.makes(SeededBug::NextIsATripAtOnce) => {
-                        state.bookings[booking].phase = Phase::Waits(offer);
-                    }
-                    Slot::Current | Slot::Next => state.ride(offer),
-                }
+                state.ride(offer);
             }
-            // The promised ride is the driver's current one by now.
-            Phase::Waits(own) if own == offer && slot == Slot::Current => state.ride(offer),
-            Phase::Waits(own) | Phase::Rides { offer: own, .. }
+            Phase::Rides { offer: own, .. }
                 if own == offer && !self.makes(SeededBug::RepeatedAssignIsRefused) => {}
-            Phase::Rides { offer: old, picked_up: false }
-                if stands && old != offer && slot == Slot::Current && self.reassign =>
+            Phase::Rides { offer: old, picked_up: false, .. }
+                if stands && old != offer && self.reassign =>
             {
                 state.bookings[booking].pending.drop(offer);
                 state.settle_all(booking);
@@ -132,7 +133,7 @@ impl Saga {
                 state.reassigned = true;
             }
             // Refused for good, so the driver is released.
-            Phase::Open | Phase::Waits(_) | Phase::Rides { .. } | Phase::Over => {
+            Phase::Open | Phase::Rides { .. } | Phase::Over => {
                 state.settle(offer);
             }
         }
@@ -141,7 +142,7 @@ impl Saga {
     /// Ends a booking with its offers and its trip.
     fn finish(state: &mut State, booking: usize) {
         state.settle_all(booking);
-        if let Phase::Waits(offer) | Phase::Rides { offer, .. } = state.bookings[booking].phase {
+        if let Phase::Rides { offer, .. } = state.bookings[booking].phase {
             state.trips.drop(offer);
             state.settle(offer);
         }
@@ -171,33 +172,20 @@ impl Saga {
             Step::NextAttempt(booking) => state.bookings[booking as usize].attempt += 1,
             Step::OfferEnd(offer) => state.settle(offer),
             Step::Cancel(booking) | Step::End(booking) => Self::finish(state, booking as usize),
-            Step::EndPromise(offer) => {
-                state.settle(offer);
-                state.bookings[offer.booking()].phase = Phase::Open;
-            }
             Step::PickUp(booking) => {
                 if let Phase::Rides { picked_up, .. } = &mut state.bookings[booking as usize].phase
                 {
                     *picked_up = true;
                 }
             }
-            Step::Hold(offer) => self.hold(state, offer),
+            Step::Hold(offer, placement) => self.hold(state, offer, placement),
             Step::Expire(offer) => state.release(offer, false),
             Step::Accept(offer) => {
-                let Driver { current, next, .. } = &mut state.drivers[offer.driver()];
-                if *current == Some(Promise::Held(offer)) {
-                    *current = Some(Promise::Accepted(offer));
-                    state.accepted.add(offer);
-                } else {
-                    *next = Some(Promise::Accepted(offer));
-                    state.accepted_next.add(offer);
-                    if self.makes(SeededBug::PromoteWithoutEnd) {
-                        state.promoted.add(offer);
-                    }
-                }
+                let job = &mut state.drivers[offer.driver()].jobs[offer.booking()];
+                *job = job.map(|job| Job { is_accepted: true, ..job });
+                state.accepted.add(offer);
             }
-            Step::Assign(offer, slot) => self.assign(state, offer, slot),
-            Step::Promote(offer) => self.assign(state, offer, Slot::Current),
+            Step::Assign(offer) => self.assign(state, offer),
             Step::Release(offer) => {
                 state.release(offer, self.makes(SeededBug::ReleaseIgnoresOffer));
             }
@@ -206,7 +194,7 @@ impl Saga {
 
     /// The steps of a booking's actor, its rider and its driver.
     fn booking_steps(self, state: &State, booking: u8, steps: &mut Vec<Step>) {
-        let Booking { attempt, phase, pending } = state.bookings[booking as usize];
+        let Booking { attempt, phase, pending, shares } = state.bookings[booking as usize];
         let more = attempt + 1 < ATTEMPTS;
         match phase {
             Phase::Open => {
@@ -221,13 +209,15 @@ impl Saga {
                 }
                 steps.push(Step::Cancel(booking));
             }
-            Phase::Waits(offer) => {
-                steps.extend([Step::Cancel(booking), Step::EndPromise(offer)]);
-            }
-            Phase::Rides { offer, picked_up: false } => {
-                steps.extend([Step::PickUp(booking), Step::Cancel(booking)]);
+            Phase::Rides { offer, picked_up: false, after } => {
+                steps.push(Step::Cancel(booking));
+                if after.is_none_or(|after| !state.trips.has(after))
+                    || self.makes(SeededBug::NextStartsEarly)
+                {
+                    steps.push(Step::PickUp(booking));
+                }
                 let others = (0..DRIVERS).filter(|driver| *driver as usize != offer.driver());
-                if self.reassign && more {
+                if self.reassign && more && !shares {
                     steps.extend(others.map(|driver| Step::Improve(booking, driver)));
                 }
             }
@@ -243,30 +233,27 @@ impl Model for Saga {
     type Action = Step;
 
     fn init_states(&self) -> Vec<State> {
-        vec![State::default()]
+        vec![State {
+            bookings: self.shares.map(|shares| Booking { shares, ..Booking::default() }),
+            ..State::default()
+        }]
     }
 
     fn actions(&self, state: &State, steps: &mut Vec<Step>) {
         for booking in 0..BOOKINGS {
             self.booking_steps(state, booking, steps);
         }
-        for driver in &state.drivers {
-            for promise in [driver.current, driver.next].into_iter().flatten() {
-                match promise {
-                    Promise::Held(offer) => {
-                        steps.extend([Step::Expire(offer), Step::Accept(offer)]);
-                    }
-                    Promise::Accepted(offer) if self.makes(SeededBug::TtlFreesTaken) => {
-                        steps.push(Step::Expire(offer));
-                    }
-                    Promise::Accepted(_) => {}
-                }
+        for job in state.drivers.iter().flat_map(|driver| driver.jobs).flatten() {
+            if !job.is_accepted {
+                steps.extend([Step::Expire(job.offer), Step::Accept(job.offer)]);
+            } else if self.makes(SeededBug::TtlFreesTaken) {
+                steps.push(Step::Expire(job.offer));
             }
         }
-        steps.extend(state.started.iter().map(Step::Hold));
-        steps.extend(state.accepted.iter().map(|offer| Step::Assign(offer, Slot::Current)));
-        steps.extend(state.accepted_next.iter().map(|offer| Step::Assign(offer, Slot::Next)));
-        steps.extend(state.promoted.iter().map(Step::Promote));
+        for placement in [Placement::Among, Placement::Next] {
+            steps.extend(state.started.iter().map(|offer| Step::Hold(offer, placement)));
+        }
+        steps.extend(state.accepted.iter().map(Step::Assign));
         steps.extend(state.settled.iter().map(Step::Release));
     }
 
@@ -282,43 +269,39 @@ impl Model for Saga {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always("S1 a driver has one trip on the road", |_, state: &State| {
-                (0..DRIVERS as usize).all(|it| state.on_the_road(|trip| trip.driver() == it) <= 1)
+            Property::always("S1 a private ride is alone", |saga: &Saga, state: &State| {
+                saga.shares == [true; 2] || !state.are_together()
             }),
             Property::always("S2 a booking has one trip on the road", |_, state: &State| {
                 (0..BOOKINGS as usize).all(|it| state.on_the_road(|trip| trip.booking() == it) <= 1)
             }),
             Property::always("S3 a driver on a trip is taken by it", |_, state: &State| {
-                let is_taken = |trip: Offer| {
-                    state.drivers[trip.driver()].current == Some(Promise::Accepted(trip))
-                };
-                state.trips.iter().all(is_taken)
+                state.trips.iter().all(|trip| state.job(trip).is_some_and(|job| job.is_accepted))
             }),
             Property::always("S4 a withdrawn offer does not return", |_, state: &State| {
                 !state.back_again
             }),
-            Property::always("S5 a driver who is waited for has promised", |_, state: &State| {
-                state.bookings.iter().all(|booking| match booking.phase {
-                    Phase::Waits(offer) => {
-                        let Driver { current, next, .. } = &state.drivers[offer.driver()];
-                        [current, next].contains(&&Some(Promise::Accepted(offer)))
-                    }
-                    Phase::Open | Phase::Rides { .. } | Phase::Over => true,
-                })
+            Property::always("S5 no car is overfilled", |saga: &Saga, state: &State| {
+                saga.has_room || !state.are_together()
+            }),
+            Property::sometimes("riders share a car", |saga: &Saga, state: &State| {
+                saga.shares != [true; 2] || !saga.has_room || state.are_together()
             }),
             Property::sometimes("two rides at once", |_, state: &State| {
                 state.on_the_road(|_| true) == 2
             }),
             Property::sometimes("all rides are over", |_, state: &State| {
-                let home = |driver: &Driver| driver.current.is_none();
+                let home = |driver: &Driver| driver.jobs == [None; 2];
                 let over = |booking: &Booking| booking.phase == Phase::Over;
                 state.dead.0 != 0
                     && state.drivers.iter().all(home)
                     && state.bookings.iter().all(over)
             }),
             Property::sometimes("a next ride began", |saga: &Saga, state: &State| {
-                let began = |offer| state.trips.has(offer) && state.accepted_next.has(offer);
-                !saga.next || Offer::all().any(began)
+                !saga.next
+                    || state.bookings.iter().any(|it| {
+                        matches!(it.phase, Phase::Rides { picked_up: true, after: Some(_), .. })
+                    })
             }),
             Property::sometimes("a booking changed drivers", |saga: &Saga, state: &State| {
                 !saga.reassign || state.reassigned
@@ -341,10 +324,16 @@ fn first_violation(saga: Saga) -> Option<(&'static str, usize)> {
 
 #[test]
 fn the_saga_keeps_its_invariants_in_every_state_there_is() {
-    for (next, reassign) in [(false, false), (true, true)] {
-        let saga = Saga { next, reassign, bug: None };
+    let plain = Saga { has_room: true, ..Saga::default() };
+    for saga in [
+        plain,
+        Saga { next: true, reassign: true, ..plain },
+        Saga { next: true, shares: [true; 2], ..plain },
+        Saga { shares: [true; 2], has_room: false, ..plain },
+        Saga { shares: [true, false], ..plain },
+    ] {
         let checker = saga.checker().threads(2).spawn_bfs().join();
-        println!("next {next}, reassign {reassign}: {} states", checker.unique_state_count());
+        println!("{saga:?}: {} states", checker.unique_state_count());
         checker.assert_properties();
     }
 }
@@ -357,13 +346,18 @@ fn every_seeded_bug_violates_an_invariant() {
         ReleaseIgnoresOffer,
         RepeatedAssignIsRefused,
         AssignIgnoresEnd,
-        NextIsATripAtOnce,
-        PromoteWithoutEnd,
+        NextStartsEarly,
+        TwoQuestions,
+        HoldIgnoresSeats,
+        HoldIgnoresCompany,
         ReassignFreesFirst,
         ReassignLeavesTheTrip,
         OutcomesForgotten,
     ] {
-        let found = first_violation(Saga { next: true, reassign: true, bug: Some(bug) });
+        let (shares, has_room) =
+            if bug == HoldIgnoresSeats { ([true; 2], false) } else { ([true, false], true) };
+        let found =
+            first_violation(Saga { next: true, reassign: true, shares, has_room, bug: Some(bug) });
         let (invariant, steps) = found.unwrap_or_else(|| panic!("{bug:?} breaks nothing"));
         println!("{bug:?} breaks {invariant} in {steps} steps");
     }

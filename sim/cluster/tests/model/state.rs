@@ -56,22 +56,17 @@ impl Offers {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Promise {
-    Held(Offer),
-    Accepted(Offer),
-}
-
-impl Promise {
-    pub(crate) const fn offer(self) -> Offer {
-        let (Self::Held(offer) | Self::Accepted(offer)) = self;
-        offer
-    }
+pub(crate) struct Job {
+    pub(crate) offer: Offer,
+    pub(crate) is_accepted: bool,
+    /// The offer whose trip must end first.
+    pub(crate) after: Option<Offer>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Driver {
-    pub(crate) current: Option<Promise>,
-    pub(crate) next: Option<Promise>,
+    /// A driver has at most one job of each booking.
+    pub(crate) jobs: [Option<Job>; BOOKINGS as usize],
     /// Offers that ended for this driver.
     pub(crate) done: Offers,
 }
@@ -80,17 +75,17 @@ pub(crate) struct Driver {
 pub(crate) enum Phase {
     #[default]
     Open,
-    /// Its driver comes after their current ride.
-    Waits(Offer),
     Rides {
         offer: Offer,
         picked_up: bool,
+        after: Option<Offer>,
     },
     Over,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Booking {
+    pub(crate) shares: bool,
     pub(crate) attempt: u8,
     pub(crate) phase: Phase,
     pub(crate) pending: Offers,
@@ -104,12 +99,10 @@ pub(crate) struct State {
     pub(crate) trips: Offers,
     /// Facts: `OfferStart` was committed, so a `Hold` may arrive.
     pub(crate) started: Offers,
-    /// `Accept` was committed, for the current or the next ride, so an `Assign` with that slot may
-    /// arrive.
+    /// `Accept` was committed, so an `Assign` may arrive.
     pub(crate) accepted: Offers,
-    pub(crate) accepted_next: Offers,
-    /// A next ride became the current one, so its `Assign` may arrive: the `Promote` of the design.
-    pub(crate) promoted: Offers,
+    /// `Assign` has created a trip, so the driver may know it.
+    pub(crate) assigned: Offers,
     /// A booking has finished with an offer, so a `Release` may arrive.
     pub(crate) settled: Offers,
     /// Offers that no later message can affect.
@@ -132,22 +125,23 @@ impl State {
         }
     }
 
-    pub(crate) fn ride(&mut self, offer: Offer) {
-        self.bookings[offer.booking()].phase = Phase::Rides { offer, picked_up: false };
-        self.trips.add(offer);
+    pub(crate) fn job(&self, offer: Offer) -> Option<Job> {
+        self.drivers[offer.driver()].jobs[offer.booking()].filter(|job| job.offer == offer)
     }
 
-    /// Ends an offer for its driver. A promised next ride then becomes the current one.
+    pub(crate) fn ride(&mut self, offer: Offer) {
+        let after = self.job(offer).and_then(|job| job.after);
+        self.bookings[offer.booking()].phase = Phase::Rides { offer, picked_up: false, after };
+        self.trips.add(offer);
+        self.assigned.add(offer);
+    }
+
+    /// Ends an offer for its driver.
     pub(crate) fn release(&mut self, offer: Offer, ignores: bool) {
         let driver = &mut self.drivers[offer.driver()];
         driver.done.add(offer);
-        if driver.current.is_some_and(|it| it.offer() == offer || ignores) {
-            driver.current = driver.next.take();
-            if let Some(Promise::Accepted(next)) = driver.current {
-                self.promoted.add(next);
-            }
-        } else if driver.next.is_some_and(|it| it.offer() == offer) {
-            driver.next = None;
+        for job in &mut driver.jobs {
+            job.take_if(|job| job.offer == offer || ignores);
         }
     }
 
@@ -155,20 +149,28 @@ impl State {
     /// become equal. This is correct for the saga as designed, but not with its bugs.
     pub(crate) fn forget_the_dead(&mut self) {
         // A booking that has finished with an offer never accepts it again.
-        for facts in [&mut self.accepted, &mut self.accepted_next, &mut self.promoted] {
-            facts.0 &= !self.settled.0;
-        }
+        self.accepted.0 &= !self.settled.0;
         for offer in Offer::all() {
-            let Driver { current, next, done } = &self.drivers[offer.driver()];
-            let has = [current, next].into_iter().flatten().any(|it| it.offer() == offer);
-            if done.has(offer) && !has && self.settled.has(offer) {
+            if self.drivers[offer.driver()].done.has(offer)
+                && self.job(offer).is_none()
+                && self.settled.has(offer)
+            {
                 self.dead.add(offer);
             }
         }
         // No message can bring back an offer that has ended on both sides.
         self.settled.0 &= !self.dead.0;
         self.started.0 &= !self.dead.0;
-        let Self { drivers, dead, .. } = self;
+        self.assigned.0 &= !self.dead.0;
+        let Self { drivers, bookings, dead, .. } = self;
+        for job in drivers.iter_mut().flat_map(|driver| driver.jobs.iter_mut().flatten()) {
+            job.after.take_if(|after| dead.has(*after));
+        }
+        for booking in bookings {
+            if let Phase::Rides { after, .. } = &mut booking.phase {
+                after.take_if(|after| dead.has(*after));
+            }
+        }
         drivers.iter_mut().for_each(|driver| driver.done.0 &= !dead.0);
     }
 
@@ -181,21 +183,16 @@ impl State {
 
     fn renamed(&self, names: u8) -> Self {
         let offer = |offer: Offer| Offer(offer.0 ^ names);
-        let promise = |promise: Promise| match promise {
-            Promise::Held(it) => Promise::Held(offer(it)),
-            Promise::Accepted(it) => Promise::Accepted(offer(it)),
-        };
-        let mut drivers = self.drivers.clone().map(|Driver { current, next, done }| Driver {
-            current: current.map(promise),
-            next: next.map(promise),
+        let job = |job: Job| Job { offer: offer(job.offer), after: job.after.map(offer), ..job };
+        let mut drivers = self.drivers.clone().map(|Driver { jobs, done }| Driver {
+            jobs: jobs.map(|it| it.map(job)),
             done: done.renamed(names),
         });
         let mut bookings = self.bookings.clone().map(|it| Booking {
             pending: it.pending.renamed(names),
             phase: match it.phase {
-                Phase::Waits(it) => Phase::Waits(offer(it)),
-                Phase::Rides { offer: it, picked_up } => {
-                    Phase::Rides { offer: offer(it), picked_up }
+                Phase::Rides { offer: it, picked_up, after } => {
+                    Phase::Rides { offer: offer(it), picked_up, after: after.map(offer) }
                 }
                 Phase::Open | Phase::Over => it.phase,
             },
@@ -206,6 +203,7 @@ impl State {
         }
         if names & SWAP_BOOKINGS != 0 {
             bookings.reverse();
+            drivers.iter_mut().for_each(|driver| driver.jobs.reverse());
         }
         Self {
             drivers,
@@ -213,8 +211,7 @@ impl State {
             trips: self.trips.renamed(names),
             started: self.started.renamed(names),
             accepted: self.accepted.renamed(names),
-            accepted_next: self.accepted_next.renamed(names),
-            promoted: self.promoted.renamed(names),
+            assigned: self.assigned.renamed(names),
             settled: self.settled.renamed(names),
             dead: self.dead.renamed(names),
             ..*self
@@ -223,5 +220,18 @@ impl State {
 
     pub(crate) fn on_the_road(&self, of: impl Fn(Offer) -> bool) -> usize {
         self.trips.iter().filter(|trip| of(*trip)).count()
+    }
+
+    /// Returns true if both bookings are in one car. A next ride is not before its pickup.
+    pub(crate) fn are_together(&self) -> bool {
+        let waits = |one: &Booking, other: Offer| matches!(one.phase, Phase::Rides { picked_up: false, after, .. } if after == Some(other));
+        self.trips.iter().any(|one| {
+            self.trips.iter().any(|other| {
+                one != other
+                    && one.driver() == other.driver()
+                    && !waits(&self.bookings[one.booking()], other)
+                    && !waits(&self.bookings[other.booking()], one)
+            })
+        })
     }
 }

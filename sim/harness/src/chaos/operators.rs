@@ -135,12 +135,10 @@ impl<'a> Operators<'a> {
         };
         let node_indexes = (0..addresses.node_count()).map(api).collect::<Result<_, _>>()?;
         let homes = people.drivers.iter().zip(&city.fleet);
-        let ride = city.requests.first().map(|request| NewQuote {
-            pickup: request.pickup.into(),
-            destination: request.dropoff.into(),
-            seats: 1,
-            capabilities: Vec::new(),
-        });
+        let ride = city
+            .requests
+            .first()
+            .map(|request| NewQuote::direct(request.pickup.into(), request.dropoff.into()));
         Ok(Self {
             client,
             history,

@@ -61,7 +61,7 @@ const COOL_DOWN: Duration = Duration::from_secs(3);
 
 impl Settings {
     fn habits(&self) -> Habits {
-        Habits::usual(self.speed)
+        Habits { sharing: 0.3, ..Habits::usual(self.speed) }
     }
 
     fn city(&self) -> City {

@@ -52,7 +52,7 @@ fn bookings(received: &Received, at_end: &AtEnd) -> Vec<String> {
             BookingStatus::RequestExpired => got == ["booking.created", "booking.expired"],
             BookingStatus::Completed | BookingStatus::Paid => got == ["booking.created"],
             // It may have ended since its record was read.
-            BookingStatus::Pending | BookingStatus::Promised | BookingStatus::Assigned => {
+            BookingStatus::Pending | BookingStatus::Scheduled | BookingStatus::Assigned => {
                 got.first() == Some(&"booking.created")
             }
         };
@@ -107,7 +107,8 @@ mod tests {
     fn the_last_message_of_a_booking_is_missed_although_it_leaves_no_gap() {
         let created = message(1, "booking.created");
         let status = BookingStatus::RequestExpired;
-        let record = BookingAtEnd { status, driver: None, trip: None, changes: 0, lapses: 0 };
+        let record =
+            BookingAtEnd { status, driver: None, trip: None, changes: 0, shared_seats: None };
         let at_end =
             AtEnd { bookings: [(created.booking_id, Read::Is(record))].into(), ..AtEnd::default() };
         let mut received = Received::default();

@@ -22,6 +22,8 @@ pub(super) struct Index {
     pub(super) pending: BTreeSet<RiderId>,
     pub(super) accepts: Vec<Accept>,
     pub(super) steps: BTreeSet<(TripId, DriverId, Step)>,
+    /// When the first step of each trip was acknowledged.
+    pub(super) begun: BTreeMap<TripId, u64>,
     end_requested: BTreeMap<TripId, u64>,
     cancel_requested: BTreeMap<BookingId, u64>,
     /// For each booking: the drivers who were shown an offer of it, with the time.
@@ -65,6 +67,7 @@ impl Index {
             }
             Operation::StepAcked { trip, driver, step } => {
                 self.steps.insert((*trip, *driver, *step));
+                self.begun.entry(*trip).or_insert(at_ms);
             }
             Operation::OfferSeen { booking, driver, .. } => {
                 self.offers_seen.entry(*booking).or_default().push((at_ms, *driver));

@@ -246,14 +246,22 @@ mod tests {
             ];
             let path: Vec<_> = all.into_iter().zip([1, 2, 3, 4]).take(steps).collect();
             let status = path[steps - 1].0;
-            let record = TripAtEnd { booking: booking(n), driver, status, path, reassigned: false };
+            let record = TripAtEnd {
+                booking: booking(n),
+                driver,
+                status,
+                path,
+                reassigned: false,
+                is_next: false,
+                seats: 4,
+            };
             self.at_end.trips.insert(trip(n), Read::Is(record));
             let booked = BookingAtEnd {
                 status: BookingStatus::Completed,
                 driver: Some(driver),
                 trip: Some(trip(n)),
                 changes: 0,
-                lapses: 0,
+                shared_seats: None,
             };
             self.at_end.bookings.insert(booking(n), Read::Is(booked));
         }

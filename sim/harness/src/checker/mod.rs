@@ -4,9 +4,11 @@
 //!
 //! 1. **Nothing acknowledged is missing.** Every driver, booking, assignment, arrival, start, end
 //!    and cancellation that was acknowledged to a client is in the final state.
-//! 2. **No driver has two trips at once.** By the clients: a driver certainly has a trip from the
-//!    201 response until they *first request* to end it, or its rider first requests to cancel it.
-//!    By the final state: from the first to the last transition of each trip.
+//! 2. **A private ride stays private, and no car is overfilled.** A driver has several trips at once
+//!    only if all their riders share, and fit into the car together. By the clients: a driver
+//!    certainly has a trip from the 201 response until they *first request* to end it, or its rider
+//!    first requests to cancel it. By the final state: from the first to the last transition of each
+//!    trip. A next ride counts from its first step.
 //! 3. **No booking has two drivers**, by accepts or by trips that were not cancelled. It may change
 //!    from a driver on the way to a better one, at the moment in which it gets that one.
 //! 4. **Every booking ends**, and every rider who booked got a response.
@@ -65,6 +67,15 @@ pub enum Evidence {
     Records,
 }
 
+impl fmt::Display for Evidence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Acks => "responses to clients",
+            Self::Records => "the records at the end",
+        })
+    }
+}
+
 /// A violation, with the ids of all records concerned.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "invariant", rename_all = "snake_case")]
@@ -76,7 +87,16 @@ pub enum Violation {
         /// What the final state has instead.
         found: String,
     },
-    /// Invariant 2: a driver had two trips at once.
+    /// Invariant 2: the riders who shared a car needed more seats than it has.
+    Overfilled {
+        /// The trip that did not fit.
+        #[serde(serialize_with = "as_text")]
+        trip: TripId,
+        /// The seats that all riders needed with it.
+        needed: u32,
+        evidence: Evidence,
+    },
+    /// Invariant 2: a driver had a private ride and another trip at once.
     TwoTrips {
         /// The driver.
         #[serde(serialize_with = "as_text")]
@@ -183,6 +203,7 @@ impl Violation {
     pub const fn invariant(&self) -> &'static str {
         match self {
             Self::Lost { .. } => "lost",
+            Self::Overfilled { .. } => "overfilled",
             Self::TwoTrips { .. } => "two trips at once",
             Self::TwoDrivers { .. } => "two drivers",
             Self::NotTerminal { .. } => "not ended",
@@ -205,22 +226,17 @@ impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Lost { acked, found } => write!(f, "{acked}, but {found}"),
+            Self::Overfilled { trip, needed, evidence } => {
+                write!(f, "with trip {trip}, its car needs {needed} seats, by {evidence}")
+            }
             Self::TwoTrips { driver, first, second, from_ms, evidence } => {
-                let by = match evidence {
-                    Evidence::Acks => "responses to clients",
-                    Evidence::Records => "the records at the end",
-                };
                 write!(
                     f,
-                    "driver {driver} has trips {first} and {second} from {from_ms} ms, by {by}"
+                    "driver {driver} has trips {first} and {second} from {from_ms} ms, by {evidence}"
                 )
             }
             Self::TwoDrivers { booking, first, second, evidence } => {
-                let by = match evidence {
-                    Evidence::Acks => "responses to clients",
-                    Evidence::Records => "the records at the end",
-                };
-                write!(f, "booking {booking} has {first} and {second}, by {by}")
+                write!(f, "booking {booking} has {first} and {second}, by {evidence}")
             }
             Self::NotTerminal { booking, status } => {
                 write!(f, "booking {booking} has status {status:?}")
@@ -382,46 +398,69 @@ fn no_driver_has_two_trips(index: &Index, at_end: &AtEnd, found: &mut Vec<Violat
         if record.is_some_and(|record| record.reassigned) {
             to_ms = to_ms.min(index.left_from(accept));
         }
+        let from_ms = match record {
+            Some(record) if record.is_next => {
+                index.begun.get(&accept.trip).copied().unwrap_or(u64::MAX)
+            }
+            Some(_) | None => accept.at_ms,
+        };
         // If the trip was over before the driver got the response, there is no certain interval.
-        if to_ms > accept.at_ms {
-            let span = Span { from_ms: accept.at_ms, to_ms, trip: accept.trip };
+        if to_ms > from_ms {
+            let span = Span { from_ms, to_ms, trip: accept.trip };
             by_acks.entry(accept.driver).or_default().push(span);
         }
     }
-    overlaps(by_acks, 0, Evidence::Acks, found);
+    overlaps(by_acks, at_end, 0, Evidence::Acks, found);
     let mut by_records: BTreeMap<DriverId, Vec<Span>> = BTreeMap::new();
     for (trip, read) in &at_end.trips {
-        let Some(TripAtEnd { driver, status, path, .. }) = read.is() else { continue };
-        let (Some(first), Some(last)) = (path.first(), path.last()) else { continue };
+        let Some(TripAtEnd { driver, status, path, is_next, .. }) = read.is() else { continue };
+        let has_begun = |(to, _): &&(TripStatus, u64)| {
+            !is_next || !matches!(to, TripStatus::DriverAssigned | TripStatus::Cancelled)
+        };
+        let (Some(first), Some(last)) = (path.iter().find(has_begun), path.last()) else {
+            continue;
+        };
         let to_ms = if status.is_over() { last.1 } else { u64::MAX };
         let span = Span { from_ms: first.1, to_ms, trip: *trip };
         by_records.entry(*driver).or_default().push(span);
     }
-    overlaps(by_records, STAMP_SLACK_MS, Evidence::Records, found);
+    overlaps(by_records, at_end, STAMP_SLACK_MS, Evidence::Records, found);
 }
 
-/// Reports each interval that begins before the longest earlier one has ended.
+/// Reports each interval that begins during others, unless their riders share the car and fit into it.
 fn overlaps(
     spans: BTreeMap<DriverId, Vec<Span>>,
+    at_end: &AtEnd,
     slack_ms: u64,
     evidence: Evidence,
     found: &mut Vec<Violation>,
 ) {
+    let record = |span: &Span| at_end.trips.get(&span.trip)?.is();
+    let seats = |span: &Span| {
+        Some(u32::from(at_end.bookings.get(&record(span)?.booking)?.is()?.shared_seats?))
+    };
     for (driver, mut spans) in spans {
         spans.sort_unstable();
-        let mut longest: Option<Span> = None;
+        let mut open: Vec<Span> = Vec::new();
         for span in spans {
-            if let Some(before) = longest
-                && before.trip != span.trip
-                && span.from_ms.saturating_add(slack_ms) < before.to_ms
-            {
-                let first = before.trip;
-                let second = span.trip;
-                let from_ms = span.from_ms;
-                found.push(Violation::TwoTrips { driver, first, second, from_ms, evidence });
+            let Span { from_ms, trip, .. } = span;
+            open.retain(|before| {
+                before.trip != trip && from_ms.saturating_add(slack_ms) < before.to_ms
+            });
+            let excludes = |before: &&Span| seats(before).is_none() || seats(&span).is_none();
+            if let Some(before) = open.iter().filter(excludes).max_by_key(|before| before.to_ms) {
+                found.push(Violation::TwoTrips {
+                    driver,
+                    first: before.trip,
+                    second: trip,
+                    from_ms,
+                    evidence,
+                });
             }
-            if longest.is_none_or(|before| before.to_ms < span.to_ms) {
-                longest = Some(span);
+            open.push(span);
+            let needed = open.iter().filter_map(seats).sum();
+            if record(&span).is_some_and(|record| needed > u32::from(record.seats)) {
+                found.push(Violation::Overfilled { trip, needed, evidence });
             }
         }
     }

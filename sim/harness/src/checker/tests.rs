@@ -2,7 +2,7 @@
 //! responses must not count as violations.
 
 use super::*;
-use crate::history::{DriverAtEnd, Operation, Shown};
+use crate::history::{DriverAtEnd, Operation};
 use proto::{OfferId, Slot, WallMs};
 
 fn booking(n: u64) -> BookingId {
@@ -70,7 +70,7 @@ impl Run {
     fn keep_booking(&mut self, b: u64, status: BookingStatus, with: Option<(u64, u64)>) {
         let has = with.map(|with| driver(with.0));
         let on = with.map(|with| trip(with.1));
-        let record = BookingAtEnd { status, driver: has, trip: on, changes: 0, lapses: 0 };
+        let record = BookingAtEnd { status, driver: has, trip: on, changes: 0, shared_seats: None };
         self.at_end.bookings.insert(booking(b), Read::Is(record));
     }
 
@@ -85,7 +85,8 @@ impl Run {
         let booking = booking(b);
         let driver = driver(d);
         let reassigned = false;
-        let record = TripAtEnd { booking, driver, status, path, reassigned };
+        let record =
+            TripAtEnd { booking, driver, status, path, reassigned, is_next: false, seats: 4 };
         self.at_end.trips.insert(trip(t), Read::Is(record));
     }
 
@@ -313,7 +314,8 @@ fn reassigned(told_ms: u64, until_ms: u64) -> Run {
     let booking = booking(1);
     let driver = driver(2);
     let status = TripStatus::Cancelled;
-    let record = TripAtEnd { booking, driver, status, path, reassigned: true };
+    let record =
+        TripAtEnd { booking, driver, status, path, reassigned: true, is_next: false, seats: 4 };
     run.at_end.trips.insert(trip(10), Read::Is(record));
     run
 }
@@ -377,28 +379,41 @@ fn a_driver_bound_to_a_booking_that_is_over_was_left_behind() {
     run.is_guilty_of(&["left bound", &driver(2).to_string(), &booking(1).to_string()]);
 }
 
-#[test]
-fn a_booking_that_is_promised_a_driver_at_the_end_has_not_ended() {
-    let mut run = clean();
-    run.keep_booking(4, BookingStatus::Promised, None);
-    run.is_guilty_of(&["not ended", &booking(4).to_string(), "Promised"]);
+/// Returns the violated invariants if one driver has rides with these shared seats at the same time.
+fn together(rides: &[Option<u8>]) -> Vec<&'static str> {
+    let mut run = Run::default();
+    for (n, seats) in (1..).zip(rides) {
+        run.ride(n, n, 1, 1_000 * n, 9_000);
+        let Some(Read::Is(record)) = run.at_end.bookings.get_mut(&booking(n)) else {
+            unreachable!()
+        };
+        record.shared_seats = *seats;
+    }
+    let mut found: Vec<_> =
+        check(&run.seen, &run.at_end).iter().map(Violation::invariant).collect();
+    found.dedup();
+    found
 }
 
 #[test]
-fn a_booking_may_wait_for_a_driver_in_vain_once_and_what_is_shown_goes_on_from_there() {
-    let shown = |status, lapses| {
-        let booking_at_end = BookingAtEnd { status, driver: None, trip: None, changes: 0, lapses };
-        Shown::booking(0, booking(1), &booking_at_end).step
-    };
-    let steps = [
-        shown(BookingStatus::Pending, 0),
-        shown(BookingStatus::Promised, 0),
-        shown(BookingStatus::Pending, 1),
-        shown(BookingStatus::Assigned, 1),
-        shown(BookingStatus::Completed, 1),
-    ];
-    assert!(steps.is_sorted_by(|before, after| before < after), "{steps:?}");
-    assert_eq!(shown(BookingStatus::Assigned, 0), shown(BookingStatus::Assigned, 1));
+fn riders_who_share_must_fit_into_the_car_and_never_meet_a_private_ride() {
+    assert_eq!(together(&[Some(2), Some(1), Some(1)]), [""; 0]);
+    assert_eq!(together(&[Some(2), Some(1), Some(2)]), ["overfilled"]);
+    assert_eq!(together(&[Some(1), None]), ["two trips at once"]);
+    assert_eq!(together(&[None, Some(1)]), ["two trips at once"]);
+}
+
+#[test]
+fn a_next_ride_may_be_accepted_during_another_trip_but_not_begin() {
+    for (arrives_ms, violations) in [(5_500, 0), (3_000, 2)] {
+        let mut run = Run::default();
+        run.ride(1, 1, 1, 1_000, 5_000);
+        run.ride(2, 2, 1, arrives_ms, 9_000);
+        run.accept(2_000, 2, 2, 1);
+        let Some(Read::Is(record)) = run.at_end.trips.get_mut(&trip(2)) else { unreachable!() };
+        (record.is_next, record.path[0].1) = (true, 2_000);
+        assert_eq!(run.verdict().len(), violations, "{:#?}", run.verdict());
+    }
 }
 
 #[test]

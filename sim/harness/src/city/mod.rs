@@ -25,7 +25,7 @@ pub struct Request {
 }
 
 impl From<Ride> for Request {
-    fn from(Ride { at_ms, pickup, dropoff }: Ride) -> Self {
+    fn from(Ride { at_ms, pickup, dropoff, .. }: Ride) -> Self {
         Self { at: CityMs(at_ms), pickup, dropoff }
     }
 }

@@ -78,7 +78,9 @@ pub struct Habits {
     pub declines_once: bool,
     /// Probability that a driver lets an offer expire.
     pub ignoring: f64,
-    /// Probability that a driver cancels a trip, or gives up a next ride, that they have accepted.
+    /// Probability that a rider shares the car. Every fourth of them needs two seats.
+    pub sharing: f64,
+    /// Probability that a driver cancels a trip that they have accepted.
     pub driver_cancels: f64,
     /// Probability that a rider cancels a booking within its first seconds, with or without a driver.
     pub rider_cancels: f64,
@@ -107,6 +109,7 @@ impl Habits {
             ping_period_max: Duration::from_secs(1),
             declines_once: false,
             ignoring: 0.0,
+            sharing: 0.0,
             driver_cancels: 0.0,
             rider_cancels: 0.0,
             quotes_first: false,

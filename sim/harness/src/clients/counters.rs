@@ -98,6 +98,8 @@ pub struct ClientCounters {
     pub riding: Count,
     /// Trips that their drivers had accepted during another one.
     pub next_rides: Count,
+    /// Shared rides that joined another one.
+    pub joined_rides: Count,
     /// Trips that their driver ended.
     pub completed: Count,
     /// Offers received by drivers.
@@ -163,6 +165,7 @@ impl ClientCounters {
             searching: Count::default(),
             riding: Count::default(),
             next_rides: Count::default(),
+            joined_rides: Count::default(),
             completed: Count::default(),
             offers: Count::default(),
             rides: Count::default(),

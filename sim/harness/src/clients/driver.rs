@@ -3,7 +3,7 @@
 //!
 //! The simulated driver never hides a bug of the cluster. It accepts every offer, even with a
 //! rider aboard. So an offer that should not exist becomes an accepted trip in the history. If the
-//! driver has several trips, they are driven one after the other.
+//! driver has several trips, the car follows their itinerary, or else drives one after the other.
 
 mod arrival;
 mod copies;
@@ -14,17 +14,17 @@ use crate::city::pace::CityMs;
 use crate::city::travel::Leg;
 use crate::clients::context::ClientContext;
 use crate::random::SeededRng;
-use api::Trip;
+use api::{StopAction, Trip};
 use copies::Copies;
 use parking_lot::Mutex;
 use proto::units::Point;
-use proto::{BookingId, DriverId, OfferId, TripId};
+use proto::{DriverId, OfferId, TripId};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
-/// The most trips that wait for the car. A correct cluster gives one. The others are room for the
+/// The most trips that wait for the car. A correct cluster gives four. The others are room for the
 /// bugs of a broken one, so that they are driven and recorded.
 const TRIPS_MAX: usize = 8;
 /// The most offers that are responded to at the same time, for the same reason.
@@ -42,8 +42,8 @@ pub(crate) struct Me {
     trips: Mutex<BTreeSet<TripId>>,
     /// The trip that the last message named, until it is looked at.
     named: Mutex<Option<TripId>>,
-    /// The next ride that the driver has accepted during another one.
-    promised: Mutex<Option<(OfferId, BookingId)>>,
+    /// The order of the stops, as the response to the last accept had it.
+    order: watch::Sender<Vec<(TripId, StopAction)>>,
     responding: Arc<Semaphore>,
     /// The trip that was cancelled last.
     called_off: watch::Sender<Option<TripId>>,
@@ -69,7 +69,7 @@ impl Me {
             offers: Mutex::default(),
             trips: Mutex::default(),
             named: Mutex::default(),
-            promised: Mutex::default(),
+            order: watch::Sender::default(),
             responding: Arc::new(Semaphore::new(RESPONSES_MAX)),
             called_off: watch::Sender::new(None),
             current: Mutex::default(),
@@ -117,9 +117,11 @@ impl Me {
         *self.current.lock()
     }
 
-    /// Remembers the trip that a message names.
+    /// Remembers the trip that a message names, if it is new.
     fn hear_of(&self, trip: TripId) {
-        *self.named.lock() = Some(trip);
+        if !self.trips.lock().contains(&trip) {
+            *self.named.lock() = Some(trip);
+        }
     }
 
     /// Returns the trip that the last message named, once, if it was not seen before.

@@ -137,7 +137,7 @@ async fn ride_once(
             }
             return Ride::Ended;
         }
-        assigned = matches!(now.status, BookingStatus::Assigned | BookingStatus::Promised);
+        assigned = now.status == BookingStatus::Assigned;
         counted = Counted::new(if assigned { &counters.riding } else { &counters.searching });
         if assigned {
             pause = looks.served(pause).max(region.poll_pause());
@@ -163,12 +163,15 @@ async fn book(
     let region = context.region.number();
     let mut new_booking = NewBooking::sedan(request.pickup, request.dropoff);
     new_booking.payment_method = context.payments.as_ref().and_then(|_| Payments::method(rng));
+    if context.habits.sharing > 0.0 && rng.chance(context.habits.sharing) {
+        (new_booking.share, new_booking.seats) = (true, 1 + u8::from(rng.chance(0.25)));
+    }
     let mut shown = None;
     let mut needs_quote = context.habits.quotes_first;
     for left in (0..PRICES_MAX).rev() {
         if std::mem::take(&mut needs_quote)
             && let Some(RideQuote { quote, surge, .. }) =
-                price(context, rider, (request, gives_up_ms), rng).await
+                price(context, rider, (&new_booking, gives_up_ms), rng).await
         {
             new_booking.quote = Some(quote);
             shown = Some(surge);
@@ -235,12 +238,11 @@ async fn book(
 async fn price(
     context: &ClientContext,
     rider: RiderId,
-    (request, gives_up_ms): (Request, u64),
+    (booking, gives_up_ms): (&NewBooking, u64),
     rng: &mut SeededRng,
 ) -> Option<RideQuote> {
-    let pickup = request.pickup.into();
-    let destination = request.dropoff.into();
-    let ride = NewQuote { pickup, destination, seats: 1, capabilities: Vec::new() };
+    let NewBooking { pickup, destination, seats, share, .. } = booking.clone();
+    let ride = NewQuote { seats, share, ..NewQuote::direct(pickup, destination) };
     let call = context.client.api.quote(rider, &ride).within_ms(gives_up_ms);
     let quotes = context.client.send(call, rng).await.ok()?;
     tokio::time::sleep(rng.ms(0..context.habits.reads_price_ms + 1)).await;

@@ -222,7 +222,11 @@ impl Workload {
     async fn register_driver(&self, number: usize, city: u16) -> Result<DriverId, WorkloadError> {
         let name = format!("driver {number}");
         let mut rng = SeededRng::of(self.seed, &format!("register {name}"));
-        let driver = NewDriver { city_id: city, ..sedan(&name) };
+        let mut driver = NewDriver { city_id: city, ..sedan(&name) };
+        driver
+            .vehicle
+            .capabilities
+            .extend((self.habits.sharing > 0.0).then(|| "shared".to_owned()));
         let call = self.client.api.register_driver(&driver);
         let id = must(&self.client, call, &mut rng).await?.driver_id;
         if self.on_duty {

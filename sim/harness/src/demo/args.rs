@@ -104,6 +104,10 @@ pub struct Args {
     #[arg(long, default_value_t = 1.0, value_name = "SHARE")]
     pub acceptance: f64,
 
+    /// Percent of riders who share a car [default: 30; 0 with --data, --policies or --regions].
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(..=100))]
+    pub share_pct: Option<u8>,
+
     /// Do not kill nodes, and do not delete disks.
     #[arg(long, conflicts_with_all = ["kills", "kill_all"], help_heading = "What is done to the nodes")]
     pub no_kill: bool,
@@ -319,6 +323,10 @@ impl Args {
             habits.patience_ms = habits.patience_ms.max(crowd::TIMEOUT_MS);
         }
         habits.acceptance = self.acceptance;
+        // The published results that these runs are compared with have no shared rides.
+        let is_compared = self.data.is_some() || !self.policies.is_empty() || self.regions > 1;
+        habits.sharing =
+            f64::from(self.share_pct.unwrap_or(if is_compared { 0 } else { 30 })) / 100.0;
         let sink = self.sink.as_deref().map(|url| url.strip_prefix("nats://").ok_or(url));
         let sink = sink.transpose().map_err(|url| {
             DemoError::Usage(format!("--sink must be as in nats://127.0.0.1:4222, not {url}"))

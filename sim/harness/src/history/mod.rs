@@ -40,8 +40,6 @@ impl Step {
 
 /// The most changes of driver that a policy allows a booking.
 const CHANGES_MAX: u64 = 8;
-/// The most times that a booking can wait for a driver on another ride, and not get that driver.
-const LAPSES_MAX: u64 = 1;
 
 /// A response that showed the state of a record: to a read, or to a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -56,24 +54,22 @@ pub struct Shown {
 }
 
 impl Shown {
-    /// The state of a booking. It waits, and may wait for a driver on another ride, possibly
-    /// without success. Then it is assigned, may change to better drivers, and ends.
+    /// The state of a booking. It waits, is assigned, may change to better drivers, and ends.
     ///
     /// A completed booking may be shown as paid or not. The node adds that from another record, and
     /// leaves it out if it cannot read that one.
     pub fn booking(sent_ms: u64, id: BookingId, booking: &BookingAtEnd) -> Self {
-        let BookingAtEnd { status, driver, trip, changes, lapses } = booking;
+        let BookingAtEnd { status, driver, trip, changes, shared_seats: _ } = booking;
         let is_paid = *status == BookingStatus::Paid;
         let status = if is_paid { BookingStatus::Completed } else { *status };
-        let waits = 2 * (*lapses).min(LAPSES_MAX);
         let step = match status {
-            BookingStatus::Pending => waits,
-            BookingStatus::Promised => 1 + waits,
-            BookingStatus::Assigned => 2 + 2 * LAPSES_MAX + (*changes).min(CHANGES_MAX),
+            BookingStatus::Scheduled => 0,
+            BookingStatus::Pending => 1,
+            BookingStatus::Assigned => 2 + (*changes).min(CHANGES_MAX),
             BookingStatus::Cancelled
             | BookingStatus::RequestExpired
             | BookingStatus::Completed
-            | BookingStatus::Paid => 3 + 2 * LAPSES_MAX + CHANGES_MAX,
+            | BookingStatus::Paid => 3 + CHANGES_MAX,
         };
         let with = match (driver, trip) {
             (Some(driver), Some(trip)) => format!(", driver {driver}, trip {trip}"),
@@ -84,7 +80,7 @@ impl Shown {
 
     /// The state of a trip. Each transition is a step.
     pub fn trip(sent_ms: u64, id: TripId, trip: &TripAtEnd) -> Self {
-        let TripAtEnd { booking, driver, status, path, reassigned: _ } = trip;
+        let TripAtEnd { booking, driver, status, path, .. } = trip;
         let step = u64::try_from(path.len()).unwrap_or(u64::MAX);
         let state = format!("{status:?}, booking {booking}, driver {driver}");
         Self { record: format!("trip {id}"), sent_ms, step, state }
@@ -479,22 +475,19 @@ pub struct BookingAtEnd {
     pub trip: Option<TripId>,
     /// How often it changed to a better driver before the pickup.
     pub changes: u64,
-    /// How often it waited for a driver on another ride, and did not get that driver.
-    pub lapses: u64,
+    /// The seats of a rider who shares. `None` for a private ride.
+    pub shared_seats: Option<u8>,
 }
 
 impl From<&Booking> for BookingAtEnd {
     fn from(booking: &Booking) -> Self {
-        let count = |status| {
-            let such = booking.offers.iter().filter(|made| made.status == status);
-            u64::try_from(such.count()).unwrap_or(u64::MAX)
-        };
+        let left = booking.offers.iter().filter(|made| made.status == OfferStatus::Reassigned);
         Self {
             status: booking.status,
             driver: booking.driver_id,
             trip: booking.trip_id,
-            changes: count(OfferStatus::Reassigned),
-            lapses: count(OfferStatus::Lapsed),
+            changes: u64::try_from(left.count()).unwrap_or(u64::MAX),
+            shared_seats: booking.share.then_some(booking.seats),
         }
     }
 }
@@ -509,6 +502,10 @@ pub struct TripAtEnd {
     pub path: Vec<(TripStatus, u64)>,
     /// Whether it ended because its booking changed to a better driver.
     pub reassigned: bool,
+    /// Whether its driver accepted it during another trip.
+    pub is_next: bool,
+    /// The seats of the car.
+    pub seats: u8,
 }
 
 impl From<&Trip> for TripAtEnd {
@@ -519,7 +516,15 @@ impl From<&Trip> for TripAtEnd {
         let status = trip.status;
         let last = trip.transitions.last();
         let reassigned = last.is_some_and(|last| is_reassigned(last.by, &last.reason));
-        Self { booking, driver, status, path, reassigned }
+        Self {
+            booking,
+            driver,
+            status,
+            path,
+            reassigned,
+            is_next: trip.next_ride,
+            seats: trip.driver.vehicle.seats,
+        }
     }
 }
 

@@ -34,6 +34,9 @@ const BACKUPS_PER_MINUTE: f64 = 6.0;
 const TOP_SPEED_KMH: f64 = 150.0;
 /// Priority of a booking that no free driver could reach in time, in city milliseconds.
 const STRANDED_MS: u64 = 300_000;
+/// How much a shared ride may be delayed at its pickup, and on its way.
+const PICKUP_SLACK_MS: u64 = 120_000;
+const DETOUR_MAX_MS: u64 = 300_000;
 
 /// A dispatch policy that can be compared, as far as node flags can express it. Durations are in
 /// city time.
@@ -133,6 +136,9 @@ fn usual(habits: &Habits, roads: Assumption) -> Pairs {
         ("--soon-ms", scaled(SOON_MS)),
         ("--soon-margin-ms", scaled(SOON_MARGIN_MS)),
         ("--stranded-ms", scaled(STRANDED_MS)),
+        ("--stop-ms", scaled(habits.boarding_ms)),
+        ("--pickup-slack-ms", scaled(PICKUP_SLACK_MS)),
+        ("--detour-max-ms", scaled(DETOUR_MAX_MS)),
         (
             "--backups-per-minute",
             saturating_u32(BACKUPS_PER_MINUTE * habits.speed).max(1).to_string(),
@@ -168,9 +174,9 @@ mod tests {
         assert_eq!(
             text,
             "--attempt-ms 667 --backups-per-minute 180 --booking-ttl-ms 10000 --claim-window-ms 10 \
-             --detour-pct 140 --offer-shown-ms 3333 --offer-ttl-ms 3500 --pickup-cap-ms 10000 \
-             --soon-margin-ms 1000 --soon-ms 167 --speed-cms 13500 --stranded-ms 10000 \
-             --top-speed-kmh 4500"
+             --detour-max-ms 10000 --detour-pct 140 --offer-shown-ms 3333 --offer-ttl-ms 3500 \
+             --pickup-cap-ms 10000 --pickup-slack-ms 4000 --soon-margin-ms 1000 --soon-ms 167 \
+             --speed-cms 13500 --stop-ms 1000 --stranded-ms 10000 --top-speed-kmh 4500"
         );
     }
 

@@ -140,7 +140,7 @@ impl Report {
                 Some(_) => "every trip that a phone had stored was restored",
                 None => "nothing that a node had confirmed was lost",
             },
-            "no driver had two trips at once, no booking had two drivers, and all bookings ended",
+            "no car was double-booked or overfilled, no booking had two drivers, all bookings ended",
         ];
         if self.payments.is_some() {
             lines.push(

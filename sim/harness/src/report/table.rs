@@ -162,7 +162,7 @@ impl Report {
                 None => "no acked record is missing",
             };
             return format!(
-                "GREEN: {first}, no driver had two trips, no booking had two drivers, and all \
+                "GREEN: {first}, no car was double-booked, no booking had two drivers, and all \
                  bookings ended"
             );
         }

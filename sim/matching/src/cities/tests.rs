@@ -59,7 +59,7 @@ fn even(columns: u32, rows: u32, cars: usize, riders: usize) -> Town {
         let row = rng.random_range(0..rows - north);
         let ends = [row * columns + column, (row + north) * columns + column + east];
         let [from, to] = if rng.random() { ends } else { [ends[1], ends[0]] };
-        rides.push(Request { at_ms: rng.random_range(0..600_000), from, to });
+        rides.push(Request { at_ms: rng.random_range(0..600_000), from, to, passengers: 1 });
     }
     let stands = (0..cars * 8).map(|_| rng.random_range(0..grid.junctions())).collect();
     Town::new("even".into(), network, rides, stands, (riders, cars))
@@ -73,7 +73,8 @@ fn ours(town: &Town, seeds: u64) -> Score {
         pickup_cap_ms: TIMEOUT_MS,
         ..Policy::default()
     };
-    let ours = Ours { policy, boards: true, roads: true, surge: None };
+    let ours =
+        Ours { policy, boards: true, roads: true, surge: None, share_pct: 0, scheduled_pct: 0 };
     let run = |seed| {
         let Draw { requests, stands, draws } = town.draw(seed);
         let mut street = Fleet::new(&town.city.network, &requests, &stands);

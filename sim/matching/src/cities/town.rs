@@ -100,5 +100,5 @@ fn request(layout: &Layout, hours: Hours, rng: &mut ChaCha8Rng) -> Request {
     }
     let at_ms = from_ms + rng.random_range(0..slot_ms);
     let (from, to) = layout.ride(inward_pct, rng);
-    Request { at_ms, from, to }
+    Request::new(at_ms, from, to)
 }

@@ -90,7 +90,7 @@ pub fn town(directory: &Path, half: Half, step: &(dyn Fn() + Sync)) -> Result<To
     let pool = rides.iter().cycle().take(rides.len() * COPIES);
     let pool = pool.map(|(from, to)| {
         let at_ms = rng.random_range(0..WINDOW_MS);
-        Request { at_ms, from: *from, to: *to }
+        Request::new(at_ms, *from, *to)
     });
     let pool: Vec<Request> = pool.collect();
     let riders = cars as u64 * WINDOW_MS * LOAD_PCT / 100 / mean_ms(&network, &pool);

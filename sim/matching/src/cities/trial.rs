@@ -4,13 +4,13 @@ use super::town::Town;
 use crate::args::{Args, BadSetting, Who};
 use crate::compare::{self, Draw};
 use crate::contest::Contender;
-use crate::score::{Difference, Score};
+use crate::score::{Difference, Score, TIE_SHARE};
 use indicatif::ProgressBar;
 use proto::units::Clock;
 use serde::Serialize;
 
-/// A difference of one rider in ten thousand does not count, in percentage points.
-const TIE_POINTS: f64 = 0.01;
+/// [`TIE_SHARE`] in percentage points.
+const TIE_POINTS: f64 = 100.0 * TIE_SHARE;
 
 /// The results of one policy in a city.
 #[derive(Debug, Clone, Serialize)]

@@ -6,10 +6,11 @@ mod surge;
 use crate::city::LeftOut;
 use crate::compare::{Role, Row, Swept, Table};
 use crate::contest::FAMILIES;
-use crate::score::{Difference, Score};
+use crate::score::{Difference, Score, TIE_SHARE};
 use comfy_table::presets::ASCII_MARKDOWN;
 use roads::demand::Published;
 use serde::Serialize;
+use std::cmp::Ordering::{Equal, Greater, Less};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -67,11 +68,13 @@ impl Report {
             "policy",
             "served %",
             "vs batch, points",
+            "vs batch 2 s",
             "wait mean s",
             "median",
             "p95",
             "penalised s",
             "vs batch",
+            "vs batch 2 s",
             "vs tuned",
             "vs tuned, serving",
             "empty km a trip",
@@ -91,15 +94,18 @@ impl Report {
                     format!("{} ({pct:+.1} %)", points(difference, 1.0))
                 })
             };
+            let served = |than| share.get(&than).map_or_else(String::new, |it| points(it, 100.0));
             grid.add_row([
                 policy.clone(),
                 format!("{:.2}", mean.share * 100.0),
-                share.as_ref().map_or_else(String::new, |it| points(it, 100.0)),
+                served(Role::Batch),
+                served(Role::QuickBatch),
                 format!("{wait_mean_s:.1}"),
                 format!("{wait_p50_s:.1}"),
                 format!("{wait_p95_s:.1}"),
                 format!("{:.1}", mean.penalised_s),
                 against(Role::Batch),
+                against(Role::QuickBatch),
                 against(Role::Tuned),
                 against(Role::Serving),
                 format!("{deadhead_km:.3}"),
@@ -123,6 +129,18 @@ impl Report {
         if let Some((bound_min, plain)) = table.bound_min.zip(table.row(Role::Plain)) {
             costs(table, bound_min, plain.mean.cost_min, out);
         }
+        if table.row(Role::Sharing).is_some() {
+            sharing(table, out);
+        }
+        if let Some(Row { mean, .. }) = table.row(Role::Scheduling) {
+            let [served, on_time, others] =
+                [mean.scheduled_share, mean.on_time_share, mean.private_share].map(|it| it * 100.0);
+            let _infallible = writeln!(
+                out,
+                "\nOf the bookings for later, {served:.2} % are served, and {on_time:.1} % within a minute of their \
+                 time. Of the other riders, {others:.2} % are served.\n"
+            );
+        }
         if !table.swept.is_empty() {
             sweep(table, out);
         }
@@ -132,21 +150,53 @@ impl Report {
 
 /// Writes how ours compares with each policy that it is compared with.
 fn against(table: &Table, ours: &Row, out: &mut String) {
-    for than in [Role::Batch, Role::Tuned, Role::Serving] {
-        let Some((against, other)) = ours.penalised.get(&than).zip(table.row(than)) else {
-            continue;
-        };
-        let verdict = verdict(against, other.mean.penalised_s);
-        let less = (ours.mean.share - other.mean.share) * 100.0;
-        let name = &other.policy;
+    for than in [Role::Batch, Role::QuickBatch, Role::Tuned, Role::Serving] {
+        let Some(other) = table.row(than) else { continue };
+        let (share, wait) = (&ours.share[&than], &ours.penalised[&than]);
         let _infallible = writeln!(
             out,
-            "* ours against {name}: penalised wait {verdict}; {less:+.1} points of riders served."
+            "* ours against {}: {}. Riders served {} points, penalised wait {:+.1} %.",
+            other.policy,
+            verdict(share, wait),
+            points(share, 100.0),
+            wait.mean * 100.0 / other.mean.penalised_s,
         );
     }
-    if let Some(share) = &ours.share {
-        let _infallible = writeln!(out, "* ours against batch: {}.", served(share));
+}
+
+/// Writes what sharing gains, and what it costs the riders.
+fn sharing(table: &Table, out: &mut String) {
+    let mut grid = comfy_table::Table::new();
+    grid.load_preset(ASCII_MARKDOWN).set_header([
+        "policy",
+        "served %",
+        "private rides served %",
+        "with company %",
+        "delay at drop-off s",
+        "driving min",
+        "driving min a ride",
+        "late stops %",
+        "drop-offs 2 min late %",
+    ]);
+    let rows = table.rows.iter().filter(|row| matches!(row.role, Role::Ours | Role::Sharing));
+    for Row { policy, mean, .. } in rows {
+        grid.add_row([
+            policy.clone(),
+            format!("{:.2}", mean.share * 100.0),
+            format!("{:.2}", mean.private_share * 100.0),
+            format!("{:.1}", mean.company_share * 100.0),
+            format!("{:.0}", mean.delay_s),
+            format!("{:.0}", mean.driving_min),
+            format!("{:.2}", mean.driving_min / mean.served.max(1.0)),
+            format!("{:.2}", mean.late_share * 100.0),
+            format!("{:.2}", mean.very_late_share * 100.0),
+        ]);
     }
+    let _infallible = writeln!(
+        out,
+        "\nShared rides. The delay at the drop-off is the wait plus the detour. A stop is late after the \
+         deadline of its offer.\n\n{grid}\n"
+    );
 }
 
 /// Writes the cost of each policy as in the published runs, and the lower bound for every policy.
@@ -204,29 +254,16 @@ fn sweep(table: &Table, out: &mut String) {
     );
 }
 
-/// Describes a penalised wait relative to another: lower, higher, or a tie.
-fn verdict(difference: &Difference, other: f64) -> String {
-    let Difference { mean, half } = *difference;
-    let half = half.unwrap_or(f64::INFINITY);
-    let pct = mean * 100.0 / other;
-    let how = match mean {
-        _ if mean + half <= -0.05 * other => "surely 5 % lower or more",
-        _ if mean <= -0.05 * other => "5 % lower or more, but the interval does not exclude less",
-        _ if mean + half < 0.0 => "surely lower, by less than 5 %",
-        _ if mean - half > 0.0 => "surely higher",
-        _ => "a tie",
-    };
-    format!("{pct:+.1} %: {how}")
-}
-
-/// Describes a served share relative to that of batch.
-fn served(share: &Difference) -> &'static str {
-    let half = share.half.unwrap_or(f64::INFINITY);
-    match share.mean {
-        it if it - half > 0.0 => "surely more riders served",
-        it if it + half < 0.0 => "surely fewer riders served",
-        it if it >= 0.0 => "as many riders served or more, within the interval",
-        _ => "fewer riders served, within the interval",
+/// Says which policy is better, from the differences of ours to another one. Riders served count first,
+/// and the penalised wait only if they are a tie.
+fn verdict(share: &Difference, penalised: &Difference) -> &'static str {
+    match (share.sign(TIE_SHARE), penalised.sign(0.0)) {
+        (Greater, Greater) => "ours serves more riders, but they wait longer",
+        (Greater, _) => "ours is better, because it serves more riders",
+        (Less, _) => "ours is WORSE, because it serves fewer riders",
+        (Equal, Less) => "ours is better, because as many riders wait less",
+        (Equal, Greater) => "ours is WORSE, because as many riders wait longer",
+        (Equal, Equal) => "a tie",
     }
 }
 
@@ -235,5 +272,19 @@ fn points(difference: &Difference, times: f64) -> String {
     match difference.half {
         Some(half) => format!("{mean:+.2} +- {:.2}", half * times),
         None => format!("{mean:+.2}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shorter_wait_does_not_make_up_for_fewer_riders() {
+        let by = |mean, half| Difference { mean, half: Some(half) };
+        let shorter = by(-9.0, 1.0);
+        assert!(verdict(&by(-0.002, 0.001), &shorter).contains("WORSE"));
+        assert!(verdict(&by(-0.002, 0.003), &shorter).contains("as many riders wait less"));
+        assert_eq!(verdict(&by(0.0, 0.0), &by(1.0, 2.0)), "a tie");
     }
 }

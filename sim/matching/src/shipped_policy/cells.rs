@@ -5,12 +5,15 @@ use actors::geo::{self, Flat};
 use actors::policy::Policy;
 use actors::positions::board::{Board, WAKE_MAX};
 use actors::positions::crowd::CrowdCounter;
-use actors::positions::index::{AvailabilityChange, ENDING_MAX, Query, Supply};
+use actors::positions::index::{self, AvailabilityChange, ENDING_MAX, Query, Supply};
 use actors::positions::recent::RecentRiders;
 use h3o::{CellIndex, Resolution};
 use proto::record::people::vehicle::Capabilities;
-use proto::record::positions::cell::{Candidate, Crowd, Demand, Ending, Ping};
+use proto::record::positions::cell::{
+    Candidate, Crowd, Demand, Ending, Ping, Sharing, SharingQuery,
+};
 use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
+use proto::record::rides::itinerary::Itinerary;
 use proto::record::{CityId, VehicleType};
 use proto::{BookingId, DriverId, MonoMs, Point, WallMs};
 use std::collections::BTreeMap;
@@ -86,37 +89,40 @@ impl Cells {
         now: MonoMs,
     ) -> Vec<(BookingId, Candidate)> {
         self.vanish(driver);
-        let (restood, availability) = self.stand(driver, point, None, now);
+        let (restood, availability) =
+            self.stand(driver, point, DriverStatus::Free, (None, None), now);
         let AvailabilityChange::Freed(car) = restood else { return Vec::new() };
         let eta_ms = |metres| geo::eta_ms(metres, policy.speed_cms, policy.detour_pct);
         self.board.wake(&car, &availability, eta_ms, WAKE_MAX, now)
     }
 
-    /// Moves a driver with a rider aboard to a place on the way to the end of the ride.
+    /// Moves a driver with riders to a place on their way. `ends` is the end of the ride if it is their
+    /// last one.
     pub(in crate::shipped_policy) fn pass(
         &mut self,
         driver: DriverId,
         point: Point,
-        ends: Point,
+        ends: Option<Point>,
+        itinerary: Option<Itinerary>,
         now: MonoMs,
     ) {
         if self.seen.get(&driver).is_some_and(|key| *key != self.key(point)) {
             self.vanish(driver);
         }
-        self.stand(driver, point, Some(ends), now);
+        self.stand(driver, point, DriverStatus::Accepted, (ends, itinerary), now);
     }
 
     fn key(&self, point: Point) -> u64 {
         self.keys.get(&point).copied().unwrap_or_else(|| ring_key(point))
     }
 
-    /// Handles a ping of a driver and the driver's availability: free, or with a rider until
-    /// `ends`.
+    /// Handles a ping of a driver and the driver's availability.
     fn stand(
         &mut self,
         driver: DriverId,
         point: Point,
-        ends: Option<Point>,
+        status: DriverStatus,
+        (ends, itinerary): (Option<Point>, Option<Itinerary>),
         now: MonoMs,
     ) -> (AvailabilityChange, DriverAvailability) {
         self.pings += 1;
@@ -128,7 +134,6 @@ impl Cells {
         let accuracy_m = 5;
         let at = WallMs(self.pings);
         supply.ping(&Ping { driver, point, heading_deg, speed_cms, accuracy_m, at }, now);
-        let status = if ends.is_some() { DriverStatus::Accepted } else { DriverStatus::Free };
         let availability = DriverAvailability {
             driver,
             status,
@@ -136,6 +141,8 @@ impl Cells {
             kind: VehicleType::Sedan,
             capabilities: Capabilities::default(),
             seats_free: 4,
+            boxes_free: 0,
+            itinerary: itinerary.map(Box::new),
             version: self.pings,
             accepts_pct: 100,
             idle_since: WallMs(0), // `Fleet` has it
@@ -162,17 +169,8 @@ impl Cells {
     ) -> (Vec<Candidate>, Vec<Ending>, bool) {
         let mut found = Vec::new();
         let mut ending = Vec::new();
-        let mut partial = false;
-        self.silent.retain(|(_, until_ms)| now.0 < *until_ms);
-        for (number, area) in self.areas.values_mut().enumerate() {
-            if !area.is_near(query.center, query.radius_m) {
-                continue;
-            }
-            let node = number % crate::shipped_policy::NODES;
-            if self.silent.iter().any(|(silent, _)| *silent == node) {
-                partial = true;
-                continue;
-            }
+        let (areas, partial) = self.responding(query.center, query.radius_m, now);
+        for area in areas {
             let hits = area.supply.find(query, now, false);
             found.extend(hits.candidates);
             ending.extend(hits.ending);
@@ -183,6 +181,34 @@ impl Cells {
         ending.sort_by_key(|it: &Ending| (it.way_m(), it.car.driver));
         ending.truncate(ENDING_MAX);
         (found, ending, partial)
+    }
+
+    /// Returns the best cars that a booking could share.
+    pub(in crate::shipped_policy) fn sharing(
+        &mut self,
+        query: &SharingQuery,
+        now: MonoMs,
+    ) -> Vec<Sharing> {
+        let (areas, _) = self.responding(query.pickup, query.radius_m, now);
+        let mut cars = areas.into_iter().flat_map(|it| it.supply.sharing(query, now)).collect();
+        index::best_first(&mut cars);
+        cars
+    }
+
+    /// Returns the areas in a circle whose owners respond, and whether some do not.
+    fn responding(&mut self, center: Point, radius_m: u32, now: MonoMs) -> (Vec<&mut Area>, bool) {
+        self.silent.retain(|(_, until_ms)| now.0 < *until_ms);
+        let mut areas = Vec::new();
+        let mut partial = false;
+        for (number, area) in self.areas.values_mut().enumerate() {
+            let node = number % crate::shipped_policy::NODES;
+            match area.is_near(center, radius_m) {
+                true if self.silent.iter().any(|(silent, _)| *silent == node) => partial = true,
+                true => areas.push(area),
+                false => {}
+            }
+        }
+        (areas, partial)
     }
 
     /// Adds a booking to the demand board. Returns 1 if another one waits nearby, and the others

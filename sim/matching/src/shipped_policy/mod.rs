@@ -7,7 +7,7 @@
 //! * The index has no cars that are on their way to riders or have an open offer. In a cluster it
 //!   has them as busy. Idle cars are always in it, since the comparison does not test pings. A car
 //!   with a rider is in it near the end of the ride, and pings every `PING_MS`. The actors estimate
-//!   from its last ping.
+//!   from its last ping. A car with shared rides is in it all the time.
 //! * There is one demand board for the city instead of one for each ring key. Posts and wakes are
 //!   by circle, so the same bookings are woken. Crowds are counted by ring key, as in a cluster.
 //! * A command takes the time of two messages. There is no log and no disk.
@@ -17,21 +17,24 @@
 
 mod cells;
 mod rides;
+mod sharing;
 #[cfg(test)]
 mod tests;
 
 use crate::event_queue::Queue;
-use crate::fleet::{Does, Fleet};
+use crate::fleet::{Arrival, Fleet};
 use crate::random_draws::Draws;
 use crate::surge::{self, Prices, Surge};
 use actors::matching::claim::{self, Claim, Claims};
-use actors::matching::dispatch::{Dispatch, Effect, Event, Ranked, Start};
+use actors::matching::dispatch::{Dispatch, Effect, Event, Origin, Ranked, Start};
 use actors::policy::Policy;
+use actors::rides::booking::schedule;
 use cells::Cells;
 use proto::record::Offer;
 use proto::rpc::{ClaimResponse, HoldResponse};
 use proto::units::Clock;
 use proto::{BookingId, DriverId, MonoMs, OfferId, Point, Slot, WallMs};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// How long the partitions of a killed node have no leader, in milliseconds.
@@ -41,6 +44,8 @@ const TAKEOVER_MS: u64 = 1_200;
 const REFILL_MS: u64 = 5_000;
 /// Interval between two positions from a phone, in milliseconds.
 pub(super) const PING_MS: u64 = 5_000;
+/// The earliest pickup that is booked for later, in milliseconds. The cars have spread by then.
+const SCHEDULED_FROM_MS: u64 = 20 * 60 * 1_000;
 /// Number of nodes that share riders, cars and cells.
 const NODES: usize = 3;
 
@@ -56,6 +61,10 @@ pub struct Ours {
     pub roads: bool,
     /// The rule for surge, and how riders react. `None` if riders see no prices.
     pub surge: Option<Surge>,
+    /// Share of the riders who are willing to share a car, in percent.
+    pub share_pct: u8,
+    /// Share of the riders who book for later, in percent, from minute 20 on.
+    pub scheduled_pct: u8,
 }
 
 /// An event of a run.
@@ -71,11 +80,11 @@ enum Due {
     CloseClaims(usize),
     Hold(usize, u32, Box<Offer>),
     Response(usize, usize, OfferId),
-    Arrive(usize, u32),
+    Arrive(Arrival),
     /// A car with a rider sends its position.
     Ping(usize),
-    RideOver(usize),
-    Improve(usize, u32),
+    /// A booking that has changed its car so often looks for a better one.
+    Improve(usize, u16),
     Kill(usize),
     /// The city counts riders and cars for its surge.
     Count,
@@ -83,10 +92,9 @@ enum Due {
 
 #[derive(Clone, Copy)]
 struct ClaimRequest {
-    car: usize,
+    candidate: Ranked,
     score_ms: i64,
     contended: bool,
-    soon: bool,
 }
 
 /// The actor of one rider's booking.
@@ -97,7 +105,8 @@ struct BookingActor {
     life: u32,
     timer_ms: Option<u64>,
     messages: u64,
-    offers: BTreeMap<OfferId, Offer>,
+    /// The offers, each with the candidate that it was made of.
+    offers: BTreeMap<OfferId, (Offer, Ranked)>,
     assigned: bool,
 }
 
@@ -106,7 +115,11 @@ struct BookingActor {
 struct Desk {
     claims: Claims,
     held: Option<OfferId>,
-    waiting: BTreeMap<u64, (usize, u32)>,
+    waiting: BTreeMap<u64, (usize, u32, Ranked)>,
+    /// Rises when the driver gains or loses a job, like the version of their record.
+    version: u64,
+    /// Whether a [`Due::Ping`] is in the queue.
+    is_pinging: bool,
 }
 
 struct Run<'s, 'a> {
@@ -135,7 +148,11 @@ struct Run<'s, 'a> {
 pub fn run(street: &mut Fleet<'_>, ours: &Ours, draws: Draws, clock: &dyn Clock) -> Vec<u64> {
     let mut queue = Queue::default();
     for (rider, request) in street.requests.iter().enumerate() {
-        queue.push(request.at_ms, Due::Rpc(rider));
+        let is_scheduled =
+            request.at_ms >= SCHEDULED_FROM_MS && draws.books_ahead(rider, ours.scheduled_pct);
+        street.riders[rider].is_scheduled = is_scheduled;
+        let lead_ms = if is_scheduled { ours.policy.schedule_lead_ms.into() } else { 0 };
+        queue.push(request.at_ms.saturating_sub(lead_ms), Due::Rpc(rider));
     }
     let riders = street.requests.len();
     let cars = street.cars.len();
@@ -197,6 +214,7 @@ impl Run<'_, '_> {
         match due {
             Due::Rpc(rider) => {
                 self.to_come -= 1;
+                self.choose(rider);
                 let from = self.street.requests[rider].from;
                 let prices = self.prices.as_mut();
                 if prices.is_none_or(|prices| prices.show(now_ms, rider, from)) {
@@ -229,20 +247,16 @@ impl Run<'_, '_> {
             }
             Due::Claim(rider, life, request) => self.claim(now_ms, rider, life, request),
             Due::CloseClaims(car) => {
-                let free = self.is_free(car);
+                let free = self.desks[car].waiting.values().all(|(.., it)| self.can_take(it));
                 let mut out = Vec::new();
                 self.desks[car].claims.tick(MonoMs(now_ms), free, &self.ours.policy, &mut out);
                 self.decide_claims(now_ms, car, out);
             }
             Due::Hold(rider, life, offer) => self.hold(now_ms, rider, life, *offer),
             Due::Response(rider, car, offer) => self.responded(now_ms, rider, car, offer),
-            Due::Arrive(rider, leg) => self.arrive(now_ms, rider, leg),
+            Due::Arrive(arrival) => self.arrive(arrival),
             Due::Ping(car) => self.ping(now_ms, car),
-            Due::RideOver(car) => {
-                self.street.set_free(car);
-                self.appear(now_ms, car);
-            }
-            Due::Improve(rider, leg) => self.improve(now_ms, rider, leg),
+            Due::Improve(rider, swaps) => self.improve(now_ms, rider, swaps),
             Due::Kill(node) => self.kill(now_ms, node),
             Due::Count => self.count(now_ms),
         }
@@ -250,9 +264,9 @@ impl Run<'_, '_> {
 
     /// Starts the actor of a booking, in the state that its record has.
     fn begin(&mut self, now_ms: u64, rider: usize) {
-        let age_ms = now_ms - self.street.requests[rider].at_ms;
+        let (age_ms, policy) = (now_ms - self.opens_ms(rider), self.policy(rider).into_owned());
         let actor = &mut self.actors[rider];
-        let offered = actor.offers.values();
+        let offered = actor.offers.values().map(|(offer, _)| offer);
         let start = Start {
             age_ms,
             ride_ms: self.street.ride_ms(rider),
@@ -260,12 +274,29 @@ impl Run<'_, '_> {
             offers_made: actor.offers.len(),
             passed_over: offered.map(|offer| offer.driver).collect(),
             pending: Vec::new(),
-            waited_ms: None,
+            origin: Origin {
+                is_scheduled: self.street.riders[rider].is_scheduled,
+                ..Origin::default()
+            },
         };
         let mut out = Vec::new();
-        let policy = self.ours.policy.clone();
         actor.dispatch = Some(Dispatch::begin(MonoMs(now_ms), policy, start, &mut out));
         self.act(now_ms, rider, out);
+    }
+
+    /// Returns when the search of a booking begins, in milliseconds.
+    fn opens_ms(&self, rider: usize) -> u64 {
+        let lead_ms = u64::from(self.ours.policy.schedule_lead_ms)
+            * u64::from(self.street.riders[rider].is_scheduled);
+        self.street.requests[rider].at_ms.saturating_sub(lead_ms)
+    }
+
+    /// Returns the policy with which a booking searches.
+    fn policy(&self, rider: usize) -> Cow<'_, Policy> {
+        match self.street.requests[rider].at_ms - self.opens_ms(rider) {
+            0 => Cow::Borrowed(&self.ours.policy),
+            lead_ms => Cow::Owned(schedule::policy(&self.ours.policy, lead_ms)),
+        }
     }
 
     fn step(&mut self, now_ms: u64, rider: usize, event: Event) {
@@ -289,15 +320,13 @@ impl Run<'_, '_> {
                 }
                 Effect::Start { candidate, attempt } => {
                     let offer = self.offer(rider, candidate, attempt);
-                    self.actors[rider].offers.insert(offer.id, offer.clone());
+                    self.actors[rider].offers.insert(offer.id, (offer.clone(), candidate));
                     let started = Event::Started(candidate.driver, Some(offer));
                     let heard_ms = at_ms + self.delay_ms(rider);
                     self.queue.push(heard_ms, Due::Step(rider, life, started));
                 }
                 // There are no next rides here: a driver with a rider aboard is busy.
-                Effect::Hold(offer) | Effect::HoldNext(offer) => {
-                    self.queue.push(at_ms, Due::Hold(rider, life, offer))
-                }
+                Effect::Hold(offer) => self.queue.push(at_ms, Due::Hold(rider, life, offer)),
                 Effect::Release(driver, offer) => {
                     let desk = &mut self.desks[car_of(driver)];
                     if desk.held == Some(offer) {
@@ -339,7 +368,7 @@ impl Run<'_, '_> {
         priority_ms: i64,
         contended: bool,
     ) {
-        let Ranked { driver, cost_ms, soon, .. } = candidate;
+        let Ranked { driver, cost_ms, .. } = candidate;
         let score_ms = cost_ms - priority_ms;
         let car = car_of(driver);
         let actor = &mut self.actors[rider];
@@ -352,24 +381,25 @@ impl Run<'_, '_> {
             self.queue.push(late_ms, Due::Step(rider, life, silent));
             return;
         }
-        let request = ClaimRequest { car, score_ms, contended, soon };
+        let request = ClaimRequest { candidate, score_ms, contended };
         self.queue.push(at_ms, Due::Claim(rider, life, request));
     }
 
     /// A claim reaches the driver's actor.
     fn claim(&mut self, now_ms: u64, rider: usize, life: u32, request: ClaimRequest) {
-        let ClaimRequest { car, score_ms, contended, soon } = request;
+        let ClaimRequest { candidate, score_ms, contended } = request;
+        let car = car_of(candidate.driver);
         self.tickets += 1;
         let ticket = self.tickets;
-        self.desks[car].waiting.insert(ticket, (rider, life));
+        self.desks[car].waiting.insert(ticket, (rider, life, candidate));
         let claim = Claim { ticket, booking: booking(rider), score_ms, contended };
-        let free = self.is_free(car);
+        let free = self.can_take(&candidate);
         let mut out = Vec::new();
         let claims = &mut self.desks[car].claims;
-        if soon {
+        if candidate.soon {
             // If the driver has become free, the waiting bookings were woken. This booking searches
             // again.
-            let response = if matches!(self.street.cars[car].does, Does::Carries(_)) {
+            let response = if self.street.is_ending(car) {
                 claims.count_on(MonoMs(now_ms), claim)
             } else {
                 ClaimResponse::Busy(None)
@@ -385,7 +415,7 @@ impl Run<'_, '_> {
         for effect in effects {
             match effect {
                 claim::Effect::Response(ticket, response) => {
-                    let Some((rider, life)) = self.desks[car].waiting.remove(&ticket) else {
+                    let Some((rider, life, _)) = self.desks[car].waiting.remove(&ticket) else {
                         continue;
                     };
                     let claimed = Event::Claimed(driver(car), Some(response));
@@ -403,7 +433,7 @@ impl Run<'_, '_> {
     fn hold(&mut self, now_ms: u64, rider: usize, life: u32, offer: Offer) {
         let car = car_of(offer.driver);
         self.desks[car].claims.settle(offer.booking);
-        let free = self.is_free(car);
+        let free = self.can_take(&self.actors[rider].offers[&offer.id].1);
         let response = if free { HoldResponse::Held } else { HoldResponse::Busy };
         if free {
             self.desks[car].held = Some(offer.id);
@@ -414,6 +444,17 @@ impl Run<'_, '_> {
         let held = Event::Held(offer.id, Some(response));
         let heard_ms = now_ms + self.delay_ms(rider);
         self.queue.push(heard_ms, Due::Step(rider, life, held));
+    }
+
+    /// Returns whether a driver can get the offer of a candidate. An insertion fits only the jobs that
+    /// the search has seen.
+    fn can_take(&self, candidate: &Ranked) -> bool {
+        let car = car_of(candidate.driver);
+        let Desk { held, version, .. } = self.desks[car];
+        match candidate.insertion {
+            Some(_) => held.is_none() && version == candidate.version,
+            None => self.is_free(car),
+        }
     }
 
     /// Returns whether a driver is idle and has no open offer.

@@ -2,7 +2,7 @@
 //! here.
 
 use super::{Due, NODES, PING_MS, REFILL_MS, Run, TAKEOVER_MS, booking, car_of, driver};
-use crate::fleet::{DWELL_MS, Does, Rider};
+use crate::fleet::{Arrival, DWELL_MS, Reached, Rider};
 use crate::surge::{self, Cars};
 use actors::geo;
 use actors::matching::dispatch::{
@@ -12,6 +12,7 @@ use actors::matching::reassign;
 use actors::positions::index::Query;
 use proto::record::positions::cell::{Candidate, Demand, Ending, Seek};
 use proto::record::rides::booking::Need;
+use proto::record::rides::itinerary::{Action, Insertion, JobSpec};
 use proto::record::{Offer, VehicleType};
 use proto::rpc::OfferNews;
 use proto::{DriverId, MonoMs, OfferId, Slot, WallMs};
@@ -29,7 +30,7 @@ impl Run<'_, '_> {
         radius_m: u32,
     ) -> Findings {
         let pickup = self.place(self.street.requests[rider].from);
-        let age_ms = now_ms - self.street.requests[rider].at_ms;
+        let age_ms = now_ms - self.opens_ms(rider);
         let age_ms = u32::try_from(age_ms).unwrap_or(u32::MAX);
         let dispatch = self.actors[rider].dispatch.as_ref();
         let priority_ms = dispatch.map_or(0, |dispatch| dispatch.priority_ms(MonoMs(now_ms), 0));
@@ -37,7 +38,7 @@ impl Run<'_, '_> {
         let need = need();
         let demand = Demand { booking, pickup, need, age_ms, radius_m, priority_ms };
         let policy = &self.ours.policy;
-        let within_ms = policy.booking_ttl_ms.into();
+        let within_ms = self.policy(rider).booking_ttl_ms.into();
         let (waiting, crowd) = self.cells.post(demand, within_ms, MonoMs(now_ms));
         self.searches += 1;
         self.crowded += u64::from(cost::is_crowded(policy, crowd));
@@ -47,6 +48,9 @@ impl Run<'_, '_> {
         let mut candidates: Vec<Prospect> =
             near.into_iter().map(|candidate| self.prospect(now_ms, rider, candidate)).collect();
         candidates.extend(ending.into_iter().map(|it| self.ending(now_ms, rider, it)));
+        if self.shares(rider) {
+            candidates.extend(self.cars_to_share(now_ms, rider));
+        }
         Findings { candidates, waiting, crowd, partial, ..Findings::default() }
     }
 
@@ -94,17 +98,36 @@ impl Run<'_, '_> {
         Prospect { free_in_ms: left_ms.max(1), ..Prospect::free(candidate, eta_ms, WallMs(0)) }
     }
 
-    /// Handles a position from a car with a rider.
+    /// Handles a position from a car with riders. Its phone goes on while a booking may want the car.
     pub(in crate::shipped_policy) fn ping(&mut self, now_ms: u64, car: usize) {
-        let Some(at) = self.street.passes(car, now_ms) else { return };
-        let at = self.place(at);
-        let ends = self.place(self.street.cars[car].at);
-        self.cells.pass(driver(car), at, ends, MonoMs(now_ms));
-        self.queue.push(now_ms + PING_MS, Due::Ping(car));
+        self.desks[car].is_pinging = false;
+        if self.street.is_ending(car) || self.is_shared(car) {
+            self.show(now_ms, car);
+            self.ping_at(now_ms + PING_MS, car);
+        }
     }
 
-    /// Adds a car that is free to the index. Wakes the bookings that wait nearby.
+    fn ping_at(&mut self, at_ms: u64, car: usize) {
+        if !std::mem::replace(&mut self.desks[car].is_pinging, true) {
+            self.queue.push(at_ms, Due::Ping(car));
+        }
+    }
+
+    /// Tells the cells where a car with riders is, and where it goes.
+    fn show(&mut self, now_ms: u64, car: usize) {
+        if self.desks[car].held.is_none() {
+            let at = self.place(self.street.passes(car, now_ms).junction);
+            let ends = self.street.is_ending(car).then(|| self.place(self.street.free_at(car)));
+            let itinerary = self.itinerary(car);
+            self.cells.pass(driver(car), at, ends, itinerary, MonoMs(now_ms));
+        }
+    }
+
+    /// Adds a car to the index. If it is free, wakes the bookings that wait nearby.
     pub(in crate::shipped_policy) fn appear(&mut self, now_ms: u64, car: usize) {
+        if !self.is_free(car) {
+            return self.show(now_ms, car);
+        }
         let point = self.place(self.street.cars[car].at);
         let woken = self.cells.appear(driver(car), point, &self.ours.policy, MonoMs(now_ms));
         if !self.ours.boards {
@@ -141,6 +164,8 @@ impl Run<'_, '_> {
             created_at: WallMs(0),
             ttl_ms: self.ours.policy.offer_ttl_ms,
             shown_ms: self.ours.policy.offer_shown_ms,
+            spec: JobSpec::default(),
+            placement: candidate.placement(),
         }
     }
 
@@ -159,13 +184,15 @@ impl Run<'_, '_> {
         let life = self.actors[rider].life;
         let at_ms = now_ms + self.delay_ms(rider);
         let yes = self.draws.respond(rider, car).0;
-        let patient = self.street.requests[rider].at_ms
-            + u64::from(self.ours.policy.booking_ttl_ms)
+        let patient = self.opens_ms(rider)
+            + u64::from(self.policy(rider).booking_ttl_ms)
             + u64::from(self.ours.policy.offer_ttl_ms)
             >= now_ms;
         if yes && !self.actors[rider].assigned && patient {
             self.actors[rider].assigned = true;
-            self.send(now_ms, rider, car);
+            let candidate = self.actors[rider].offers[&offer].1;
+            self.street.riders[rider].by_ms = self.deadlines(now_ms, rider, &candidate);
+            self.send(now_ms, rider, car, candidate.insertion.unwrap_or_default());
             let settled = Event::Settled(Some(offer));
             self.queue.push(at_ms, Due::Step(rider, life, settled));
         } else {
@@ -175,35 +202,47 @@ impl Run<'_, '_> {
         }
     }
 
-    fn send(&mut self, now_ms: u64, rider: usize, car: usize) {
+    fn send(&mut self, now_ms: u64, rider: usize, car: usize, place: Insertion) {
         self.cells.vanish(driver(car));
-        let (pickup_ms, leg) = self.street.send(car, rider, now_ms);
-        self.queue.push(pickup_ms, Due::Arrive(rider, leg));
-        let left_ms = pickup_ms - now_ms;
-        let swaps = self.street.riders[rider].swaps;
-        if let Some(in_ms) = reassign::look_in_ms(&self.ours.policy, left_ms, swaps) {
-            self.queue.push(now_ms + in_ms, Due::Improve(rider, leg));
+        self.desks[car].version += 1;
+        let arrival = self.street.send(car, rider, place, now_ms);
+        self.queue.push(arrival.at_ms, Due::Arrive(arrival));
+        if self.is_shared(car) {
+            self.show(now_ms, car);
+            return self.ping_at(now_ms + PING_MS, car);
+        }
+        let Rider { pickup_ms, swaps, .. } = self.street.riders[rider];
+        if let Some(in_ms) = reassign::look_in_ms(&self.ours.policy, pickup_ms - now_ms, swaps) {
+            self.queue.push(now_ms + in_ms, Due::Improve(rider, swaps));
         }
     }
 
-    pub(in crate::shipped_policy) fn arrive(&mut self, now_ms: u64, rider: usize, leg: u32) {
-        let Some((car, over_ms)) = self.street.pick_up(rider, leg) else { return };
-        self.queue.push(over_ms, Due::RideOver(car));
+    pub(in crate::shipped_policy) fn arrive(&mut self, arrival: Arrival) {
+        let Arrival { car, at_ms: now_ms, .. } = arrival;
+        let (rider, action, next) = match self.street.reach(arrival) {
+            Some(Reached::Stop((rider, action), next)) => (rider, action, next),
+            Some(Reached::End) => return self.appear(now_ms, car),
+            None => return,
+        };
+        self.queue.push(next.at_ms, Due::Arrive(next));
+        self.desks[car].version += u64::from(action == Action::Dropoff);
         let soon_ms = u64::from(self.ours.policy.soon_ms);
-        if soon_ms > 0 {
+        if self.shares(rider) {
+            self.show(now_ms, car);
+        } else if action == Action::Pickup && soon_ms > 0 {
             // Before that time, no booking would use its position.
-            let heard_ms = soon_ms + DWELL_MS + 2 * PING_MS;
-            self.queue.push(now_ms.max(over_ms.saturating_sub(heard_ms)), Due::Ping(car));
+            let heard_ms = next.at_ms.saturating_sub(soon_ms + 2 * PING_MS);
+            self.ping_at(now_ms.max(heard_ms), car);
         }
     }
 
     /// Looks for a better driver for a rider whose car is on its way, and replaces the car. In a
     /// cluster this takes several commands: claim the new driver, assign the booking, and release
     /// the old driver.
-    pub(in crate::shipped_policy) fn improve(&mut self, now_ms: u64, rider: usize, leg: u32) {
+    pub(in crate::shipped_policy) fn improve(&mut self, now_ms: u64, rider: usize, swaps: u16) {
         let known = self.street.riders[rider];
         let Some(old) = known.car else { return };
-        if known.leg != leg || !matches!(self.street.cars[old].does, Does::Fetches(..)) {
+        if known.swaps != swaps || self.street.fetches(old) != Some(rider) {
             return;
         }
         let left_ms = known.pickup_ms.saturating_sub(now_ms);
@@ -215,7 +254,7 @@ impl Run<'_, '_> {
             free.map(|candidate| self.prospect(now_ms, rider, candidate)).collect();
         let better = reassign::better(policy, (left_ms, known.swaps), &prospects);
         let Some(new) = better.map(|prospect| car_of(prospect.candidate.driver)) else {
-            self.queue.push(now_ms + in_ms, Due::Improve(rider, leg));
+            self.queue.push(now_ms + in_ms, Due::Improve(rider, swaps));
             return;
         };
         self.swap(now_ms, rider, (old, new));
@@ -232,11 +271,15 @@ impl Run<'_, '_> {
     ) -> Option<DriverId> {
         let mut in_time: Vec<(usize, usize, u64)> = (0..self.street.cars.len())
             .filter_map(|car| {
-                let (of, way_ms) = self.street.eta_from_way_ms(car, rider, now_ms)?;
+                let of = self.street.fetches(car)?;
+                let next = self.street.passes(car, now_ms);
+                let drive_ms =
+                    self.street.roads.ms(next.junction, self.street.requests[rider].from);
+                let way_ms = next.at_ms.saturating_sub(now_ms) + u64::from(drive_ms);
                 (way_ms <= within_ms).then_some((car, of, way_ms))
             })
             .collect();
-        if in_time.len() > reassign::FETCHING_MAX {
+        if in_time.len() > reassign::FETCHING_MAX || self.shares(rider) {
             return None;
         }
         in_time.retain(|(car, ..)| !but_not.contains(&driver(*car)));
@@ -269,9 +312,9 @@ impl Run<'_, '_> {
 
     /// Sends another car to a rider. The car that was on its way becomes free.
     fn swap(&mut self, now_ms: u64, rider: usize, (old, new): (usize, usize)) {
-        self.street.call_off(rider, now_ms);
+        self.street.call_off(old, now_ms);
         self.street.riders[rider].swaps += 1;
-        self.send(now_ms, rider, new);
+        self.send(now_ms, rider, new, Insertion::default());
         self.appear(now_ms, old);
     }
 
@@ -279,10 +322,9 @@ impl Run<'_, '_> {
     pub(in crate::shipped_policy) fn count(&mut self, now_ms: u64) {
         let all = 0..self.street.cars.len();
         let is_soon = |car: &usize| {
-            matches!(self.street.cars[*car].does, Does::Carries(_))
-                && self.street.ready_in_ms(*car, now_ms) <= surge::SOON_MS
+            self.street.is_ending(*car) && self.street.ready_in_ms(*car, now_ms) <= surge::SOON_MS
         };
-        let at = |car: usize| self.street.cars[car].at;
+        let at = |car: usize| self.street.free_at(car);
         let free = all.clone().filter(|car| self.is_free(*car)).map(at).collect();
         let soon = all.filter(is_soon).map(at).collect();
         if let Some(prices) = &mut self.prices {
@@ -313,7 +355,7 @@ impl Run<'_, '_> {
             let desk = &mut self.desks[car];
             desk.claims = actors::matching::claim::Claims::default();
             let lost = std::mem::take(&mut desk.waiting);
-            for (rider, life) in lost.into_values() {
+            for (rider, life, _) in lost.into_values() {
                 let silent = Event::Claimed(driver(car), None);
                 self.queue.push(back_ms, Due::Step(rider, life, silent));
             }
@@ -326,6 +368,6 @@ impl Run<'_, '_> {
 }
 
 /// Returns what every rider needs: a car with one seat.
-fn need() -> Need {
+pub(super) fn need() -> Need {
     Need::seat(VehicleType::Sedan)
 }

@@ -33,7 +33,7 @@ fn ours(patience_ms: u32) -> Ours {
         reassign_left_ms: 20_000,
         ..Policy::default()
     };
-    Ours { policy, boards: true, roads: true, surge: None }
+    Ours { policy, boards: true, roads: true, surge: None, share_pct: 0, scheduled_pct: 0 }
 }
 
 /// Returns a road with junctions 100 m and 20 s apart, in both directions.
@@ -94,8 +94,7 @@ fn riders_who_book_together_are_served_as_well_as_the_best_of_all_pairings_withi
     for seed in 0..40_u64 {
         let draws = Draws { seed, realism: Realism::NONE };
         let somewhere = |n| u32::try_from(draws.some_number(n) % 45).unwrap();
-        let requests: Vec<Request> =
-            (0..4).map(|n| Request { at_ms: 0, from: somewhere(n), to: 44 }).collect();
+        let requests: Vec<Request> = (0..4).map(|n| Request::new(0, somewhere(n), 44)).collect();
         let stands: Vec<u32> = (10..15).map(somewhere).collect();
         let mut street = Fleet::new(&network, &requests, &stands);
         crate::shipped_policy::run(&mut street, &ours(2_000_000), draws, &Still);
@@ -116,8 +115,7 @@ fn a_car_that_ends_next_door_is_waited_for_instead_of_one_from_far_away() {
     let network = line(60);
     // The first rider goes from 19 to 20, and that ride is over at 80 s. The second rider requests
     // a ride at 60 s at 20. The other car is 280 s away from there.
-    let requests =
-        [Request { at_ms: 0, from: 19, to: 20 }, Request { at_ms: 60_000, from: 20, to: 40 }];
+    let requests = [Request::new(0, 19, 20), Request::new(60_000, 20, 40)];
     let fetched = |soon_ms| {
         let mut street = Fleet::new(&network, &requests, &[19, 34]);
         let mut ours = ours(300_000);
@@ -136,7 +134,7 @@ fn the_last_chance_of_one_rider_goes_before_one_of_many() {
     // Two rides keep both cars busy, until 80 s at 21 and until 160 s at 20. The rider at 32 has
     // waited for 60 s when the first car becomes free. No other car could arrive there in time. The
     // rider at 24 is nearer to the first car, and also to the second.
-    let request = |at_ms, from, to| Request { at_ms, from, to };
+    let request = Request::new;
     let requests =
         [request(0, 20, 21), request(0, 15, 20), request(20_000, 32, 33), request(50_000, 24, 25)];
     let served = |last_chance_pct| {
@@ -170,4 +168,35 @@ fn in_a_shortage_surge_gives_the_cars_to_those_who_need_them_most() {
         assert!(it.value > none.value && it.booked_share > none.booked_share, "{rule}: {it:?}");
         assert!(it.left_share > 0.1 && it.surge_mean > 1.2, "{rule}: {it:?}");
     }
+}
+
+#[test]
+fn shared_cars_serve_more_riders_and_keep_seats_privacy_and_deadlines() {
+    let town = town(Plan { side: 12, requests: 600, ..Plan::TOWN }, &|| {}).unwrap();
+    let parties = town.requests.iter().zip([1, 2, 1, 3].into_iter().cycle());
+    let requests = Vec::from_iter(parties.map(|(it, passengers)| Request { passengers, ..*it }));
+    let run = |share_pct, realism| {
+        let mut street = Fleet::new(&town.network, &requests, &town.fleet(25, 1));
+        let ours = Ours { share_pct, ..ours(300_000) };
+        crate::shipped_policy::run(&mut street, &ours, Draws { seed: 1, realism }, &Still);
+        let served = || street.riders.iter().zip(&requests).filter(|(it, _)| it.served);
+        for (rider, _) in served() {
+            let aboard = Vec::from_iter(served().filter(|(other, _)| {
+                other.car == rider.car
+                    && (other.pickup_ms..other.dropoff_ms).contains(&rider.pickup_ms)
+            }));
+            assert!(aboard.iter().map(|(_, it)| it.passengers).sum::<u8>() <= 4, "{aboard:?}");
+            let all_share = aboard.iter().all(|(it, _)| it.shares);
+            assert!(aboard.len() == 1 || all_share, "{aboard:?}");
+        }
+        Score::of(&street, 300_000, None, Vec::new())
+    };
+    let [alone, half, all] = [0, 50, 100].map(|share_pct| run(share_pct, Realism::NONE));
+    assert!(
+        alone.share < half.share && half.share < all.share && alone.share + 0.05 < all.share,
+        "{alone:?} {half:?} {all:?}"
+    );
+    assert!(alone.company_share == 0.0 && all.company_share > 0.4, "{all:?}");
+    assert_eq!((half.late_share, all.late_share), (0.0, 0.0), "with exact times, no stop is late");
+    assert!(run(100, Realism::ALL).late_share > 0.0);
 }

@@ -11,7 +11,7 @@ struct Oracle {
     drivers: Vec<Naive>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct Naive {
     driver: DriverId,
     point: Point,
@@ -31,15 +31,16 @@ impl Oracle {
     /// Returns whether the ping moved the driver. `None` if it was stale.
     fn ping(&mut self, ping: &Ping, now: MonoMs) -> Option<bool> {
         let Ping { driver, point, at, .. } = *ping;
-        let old = self.find(driver).copied();
-        let ordered = |old: Naive| now.since(old.came) < ORDERED_MS;
+        let old = self.find(driver).cloned();
+        let ordered = |old: &Naive| now.since(old.came) < ORDERED_MS;
         if old
+            .as_ref()
             .is_some_and(|old| !old.here && at < old.at || old.here && at <= old.at && ordered(old))
         {
             self.find(driver).filter(|old| old.here).into_iter().for_each(|old| old.seen = now);
             return None;
         }
-        let availability = old.and_then(|old| old.availability);
+        let availability = old.as_ref().and_then(|old| old.availability.clone());
         self.drivers.retain(|naive| naive.driver != driver);
         self.drivers.push(Naive {
             driver,
@@ -57,13 +58,13 @@ impl Oracle {
         let Some(naive) = self.find(availability.driver).filter(|naive| naive.here) else {
             return AvailabilityChange::Ignored;
         };
-        let old = naive.availability.replace(*availability);
-        if old.is_some_and(|old| old.version > availability.version) {
+        let old = naive.availability.replace(availability.clone());
+        if old.as_ref().is_some_and(|old| old.version > availability.version) {
             naive.availability = old;
             return AvailabilityChange::Ignored;
         }
-        let free = |availability: DriverAvailability| availability.status == DriverStatus::Free;
-        if free(*availability) && !old.is_some_and(free) {
+        let free = |availability: &DriverAvailability| availability.status == DriverStatus::Free;
+        if free(availability) && !old.as_ref().is_some_and(free) {
             let Naive { driver, point, at, .. } = *naive;
             let DriverAvailability { status, version, idle_since, .. } = *availability;
             let distance_m = 0;
@@ -97,7 +98,7 @@ impl Oracle {
         let mut found = Vec::new();
         for naive in self.drivers.iter().filter(|naive| naive.here) {
             let Naive { driver, point, at, seen, .. } = *naive;
-            let Some(availability) = naive.availability else { continue };
+            let Some(availability) = naive.availability.clone() else { continue };
             let DriverAvailability { status, version, idle_since, .. } = availability;
             let distance_m = distance_m(query.center, point);
             let fits = query.need.is_none_or(|need| {
@@ -118,7 +119,8 @@ impl Oracle {
             };
             if fits && fresh && free && distance_m <= query.radius_m {
                 let spare = query.need.map_or(0, |need| {
-                    let beyond = (0..32).filter(|bit| can_beyond(availability, need, *bit)).count();
+                    let beyond =
+                        (0..32).filter(|bit| can_beyond(&availability, need, *bit)).count();
                     beyond + usize::from(availability.kind != need.kind)
                 });
                 let spare = u8::try_from(spare).unwrap();
@@ -144,7 +146,7 @@ impl Oracle {
         let mut found = Vec::new();
         for naive in self.drivers.iter().filter(|naive| naive.here) {
             let taken = |it: &DriverAvailability| it.status == DriverStatus::Accepted;
-            let Some(availability) = naive.availability.filter(taken) else { continue };
+            let Some(availability) = naive.availability.clone().filter(taken) else { continue };
             let Some(ends) = availability.ends() else { continue };
             let left_m = distance_m(naive.point, ends);
             let there_m = distance_m(query.center, ends);
@@ -163,7 +165,7 @@ impl Oracle {
     }
 }
 
-fn can_beyond(availability: DriverAvailability, need: Need, bit: u32) -> bool {
+fn can_beyond(availability: &DriverAvailability, need: Need, bit: u32) -> bool {
     let has = |capabilities: Capabilities| capabilities.0 >> bit & 1 == 1;
     has(availability.capabilities) && !has(need.capabilities)
 }
@@ -220,6 +222,8 @@ fn any_availability() -> impl Strategy<Value = DriverAvailability> {
                 accepts_pct,
                 idle_since: WallMs((version * 200 + u64::from(accepts_pct)) * 1_000),
                 next_stop,
+                boxes_free: 0,
+                itinerary: None,
             }
         },
     )
@@ -306,7 +310,7 @@ proptest! {
                     prop_assert_eq!(supply.update_availability(&availability, now), oracle.update_availability(&availability));
                 }
                 Op::Hearsay(availability) => {
-                    let naive = oracle.find(availability.driver).and_then(|it| it.availability);
+                    let naive = oracle.find(availability.driver).and_then(|it| it.availability.clone());
                     let news = naive.is_none_or(|known| known.version < availability.version);
                     let expected =
                         if news { oracle.update_availability(&availability) } else { AvailabilityChange::Ignored };

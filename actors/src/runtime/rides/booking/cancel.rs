@@ -4,7 +4,7 @@
 //! is released, and the pushes to the drivers' phones have been written. After that no phone shows
 //! an offer of the booking.
 
-use super::{SETTLE_WITHIN, promise};
+use super::SETTLE_WITHIN;
 use crate::runtime::Runtime;
 use crate::runtime::rides::{booking, trip};
 use proto::BookingId;
@@ -37,7 +37,7 @@ impl Runtime {
         let command = Command::CancelBooking { booking: id, by, reason, attempts };
         let cancelled = self.propose::<Booking>(idempotency, command).await?;
         self.0.bookings.actors.send_if_running(id, booking::Message::Settled(None));
-        self.0.bookings.promises.send_if_running(id, promise::Message::Look);
+
         if by == Initiator::Rider {
             self.penalise_rider(id);
         }
@@ -58,7 +58,7 @@ impl Runtime {
             return;
         }
         self.0.bookings.actors.send_if_running(id, booking::Message::Settled(None));
-        self.0.bookings.promises.send_if_running(id, promise::Message::Look);
+
         if let Some(trip) = booking.trip {
             self.tell_trip(trip, trip::Message::Recover);
         }

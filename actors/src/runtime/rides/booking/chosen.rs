@@ -98,8 +98,8 @@ impl Runtime {
         let RuntimeDeps { router, policy, eta, .. } = self.deps();
         let record = router.request(GetDriver { driver }, self.background()).await?;
         // A trip occupies the seats only for a while.
-        let seats_free = record.vehicle.seats;
-        let able = DriverAvailability { seats_free, ..record.availability() };
+        let (seats_free, boxes_free) = (record.vehicle.seats, record.vehicle.boxes);
+        let able = DriverAvailability { seats_free, boxes_free, ..record.availability() };
         if let Some(filter) = unmet(&able, &booking.need) {
             let detail = format!("the driver does not fit the booking: {}", filter.as_str());
             return Err(Refusal::new(Code::DriverUnsuitable, detail));
@@ -118,6 +118,7 @@ impl Runtime {
             soon: false,
             binds: false,
             version: record.version,
+            insertion: None,
         })
     }
 }

@@ -2,16 +2,22 @@
 //! search for a booking's driver use them.
 
 use crate::matching::claim;
-use crate::matching::dispatch::{Event, Ranked};
+use crate::matching::dispatch::{Event, Ranked, cost};
+use crate::matching::insertion::{self, Limits};
+use crate::policy::Policy;
 use crate::rides::booking::pending;
+use crate::rides::booking::schedule;
 use crate::runtime::retry::{doubling, retry};
 use crate::runtime::stages::{Part, outcome};
 use crate::runtime::{REDRIVE_FIRST_MS, Runtime};
+use crate::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
+use proto::record::rides::booking::Need;
+use proto::record::rides::itinerary::{Company, JobSpec};
 use proto::record::{Booking, Driver, DriverStatus, Key, Offer};
-use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldNext, HoldResponse};
-use proto::{BookingId, DriverId};
+use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldResponse};
+use proto::{BookingId, DriverId, WallMs};
 use std::time::Duration;
 
 /// How long to retry until an offer reaches its driver's actor, in milliseconds: a takeover of the
@@ -40,6 +46,22 @@ where
     retry(RECORD_PAUSES, record, |refusal| refusal.code == Code::Retry && here()).await
 }
 
+/// Returns the load and the deadlines of an offer that is made `now` to a driver who needs `eta_s`.
+fn spec(policy: &Policy, booking: &Booking, need: Need, eta_s: u32, now: WallMs) -> JobSpec {
+    let early_ms = booking.pickup_at().map_or(0, |at| at.since(now));
+    let wait_ms = early_ms.max(u64::from(eta_s) * 1_000);
+    let age_ms = u32::try_from(now.since(booking.opened_at)).unwrap_or(u32::MAX);
+    let limits = match need.company {
+        Company::Alone => Limits { detour_max_ms: 0, ..Limits::of(policy, wait_ms) },
+        Company::Riders | Company::Goods => {
+            Limits::of(policy, cost::within_ms(&schedule::policy_of(policy, booking), age_ms))
+        }
+    };
+    let direct_ms = u64::from(booking.quote.duration_s) * 1_000;
+    let (pickup_by, dropoff_by) = insertion::deadlines(now, wait_ms, direct_ms, limits);
+    JobSpec { company: need.company, load: need.seats, pickup_by, dropoff_by }
+}
+
 impl Runtime {
     /// Returns `Taken` if this node's replica shows that a driver is no longer free, as they were
     /// when they were found. `None` if the driver's actor must be called.
@@ -53,8 +75,8 @@ impl Runtime {
             return None;
         }
         let driver: Driver = self.applied(Key::Driver(found.driver))?;
-        let is_free = driver.availability().status == DriverStatus::Free;
-        let with = driver.current.as_ref().map(|current| current.offer().booking);
+        let is_free = driver.status() == DriverStatus::Free;
+        let with = driver.jobs.last().map(|job| job.offer.booking);
         (driver.version > found.version && !is_free).then_some(Event::Taken(found.driver, with))
     }
 
@@ -67,7 +89,8 @@ impl Runtime {
         contended: bool,
     ) -> Option<ClaimResponse> {
         let Ranked { driver, cost_ms, soon, .. } = candidate;
-        let request = Claim { driver, booking, cost_ms, priority_ms, contended, soon };
+        let joins = candidate.insertion.map(|_| candidate.version);
+        let request = Claim { driver, booking, cost_ms, priority_ms, contended, soon, joins };
         let timeout_ms = claim::timeout_ms(&self.deps().policy.load());
         let context = self.background().within_ms(timeout_ms);
         let began_us = self.stage_begins();
@@ -80,6 +103,17 @@ impl Runtime {
         };
         self.stage_ended(booking, Part::Claim(driver), began_us, outcome);
         response
+    }
+
+    /// Returns what a booking needs of a car.
+    pub(super) fn need(&self, booking: &Booking) -> Need {
+        match self.deps().seeded_bugs {
+            bugs if bugs.has(SeededBug::PrivateRideShared) => {
+                Need { company: Company::Riders, ..booking.need }
+            }
+            bugs if bugs.has(SeededBug::HoldIgnoresRoom) => Need { seats: 1, ..booking.need },
+            _ => booking.need,
+        }
     }
 
     /// Creates an offer, which is not recorded yet.
@@ -101,6 +135,8 @@ impl Runtime {
             created_at,
             ttl_ms: policy.offer_ttl_ms,
             shown_ms: policy.offer_shown_ms,
+            spec: spec(&policy, booking, self.need(booking), candidate.eta_s, created_at),
+            placement: candidate.placement(),
         }
     }
 
@@ -127,14 +163,9 @@ impl Runtime {
         pending(&booking).find(|offer| offer.driver == driver).cloned()
     }
 
-    /// Sends an offer to its driver, as their next ride if `next` is true. Without a response it
-    /// retries for a while, as long as `here` returns true.
-    pub(super) async fn put(
-        &self,
-        offer: &Offer,
-        next: bool,
-        here: impl Fn() -> bool,
-    ) -> Option<HoldResponse> {
+    /// Sends an offer to its driver. Without a response it retries for a while,
+    /// as long as `here` returns true.
+    pub(super) async fn put(&self, offer: &Offer, here: impl Fn() -> bool) -> Option<HoldResponse> {
         let deps = self.deps();
         // An offer that the booking has given up since must not reach the driver.
         let until = deps.clock.mono().plus_ms(REACHED_WITHIN_MS.min(offer.ttl_ms.into()));
@@ -143,11 +174,7 @@ impl Runtime {
         let hold = || async {
             let offer = offer.clone();
             let context = self.background().within_ms(HOLD_MS);
-            if next {
-                deps.router.request(HoldNext { offer }, context).await
-            } else {
-                deps.router.request(HoldDriver { offer }, context).await
-            }
+            deps.router.request(HoldDriver { offer }, context).await
         };
         let again = |_: &Refusal| deps.clock.mono() < until && here();
         let response = retry(doubling(HOLD_PAUSE_MAX_MS), hold, again).await.ok();

@@ -22,6 +22,7 @@ use crate::runtime::{REDRIVE_MAX_MS, Runtime, RuntimeDeps};
 use proto::code::Refusal;
 use proto::record::command::{Command, OfferFate};
 use proto::record::positions::cell::Seek;
+use proto::record::rides::itinerary::Company;
 use proto::record::{Booking, BookingState, Key, Offer, Trip, TripState};
 use proto::rpc::{LastPosition, OfferNews};
 use proto::{BookingId, Code, DriverId, MonoMs, OfferId, Point, TripId};
@@ -255,7 +256,7 @@ impl ReassignActor {
         let myself = myself.clone();
         tokio::spawn(async move {
             let here = || myself.get_status() <= ractor::ActorStatus::Running;
-            let response = runtime.put(&offer, false, here).await;
+            let response = runtime.put(&offer, here).await;
             let _actor_gone = myself.cast(Message::Happened(Event::Held(offer.id, response)));
         });
     }
@@ -292,7 +293,8 @@ impl Runtime {
         if trip.state != TripState::Assigned {
             return;
         }
-        if self.deps().policy.load().reassign_max > 0 {
+        let is_private = trip.spec.company == Company::Alone && trip.pickup_at.is_none();
+        if is_private && trip.after.is_none() && self.deps().policy.load().reassign_max > 0 {
             self.tell_watch(trip.booking, message);
         } else {
             self.0.bookings.watches.send_if_running(trip.booking, message);
@@ -389,7 +391,7 @@ mod tests {
             crowd: Crowd::default(),
             attempt: 1,
             ride_ms: 4 * 60 * 60 * 1_000,
-            promise_lapsed: false,
+            origin: crate::matching::dispatch::Origin::default(),
             stranded: false,
         };
         let policy = Policy { ride_weight_pct: 100, ..Policy::default() };

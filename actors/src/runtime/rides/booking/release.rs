@@ -18,11 +18,10 @@ impl Runtime {
     /// response.
     pub(super) async fn release_offers(&self, booking: &Booking) {
         let unsettled = booking.offers.iter().filter(|(_, state)| match state {
-            OfferState::Cancelled | OfferState::Expired | OfferState::Lapsed { .. } => true,
+            OfferState::Cancelled | OfferState::Expired => true,
             OfferState::Pending
             | OfferState::Accepted
             | OfferState::Declined
-            | OfferState::Promised
             | OfferState::Reassigned { .. } => false,
         });
         join_all(unsettled.map(|(offer, _)| self.release_offer(offer.driver, offer.id))).await;

@@ -17,10 +17,11 @@ use crate::positions::meets;
 use crate::runtime::matching::search::NearbyQuery;
 use crate::runtime::{Runtime, RuntimeDeps};
 use futures_util::future::join_all;
+use proto::record::Booking;
 use proto::record::positions::cell::{Candidate, Seek};
 use proto::record::rides::booking::Need;
 use proto::record::rides::driver::DriverAvailability;
-use proto::record::{Booking, Commitment};
+use proto::record::rides::itinerary::Company;
 use proto::rpc::{GetDriver, YieldDriver};
 use proto::{BookingId, DriverId, Point};
 use std::collections::BTreeSet;
@@ -111,18 +112,21 @@ impl Runtime {
     }
 
     /// Returns the booking that a driver is on the way to, and its pickup. Returns `None` if the
-    /// vehicle does not meet `need`, or if the driver has a next ride.
+    /// vehicle does not meet `need`, or if the driver has another job than one private ride.
     async fn on_the_way_to(&self, driver: DriverId, need: Need) -> Option<(BookingId, Point)> {
         let context = self.background().within_ms(REQUEST_MS);
         let record = self.deps().router.request(GetDriver { driver }, context).await.ok()?;
-        let Some(Commitment::Accepted { offer, trip: Some(_), .. }) = &record.current else {
-            return None;
-        };
+        let [job] = &record.jobs[..] else { return None };
+        let offer = &job.offer;
+        let is_private = job.trip().is_some() && offer.spec.company == Company::Alone;
         let of = offer.booking;
         let pickup = offer.pickup;
         // No rider is on board, so all seats are free.
-        let there =
-            DriverAvailability { seats_free: record.vehicle.seats, ..record.availability() };
-        (record.next.is_none() && meets(&there, &need)).then_some((of, pickup))
+        let there = DriverAvailability {
+            seats_free: record.vehicle.seats,
+            boxes_free: record.vehicle.boxes,
+            ..record.availability()
+        };
+        (is_private && meets(&there, &need)).then_some((of, pickup))
     }
 }

@@ -1,23 +1,26 @@
-//! Stores which drivers have a rider on board. Bookings near the end of the ride can count on them,
-//! and the live map shows where they are going. The driver's record does not contain this. The
-//! trip's actor sends it to the driver's partition when a ride begins, pauses and resumes. It sends
-//! it again until there is a response. A leader without this information queries the trip until the
-//! trip has responded once. All of it is soft state: if it is lost, no booking counts on the
-//! driver.
+//! Stores how far the trips of drivers have come. Bookings near the end of a ride can count on its
+//! driver, shared rides can join the remaining stops, and the live map shows where the car is going.
 //!
-//! A ride costs one message to the partition and one to the cell. Each pause and its end cost the
+//! The driver's record does not contain this. The trip's actor sends it to the driver's partition after
+//! each step that changes it, until there is a response. A leader without this information queries the
+//! trip until the trip has responded once. All of it is soft state: while it is missing, no booking
+//! counts on the driver or joins them.
+//!
+//! A plain ride costs one message to the partition and one to the cell. Each pause and its end cost the
 //! same. Nothing is sent while a ride goes on.
 //!
 //! The remaining driving time is not sent. Each search estimates it from the driver's last ping.
 
+use crate::payments::payment::awaits_cash;
+use crate::rides::itinerary;
 use crate::runtime::Runtime;
 use crate::runtime::retry::retry;
-use crate::runtime::store::LocalAvailability;
 use proto::TripId;
 use proto::code::Refusal;
-use proto::record::rides::driver::{Aboard, DriverAvailability};
-use proto::record::{Commitment, Driver, Key, Trip, TripState};
-use proto::rpc::{GetTrip, SetRiderAboard, UpdateAvailability};
+use proto::record::rides::driver::DriverAvailability;
+use proto::record::rides::itinerary::{Company, Stage};
+use proto::record::{Driver, Key, Trip};
+use proto::rpc::{GetTrip, SetProgress, UpdateAvailability};
 use std::iter::repeat_n;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,102 +29,89 @@ use std::time::Duration;
 /// every driver of the partition. A driver beyond the limit is queried for when their cell requests
 /// their availability again.
 pub(super) const REQUESTED_MAX: usize = 64;
-/// Maximum number of times that the state of a ride is sent. That covers half a minute without a
+/// Maximum number of times that the progress of a trip is sent. That covers half a minute without a
 /// response.
 const TELLS_MAX: usize = 30;
-/// Pause before the state of a ride is sent again.
+/// Pause before the progress of a trip is sent again.
 const TELL_AGAIN: Duration = Duration::from_secs(1);
 
-/// Returns what the driver's partition must know of a trip: whether the ride is in progress. During
-/// a pause it is not. `None` if no rider is on board.
-fn ride(trip: &Trip) -> Option<SetRiderAboard> {
-    let aboard = match trip.state {
-        TripState::InProgress => true,
-        TripState::Paused => false,
-        TripState::Assigned | TripState::Arrived | TripState::Completed | TripState::Cancelled => {
-            return None;
-        }
-    };
-    Some(SetRiderAboard { driver: trip.driver, offer: trip.offer, aboard })
+fn report(trip: &Trip) -> SetProgress {
+    SetProgress { driver: trip.driver, offer: trip.offer, progress: trip.progress() }
 }
 
 impl Runtime {
     /// Returns a driver's availability, including where they are going.
     pub(crate) fn stands(&self, driver: &Driver) -> DriverAvailability {
-        driver.availability_aboard(self.0.drivers.presence.aboard(driver.id))
+        itinerary::availability(driver, |offer| self.0.drivers.presence.progress(driver.id, offer))
     }
 
-    /// Sends to the driver's partition that the rider is on board, and whether the ride is paused.
-    pub(crate) fn tell_aboard(&self, trip: &Trip) {
-        if ride(trip).is_none() {
+    /// Sends the progress of a trip to its driver's partition. That has it from the assignment until the
+    /// start, and learns of the end by the release, unless the release waits for the cash.
+    pub(crate) fn tell_progress(&self, trip: &Trip) {
+        let is_news = match trip.progress().stage {
+            Stage::Fetching => trip.route.changes > 0,
+            Stage::Driving | Stage::Paused => true,
+            Stage::Over => trip.spec.company != Company::Alone && awaits_cash(trip),
+        };
+        if !is_news {
             return;
         }
         let runtime = self.clone();
         let trip = trip.id;
         tokio::spawn(async move {
             let pauses = repeat_n(TELL_AGAIN, TELLS_MAX - 1);
-            let _lost = retry(pauses, || runtime.try_to_tell_aboard(trip), |_| true).await;
+            let _lost = retry(pauses, || runtime.try_to_tell_progress(trip), |_| true).await;
         });
     }
 
-    /// Sends the newest state of a trip to the driver's partition, once, if a rider is on board.
-    async fn try_to_tell_aboard(&self, trip: TripId) -> Result<(), Refusal> {
-        let trip: Option<Trip> = self.applied(Key::Trip(trip));
-        let Some(request) = trip.as_ref().and_then(ride) else { return Ok(()) };
-        self.deps().router.request(request, self.background()).await
+    async fn try_to_tell_progress(&self, trip: TripId) -> Result<(), Refusal> {
+        let Some(trip) = self.applied::<Trip>(Key::Trip(trip)) else { return Ok(()) };
+        self.deps().router.request(report(&trip), self.background()).await
     }
 
-    /// Stores that a rider is on board. If that is new, sends the driver's availability to the cell
-    /// that last saw them.
-    pub(crate) fn note_aboard(&self, request: SetRiderAboard) {
-        let SetRiderAboard { driver, offer, aboard } = request;
-        let aboard = Aboard { offer, paused: !aboard };
-        if !self.0.drivers.presence.set_aboard(driver, aboard) {
-            return;
-        }
-        let Some(ring_key) = self.0.drivers.presence.ring_key(driver) else { return };
-        let Some(LocalAvailability::Authoritative(availability)) = self.availability(driver) else {
+    /// Stores the progress of a trip. If that is new, sends the driver's availability to the cell that
+    /// last saw them.
+    pub(crate) fn note_progress(&self, request: SetProgress) {
+        let presence = &self.0.drivers.presence;
+        let Some(driver) = self.applied_as_leader::<Driver>(Key::Driver(request.driver)) else {
             return;
         };
-        // If the update is lost, the cell requests the availability again.
-        self.send_once(UpdateAvailability { ring_key, availability });
-    }
-
-    /// Stores that the driver of a new trip is on the way to the rider, so that the trip need not
-    /// be asked.
-    pub(super) fn note_new_trip(&self, trip: &Trip) {
-        if matches!(trip.state, TripState::Assigned | TripState::Arrived) {
-            self.0.drivers.presence.expect_aboard(trip.driver, trip.offer);
+        let is_job = |offer| driver.job(offer).is_some();
+        if presence.set_progress(driver.id, request.offer, request.progress, is_job)
+            && let Some(ring_key) = presence.ring_key(driver.id)
+        {
+            // If the update is lost, the cell requests the availability again.
+            self.send_once(UpdateAvailability { ring_key, availability: self.stands(&driver) });
         }
     }
 
-    /// Queries a driver's trip for whether its rider is on board, unless this node has the response
-    /// or is querying. If the trip does not respond, the next call retries.
-    pub(crate) fn learn_aboard(&self, driver: &Driver) {
-        let Some(Commitment::Accepted { offer, trip: Some(trip), .. }) = &driver.current else {
-            return;
-        };
-        let Ok(place) = Arc::clone(&self.0.drivers.aboard_places).try_acquire_owned() else {
-            return;
-        };
-        if !self.0.drivers.presence.expect_aboard(driver.id, offer.id) {
-            return;
-        }
-        let runtime = self.clone();
-        let driver = driver.id;
-        let offer = offer.id;
-        let trip = *trip;
-        tokio::spawn(async move {
-            let requested =
-                runtime.deps().router.request(GetTrip { trip }, runtime.background()).await;
-            if requested.is_err() {
+    /// Stores the progress of a trip that the driver has just got, so that the trip need not be asked.
+    pub(super) fn note_new_trip(&self, driver: &Driver, trip: &Trip) {
+        let is_job = |offer| driver.job(offer).is_some();
+        self.0.drivers.presence.set_progress(trip.driver, trip.offer, trip.progress(), is_job);
+    }
+
+    /// Queries a driver's trips for their progress, unless this node has the response or is querying. If
+    /// a trip does not respond, the next call retries.
+    pub(crate) fn learn_progress(&self, driver: &Driver) {
+        for job in &driver.jobs {
+            let Some(trip) = job.trip() else { continue };
+            let Ok(place) = Arc::clone(&self.0.drivers.progress_places).try_acquire_owned() else {
+                return;
+            };
+            let (runtime, driver, offer) = (self.clone(), driver.id, job.offer.id);
+            if !self.0.drivers.presence.expect_progress(driver, offer) {
+                continue;
+            }
+            tokio::spawn(async move {
+                let read = runtime.deps().router.request(GetTrip { trip }, runtime.background());
+                if let Ok(trip) = read.await {
+                    runtime.note_progress(report(&trip));
+                }
                 runtime.0.drivers.presence.forget_pending(driver, offer);
-            }
-            if let Some(request) = requested.ok().as_ref().and_then(ride) {
-                runtime.note_aboard(request);
-            }
-            drop(place);
-        });
+                drop(place);
+            });
+        }
     }
 
     /// Returns true if bookings may count on the driver at the end of their ride.

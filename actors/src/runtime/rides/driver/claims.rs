@@ -2,6 +2,7 @@
 
 use super::{DriverActor, Message, State, committed_to, is_free, reply};
 use crate::matching::claim::{self, Claim};
+use crate::rides::itinerary::room_beside;
 use crate::runtime::registry::Reply;
 use proto::BookingId;
 use proto::record::Key;
@@ -9,14 +10,18 @@ use proto::rpc::ClaimResponse;
 use ractor::ActorRef;
 use std::time::Duration;
 
+/// Returns true if the driver can take a further shared ride or delivery.
+fn has_room(state: &State) -> bool {
+    state.driver.as_ref().and_then(room_beside).is_some()
+}
+
 impl DriverActor {
     pub(super) fn claim(
         &self,
         myself: &ActorRef<Message>,
         state: &mut State,
-        booking: BookingId,
-        score_ms: i64,
-        contended: bool,
+        claim: Claim,
+        joins: Option<u64>,
         reply: Reply<ClaimResponse>,
     ) {
         state.next_ticket += 1;
@@ -29,8 +34,10 @@ impl DriverActor {
             // A change may be committed after this actor has given up on it.
             self.note(state, driver);
         }
-        let free = is_free(state);
-        let claim = Claim { ticket, booking, score_ms, contended };
+        // A booking asks each driver only once, so it must learn now if its insertion is out of date.
+        let is_current = state.driver.as_ref().is_some_and(|driver| joins == Some(driver.version));
+        let free = is_free(state) || is_current && has_room(state);
+        let claim = Claim { ticket, ..claim };
         let mut effects = Vec::new();
         state.claims.claim(now, claim, free, &self.runtime.deps().policy.load(), &mut effects);
         self.act_on_claims(myself, state, effects);
@@ -58,7 +65,7 @@ impl DriverActor {
 
     pub(super) fn close_claims(&self, myself: &ActorRef<Message>, state: &mut State) {
         let now = self.runtime.deps().clock.mono();
-        let free = is_free(state);
+        let free = is_free(state) || has_room(state);
         let mut effects = Vec::new();
         state.claims.tick(now, free, &self.runtime.deps().policy.load(), &mut effects);
         self.act_on_claims(myself, state, effects);

@@ -8,7 +8,7 @@ use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
 use proto::record::rides::driver::OfferEnd;
 use proto::record::rides::trip::Ended;
-use proto::record::{Booking, Commitment, Driver, Key, Offer, OfferState};
+use proto::record::{Booking, Driver, Key, Offer, OfferState};
 use proto::rpc::{HoldResponse, OfferNews, Push};
 use proto::{OfferId, WallMs};
 use ractor::ActorRef;
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tracing::warn;
 
 impl DriverActor {
-    /// Stores a recorded offer at the driver, if they are free.
+    /// Stores a recorded offer at the driver, if it fits their jobs.
     ///
     /// A reservation for another booking does not count. Recording an offer may take longer than
     /// its own reservation lasts, and a booking asks each driver only once.
@@ -25,7 +25,6 @@ impl DriverActor {
         myself: &ActorRef<Message>,
         state: &mut State,
         offer: Offer,
-        command: Command,
     ) -> Result<HoldResponse, Refusal> {
         let counters = &self.runtime.0.counters;
         counters.holds.add(1);
@@ -40,19 +39,15 @@ impl DriverActor {
             counters.holds_refused.add(1);
             return Ok(HoldResponse::Busy);
         }
-        let held = self.propose(state, None, command).await;
+        let held = self.propose(state, None, Command::Hold { offer: offer.clone() }).await;
         state.claims.settle(booking);
         match held {
             Ok(()) => {
                 self.watch(myself, state, &offer);
-                // A next ride is not pushed. The driver's log contains it, and the phone may show
-                // it a little later.
-                if !state.driver.as_ref().is_some_and(|driver| driver.is_next(offer.id)) {
-                    let idle_since = state.driver.as_ref().map(|driver| driver.idle_since);
-                    let free_since = idle_since.unwrap_or_default().max(state.freed_at);
-                    let decides_since = self.runtime.decides_since(&offer, free_since);
-                    state.phone.offer(&self.runtime, offer, decides_since);
-                }
+                let idle_since = state.driver.as_ref().map(|driver| driver.idle_since);
+                let free_since = idle_since.unwrap_or_default().max(state.freed_at);
+                let decides_since = self.runtime.decides_since(&offer, free_since);
+                state.phone.offer(&self.runtime, offer, decides_since);
                 Ok(HoldResponse::Held)
             }
             Err(refusal) => {
@@ -80,14 +75,12 @@ impl DriverActor {
         offer: OfferId,
     ) {
         let driver = self.id;
-        let booking = match state.driver.as_ref().and_then(|driver| driver.commitment(offer)) {
-            Some(Commitment::Offered { offer: held }) => held.booking,
-            Some(Commitment::Accepted { offer: taken, .. })
-                if self.runtime.deps().seeded_bugs.has(SeededBug::TtlFreesTaken) =>
-            {
-                taken.booking
-            }
-            Some(Commitment::Accepted { .. }) | None => return,
+        let frees_any = self.runtime.deps().seeded_bugs.has(SeededBug::TtlFreesTaken);
+        let job = state.driver.as_ref().and_then(|driver| driver.job(offer));
+        let Some(booking) =
+            job.filter(|job| job.is_offered() || frees_any).map(|job| job.offer.booking)
+        else {
+            return;
         };
         if let Err(refusal) = self.propose(state, None, Command::ExpireHold { driver, offer }).await
         {
@@ -110,8 +103,8 @@ impl DriverActor {
         idempotency: Option<Idempotency>,
     ) -> Result<Driver, Refusal> {
         let driver = self.id;
-        let booking = state.driver.as_ref().and_then(|driver| driver.commitment(offer));
-        let booking = booking.map(|held| held.offer().booking);
+        let booking =
+            state.driver.as_ref().and_then(|driver| driver.job(offer)).map(|job| job.offer.booking);
         self.propose(state, idempotency, Command::Decline { driver, offer }).await?;
         if let Some(booking) = booking {
             self.tell_booking(booking, offer, OfferNews::Declined);
@@ -121,7 +114,6 @@ impl DriverActor {
 
     pub(super) async fn release(
         &self,
-        myself: &ActorRef<Message>,
         state: &mut State,
         offer: OfferId,
         ended: Option<Ended>,
@@ -129,7 +121,6 @@ impl DriverActor {
     ) -> Result<(), Refusal> {
         let driver = self.id;
         let was_held = holds(state, offer);
-        let had_next = state.driver.as_ref().is_some_and(|driver| driver.next.is_some());
         let known = |known: &Driver| driver::outcome(known, offer).is_some();
         let is_over = !was_held && state.driver.as_ref().is_some_and(known);
         if is_over && !self.runtime.deps().seeded_bugs.has(SeededBug::ReleasePostsAgain) {
@@ -141,10 +132,6 @@ impl DriverActor {
             // reads the log late.
             let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
             state.phone.push(&self.runtime, driver, Push::OfferEnded { offer, how });
-        }
-        if had_next {
-            // The next ride has become the current one.
-            self.recover(myself, state);
         }
         Ok(())
     }
@@ -164,10 +151,8 @@ impl Runtime {
 
     /// Returns a driver's record for another node, with the time left of open offers.
     pub(crate) fn with_times_left(&self, mut driver: Driver) -> Driver {
-        for commitment in driver.current.iter_mut().chain(&mut driver.next) {
-            if let Commitment::Offered { offer } = commitment {
-                self.set_time_left(offer);
-            }
+        for job in driver.jobs.iter_mut().filter(|job| job.is_offered()) {
+            self.set_time_left(&mut job.offer);
         }
         driver
     }
@@ -185,6 +170,6 @@ impl Runtime {
             known.id == offer.id || *state == OfferState::Pending
         };
         let is_first = offer.rank > 0 && booking.offers.iter().all(pending);
-        is_first.then(|| booking.created_at.max(free_since))
+        is_first.then(|| booking.opened_at.max(free_since))
     }
 }

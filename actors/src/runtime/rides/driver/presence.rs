@@ -1,10 +1,11 @@
 //! Soft state about drivers, on the node that leads their partition. It contains the socket of each
-//! driver (the only session registry), the cell that last saw them, whether a rider is on board,
+//! driver (the only session registry), the cell that last saw them, how far their trips have come,
 //! and when their time to respond to an offer ends. Sockets and cells send their part again every
 //! few seconds.
 
 use parking_lot::Mutex;
-use proto::record::rides::driver::{Aboard, DriverStatus};
+use proto::record::rides::driver::DriverStatus;
+use proto::record::rides::itinerary::Progress;
 use proto::rpc::Session;
 use proto::{DriverId, MonoMs, OfferId, WallMs};
 use std::collections::BTreeMap;
@@ -29,23 +30,14 @@ struct Sighting {
     told: MonoMs,
 }
 
-/// What this node knows of the rider of an offer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Ride {
-    /// The rider is not on board, or the trip was queried and has not responded.
-    NotAboard,
-    Aboard {
-        paused: bool,
-    },
-}
-
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Default)]
 struct Entry {
     /// The driver's socket, and when its node last reported it.
     session: Option<(Session, MonoMs)>,
     /// The cell that last saw the driver.
     seen: Option<Sighting>,
-    aboard: Option<(OfferId, Ride)>,
+    /// The progress of the driver's jobs. `None` while a trip is being queried for it.
+    jobs: Vec<(OfferId, Option<Progress>)>,
     /// When a cell last reported the driver, or when this node began to wait for a report. `None`
     /// if it does not wait.
     heard: Option<MonoMs>,
@@ -143,42 +135,45 @@ impl DriverPresence {
         silent.take(max).collect()
     }
 
-    /// Stores that a driver has a rider on board. Returns false if that was known.
-    pub(super) fn set_aboard(&self, driver: DriverId, aboard: Aboard) -> bool {
-        let Aboard { offer, paused } = aboard;
-        let now = Some((offer, Ride::Aboard { paused }));
-        let before =
-            std::mem::replace(&mut self.drivers.lock().entry(driver).or_default().aboard, now);
-        before != now
-    }
-
-    /// Returns what is known of the rider on board.
-    pub(super) fn aboard(&self, driver: DriverId) -> Option<Aboard> {
-        match self.drivers.lock().get(&driver)?.aboard? {
-            (offer, Ride::Aboard { paused }) => Some(Aboard { offer, paused }),
-            (_, Ride::NotAboard) => None,
-        }
-    }
-
-    /// Stores that the rider of an offer is not on board, as far as this node knows. Returns false
-    /// if something was known about this offer, which stays.
-    pub(super) fn expect_aboard(&self, driver: DriverId, offer: OfferId) -> bool {
+    /// Stores the progress of a job, and forgets the offers that are no jobs any more. Returns false if
+    /// this or a later progress was known.
+    pub(super) fn set_progress(
+        &self,
+        driver: DriverId,
+        offer: OfferId,
+        progress: Progress,
+        is_job: impl Fn(OfferId) -> bool,
+    ) -> bool {
         let mut drivers = self.drivers.lock();
-        let known = &mut drivers.entry(driver).or_default().aboard;
-        let unknown = known.is_none_or(|(other, _)| other != offer);
-        if unknown {
-            *known = Some((offer, Ride::NotAboard));
+        let jobs = &mut drivers.entry(driver).or_default().jobs;
+        let is_later =
+            |known: Option<Progress>| known.is_some_and(|it| it.sequence >= progress.sequence);
+        if !is_job(offer) || jobs.iter().any(|(of, known)| *of == offer && is_later(*known)) {
+            return false;
         }
-        unknown
+        jobs.retain(|(of, _)| *of != offer && is_job(*of));
+        jobs.push((offer, Some(progress)));
+        true
     }
 
-    /// Removes what [`expect_aboard`](Self::expect_aboard) stored, because the trip did not
-    /// respond.
+    /// Returns what is known of the progress of a job.
+    pub(super) fn progress(&self, driver: DriverId, offer: OfferId) -> Option<Progress> {
+        self.drivers.lock().get(&driver)?.jobs.iter().find(|(of, _)| *of == offer)?.1
+    }
+
+    /// Stores that the trip of a job is being queried. Returns false if it is already, or has responded.
+    pub(super) fn expect_progress(&self, driver: DriverId, offer: OfferId) -> bool {
+        let mut drivers = self.drivers.lock();
+        let jobs = &mut drivers.entry(driver).or_default().jobs;
+        let is_unknown = jobs.iter().all(|(of, _)| *of != offer);
+        jobs.extend(is_unknown.then_some((offer, None)));
+        is_unknown
+    }
+
+    /// Removes what [`expect_progress`](Self::expect_progress) stored, if the trip has not responded.
     pub(super) fn forget_pending(&self, driver: DriverId, offer: OfferId) {
-        if let Some(entry) = self.drivers.lock().get_mut(&driver)
-            && entry.aboard == Some((offer, Ride::NotAboard))
-        {
-            entry.aboard = None;
+        if let Some(entry) = self.drivers.lock().get_mut(&driver) {
+            entry.jobs.retain(|job| *job != (offer, None));
         }
     }
 
@@ -290,28 +285,27 @@ mod tests {
     }
 
     #[test]
-    fn a_trip_is_queried_until_it_responds_and_not_if_its_state_is_known() {
-        let soft = DriverPresence::default();
-        let dee = DriverId::from_raw(9);
-        let offer = |n| OfferId::generate(proto::Slot(1), WallMs(0), n);
-        assert_eq!(soft.aboard(dee), None);
-        assert!(soft.expect_aboard(dee, offer(1)));
-        assert!(!soft.expect_aboard(dee, offer(1)), "already queried");
+    fn a_trip_is_queried_until_it_responds_and_its_latest_progress_counts() {
+        let (soft, dee) = (DriverPresence::default(), samples::dee());
+        let offer = |n| samples::nth_offer(n).id;
+        assert!(soft.expect_progress(dee, offer(1)));
+        assert!(!soft.expect_progress(dee, offer(1)), "already queried");
         soft.forget_pending(dee, offer(1));
-        assert!(soft.expect_aboard(dee, offer(1)), "the trip did not respond");
-        assert_eq!(soft.aboard(dee), None);
-        for paused in [false, true] {
-            let aboard = Aboard { offer: offer(1), paused };
-            assert!(soft.set_aboard(dee, aboard), "this is new");
-            assert!(!soft.set_aboard(dee, aboard), "this is known");
-            assert_eq!(
-                (soft.aboard(dee), soft.expect_aboard(dee, offer(1))),
-                (Some(aboard), false)
-            );
-            soft.forget_pending(dee, offer(1));
-            assert_eq!(soft.aboard(dee), Some(aboard), "the trip has sent it by itself");
-        }
-        assert!(soft.expect_aboard(dee, offer(2)), "another ride");
-        assert_eq!(soft.aboard(dee), None);
+        assert!(soft.expect_progress(dee, offer(1)), "the trip did not respond");
+
+        let step =
+            |sequence| Progress { sequence, ..samples::trip(&samples::nth_offer(1)).progress() };
+        assert!(soft.set_progress(dee, offer(1), step(3), |_| true));
+        assert!(!soft.set_progress(dee, offer(1), step(3), |_| true), "this is known");
+        assert!(!soft.set_progress(dee, offer(1), step(2), |_| true), "this is late");
+        soft.forget_pending(dee, offer(1));
+        assert_eq!(
+            (soft.progress(dee, offer(1)), soft.expect_progress(dee, offer(1))),
+            (Some(step(3)), false)
+        );
+
+        assert!(soft.set_progress(dee, offer(2), step(1), |of| of == offer(2)));
+        assert!(!soft.set_progress(dee, offer(1), step(4), |of| of == offer(2)));
+        assert_eq!(soft.progress(dee, offer(1)), None, "that job has ended");
     }
 }

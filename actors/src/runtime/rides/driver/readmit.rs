@@ -5,7 +5,7 @@ use proto::TripId;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::rides::driver::OfferEnd;
-use proto::record::{Commitment, Driver, Offer, Trip};
+use proto::record::{Driver, Offer, Trip};
 use proto::rpc::{OfferNews, Push};
 
 impl DriverActor {
@@ -15,16 +15,12 @@ impl DriverActor {
         state: &mut State,
         copy: Box<Driver>,
         offer: Box<Offer>,
-        trip: TripId,
+        (trip, after): (TripId, Option<TripId>),
     ) -> Result<Driver, Refusal> {
-        let current = state.driver.as_ref().and_then(|driver| driver.current.as_ref());
-        let requested = match current {
-            Some(Commitment::Offered { offer: held }) if held.id != offer.id => {
-                Some((held.booking, held.id))
-            }
-            Some(Commitment::Offered { .. } | Commitment::Accepted { .. }) | None => None,
-        };
-        self.propose(state, None, Command::Readmit { driver: copy, offer, trip }).await?;
+        let held =
+            state.driver.as_ref().and_then(Driver::offered).filter(|held| held.id != offer.id);
+        let requested = held.map(|held| (held.booking, held.id));
+        self.propose(state, None, Command::Readmit { driver: copy, offer, trip, after }).await?;
         if let Some((booking, offer)) = requested {
             self.tell_booking(booking, offer, OfferNews::Declined);
             let ended = Push::OfferEnded { offer, how: OfferEnd::Taken };
@@ -35,7 +31,7 @@ impl DriverActor {
 
     /// Tells the phone that the trip goes on in this region, as after an accept.
     pub(super) fn resumed(&self, state: &mut State, trip: &Trip) {
-        self.runtime.note_new_trip(trip);
+        state.driver.iter().for_each(|record| self.runtime.note_new_trip(record, trip));
         let goes_on = Push::Trip { trip: trip.id, state: trip.state };
         state.phone.push(&self.runtime, self.id, goes_on);
     }

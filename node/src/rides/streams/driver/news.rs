@@ -6,7 +6,7 @@ use proto::record::{Booking, BookingState, Offer, OfferState};
 use proto::rpc::Mark;
 use proto::{BookingId, OfferId, TripId};
 
-/// The driver's current offer, or the trip that came from it.
+/// An offer of the driver, or the trip that came from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Job {
     pub(crate) offer: OfferId,
@@ -16,12 +16,12 @@ pub(crate) struct Job {
 }
 
 /// How far the events were sent. A stream on another node continues from here.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Place {
     /// The position in the driver's own log.
     pub(crate) mark: Mark,
-    /// The driver's offer or trip at that position.
-    pub(crate) job: Option<Job>,
+    /// The driver's offer and trips at that position.
+    pub(crate) jobs: Vec<Job>,
     /// An offer after that position that was already sent.
     pub(crate) ahead: Option<OfferId>,
 }
@@ -37,8 +37,6 @@ pub(crate) enum Why {
     Declined,
     /// The booking was cancelled.
     Cancelled,
-    /// The driver had accepted the booking as their next ride, and it no longer waits for them.
-    Withdrawn,
 }
 
 /// An event for the driver.
@@ -48,9 +46,8 @@ pub(crate) enum DriverEvent {
     Hello { afresh: bool },
     /// An offer to answer.
     Offer(Box<Offer>),
-    /// An offer of a next ride, to answer. `accepted` is true if the driver accepted it before the
-    /// stream began.
-    Next { offer: Box<Offer>, accepted: bool },
+    /// The itinerary has changed. It is read when this event is sent.
+    Itinerary,
     /// An offer that ended without a trip.
     OfferEnded { offer: OfferId, booking: BookingId, why: Why },
     /// The trip took a step.
@@ -76,13 +73,7 @@ pub(super) fn why(booking: &Booking, offer: OfferId) -> Option<Why> {
         Some(OfferState::Pending) => return None,
         Some(OfferState::Expired) => return Some(Why::Expired),
         Some(OfferState::Declined) => return Some(Why::Declined),
-        Some(OfferState::Promised) => return None,
-        Some(
-            OfferState::Accepted
-            | OfferState::Cancelled
-            | OfferState::Reassigned { .. }
-            | OfferState::Lapsed { .. },
-        )
+        Some(OfferState::Accepted | OfferState::Cancelled | OfferState::Reassigned { .. })
         | None => {}
     }
     let filled = booking.offers.iter().any(|(_, state)| *state == OfferState::Accepted);

@@ -2,6 +2,7 @@
 //! that changes nodes.
 
 use super::*;
+use proto::record::rides::driver::{self as record, JobState};
 use proto::record::rides::trip::Transition;
 use proto::record::{Booking, BookingState, Duty, Initiator, OfferState, TripState};
 use proto::{RegionId, WallMs};
@@ -12,7 +13,6 @@ use samples::{booking, booking_id};
 enum Received {
     Offer(u64),
     Ended(u64, Why),
-    Next(u64),
     Step(u64, u32),
 }
 
@@ -61,7 +61,7 @@ fn number(offer: OfferId) -> u64 {
 fn moments(n: u64, fate: Fate) -> Vec<Moment> {
     let put = EventKind::OfferPut { offer: Box::new(offer(n)) };
     let held = EventKind::Availability(DriverStatus::Offered);
-    let taken = EventKind::Availability(DriverStatus::Accepted);
+    let taken = EventKind::OfferAccepted { offer: offer_id(n) };
     let ended = |how| Moment::Log(EventKind::OfferEnded { offer: offer_id(n), how });
     let mut all = vec![Moment::Log(put), Moment::Log(held)];
     match fate {
@@ -100,10 +100,7 @@ fn check_offers(seen: &[Received], what: &str) {
         let Received::Offer(n) = offer else { continue };
         assert!(!seen[at + 1..].contains(offer), "twice, {what}");
         let job = |seen: &Received| match seen {
-            Received::Offer(n)
-            | Received::Ended(n, _)
-            | Received::Next(n)
-            | Received::Step(n, _) => *n,
+            Received::Offer(n) | Received::Ended(n, _) | Received::Step(n, _) => *n,
         };
         assert!(seen[..at].iter().all(|seen| job(seen) < *n), "late, {what}");
     }
@@ -146,7 +143,6 @@ impl World {
                         Why::Filled | Why::Cancelled => OfferState::Cancelled,
                         Why::Expired => OfferState::Expired,
                         Why::Declined => OfferState::Declined,
-                        Why::Withdrawn => OfferState::Lapsed { waited_ms: 1 },
                     };
                     if *why == Why::Filled {
                         ride.offers.push((offer(1_000_000), OfferState::Accepted));
@@ -176,15 +172,18 @@ impl World {
         for moment in &self.happened {
             match moment {
                 Moment::Log(EventKind::OfferPut { offer }) => {
-                    record.current = Some(Commitment::Offered { offer: (**offer).clone() });
+                    record.jobs.push(record::Job {
+                        offer: (**offer).clone(),
+                        after: None,
+                        state: JobState::Offered,
+                    });
                 }
-                Moment::Log(EventKind::Availability(DriverStatus::Accepted)) => {
-                    let offer = record.current.take().unwrap().offer().clone();
-                    record.current =
-                        Some(Commitment::Accepted { offer, accept_key: None, trip: None });
+                Moment::Log(EventKind::OfferAccepted { offer }) => {
+                    let job = record.jobs.iter_mut().find(|job| job.offer.id == *offer).unwrap();
+                    job.state = JobState::Accepted { key: None, trip: None };
                 }
                 Moment::Log(EventKind::OfferEnded { offer, how }) => {
-                    record.current = None;
+                    record.jobs.retain(|job| job.offer.id != *offer);
                     record.outcomes.push_back((*offer, *how));
                 }
                 Moment::Log(EventKind::Availability(DriverStatus::Offline)) => {
@@ -267,19 +266,19 @@ struct Phone {
 
 impl Phone {
     fn new(cursor: Option<Place>) -> Self {
-        let stream = DriverStream::new(driver(), cursor);
+        let stream = DriverStream::new(driver(), cursor.clone());
         let seen = Vec::new();
         Self { stream, cursor, seen, greeted: false, requested: Vec::new() }
     }
 
     /// Reconnects, to another node.
     fn dial(&mut self, driver: DriverId) {
-        (self.stream, self.greeted) = (DriverStream::new(driver, self.cursor), false);
+        (self.stream, self.greeted) = (DriverStream::new(driver, self.cursor.clone()), false);
     }
 
     fn apply_events(&mut self, told: Vec<Told>) {
         for Told { news, place } in told {
-            self.cursor = place.or(self.cursor);
+            self.cursor = place.or(self.cursor.take());
             let greeting = matches!(news, DriverEvent::Hello { .. });
             assert_eq!(greeting, !std::mem::replace(&mut self.greeted, true), "{news:?}");
             match news {
@@ -290,8 +289,10 @@ impl Phone {
                 DriverEvent::Trip { trip, step, .. } => {
                     self.seen.push(Received::Step(trip.created_at().0, step.sequence));
                 }
-                DriverEvent::Next { offer, .. } => self.seen.push(Received::Next(number(offer.id))),
-                DriverEvent::Hello { .. } | DriverEvent::OffDuty | DriverEvent::Still => {}
+                DriverEvent::Hello { .. }
+                | DriverEvent::Itinerary
+                | DriverEvent::OffDuty
+                | DriverEvent::Still => {}
             }
         }
     }
@@ -357,8 +358,8 @@ fn a_phone_that_moves_from_node_to_node_is_told_everything_once_and_in_order() {
                 7 if rng.below(2) == 0 => {
                     // A push contains the record as it was when the push was sent, which may be
                     // long ago.
-                    let Driver { current, outcomes, .. } = world.record();
-                    pushes.extend(current.map(|current| Push::Offer(current.offer().clone())));
+                    let Driver { jobs, outcomes, .. } = world.record();
+                    pushes.extend(jobs.into_iter().map(|job| Push::Offer(job.offer)));
                     let ended = outcomes.back().copied();
                     pushes.extend(ended.map(|(offer, how)| Push::OfferEnded { offer, how }));
                 }
@@ -481,20 +482,44 @@ fn an_offer_whose_end_was_pushed_is_not_shown_by_a_response_from_before() {
 }
 
 #[test]
-fn an_offer_of_a_next_ride_leaves_the_trip_as_it_is_and_is_shown_unless_it_has_ended() {
-    let mut world = world(Vec::new());
-    let mut phone = begun(&world);
-    let put = |n| Moment::Log(EventKind::NextPut { offer: Box::new(offer(n)) });
-    let ended = |n, how| {
-        Moment::Log(EventKind::NextEnded { offer: offer_id(n), booking: booking_id(n), how })
-    };
-    world.happened = vec![put(1), ended(1, OfferEnd::Expired), put(2)];
-    phone.catch_up(&world);
-    assert_eq!(phone.seen, [Received::Ended(1, Why::Expired), Received::Next(2)]);
-    assert_eq!(phone.cursor.and_then(|place| place.job), None);
-    world.happened.push(ended(2, OfferEnd::Taken));
-    phone.catch_up(&world);
-    assert_eq!(phone.seen[2..], [Received::Ended(2, Why::Withdrawn)]);
+fn a_phone_with_four_trips_is_told_each_step_once_and_in_the_order_of_its_trip() {
+    for seed in 0..1_000 {
+        let mut rng = TestRng(seed);
+        let mut world = world(Vec::new());
+        let mut phone = begun(&world);
+        let mut jobs: Vec<VecDeque<Moment>> =
+            (1..=4).map(|n| moments(n, Fate::Ridden(STEPS)).into()).collect();
+        while jobs.iter().any(|job| !job.is_empty()) {
+            match rng.below(8) {
+                0..=2 => {
+                    // A driver gets one question at a time, so the first three moments stay together.
+                    let job = &mut jobs[rng.below(4)];
+                    let is_put =
+                        matches!(job.front(), Some(Moment::Log(EventKind::OfferPut { .. })));
+                    world.happened.extend(job.drain(..if is_put { 3 } else { job.len().min(1) }));
+                }
+                3 | 4 => phone.request(&world, 1 + rng.below(6)),
+                5 | 6 if !phone.requested.is_empty() => {
+                    phone.respond(rng.below(phone.requested.len()), rng.below(4) == 0)
+                }
+                7 if rng.below(3) == 0 => {
+                    phone.requested.clear();
+                    phone.dial(driver());
+                }
+                _ => {}
+            }
+        }
+        phone.catch_up(&world);
+        for n in 1..=4 {
+            let own = phone
+                .seen
+                .iter()
+                .copied()
+                .filter(|seen| matches!(seen, Received::Step(of, _) if *of == n));
+            assert_eq!(own.collect::<Vec<_>>(), expected(n, Fate::Ridden(STEPS)), "seed {seed}");
+        }
+        assert_eq!(phone.stream.jobs(), []);
+    }
 }
 
 #[test]
@@ -536,7 +561,7 @@ fn who_begins_afresh_on_a_trip_is_told_where_it_stands_and_then_the_rest() {
     world.happened = ride;
     phone.catch_up(&world);
     assert_eq!(phone.seen, [Received::Step(1, 3), Received::Step(1, 4), Received::Step(1, 5)]);
-    assert_eq!(phone.stream.job(), None, "the driver is free");
+    assert_eq!(phone.stream.jobs(), [], "the driver is free");
 }
 
 #[test]
@@ -548,7 +573,7 @@ fn a_cursor_that_names_anothers_booking_tells_nothing_of_it() {
     let booking = booking_id(1);
     let place = Place {
         mark: Mark { index: 6, n: 0 },
-        job: Some(Job { offer, booking, told: Some(0) }),
+        jobs: vec![Job { offer, booking, told: Some(0) }],
         ahead: None,
     };
     let mut phone = Phone::new(Some(place));

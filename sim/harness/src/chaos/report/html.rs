@@ -28,7 +28,7 @@ code,pre{font:13px/1.5 ui-monospace,monospace}pre{background:var(--soft);padding
 const CHECKED: &str = "\
 The verdict uses the responses that clients got, and the records that nodes return at the end. \
 Every booking, assignment, step and cancellation that was acknowledged to a client exists. \
-No driver had two trips at once, and no booking had two drivers. \
+No private ride had company, no car was overfilled, and no booking had two drivers. \
 Every booking ended, and no driver is still committed to one that is over. \
 Replicas that applied the same log entries are equal. \
 After each fault, all replicas of all partitions caught up. \

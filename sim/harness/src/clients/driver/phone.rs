@@ -7,13 +7,12 @@ use super::arrival::arrive;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
 use crate::clients::network::Connection;
-use crate::history::{IncidentObservation, Operation, Shown};
+use crate::history::{IncidentObservation, Operation, Shown, Step};
 use crate::random::SeededRng;
-use api::{DriverMessage, Fix, NextRide, Offer, Trip};
+use api::{DriverMessage, Fix, Offer, Trip};
 use futures_util::{FutureExt, SinkExt, StreamExt};
+use proto::TripId;
 use proto::units::Point;
-use proto::{OfferId, TripId};
-use serde::Deserialize;
 use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
@@ -187,9 +186,7 @@ fn hear(
     };
     let cursor = down.cursor().map(ToOwned::to_owned);
     match down {
-        DriverMessage::Offer { offer, .. } | DriverMessage::NextOffer { offer, .. } => {
-            on_offer(context, me, *offer, rng, jobs)
-        }
+        DriverMessage::Offer { offer, .. } => on_offer(context, me, *offer, rng, jobs),
         DriverMessage::Trip { trip_id, status, .. } if status.is_over() => {
             me.copies.expire();
             me.called_off.send_replace(Some(trip_id));
@@ -201,6 +198,7 @@ fn hear(
             context.counters.outcome(&format!("socket error {code}"))
         }
         DriverMessage::Hello { .. }
+        | DriverMessage::Itinerary { .. }
         | DriverMessage::OfferEnded { .. }
         | DriverMessage::OffDuty { .. }
         | DriverMessage::Cursor { .. }
@@ -292,14 +290,6 @@ fn on_trip(
     }
 }
 
-/// The response to an accept.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Accepted {
-    Now(Box<Trip>),
-    Next(NextRide),
-}
-
 /// Accepts or declines an offer after a short delay, and retries until there is a final response.
 async fn respond(
     context: &ClientContext,
@@ -326,22 +316,27 @@ async fn respond(
             client.send(client.api.decline(me.id, id).within_ms(left_ms), &mut rng).await;
         return;
     }
-    let call = client.api.accept(me.id, id).within_ms(left_ms).read_as::<Accepted>();
+    let call = client.api.accept(me.id, id).within_ms(left_ms);
     let name = call.name();
     let sent_ms = history.now_ms();
     match client.send(call, &mut rng).await {
-        Ok(Accepted::Now(trip)) => {
+        Ok(trip) => {
             counters.decision_took.add(history.now_ms().saturating_sub(sent_ms));
-            history.note(Operation::Shown(Shown::trip(sent_ms, trip.trip_id, &(&*trip).into())));
-            note_assigned(context, id, &trip);
-            take(context, me, *trip, jobs);
-        }
-        Ok(Accepted::Next(next)) => {
-            *me.promised.lock() = Some((id, next.booking_id));
-            if rng.chance(habits.driver_cancels) {
-                // It is refused if the ride has become a trip meanwhile.
-                let _response = client.send(client.api.decline(me.id, id), &mut rng).await;
+            history.note(Operation::Shown(Shown::trip(sent_ms, trip.trip_id, &(&trip).into())));
+            counters.assigned.up();
+            let Trip { booking_id: booking, trip_id, driver_id: driver, .. } = trip;
+            history.note(Operation::AcceptAcked { offer: id, booking, trip: trip_id, driver });
+            if trip.next_ride {
+                counters.next_rides.up();
+                // Some drivers try to begin a next ride at once, which the cluster must refuse.
+                if rng.chance(habits.driver_cancels * 4.0) {
+                    let _refused =
+                        super::trips::step(context, me, trip_id, Step::Arrive, &mut rng).await;
+                }
+            } else if trip.itinerary.as_ref().is_some_and(|itinerary| itinerary.stops.len() > 2) {
+                counters.joined_rides.up();
             }
+            take(context, me, trip, jobs);
         }
         // The offer expired, or another driver got the ride. If there was no final response, the
         // driver may have a trip. Then a message names it, now or later.
@@ -349,13 +344,7 @@ async fn respond(
     }
 }
 
-fn note_assigned(context: &ClientContext, offer: OfferId, trip: &Trip) {
-    context.counters.assigned.up();
-    let Trip { booking_id: booking, trip_id: trip, driver_id: driver, .. } = *trip;
-    context.history.note(Operation::AcceptAcked { offer, booking, trip, driver });
-}
-
-/// Takes a trip that no response to an accept has brought: it was lost, or this is a next ride.
+/// Takes a trip that no response to an accept has brought, because it was lost.
 async fn adopt(
     context: &ClientContext,
     me: &Me,
@@ -367,11 +356,6 @@ async fn adopt(
         && !trip.status.is_over()
         && trip.driver_id == me.id
     {
-        let promised = me.promised.lock().take_if(|(_, booking)| *booking == trip.booking_id);
-        if let Some((offer, _)) = promised {
-            context.counters.next_rides.up();
-            note_assigned(context, offer, &trip);
-        }
         take(context, me, trip, jobs);
     }
 }
@@ -382,7 +366,12 @@ fn take(context: &ClientContext, me: &Me, trip: Trip, jobs: &mpsc::Sender<Trip>)
     if me.is_new_trip(trip.trip_id) {
         me.copies.expire();
         context.region.found_driver(trip.booking_id);
+        let stops = trip.itinerary.iter().flat_map(|itinerary| &itinerary.stops);
+        let order: Vec<_> = stops.filter_map(|stop| Some((stop.trip_id?, stop.action))).collect();
         let _full = jobs.try_send(trip);
+        if !order.is_empty() {
+            me.order.send_replace(order);
+        }
     }
 }
 

@@ -12,9 +12,9 @@ use crate::history::{Operation, PaymentObservation, Shown, Step};
 use crate::money::Money;
 use crate::random::SeededRng;
 use api::client::Party;
-use api::{Trip, TripStatus};
-use proto::TripId;
+use api::{StopAction, Trip, TripStatus};
 use proto::units::Point;
+use proto::{Code, TripId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -22,81 +22,121 @@ use tokio::sync::mpsc;
 /// The longest drive or wait while a run winds down.
 const HURRIED: Duration = Duration::from_millis(600);
 
-/// A trip that cannot go on: it was cancelled or refused, or its state is unknown.
-struct Over;
+/// How long a driver waits before they try again to begin a next ride.
+const TOO_EARLY_PAUSE: Duration = Duration::from_millis(200);
 
-/// Drives the received trips, one after the other, until the task is dropped.
+/// Why the car has not served a stop.
+pub(super) enum Missed {
+    /// The trip cannot go on: it was cancelled or refused, or its state is unknown.
+    Over,
+    /// The itinerary has changed on the way.
+    Rerouted,
+    /// Another trip must end first.
+    TooEarly,
+}
+
+/// Serves the stops of the received trips until the task is dropped.
 pub(in crate::clients::driver) async fn hold(
     context: Arc<ClientContext>,
     me: Arc<Me>,
     mut rng: SeededRng,
     mut to_drive: mpsc::Receiver<Trip>,
 ) {
+    let mut trips: Vec<Trip> = Vec::new();
     while let Some(trip) = to_drive.recv().await {
         context.counters.on_trip.up();
-        me.set_current(Some(trip.trip_id));
-        let driven = Box::pin(drive_on(&context, &me, trip, &mut rng)).await;
+        trips.push(trip);
+        while let Some(mut trip) = next(&me, &mut trips) {
+            me.set_current(Some(trip.trip_id));
+            match Box::pin(serve_on(&context, &me, &mut trip, &mut rng)).await {
+                Ok(()) if trip.status == TripStatus::Completed => context.counters.completed.up(),
+                Ok(()) | Err(Missed::Rerouted) => trips.insert(0, trip),
+                Err(Missed::TooEarly) => {
+                    me.order.send_modify(|order| order.retain(|(of, _)| *of != trip.trip_id));
+                    trips.push(trip);
+                    tokio::time::sleep(TOO_EARLY_PAUSE).await;
+                }
+                // The car stops at its current position.
+                Err(Missed::Over) => {
+                    let here = me.position(context.pace.now());
+                    me.drive(Arc::new(crate::city::travel::Leg::at_rest(here)), context.pace.now());
+                }
+            }
+            trips.extend(std::iter::from_fn(|| to_drive.try_recv().ok()));
+        }
         me.set_current(None);
         context.counters.on_trip.down();
-        match driven {
-            Ok(()) => context.counters.completed.up(),
-            // The car stops at its current position.
-            Err(Over) => {
-                let here = me.position(context.pace.now());
-                me.drive(Arc::new(crate::city::travel::Leg::at_rest(here)), context.pace.now());
-            }
-        }
     }
 }
 
-/// Drives a trip. If the region is lost meanwhile, the car goes on with what the next one knows.
-async fn drive_on(
+/// Takes out the trip whose next stop comes first. Trips that the itinerary does not have come last, in their order.
+fn next(me: &Me, trips: &mut Vec<Trip>) -> Option<Trip> {
+    let order = me.order.borrow();
+    let place = |trip: &Trip| {
+        let action = if is_fetching(trip) { StopAction::Pickup } else { StopAction::Dropoff };
+        order.iter().position(|stop| *stop == (trip.trip_id, action)).unwrap_or(usize::MAX)
+    };
+    let first = (0..trips.len()).min_by_key(|index| place(&trips[*index]))?;
+    Some(trips.remove(first))
+}
+
+const fn is_fetching(trip: &Trip) -> bool {
+    matches!(trip.status, TripStatus::DriverAssigned | TripStatus::DriverArrived)
+}
+
+/// Serves the next stop of a trip. If the region is lost meanwhile, the car goes on with what the next one knows.
+async fn serve_on(
     context: &ClientContext,
     me: &Me,
-    mut trip: Trip,
+    trip: &mut Trip,
     rng: &mut SeededRng,
-) -> Result<(), Over> {
+) -> Result<(), Missed> {
     loop {
         let region = context.region.number();
-        let driven = drive(context, me, &trip, rng).await;
-        if driven.is_ok() || context.region.number() == region {
-            return driven;
+        let served = serve(context, me, trip, rng).await;
+        if served.is_ok() || context.region.number() == region {
+            return served;
         }
-        trip = trip_after(context, me, trip.trip_id, rng).await.ok_or(Over)?;
+        *trip = trip_after(context, me, trip.trip_id, rng).await.ok_or(Missed::Over)?;
     }
 }
 
-async fn drive(
+/// Serves the pickup or the drop-off of a trip, and updates its status. An adopted trip may be further along. Steps
+/// that are done are not repeated.
+async fn serve(
     context: &ClientContext,
     me: &Me,
-    trip: &Trip,
+    trip: &mut Trip,
     rng: &mut SeededRng,
-) -> Result<(), Over> {
+) -> Result<(), Missed> {
     let (Ok(pickup), Ok(destination)) = (trip.pickup.at.point(), trip.destination.at.point())
     else {
-        return Err(Over);
+        return Err(Missed::Over);
     };
     let id = trip.trip_id;
-    // An adopted trip may be further along. Steps that are done are not repeated.
-    if matches!(trip.status, TripStatus::DriverAssigned) {
+    if !is_fetching(trip) {
+        stay(context, me, id, 2, rng).await?;
+        go(context, me, id, destination).await?;
+        rest(context, me, id, context.habits.boarding_ms).await?;
+        step(context, me, id, Step::End, rng).await?;
+        trip.status = TripStatus::Completed;
+        return Ok(());
+    }
+    if trip.status == TripStatus::DriverAssigned {
         let may_cancel = context.may_cancel() && !*context.winding_down.borrow();
         if may_cancel && rng.chance(context.habits.driver_cancels) {
             cancel(context, me, trip, rng).await;
-            return Err(Over);
+            return Err(Missed::Over);
         }
         stay(context, me, id, 0, rng).await?;
         go(context, me, id, pickup).await?;
         step(context, me, id, Step::Arrive, rng).await?;
     }
-    if matches!(trip.status, TripStatus::DriverAssigned | TripStatus::DriverArrived) {
-        stay(context, me, id, 1, rng).await?;
-        rest(context, me, id, context.habits.boarding_ms).await?;
-        step(context, me, id, Step::Start, rng).await?;
-    }
-    stay(context, me, id, 2, rng).await?;
-    go(context, me, id, destination).await?;
+    stay(context, me, id, 1, rng).await?;
     rest(context, me, id, context.habits.boarding_ms).await?;
-    step(context, me, id, Step::End, rng).await
+    step(context, me, id, Step::Start, rng).await?;
+    trip.status = TripStatus::InProgress;
+    Ok(())
 }
 
 async fn cancel(context: &ClientContext, me: &Me, trip: &Trip, rng: &mut SeededRng) {
@@ -110,16 +150,20 @@ async fn cancel(context: &ClientContext, me: &Me, trip: &Trip, rng: &mut SeededR
 }
 
 /// Drives to a place.
-async fn go(context: &ClientContext, me: &Me, trip: TripId, to: Point) -> Result<(), Over> {
+async fn go(context: &ClientContext, me: &Me, trip: TripId, to: Point) -> Result<(), Missed> {
     let left = context.pace.now();
     let leg = context.roads.leg(me.position(left), to);
     let reached_ms = leg.duration_ms();
     me.drive(leg, left);
-    unless_called_off(context, me, trip, CityMs(left.0 + reached_ms)).await
+    let mut order = me.order.subscribe();
+    tokio::select! {
+        reached = unless_called_off(context, me, trip, CityMs(left.0 + reached_ms)) => reached,
+        _ = order.changed() => Err(Missed::Rerouted),
+    }
 }
 
 /// Waits at the current position.
-async fn rest(context: &ClientContext, me: &Me, trip: TripId, city_ms: u64) -> Result<(), Over> {
+async fn rest(context: &ClientContext, me: &Me, trip: TripId, city_ms: u64) -> Result<(), Missed> {
     unless_called_off(context, me, trip, CityMs(context.pace.now().0 + city_ms)).await
 }
 
@@ -131,7 +175,7 @@ async fn stay(
     trip: TripId,
     stage: u128,
     rng: &mut SeededRng,
-) -> Result<(), Over> {
+) -> Result<(), Missed> {
     let region = context.region.number();
     if !context.region.keeps(trip, stage) {
         return Ok(());
@@ -143,7 +187,7 @@ async fn stay(
             context.region.other_than(region).await;
             tokio::time::sleep(going_on).await;
         } => Ok(()),
-        _ = called_off.wait_for(|off| *off == Some(trip)) => Err(Over),
+        _ = called_off.wait_for(|off| *off == Some(trip)) => Err(Missed::Over),
     }
 }
 
@@ -152,7 +196,7 @@ async fn unless_called_off(
     me: &Me,
     trip: TripId,
     until: CityMs,
-) -> Result<(), Over> {
+) -> Result<(), Missed> {
     let hurried = async {
         // The sender lives as long as the context.
         drop(context.winding_down.subscribe().wait_for(|winds_down| *winds_down).await);
@@ -162,18 +206,18 @@ async fn unless_called_off(
     tokio::select! {
         () = context.pace.until(until) => Ok(()),
         () = hurried => Ok(()),
-        _ = called_off.wait_for(|off| *off == Some(trip)) => Err(Over),
+        _ = called_off.wait_for(|off| *off == Some(trip)) => Err(Missed::Over),
     }
 }
 
 /// Sends a step of the trip to the cluster.
-async fn step(
+pub(super) async fn step(
     context: &ClientContext,
     me: &Me,
     trip: TripId,
     step: Step,
     rng: &mut SeededRng,
-) -> Result<(), Over> {
+) -> Result<(), Missed> {
     let driver = me.id;
     let api = &context.client.api;
     let call = match step {
@@ -206,7 +250,7 @@ async fn step(
         }
         Err(failure) => {
             context.history.note(seen(name, &failure));
-            Err(Over)
+            Err(if failure.is(Code::EarlierTripOpen) { Missed::TooEarly } else { Missed::Over })
         }
     }
 }

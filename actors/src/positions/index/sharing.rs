@@ -1,0 +1,87 @@
+//! The search for cars that a booking could share.
+//!
+//! The index needs no cells along routes, because a car that can be at the pickup in five minutes is
+//! within five minutes of it now. So each car stays in the cell of its position, with its remaining stops.
+//!
+//! Cells know no roads. They rank cars by straight lines, and the booking gets road times for the best
+//! ones only. In the Manhattan hour, the best 16 served as many riders as all cars, and the nearest 16
+//! served 2 points fewer.
+
+use super::{Query, SEARCH_LOAD, Supply};
+use crate::geo::{Flat, SEARCH_RADIUS_MAX_M};
+use proto::record::positions::cell::{Seek, Sharing, SharingQuery};
+use proto::record::rides::booking::Need;
+use proto::record::rides::itinerary::{Itinerary, Stop};
+use proto::{MonoMs, Point};
+
+/// Maximum number of cars in one response.
+pub const SHARING_MAX: usize = 16;
+
+/// Sorts the cars of several responses, and keeps the first [`SHARING_MAX`].
+pub fn best_first(cars: &mut Vec<Sharing>) {
+    cars.sort_unstable_by_key(|it| (it.way_m, it.car.driver));
+    cars.truncate(SHARING_MAX);
+}
+
+impl Supply {
+    /// Returns the best cars with room for a booking, at most [`SHARING_MAX`], the best first.
+    pub fn sharing(&mut self, query: &SharingQuery, now: MonoMs) -> Vec<Sharing> {
+        let SharingQuery { pickup, dropoff, need, fresh_ms, .. } = *query;
+        let radius_m = query.radius_m.min(SEARCH_RADIUS_MAX_M);
+        let flat = Flat::around(pickup);
+        // The seats are those of the itinerary.
+        let seatless = Some(Need { seats: 0, ..need });
+        let seek = Seek::All;
+        let near =
+            Query { center: pickup, radius_m, need: seatless, seek, fresh_ms, max: 1, ending_m: 0 };
+        let mut found = Vec::new();
+        for bucket in &mut self.buckets {
+            if self.itineraries.is_empty() || bucket.shape.nearest_on(&flat) > radius_m {
+                continue;
+            }
+            bucket.load += SEARCH_LOAD;
+            for slot in &bucket.slots {
+                let entry = &self.entries[*slot as usize];
+                if let Some(Itinerary { stops, company, room }) = self.itineraries.get(slot)
+                    && *company == need.company
+                    && *room >= need.seats
+                    && let Some(way_m) = way_m(&flat, entry.point, stops, dropoff, radius_m)
+                    && let Ok(car) = entry.candidate(&near, &flat, now)
+                {
+                    found.push((way_m, car, stops));
+                }
+            }
+        }
+        found.sort_unstable_by_key(|(way_m, car, _)| (*way_m, car.driver));
+        let best = found.into_iter().take(SHARING_MAX);
+        best.map(|(way_m, car, stops)| Sharing { car, stops: stops.clone(), way_m }).collect()
+    }
+}
+
+/// Returns the least sum of a car's way to the pickup and the way that both new stops add, in straight
+/// metres. The pickup is the centre of `flat`. Returns `None` if each way to it is over `radius_m`.
+fn way_m(flat: &Flat, car: Point, stops: &[Stop], dropoff: Point, radius_m: u32) -> Option<u32> {
+    let metres = |a: [f64; 2], b: [f64; 2]| ((a[0] - b[0]).powi(2) + (a[1] - b[1]).powi(2)).sqrt();
+    let pickup = [0.0; 2];
+    let dropoff = flat.offset_m(dropoff);
+    let direct = metres(pickup, dropoff);
+    let mut from = flat.offset_m(car);
+    let mut driven = 0.0;
+    // The best sum so far with only the pickup inserted, and with both stops.
+    let (mut picked_up, mut best) = (f64::INFINITY, f64::INFINITY);
+    for to in stops.iter().map(|stop| flat.offset_m(stop.point)) {
+        let leg = metres(from, to);
+        let rejoins = metres(dropoff, to) - leg;
+        best = best.min(picked_up + metres(from, dropoff) + rejoins);
+        let to_pickup = metres(from, pickup);
+        if driven + to_pickup <= f64::from(radius_m) {
+            let so_far = driven + 2.0 * to_pickup;
+            best = best.min(so_far + direct + rejoins);
+            picked_up = picked_up.min(so_far + metres(pickup, to) - leg);
+        }
+        (from, driven) = (to, driven + leg);
+    }
+    let best = best.min(picked_up + metres(from, dropoff));
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
+    best.is_finite().then_some(best.round() as u32)
+}

@@ -1,0 +1,98 @@
+//! Bookings for later. Until its search begins, such a booking has no actor and is not the rider's active
+//! ride. The partition keeps them sorted by the time at which they are [`due`], and its leader proposes
+//! `OpenBooking` for the first ones.
+//!
+//! | when it is due | and | the booking |
+//! |---|---|---|
+//! | before the pickup | the rider may book | opens |
+//! | | the rider is on another ride | is due again in 5 s |
+//! | | the rider may not book, or the city is not served | is cancelled, with the code as its reason |
+//! | over 5 min after the pickup | the cluster was down, or the rider busy | expires |
+//! | at the pickup | it searches | reports once that it is overdue |
+
+use crate::policy::Policy;
+use proto::record::events::event::EventKind;
+use proto::record::{Booking, BookingState, Initiator};
+use proto::{Code, WallMs};
+
+/// The shortest time from a booking to its pickup, in milliseconds. Hot food has no such limit.
+pub const AHEAD_MIN_MS: u64 = 15 * 60 * 1_000;
+/// The longest such time, in milliseconds: 30 days.
+pub const AHEAD_MAX_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
+/// How long after the time of its pickup a booking still searches, in milliseconds.
+pub const OVERDUE_MS: u64 = 5 * 60 * 1_000;
+/// When a booking tries again to open while its rider is on another ride, in milliseconds.
+const BUSY_AGAIN_MS: u64 = 5_000;
+
+/// Returns when the leader must attend to a booking next. `None` if it need not.
+pub fn due(booking: &Booking) -> Option<WallMs> {
+    let waits = booking.state == BookingState::Scheduled || booking.state.is_searching();
+    booking.schedule?.due_at.filter(|_| waits)
+}
+
+/// Returns true if a booking has the priority and the free cancellation of a ride for later. Hot food may name any
+/// time, and gets neither by that alone.
+pub fn is_booked_ahead(booking: &Booking) -> bool {
+    // The node has checked the time a moment before the log took the booking.
+    let is_ahead = |at: WallMs| at.since(booking.created_at) + 60_000 >= AHEAD_MIN_MS;
+    booking.pickup_at().is_some_and(|at| booking.delivery.is_none() || is_ahead(at))
+}
+
+/// Begins the search of a booking.
+pub fn open(booking: &mut Booking, at: WallMs) {
+    (booking.state, booking.opened_at) = (BookingState::Open, at);
+    if let Some(schedule) = &mut booking.schedule {
+        schedule.due_at = Some(schedule.pickup_at).filter(|pickup_at| at < *pickup_at);
+    }
+}
+
+/// Attends to a booking as the table above says. `admission` is why its rider may not book now, if so.
+/// A booking that is not due stays as it is.
+pub fn attend(
+    booking: &mut Booking,
+    admission: Result<(), Code>,
+    at: WallMs,
+    events: &mut Vec<EventKind>,
+) {
+    let is_due = due(booking).is_some_and(|due_at| due_at <= at);
+    let Some(schedule) = booking.schedule.as_mut().filter(|_| is_due) else { return };
+    schedule.due_at = None;
+    match admission {
+        _ if booking.state.is_searching() => events.push(EventKind::BookingOverdue),
+        _ if at.since(schedule.pickup_at) >= OVERDUE_MS => {
+            booking.state = BookingState::Expired;
+            events.push(EventKind::BookingExpired);
+        }
+        Ok(()) => {
+            open(booking, at);
+            events.push(EventKind::BookingOpened);
+        }
+        Err(Code::RiderBusy) => schedule.due_at = Some(at.plus_ms(BUSY_AGAIN_MS)),
+        Err(code) => {
+            let by = Initiator::System;
+            booking.state = BookingState::Cancelled { by, reason: code.as_str().into() };
+            events.push(EventKind::BookingCancelled { by });
+        }
+    }
+}
+
+/// Returns the policy of a search that began `lead_ms` before the pickup. It lasts until [`OVERDUE_MS`]
+/// after the pickup, and takes every driver who can come by then.
+pub fn policy(usual: &Policy, lead_ms: u64) -> Policy {
+    let time_ms = u32::try_from(lead_ms.saturating_add(OVERDUE_MS)).unwrap_or(u32::MAX);
+    Policy {
+        booking_ttl_ms: time_ms,
+        pickup_within_ms: time_ms,
+        pickup_cap_ms: time_ms,
+        ..usual.clone()
+    }
+}
+
+/// Returns the policy with which a booking searches. One that opens after the time of its pickup, such
+/// as a late replacement, searches as any other.
+pub fn policy_of(usual: &Policy, booking: &Booking) -> Policy {
+    match booking.pickup_at().filter(|pickup_at| booking.opened_at < *pickup_at) {
+        Some(pickup_at) => policy(usual, pickup_at.since(booking.opened_at)),
+        None => usual.clone(),
+    }
+}

@@ -1,0 +1,58 @@
+//! The stops on the way of a private ride. The rider changes those that are ahead, and the driver reaches
+//! them. Both increase the route's version. So if the two race, one of them is refused, and neither acts
+//! on stops that they have not seen.
+
+use super::{Mover, has_room, waiting};
+use proto::Code;
+use proto::record::Trip;
+use proto::record::command::NewRoute;
+use proto::record::rides::itinerary::{Company, VIA_MAX};
+use proto::record::rides::trip::StopState;
+
+/// How often the stops of a trip can be changed.
+pub const CHANGES_MAX: u8 = 10;
+/// The most stops of a trip, with those that were reached. More would not fit into a phone's copy.
+const STOPS_MAX: usize = 2 * VIA_MAX;
+
+/// Replaces the stops that are ahead, the destination and the estimate. Skipped stops are forgotten.
+pub(super) fn change(trip: &mut Trip, new: &NewRoute) -> Result<(), Code> {
+    let count = trip.route.those(StopState::Reached).count() + new.stops.len();
+    let is_used_up = trip.route.changes >= CHANGES_MAX || count > STOPS_MAX || !has_room(trip);
+    if trip.spec.company != Company::Alone || is_used_up {
+        return Err(Code::StopsFixed);
+    }
+    let route = &mut trip.route;
+    if new.version != route.version {
+        return Err(Code::StopsChanged);
+    }
+    route.stops.retain(|(_, state)| *state == StopState::Reached);
+    route.stops.extend(new.stops.iter().map(|place| (place.clone(), StopState::Ahead)));
+    route.version += 1;
+    route.changes += 1;
+    trip.destination = new.destination.clone();
+    trip.quote = new.quote;
+    Ok(())
+}
+
+/// Marks stop `number`, from 1, as reached, and the ones before it as skipped.
+pub(super) fn reach(
+    trip: &mut Trip,
+    number: u8,
+    version: Option<u8>,
+    mover: Mover,
+) -> Result<(), Code> {
+    let index = usize::from(number).wrapping_sub(1);
+    let is_current = version.is_none_or(|version| version == trip.route.version);
+    let Some((place, StopState::Ahead)) = trip.route.stops.get(index).filter(|_| is_current) else {
+        return Err(Code::StopsChanged);
+    };
+    waiting::check_place(trip, place.point, mover)?;
+    for (_, state) in &mut trip.route.stops[..index] {
+        if *state == StopState::Ahead {
+            *state = StopState::Skipped;
+        }
+    }
+    trip.route.stops[index].1 = StopState::Reached;
+    trip.route.version += 1;
+    Ok(())
+}

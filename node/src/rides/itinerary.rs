@@ -1,0 +1,201 @@
+//! The itinerary of a driver, as apps read it.
+//!
+//! The driver's record has the order of the stops, and each trip knows how far it has come. These records are in
+//! different partitions, so the node that receives a request reads and joins them. A private ride without stops
+//! needs none of this, and pays nothing for it.
+
+use crate::App;
+use crate::http::extractors::{Id, RequestContext};
+use crate::http::openapi;
+use crate::http::response::Reply;
+use crate::rides::fares::OFFER_WAITS_MS;
+use crate::rides::views::{self, Approach};
+use actors::payments::payment::awaits_cash;
+use actors::rides::itinerary::remaining;
+use actors::runtime::deps::Context;
+use api::{Itinerary, ItineraryStop, StopAction};
+use axum::Json;
+use axum::extract::State;
+use axum::response::IntoResponse;
+use futures_util::future::try_join_all;
+use proto::code::Refusal;
+use proto::record::rides::itinerary::{Action, Company, Stop};
+use proto::record::rides::trip::StopState;
+use proto::record::{BookingState, Driver, Job, Place, Trip};
+use proto::rpc::{GetBooking, GetDriver, GetTrip, LastPosition};
+use proto::{Code, DriverId, OfferId, Point, TripId};
+
+/// A driver with their trips.
+pub(crate) struct Workload {
+    driver: Driver,
+    trips: Vec<Trip>,
+    car: Option<LastPosition>,
+}
+
+impl Workload {
+    /// Reads a driver, their trips and their position.
+    pub(crate) async fn read(
+        app: &App,
+        context: Context,
+        driver: DriverId,
+    ) -> Result<Self, Refusal> {
+        Self::of(app, context, app.router.served(GetDriver { driver }, context).await.result?).await
+    }
+
+    /// Reads the trips and the position of a driver.
+    pub(crate) async fn of(app: &App, context: Context, driver: Driver) -> Result<Self, Refusal> {
+        let trips = try_join_all(driver.accepted().map(|job| trip_of(app, context, job)));
+        let (trips, car) = tokio::join!(trips, app.streams.fix(driver.id));
+        let trips = trips?.into_iter().flatten().collect();
+        Ok(Self { driver, trips, car })
+    }
+
+    fn trip(&self, offer: OfferId) -> Option<&Trip> {
+        self.trips.iter().find(|trip| trip.offer == offer)
+    }
+
+    /// Returns the remaining stops of the trips.
+    pub(crate) fn itinerary(&self, app: &App) -> Itinerary {
+        self.with(app, None)
+    }
+
+    /// Returns the same, and the stops of an offer among them.
+    fn with(&self, app: &App, offer: Option<OfferId>) -> Itinerary {
+        let book = app.documents.current().policy.load();
+        let mut car = self.car.map(|car| (car.point, 0));
+        let mut eta_sec = |to: Point| {
+            let (from, leaves_ms) = car?;
+            let arrives_ms: u64 = leaves_ms + app.eta.drive(&book, from, to).ms;
+            car = Some((to, arrives_ms + u64::from(book.stop_ms)));
+            u32::try_from(arrives_ms.div_ceil(1_000)).ok()
+        };
+        let mut stops = Vec::new();
+        for (job, stop) in remaining(&self.driver, |offer| self.trip(offer).map(Trip::progress)) {
+            let trip = self.trip(job.offer.id);
+            if trip.is_none() && offer != Some(job.offer.id) {
+                continue;
+            }
+            stops.extend(places(trip, stop).into_iter().map(|(action, place)| ItineraryStop {
+                booking_id: job.offer.booking,
+                trip_id: trip.map(|trip| trip.id),
+                action,
+                load: job.offer.spec.load,
+                eta_sec: eta_sec(place.point),
+                deadline_ms:
+                    matches!(action, StopAction::Pickup | StopAction::Dropoff).then_some(stop.by.0),
+                place: views::place(place),
+            }));
+        }
+        Itinerary { stops }
+    }
+
+    /// Returns the trip that needs the driver first: one whose cash they must report, or that of the first stop.
+    pub(crate) fn first(&self) -> Option<TripId> {
+        let stops = remaining(&self.driver, |offer| self.trip(offer).map(Trip::progress));
+        let ahead = stops.iter().filter_map(|(job, _)| self.trip(job.offer.id));
+        self.trips.iter().filter(|trip| awaits_cash(trip)).chain(ahead).next().map(|trip| trip.id)
+    }
+}
+
+/// Returns the places that a stop of the driver's record stands for. Stops on the way come before a drop-off.
+fn places(trip: Option<&Trip>, stop: Stop) -> Vec<(StopAction, Place)> {
+    let bare = || Place { point: stop.point, address: String::new() };
+    match (stop.action, trip) {
+        (Action::Pickup, None) => vec![(StopAction::Pickup, bare())],
+        (Action::Dropoff, None) => vec![(StopAction::Dropoff, bare())],
+        (Action::Pickup, Some(trip)) => vec![(StopAction::Pickup, trip.pickup.clone())],
+        (Action::Dropoff, Some(trip)) => {
+            let via =
+                trip.route.those(StopState::Ahead).map(|place| (StopAction::Stop, place.clone()));
+            let last = if trip.is_returned() { StopAction::Return } else { StopAction::Dropoff };
+            via.chain([(last, trip.dropoff().clone())]).collect()
+        }
+    }
+}
+
+/// Reads the trip of an accepted job. `None` if it has none, or none in this region.
+async fn trip_of(app: &App, context: Context, job: &Job) -> Result<Option<Trip>, Refusal> {
+    let trip = match job.trip() {
+        Some(trip) => trip,
+        // The driver's record names the trip a moment later than the booking does.
+        None => {
+            let booking = app
+                .router
+                .served(GetBooking { booking: job.offer.booking }, context)
+                .await
+                .result?;
+            let BookingState::Assigned { offer, trip, .. } = booking.state else { return Ok(None) };
+            if offer != job.offer.id {
+                return Ok(None);
+            }
+            trip
+        }
+    };
+    match app.router.served(GetTrip { trip }, context).await.result {
+        Err(refusal) if refusal.code == Code::TripNotFound => Ok(None),
+        trip => trip.map(Some),
+    }
+}
+
+/// Returns the remaining stops of all trips of a driver.
+///
+/// A driver has up to four trips at once if they are all shared rides, or all deliveries. A next ride comes behind
+/// the trip that must end first.
+#[utoipa::path(
+    get,
+    path = "/v1/drivers/{id}/itinerary",
+    tag = "drivers",
+    params(("id" = DriverId, Path), openapi::ByDriver),
+    responses((status = 200, description = "The stops", body = Itinerary), openapi::ReadDriver),
+)]
+pub(crate) async fn itinerary(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(driver): Id<DriverId>,
+) -> Reply {
+    call.acts_as().owns_driver(driver)?;
+    Ok(Json(Workload::read(&app, call.context(), driver).await?.itinerary(&app)).into_response())
+}
+
+/// Adds what accepting would mean to the offer for a driver who has trips. The offer stays as it is if they can't be
+/// read in time.
+pub(crate) async fn add_to_offer(app: &App, context: Context, offer: &mut api::Offer) {
+    let read = Workload::read(app, context.within_ms(OFFER_WAITS_MS), offer.driver_id).await;
+    let Some(workload) = read.ok().filter(|it| !it.trips.is_empty()) else { return };
+    let (with, without) = (workload.with(app, Some(offer.offer_id)), workload.itinerary(app));
+    let ends = |itinerary: &Itinerary| itinerary.stops.last().map_or(Some(0), |last| last.eta_sec);
+    offer.adds_sec =
+        ends(&with).zip(ends(&without)).map(|(with, without)| with.saturating_sub(without));
+    offer.itinerary = Some(with);
+}
+
+/// Returns the itinerary for the response to a driver's step. `None` for a private ride without stops. The step is
+/// committed, so it is `None` as well if the itinerary can't be read in time.
+pub(crate) async fn after_step(
+    app: &App,
+    context: Context,
+    trip: Option<&Trip>,
+) -> Option<Itinerary> {
+    let driver = trip.filter(|trip| !trip.is_plain())?.driver;
+    let read = Box::pin(Workload::read(app, context.within_ms(OFFER_WAITS_MS), driver));
+    Some(read.await.ok()?.itinerary(app))
+}
+
+/// Returns how the car comes to the next place of a trip. Of other trips, it tells only the number of stops.
+pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approach {
+    let Some(to) = trip.heading() else { return Approach::default() };
+    if (trip.spec.company != Company::Alone || trip.after.is_some())
+        && let Ok(workload) =
+            Box::pin(Workload::read(app, context.within_ms(OFFER_WAITS_MS), trip.driver)).await
+        && let Some((stop, before)) = workload
+            .itinerary(app)
+            .stops
+            .iter()
+            .zip(0..)
+            .find(|(stop, _)| stop.trip_id == Some(trip.id))
+    {
+        return Approach { at: workload.car.zip(stop.eta_sec), stops_before: Some(before) };
+    }
+    let car = app.streams.fix(trip.driver).await;
+    Approach { at: car.map(|car| (car, app.streams.eta_s(car.point, to))), stops_before: None }
+}

@@ -1,0 +1,82 @@
+//! A rider changes the stops or the destination of their trip.
+
+use crate::App;
+use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::openapi;
+use crate::http::response::Reply;
+use crate::input::place;
+use crate::pricing::quotes;
+use crate::pricing::seal::Way;
+use crate::rides::trips::respond;
+use actors::pricing::fare;
+use axum::extract::State;
+use proto::code::Refusal;
+use proto::record::Trip;
+use proto::record::command::{NewRoute, TripStep};
+use proto::record::pricing::fare::Quote;
+use proto::record::rides::trip::StopState;
+use proto::rpc::{GetTrip, OperatorStep, RiderStep};
+use proto::{Code, Point, TripId};
+
+/// Replaces the remaining stops and the destination of a private ride.
+///
+/// The rider or an operator can do this ten times, until the trip ends. Tariff and surge stay, and the estimate is
+/// made again. The driver gets a `trip` message with the reason `STOPS_CHANGED`, and the new itinerary.
+///
+/// If the driver has reached a stop meanwhile, or the stops were changed from another phone, the response is
+/// `STOPS_CHANGED`. It has the current ones as `route`.
+#[utoipa::path(
+    put,
+    path = "/v1/trips/{id}/stops",
+    tag = "trips",
+    params(("id" = TripId, Path), openapi::ByRider, openapi::Keyed),
+    request_body = api::NewRoute,
+    responses((status = 200, description = "The trip", body = api::Trip), openapi::Reroute),
+)]
+pub(crate) async fn reroute(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(trip): Id<TripId>,
+    sent: JsonBody<api::NewRoute>,
+) -> Reply {
+    let rider = call.rider_or_staff()?;
+    let idempotency = call.idempotency(&sent);
+    let api::NewRoute { stops, destination, stops_version: version } = sent.value;
+    let (stops, destination) = (place::stops(stops)?, place::place("destination", destination)?);
+    let before = app.router.served(GetTrip { trip }, call.context()).await.value()?;
+    // The errors of the estimate would tell a stranger where the trip begins.
+    if rider.is_some_and(|rider| rider != before.rider) {
+        return Err(Refusal::from(Code::Unauthorized).into());
+    }
+    let ahead = stops.iter().map(|stop| stop.point).collect();
+    let ahead = Way { stops: ahead, ..Way::direct(before.pickup.point, destination.point) };
+    let quote = estimate(&app, &before, ahead).await?;
+    let step = TripStep::Reroute(Box::new(NewRoute { version, stops, destination, quote }));
+    let served = match rider {
+        Some(rider) => {
+            app.router.served(RiderStep { trip, rider, step, idempotency }, call.context()).await
+        }
+        None => app.router.served(OperatorStep { trip, step, idempotency }, call.context()).await,
+    };
+    respond(&app, &call, trip, served, None).await
+}
+
+/// Returns the quote of a whole trip whose way goes on as `ahead` does. The bill has bounds that follow from the quote,
+/// so a change never forgets the way that was driven.
+async fn estimate(app: &App, trip: &Trip, ahead: Way) -> Result<Quote, Refusal> {
+    let book = app.documents.current().policy.load_full();
+    let city = quotes::serving(&book, &ahead)?;
+    let car = match fare::started_at(trip) {
+        Some(_) => app.streams.fix(trip.driver).await,
+        None => None,
+    };
+    let stops: Vec<Point> = trip.route.those(StopState::Reached).map(|stop| stop.point).collect();
+    let here = car.map(|car| car.point).or(stops.last().copied()).unwrap_or(ahead.pickup);
+    let behind = quotes::drive(app, &book, &Way { stops, ..Way::direct(ahead.pickup, here) });
+    let ahead = quotes::drive(app, &book, &Way { pickup: here, ..ahead });
+    let (driven_m, driven_s) = fare::so_far(trip, app.clock.wall());
+    let distance_m = behind.road_m.max(driven_m).saturating_add(ahead.road_m);
+    let duration_s = behind.seconds().max(driven_s).saturating_add(ahead.seconds());
+    book.cities().allows(city, distance_m)?;
+    Ok(fare::priced(Quote { distance_m, duration_s, ..trip.quote }))
+}

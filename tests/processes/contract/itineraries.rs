@@ -1,0 +1,172 @@
+//! The codes of stops, no-shows, next rides, bookings for later and deliveries.
+
+use super::Contract;
+use crate::nodes::eventually;
+use crate::people::{At, By, booking_body, north_of, now_ms, unknown};
+use serde_json::{Value, json};
+
+fn route((lat, lng): At, version: u8) -> Value {
+    json!({ "destination": { "lat": lat, "lng": lng }, "stops_version": version })
+}
+
+impl Contract {
+    pub(super) async fn stops(&mut self) {
+        let (driver, rider, at) = self.pair(40).await;
+        self.cluster.book(&rider, at).await;
+        let trip = self.cluster.accept(&driver).await;
+        let put = |trip: &str| format!("PUT /v1/trips/{trip}/stops");
+        let (what, mut far) = (put(&trip), route(at, 0));
+        far["stops"] = json!([booking_body(at)["destination"]]);
+        self.refuses(&put(&unknown(7).trip), "TRIP_NOT_FOUND", |a| a.rider(&rider).json(&far))
+            .await;
+        self.refuses(&what, "UNAUTHORIZED", |a| a.rider(&unknown(7).rider).json(&far)).await;
+        self.refuses(&what, "BAD_COORDINATE", |a| a.rider(&rider).json(&route((91.0, 0.0), 0)))
+            .await;
+        self.refuses(&what, "RIDE_TOO_LONG", |a| a.rider(&rider).json(&route((1.0, 1.0), 0))).await;
+        self.refuses_reuse(&what, far.clone(), json!({ "stops_version": 1 }), |a| a.rider(&rider))
+            .await;
+        self.refuses(&what, "STOPS_CHANGED", |a| a.rider(&rider).json(&far)).await;
+        self.cluster.step(&driver, &trip, &["start"]).await;
+        let pause = format!("POST /v1/trips/{trip}/pause");
+        for (stop, code) in [(1, "NOT_AT_PLACE"), (2, "STOPS_CHANGED")] {
+            self.refuses(&pause, code, |a| a.driver(&driver).json(&json!({ "stop": stop }))).await;
+        }
+        for version in 1..10 {
+            self.cluster
+                .request(1, &what)
+                .rider(&rider)
+                .json(&route(at, version))
+                .send()
+                .await
+                .expect(200);
+        }
+        self.refuses(&what, "STOPS_FIXED", |a| a.rider(&rider).json(&route(at, 10))).await;
+        self.cluster.step(&driver, &trip, &["end"]).await;
+        self.refuses(&what, "TRIP_ALREADY_ENDED", |a| a.rider(&rider).json(&far)).await;
+        self.cluster.book(&rider, at).await;
+        self.cluster.ping(&driver, at).await;
+        let trip = self.cluster.accept(&driver).await;
+        self.cluster
+            .post(&format!("/v1/trips/{trip}/cancel"), By::Nobody, &json!({}))
+            .await
+            .expect(200);
+        self.refuses(&put(&trip), "TRIP_CANCELLED", |a| a.rider(&rider).json(&far)).await;
+        let itinerary = format!("GET /v1/drivers/{}/itinerary", unknown(7).driver);
+        self.refuses(&itinerary, "DRIVER_NOT_FOUND", |a| a).await;
+    }
+
+    /// Returns a rider, and the request that changes their trip.
+    pub(super) async fn open_trip(&self) -> (String, String) {
+        let (_, rider, _, trip) = self.trip(41, &[]).await;
+        (rider, format!("PUT /v1/trips/{trip}/stops"))
+    }
+
+    pub(super) async fn far_stops(&mut self, (rider, what): (String, String)) {
+        self.refuses(&what, "NOT_SERVED", |a| a.rider(&rider).json(&route((1.0, 1.0), 0))).await;
+    }
+
+    pub(super) async fn waits(&mut self) {
+        let (driver, rider, at) = self.pair(42).await;
+        self.cluster.book(&rider, north_of(at, 700.0)).await;
+        let trip = self.cluster.accept(&driver).await;
+        let (other, _, _, cancelled) = self.trip(43, &["cancel"]).await;
+        for step in ["no-show", "undeliverable"] {
+            let what = |trip: &str| format!("POST /v1/trips/{trip}/{step}");
+            self.refuses(&what(&unknown(7).trip), "TRIP_NOT_FOUND", |a| a.driver(&driver)).await;
+            self.refuses(&what(&trip), "UNAUTHORIZED_DRIVER", |a| a.driver(&other)).await;
+            self.refuses(&what(&cancelled), "TRIP_CANCELLED", |a| a.driver(&other)).await;
+            let earlier = format!("POST /v1/trips/{cancelled}/arrive");
+            self.refuses_key_of(&earlier, &what(&cancelled), |a| a.driver(&other)).await;
+        }
+        for (before, no_show, undeliverable) in [
+            (&[][..], "WAIT_LONGER", "TRIP_NOT_STARTED"),
+            (&["arrive"], "NOT_AT_PLACE", "TRIP_NOT_STARTED"),
+            (&["start"], "TRIP_ALREADY_STARTED", "TRIP_NOT_PAUSED"),
+            (&["pause"], "TRIP_ALREADY_STARTED", "STOPS_FIXED"),
+            (&["end"], "TRIP_ALREADY_ENDED", "TRIP_ALREADY_ENDED"),
+        ] {
+            self.cluster.step(&driver, &trip, before).await;
+            for (step, code) in [("no-show", no_show), ("undeliverable", undeliverable)] {
+                self.refuses(&format!("POST /v1/trips/{trip}/{step}"), code, |a| a.driver(&driver))
+                    .await;
+            }
+        }
+    }
+
+    pub(super) async fn later(&mut self) {
+        let (driver, rider, at) = self.pair(44).await;
+        let mut body = booking_body(at);
+        let tomorrow =
+            jiff::Timestamp::from_millisecond((now_ms() + 86_400_000).try_into().unwrap());
+        body["pickup_at"] = json!(tomorrow.unwrap().to_string());
+        let mut booking = String::new();
+        for _ in 0..10 {
+            booking = self
+                .cluster
+                .post("/v1/bookings", By::Rider(&rider), &body)
+                .await
+                .expect(201)
+                .text("booking_id");
+        }
+        self.refuses("POST /v1/bookings", "TOO_MANY_BOOKINGS", |a| a.rider(&rider).json(&body))
+            .await;
+        let offer = format!("POST /v1/bookings/{booking}/offers");
+        self.refuses(&offer, "BOOKING_SCHEDULED", |a| a.json(&json!({ "driver_id": driver })))
+            .await;
+    }
+
+    pub(super) async fn deliveries(&mut self) {
+        let (driver, rider, at) = self.pair(45).await;
+        let van = json!({ "vehicle": { "type": "SEDAN", "boxes": 1 } });
+        self.cluster
+            .request(1, &format!("PATCH /v1/drivers/{driver}"))
+            .json(&van)
+            .send()
+            .await
+            .expect(200);
+        let mut body = booking_body(at);
+        body["delivery"] = json!({ "recipient": { "name": "bo", "phone": "555 0100" }, "boxes": 1, "proof": "CODE" });
+        let booked = self.cluster.post("/v1/bookings", By::Rider(&rider), &body).await.expect(201);
+        let wrong = json!({ "otp": if booked.json["delivery"]["code"] == "0000" { "0001" } else { "0000" } });
+        let trip = self.cluster.accept(&driver).await;
+        self.cluster
+            .post(&format!("/v1/trips/{trip}/start"), By::Nobody, &json!({}))
+            .await
+            .expect(200);
+        self.cluster.step(&driver, &trip, &["pause"]).await;
+        let give_up = format!("POST /v1/trips/{trip}/undeliverable");
+        self.refuses(&give_up, "NOT_AT_PLACE", |a| a.driver(&driver)).await;
+        self.cluster.ping(&driver, north_of(at, 2_000.0)).await;
+        eventually("the car is found at the destination", async || {
+            let refusal = self.cluster.post(&give_up[5..], By::Driver(&driver), &json!({})).await;
+            (refusal.json["code"] != "NOT_AT_PLACE").then_some(())
+        })
+        .await;
+        self.refuses(&give_up, "WAIT_LONGER", |a| a.driver(&driver)).await;
+        for code in ["INVALID_OTP"; 5].into_iter().chain(["OTP_TRIES_EXCEEDED"]) {
+            self.refuses(&format!("POST /v1/trips/{trip}/end"), code, |a| {
+                a.driver(&driver).json(&wrong)
+            })
+            .await;
+        }
+    }
+
+    pub(super) async fn next_rides(&mut self) {
+        let (driver, rider, at) = self.pair(46).await;
+        self.cluster.book(&rider, at).await;
+        let first = self.cluster.accept(&driver).await;
+        self.cluster
+            .post(&format!("/v1/trips/{first}/start"), By::Nobody, &json!({}))
+            .await
+            .expect(200);
+        self.cluster.ping(&driver, north_of(at, 2_000.0)).await;
+        self.cluster.book(&self.cluster.rider_at(2, "next").await, north_of(at, 2_000.0)).await;
+        let next = self.cluster.accept(&driver).await;
+        for step in ["arrive", "start"] {
+            self.refuses(&format!("POST /v1/trips/{next}/{step}"), "EARLIER_TRIP_OPEN", |a| {
+                a.driver(&driver)
+            })
+            .await;
+        }
+    }
+}
