@@ -19,10 +19,15 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// A dispatch cluster for rides: equal nodes match riders with drivers and run the trips, and the
 /// cluster survives the loss of any node.
 #[derive(Debug, Parser)]
-#[command(version, after_long_help = examples(), arg_required_else_help = true)]
+#[command(version = version(), after_long_help = examples(), arg_required_else_help = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
+}
+
+/// Returns what `--version` prints after the name.
+fn version() -> &'static str {
+    format!("{} (commit {})", node::VERSION, node::COMMIT).leak()
 }
 
 /// Examples of the commands that only a build with the feature `tools` has.
@@ -131,6 +136,10 @@ struct NodeCommand {
 }
 
 fn main() -> ExitCode {
+    #[cfg(target_env = "gnu")]
+    if cfg!(target_feature = "crt-static") {
+        load_no_name_service_modules();
+    }
     node::startup::use_huge_pages(false);
     let mut command = help::summarized(node::config::lenient(Cli::command()));
     let matches = command.try_get_matches_from_mut(std::env::args_os());
@@ -154,6 +163,21 @@ fn main() -> ExitCode {
     };
     node::telemetry::log::flush();
     code
+}
+
+/// Makes glibc look names up only in files and DNS, whatever `/etc/nsswitch.conf` says. Other
+/// sources are shared libraries, and a static binary crashes in some, such as `myhostname`.
+#[cfg(target_env = "gnu")]
+#[expect(unsafe_code, reason = "no crate wraps this function of <nss.h>")]
+fn load_no_name_service_modules() {
+    use std::ffi::{c_char, c_int};
+    unsafe extern "C" {
+        fn __nss_configure_lookup(database: *const c_char, sources: *const c_char) -> c_int;
+    }
+    for (database, sources) in [(c"hosts", c"files dns"), (c"passwd", c"files")] {
+        // SAFETY: both strings end with NUL and are static, and no other thread runs yet.
+        unsafe { __nss_configure_lookup(database.as_ptr(), sources.as_ptr()) };
+    }
 }
 
 fn block_on(command: impl Future<Output = ExitCode>) -> ExitCode {
@@ -199,7 +223,9 @@ async fn run(command: Tool) -> ExitCode {
         Tool::Person(command) => commands::person::run(*command).await,
         Tool::Ledger(command) => commands::ledger::run(command),
         Tool::Token(command) => commands::token::run(command),
-        Tool::Roads(command) => roads::cli::run(*command, &SystemClock::new()),
+        Tool::Roads(command) => {
+            roads::cli::run(*command, &SystemClock::new(), commands::travel_times::learner)
+        }
         #[cfg(feature = "tools")]
         Tool::Bench(bench) => bench::run(*bench).await,
         #[cfg(feature = "tools")]

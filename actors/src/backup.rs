@@ -30,6 +30,7 @@
 
 use proto::record::backup::{BackupKey, RideCopy, Version};
 use proto::record::rides::trail::Meter;
+use proto::record::wallet::Wallet;
 use proto::record::{Booking, BookingState, Driver, OfferState, Rider, Trip};
 use proto::{TripId, WallMs, codec};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -168,7 +169,7 @@ pub fn is_outdated(trip: TripId, mut others: impl Iterator<Item = TripId>, now: 
         || others.any(|other| creation(other) >= creation(trip))
 }
 
-/// Returns what a phone stores of a trip's rider, booking and trip. Payments and ratings belong to
+/// Returns what a phone stores of a trip's rider, booking and trip. Money and ratings belong to
 /// the region, and the phone has the trail itself.
 pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
     let rider = Rider {
@@ -178,6 +179,7 @@ pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
         collected: Vec::new(),
         scheduled: Vec::new(),
         beside: Vec::new(),
+        wallet: Wallet::default(),
         ..rider
     };
     booking.offers.retain(|(_, state)| *state == OfferState::Accepted);

@@ -21,6 +21,7 @@
 //! * [`notifications`]: how riders and drivers are reached, and which notifications they get.
 //!   [`events`]: how far other systems have received events.
 //! * [`backup`]: trips that phones store, and bring back after the loss of a region.
+//!   [`regions`]: how the copies of a person in several regions are merged.
 //! * [`admin`]: lists of records for operators, and what the live map shows.
 //! * [`policy`]: the settings of all of these, where each city is, and which rides it serves.
 //! * [`load_shedding`]: what an overloaded node delays or refuses.
@@ -43,6 +44,7 @@ pub mod people;
 pub mod policy;
 pub mod positions;
 pub mod pricing;
+pub mod regions;
 pub mod rides;
 #[cfg(feature = "runtime")]
 pub mod runtime;

@@ -62,6 +62,8 @@ pub enum SeededBug {
     PrivateRideShared,
     /// One in four bookings gets no row in the daybook.
     DaybookDropsRow,
+    /// A friend who pays their share again is debited again.
+    SharePaidAgain,
 }
 
 /// The seeded bugs.
@@ -98,6 +100,7 @@ impl SeededBugs {
         ("next-starts-early", SeededBug::NextStartsEarly),
         ("private-ride-shared", SeededBug::PrivateRideShared),
         ("daybook-drops-row", SeededBug::DaybookDropsRow),
+        ("share-paid-again", SeededBug::SharePaidAgain),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is

@@ -22,7 +22,15 @@ struct Partition {
 }
 
 fn query(of: Listed) -> ListQuery {
-    ListQuery { slot: SLOT, of, city: None, older_than_ms: 0, from: 0, max: 200 }
+    ListQuery {
+        slot: SLOT,
+        scope: proto::Scope::All,
+        of,
+        city: None,
+        older_than_ms: 0,
+        from: 0,
+        max: 200,
+    }
 }
 
 impl Partition {
@@ -78,7 +86,7 @@ impl Partition {
         let records = self.records.range(desk::first_key().to_bytes()..);
         let records = records.map(|(key, value)| (key.as_slice(), value.as_slice()));
         let find = |key: Key| self.records.get(&key.to_bytes()).map(Vec::as_slice);
-        let query = JobQuery { slot: SLOT, city: city.map(CityId), max };
+        let query = JobQuery { slot: SLOT, scope: proto::Scope::All, city: city.map(CityId), max };
         let page = desk::page(query, WallMs(now), records, find).unwrap();
         (page.jobs.iter().map(|job| job.booking.id).collect(), page.more)
     }

@@ -156,6 +156,7 @@ impl Town {
                     status,
                     version,
                     spare,
+                    rating_gap: 0,
                     idle_since,
                 })
             })
@@ -187,8 +188,17 @@ impl Town {
                 let version = 1;
                 let spare = 0;
                 let idle_since = at;
-                let car =
-                    Candidate { driver, point, at, distance_m, status, version, spare, idle_since };
+                let car = Candidate {
+                    driver,
+                    point,
+                    at,
+                    distance_m,
+                    status,
+                    version,
+                    spare,
+                    rating_gap: 0,
+                    idle_since,
+                };
                 self.send(soon, Due::Booking(n, Event::Woken(self.prospect(car))));
             }
         }

@@ -1,4 +1,4 @@
-//! Copies of trips on drivers' phones. The rules for phones: `docs/phone-backup.md`.
+//! Copies of trips on drivers' phones. The rules for phones: `docs/guides/apps/phone-backup.md`.
 
 use super::text;
 use proto::ids::DriverId;

@@ -8,6 +8,7 @@ use super::text;
 use crate::payments::PaymentFailure;
 use crate::people::party::Initiator;
 use crate::rides::booking::AttemptError;
+use crate::rides::trail::TrailPoint;
 use crate::rides::trip::Fare;
 use crate::schema::api_enum;
 use proto::ids::{BookingId, DriverId, EventId, OfferId, PaymentId, RiderId, TripId};
@@ -34,10 +35,11 @@ pub struct Event {
     /// When it happened (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub timestamp: String,
-    /// The booking. Every topic has it, except `person.erased`. A payment lacks it if its rider was erased.
+    /// The booking. Every topic has it, except `person.erased` and `supply.snapshot`. A payment lacks
+    /// it if its rider was erased.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub booking_id: Option<BookingId>,
-    /// The city of the booking, if there is one.
+    /// The city of the booking or of the snapshot, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub city_id: Option<u16>,
     /// The content.
@@ -62,6 +64,22 @@ pub struct PersonErased {
     /// The driver.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub driver_id: Option<DriverId>,
+}
+
+/// The content of `trip.location_updated`. The positions are personal data of the rider and of the driver.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct LocationUpdated {
+    /// The trip.
+    #[serde(with = "text")]
+    pub trip_id: TripId,
+    /// Its rider.
+    #[serde(with = "text")]
+    pub rider_id: RiderId,
+    /// Its driver.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// The new positions of one upload of the driver's phone.
+    pub locations: Vec<TrailPoint>,
 }
 
 /// Messages of one partition, oldest first.
@@ -122,6 +140,10 @@ pub struct BookingCreated {
     /// The booking that this one replaces, because its driver cancelled.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub replaces: Option<BookingId>,
+    /// The experiments that the booking takes part in: its variant of each flag that a share has decided,
+    /// by the flag's key. At most 8.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub variants: BTreeMap<String, String>,
 }
 
 /// The content of `booking.cancelled`.

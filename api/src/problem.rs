@@ -38,6 +38,9 @@ pub struct Problem {
     /// The current stops of the trip, with `STOPS_CHANGED`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub route: Option<Route>,
+    /// What the wallet lacks, with `WALLET_TOO_LOW`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing_minor: Option<u64>,
     /// The trace id of the request: 32 hex digits, also in `X-Trace-ID`.
     pub trace_id: String,
 }

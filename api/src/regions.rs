@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// Where a region is.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RegionPlace {
     /// Addresses of its nodes for the other regions: `https://host:port`, or `host:port` without TLS.
@@ -15,6 +15,11 @@ pub struct RegionPlace {
     #[serde(default)]
     #[schema(example = json!(["https://one.example.com"]))]
     pub phones: Vec<String>,
+    /// The other regions that may store the people who were registered in this one. If it is left out,
+    /// all may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(example = json!([2]))]
+    pub copies_to: Option<Vec<u16>>,
 }
 
 /// The regions file: all regions, and who serves which city. Equal in all regions.

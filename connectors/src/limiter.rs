@@ -54,6 +54,12 @@ pub struct Limiter<K: Hash + Eq + Clone> {
     requested: AtomicU64,
 }
 
+impl<K: Hash + Eq + Clone> std::fmt::Debug for Limiter<K> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Limiter").finish_non_exhaustive()
+    }
+}
+
 impl<K: Hash + Eq + Clone> Limiter<K> {
     /// Allows each key this quota.
     pub fn new(quota: Quota, clock: &Arc<dyn Clock>) -> Self {

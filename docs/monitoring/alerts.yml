@@ -2,6 +2,10 @@
 # watches several clusters, give the targets of each cluster a label `region`.
 #
 # The limits are starting points. A `page` wakes the operator on duty, a `ticket` can wait for the next morning.
+#
+# Each `runbook_url` leads to the runbooks where the Debian package installs them. If you serve the documents yourself,
+# replace the beginning: sed -i 's|file:///usr/share/doc/hansom|https://wiki.example.com/hansom|' alerts.yml
+#
 # Test a change with: promtool test rules alerts_test.yml
 
 groups:
@@ -14,6 +18,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Free drivers get offers later than a second after the booking (p95)
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomdecisionslow
           action: >
             The dashboard shows which stage of the dispatch takes the time. Slow commits point to disks, slow
             searches and claims to CPU and links.
@@ -27,6 +32,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Twice as many bookings search for a driver as in the last hour
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansombookingspileup
           action: Compare /v1/supply with the usual number of drivers, and look for other alerts.
 
       - alert: HansomNoAssignments
@@ -36,6 +42,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: No booking has got a driver for 10 minutes
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomnoassignments
           action: >
             If `hansom documents` lists a recent change, go back with `hansom documents restore`. Then check /v1/supply,
             `hansom policy` and `hansom zones`.
@@ -48,6 +55,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Over 5 % of the offers find a driver who is not free
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomoffersrefused
           action: Nodes know drivers' states too late. Check links and CPU.
 
       - alert: HansomPushesDropped
@@ -56,6 +64,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Offers and other messages miss the phones of drivers
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansompushesdropped
           action: Check the timeouts of the load balancer for WebSockets.
 
       - alert: HansomPaymentsOpen
@@ -63,6 +72,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: A payment has had no result for an hour, and its rider cannot book
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansompaymentsopen
           action: >
             Read the log. The payment service fails, or refuses the API key. Until it works,
             `hansom policy payment_grace_ms=86400000` lets riders book for a day after an unpaid ride.
@@ -73,6 +83,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The payment service has failed for 5 minutes
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansompaymentservicefails
           action: Read the log, and the status page of the service. Nodes try again every 5 seconds.
 
       - alert: HansomNoticesLost
@@ -83,6 +94,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Over 5 % of the pushes and SMS do not arrive
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomnoticeslost
           action: The log says why a service of the table `channels` fails. Rides are not affected.
 
   - name: hansom-emergencies
@@ -93,6 +105,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: A message about an emergency does not arrive ({{ $labels.action }})
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsosdeliveryfails
           action: >
             If `hansom sos list` shows no agent, phone one: support may not have been informed. `hansom sos show ID` has
             the calls that a person must make, and what failed. Then correct the table `emergencies` or the table `channels`.
@@ -102,6 +115,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $value }} emergencies without a valid token are open'
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsosflood
           action: >
             A stranger may be raising them, or the login has failed. Take over those that look real, and close the others
             together in the console. They share one message to support.
@@ -112,6 +126,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: The nodes do not know the same emergencies
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsosnodesdiffer
           action: Check TCP 7101 between the nodes. Until it works, look at the console of each node.
 
       - alert: HansomSosSlow
@@ -121,6 +136,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Phones in an emergency wait over half a second for a response
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsosslow
           action: Check the disks of the nodes, and the links between them.
 
   - name: hansom-cluster
@@ -131,6 +147,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} is not ready for clients, or does not respond"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomnodenotready
           action: Read /readyz and the log of the node. If it is ready, the token of Prometheus has expired.
 
       - alert: HansomClockWrong
@@ -139,6 +156,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The clock of {{ $labels.instance }} differs from the other nodes by {{ $value | humanizeDuration }}
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomclockwrong
           action: Check NTP on the machine. If only two nodes run, check both.
 
       - alert: HansomMemberMissing
@@ -147,6 +165,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} sees {{ $value }} members, and Prometheus watches more nodes"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansommembermissing
           action: Compare `hansom ring` on each node, and check UDP 7101.
 
       - alert: HansomPartitionWithoutLeader
@@ -155,6 +174,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: A partition has no leader, so its riders and drivers are not served
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansompartitionwithoutleader
           action: >
             `hansom ring --partitions` shows the partition. Start its `voters`. If all partitions have a leader, a new
             node is missing among the targets of Prometheus.
@@ -165,6 +185,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} partitions have fewer voters than --replicas"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomunderreplicated
           action: The cluster survives fewer failures than it should. `hansom ring` says how many nodes to add.
 
       - alert: HansomForeignCluster
@@ -173,6 +194,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} meets a node of another cluster"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomforeigncluster
           action: >
             The two clusters exchange nothing, but clients may reach both. `hansom ring` names the address. Take
             the wrong nodes out of the load balancer, and correct --seeds or empty their data directories.
@@ -183,6 +205,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has damaged history, and gets no good copy"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomhistorydamaged
           action: Start the nodes that are down. If all run, no replica has a good copy; keep your backups, which do.
 
       - alert: HansomReplicasDiffer
@@ -190,6 +213,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} have another state than their leaders"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomreplicasdiffer
           action: This is a bug, or bad memory. `hansom ring` says which node to replace.
 
       - alert: HansomFilesSetAside
@@ -197,6 +221,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has set damaged files aside"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomfilessetaside
           action: >
             The node has repaired itself, and its log says why. Check its disk, and run `hansom node remove` with its
             old id. The alert ends after two days with a healthy cluster.
@@ -207,6 +232,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The cluster has had no backup for three hours
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansombackupold
           action: Run `hansom backup create`, and look at the log of its timer. Its token may have expired.
 
       - alert: HansomHistoryOverdue
@@ -214,6 +240,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: History is kept longer than the document `retention` says, and is being deleted twice as fast as usual
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomhistoryoverdue
           action: >
             Check the clocks and that document. If both are right, set its `confirmed_before` to today. If not,
             correct them soon.
@@ -223,6 +250,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: A trip has been under way for more than six hours
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomtripopen
           action: Find it in the console, and end or cancel it. After a day without a step, it is cancelled without a charge.
 
       - alert: HansomTakeoverSlow
@@ -231,6 +259,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: After a failure, partitions have no leader for more than 3 seconds (p95)
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomtakeoverslow
           action: Check the links between the nodes, and their load.
 
       - alert: HansomPeersDisconnected
@@ -239,6 +268,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has no connection to some other nodes"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansompeersdisconnected
           action: Check TCP 7101 between the nodes.
 
       - alert: HansomLedgerFramesFail
@@ -249,6 +279,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Over 5 % of the replication frames of {{ $labels.instance }} fail
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomledgerframesfail
           action: Check the disks of the other nodes, and the links to them.
 
       - alert: HansomNodePauses
@@ -259,6 +290,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: All partitions have changed their leader within an hour, and no node was restarted
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomnodepauses
           action: The log of a node that pauses says `was paused`. Look for its virtual machine's neighbours.
 
       - alert: HansomRestarts
@@ -266,6 +298,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has restarted several times within an hour"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomrestarts
           action: The last line of the log before each start says why.
 
       - alert: HansomForeignDatagrams
@@ -275,6 +308,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} gets gossip that is not from its cluster"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomforeigndatagrams
           action: Another program or cluster sends to UDP 7101, or an attacker repeats messages.
 
       - alert: HansomSearchesPartial
@@ -283,6 +317,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Searches miss the drivers of a node that responds too late
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsearchespartial
           action: Set `--cell-replicas 2` on all nodes.
 
       - alert: HansomPingsLost
@@ -293,6 +328,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Over 1 % of the drivers' positions are lost or refused
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansompingslost
           action: A node is slow or unreachable. See `hansom ring`.
 
       - alert: HansomSinkBehind
@@ -301,6 +337,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The sink {{ $labels.sink }} lacks events that are older than a minute
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsinkbehind
           action: The log of a node says why. The events stay for 72 hours.
 
       - alert: HansomSinkMissing
@@ -311,6 +348,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Some nodes do not have the sink {{ $labels.sink }}, and do not send its events
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsinkmissing
           action: >
             Start all nodes with the same table `sinks`. The sink `mail` needs the same table `channels`.
 
@@ -320,16 +358,18 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The sink {{ $labels.sink }} does not get some events
-          action: "`GET /v1/sinks/{{ $labels.sink }}` has the dead letters. See docs/events.md."
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomeventsundelivered
+          action: "`GET /v1/sinks/{{ $labels.sink }}` has the dead letters."
 
       - alert: HansomEventsPileUp
         expr: hansom_events_held_bytes > 134217728
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} keeps more than half of what it may for a sink that is down"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomeventspileup
           action: >
             Repair the sink before its oldest events are lost. `DELETE /v1/sinks/NAME` would lose all that it lacks, so
-            use it only for a sink that nobody needs any more (docs/events.md).
+            use it only for a sink that nobody needs any more.
 
   - name: hansom-regions
     rules:
@@ -340,7 +380,17 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: If this region failed, another one could not go on with all rides
-          action: See the drill in docs/regions.md. The label `result` says what to compare.
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomdrillfailed
+          action: Run `hansom region drill`. The label `result` of `hansom_drill_trips_total` says what to compare.
+
+      - alert: HansomRegionBehind
+        expr: max by (job, region, other, of) (hansom_region_lag_seconds) > 60
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: Two regions have different people or documents, so a failover would forget bans, erasures or prices
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomregionbehind
+          action: The log has the reason in `cannot copy between regions`.
 
       - alert: HansomPhoneCopiesMissing
         expr: >
@@ -349,7 +399,8 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Over 1 % of the drivers' phones have no current copy of their ride
-          action: "`hansom_backup_checked_total` shows which release of the app stores none."
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomphonecopiesmissing
+          action: "`hansom_phone_copy_checked_total` shows which release of the app stores none."
 
       - alert: HansomPhonesSilent
         expr: >
@@ -359,7 +410,8 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Most drivers' phones do not back up their rides, so these would be lost with the region
-          action: Check whether the last release of the app still sends its exchanges (docs/phone-backup.md).
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomphonessilent
+          action: Check whether the last release of the app still sends its exchanges.
 
   - name: hansom-load
     rules:
@@ -369,6 +421,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Work waits {{ $value | humanizeDuration }} for a core of {{ $labels.instance }}
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomlag
           action: Add a node.
 
       - alert: HansomSearchesDeferred
@@ -378,6 +431,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} delays the searches of waiting riders, so they get free cars late"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsearchesdeferred
           action: Add a node, or find out why so many bookings wait.
 
       - alert: HansomOverloaded
@@ -387,6 +441,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} is overloaded and refuses new bookings"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomoverloaded
           action: Add a node, or find the clients that send too much.
 
       - alert: HansomUnavailable
@@ -397,6 +452,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Over 1 % of the requests get status 503
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomunavailable
           action: See the alerts of the cluster. `hansom_routing_refusals_total` has the codes.
 
       - alert: HansomTooManyRequests
@@ -407,6 +463,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Over 1 % of the requests get status 429
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomtoomanyrequests
           action: Add a node, or find the client that sends too much.
 
       - alert: HansomRequestsSlow
@@ -419,6 +476,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 1 % of the requests take over a second
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomrequestsslow
           action: Compare the paths on the dashboard. Check disks, CPU and network.
 
       - alert: HansomSocketsNearlyFull
@@ -428,6 +486,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} connections of phones, near its limit"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsocketsnearlyfull
           action: Add a node.
 
   - name: hansom-machine
@@ -440,6 +499,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: The disk of {{ $labels.instance }} stores nothing, while others do
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomdiskhangs
           action: Stop the node and replace the disk.
 
       - alert: HansomDiskFills
@@ -448,7 +508,8 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Less than 20 % of the disk of {{ $labels.instance }} is free
-          action: Enlarge the disk. Rides stay for ever, so it must grow with them.
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomdiskfills
+          action: Enlarge the disk, or keep less history with the document `retention`.
 
       - alert: HansomDiskNearlyFull
         expr: hansom_disk_free_bytes < 0.05 * hansom_disk_size_bytes
@@ -456,16 +517,18 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Less than 5 % of the disk of {{ $labels.instance }} is free, and the node stops when it is full
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomdisknearlyfull
           action: >
             Enlarge the disks of all nodes, because they fill alike. Delete nothing in the data directory.
 
       - alert: HansomMemoryNearlyFull
-        # 80 % of MemoryMax in the unit of docs/operations.md.
+        # 80 % of 12 GiB. Put your own limit here: `systemctl show hansom -p MemoryMax` prints it.
         expr: process_resident_memory_bytes{job="hansom"} > 0.8 * 12 * 1024 ^ 3
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanize1024 }}B of memory"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansommemorynearlyfull
           action: Add a node, or raise MemoryMax on a larger machine.
 
       - alert: HansomTokenKeysOld
@@ -473,6 +536,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} could not read the token keys for an hour"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomtokenkeysold
           action: The URL in `--auth-keys` fails, and the log says why. New keys are refused until it works.
 
       - alert: HansomCertificateExpires
@@ -480,6 +544,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The certificate of {{ $labels.instance }} expires within two weeks
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomcertificateexpires
           action: Replace the files of the certificate and its key. The node takes them within 10 s.
 
       - alert: HansomReloadFailed
@@ -488,6 +553,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} cannot use a changed file, and would not start again"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomreloadfailed
           action: >-
             The log names the file and its error. Correct it, and reload. Until then the previous values
             apply, so a key that you have removed is still valid.
@@ -497,6 +563,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The log of {{ $labels.instance }} has gaps
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomloglinesdropped
           action: Check the program that reads its stderr, such as journald. Rides are not affected.
 
       - alert: HansomSpansLost
@@ -505,4 +572,5 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Traces of {{ $labels.instance }} have gaps
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomspanslost
           action: Check the collector in `--otlp`. Rides are not affected.

@@ -86,6 +86,8 @@ tests:
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="missing"}', values: 0x230 60x250 }
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="silent"}', values: 0x230 500x250 }
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="unreadable"}', values: 0x480 }
+      # A new region gets all people within five minutes. The first of them registered a year ago.
+      - { series: 'hansom_region_lag_seconds{job="hansom",instance="a",other="2",of="people"}', values: 0x445 3e7x20 2x15 }
     promql_expr_test:
       - { expr: 'sum by (alertname) (ALERTS{alertstate="firing"})', eval_time: 115m, exp_samples: [] }
 
@@ -161,6 +163,7 @@ tests:
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="missing"}', values: 0x230 200x250 }
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="unreadable"}', values: 0x230 4x250 }
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="silent"}', values: 0x230 20000x250 }
+      - { series: 'hansom_region_lag_seconds{job="hansom",instance="a",other="2",of="people"}', values: 0+15x480 }
       - { series: 'hansom_segments_damaged{job="hansom",instance="a"}', values: 2x480 }
       - { series: 'hansom_replicas_differing{job="hansom",instance="a"}', values: 1x480 }
       - { series: 'hansom_set_aside_folders{job="hansom",instance="a"}', values: 1x480 }
@@ -211,6 +214,7 @@ tests:
           - { labels: '{alertname="HansomPhonesSilent"}', value: 1 }
           - { labels: '{alertname="HansomPingsLost"}', value: 1 }
           - { labels: '{alertname="HansomPushesDropped"}', value: 1 }
+          - { labels: '{alertname="HansomRegionBehind"}', value: 1 }
           - { labels: '{alertname="HansomReloadFailed"}', value: 1 }
           - { labels: '{alertname="HansomRequestsSlow"}', value: 1 }
           - { labels: '{alertname="HansomRestarts"}', value: 1 }
@@ -240,6 +244,7 @@ tests:
           - exp_labels: { job: hansom, instance: a, severity: ticket }
             exp_annotations:
               summary: a delays the searches of waiting riders, so they get free cars late
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsearchesdeferred
               action: Add a node, or find out why so many bookings wait.
 
   - name: an alert names what the operator does next
@@ -254,4 +259,7 @@ tests:
         alertname: HansomLag
         exp_alerts:
           - exp_labels: { job: hansom, instance: a, severity: ticket }
-            exp_annotations: { summary: Work waits 50ms for a core of a, action: Add a node. }
+            exp_annotations:
+              summary: Work waits 50ms for a core of a
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomlag
+              action: Add a node.

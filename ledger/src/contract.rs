@@ -3,7 +3,6 @@
 use crate::store::Pair;
 use proto::{GroupId, NodeId, WallMs};
 use rpds::RedBlackTreeMapSync;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::Bound;
@@ -21,7 +20,7 @@ pub struct Term(pub u64);
 pub type Leadership = BTreeMap<GroupId, Term>;
 
 /// A command that is durable and applied.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
     /// Its index in the group's log, from 1. After a recovery it is far higher, so that none is used twice.
     pub index: u64,

@@ -71,7 +71,9 @@ export function claims() {
         const body = (token() ?? '').split('.')[1] ?? '';
         const bytes = atob(body.replaceAll('-', '+').replaceAll('_', '/'));
         const text = new TextDecoder().decode(Uint8Array.from(bytes, (c) => c.charCodeAt(0)));
-        return /** @type {{ sub?: string, exp?: number, role?: string }} */ (JSON.parse(text));
+        return /** @type {{ sub?: string, exp?: number, role?: string, tenant?: string }} */ (
+            JSON.parse(text)
+        );
     } catch {
         return {};
     }

@@ -165,7 +165,7 @@ function frame(section) {
             ),
         ),
     );
-    const { sub, exp } = claims();
+    const { sub, exp, tenant } = claims();
     show(
         account,
         token()
@@ -176,6 +176,9 @@ function frame(section) {
                   h(
                       'div',
                       h('p', 'Signed in as ', h('strong', currentLogin()?.name ?? sub ?? 'operator')),
+                      tenant
+                          ? h('p', { class: 'faint' }, tenant === '*' ? 'for all tenants' : `for ${tenant}`)
+                          : null,
                       exp && !currentLogin()
                           ? h('p', { class: 'faint' }, `until ${time(exp * 1_000)}`)
                           : null,
@@ -260,7 +263,7 @@ async function check(text) {
     const response = await probe('/v1/cluster', text);
     if (response.status === 401) throw new Refusal(await response.json());
     await readRole(text);
-    if (closed.has('emergencies') && closed.has('holds')) {
+    if (['desk', 'emergencies', 'holds'].every((name) => closed.has(name))) {
         const problem = await (await probe('/v1/sos', text)).json();
         closed = new Set();
         throw new Refusal({ ...problem, detail: 'The token does not belong to staff.' });

@@ -7,7 +7,12 @@ import { h } from './dom.js';
 import { dateAndTime, duration, money } from './format.js';
 
 /** How a ride was paid, by its method. @type {Record<string, string>} */
-const PAID = { CARD: 'Paid by card', CASH: 'Paid in cash', ACCOUNT: 'Charged to the account' };
+const PAID = {
+    CARD: 'Paid by card',
+    CASH: 'Paid in cash',
+    WALLET: 'Paid from the wallet',
+    ACCOUNT: 'Charged to the account',
+};
 
 /**
  * Returns the top of a printed page: what it is, and the firm.

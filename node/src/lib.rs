@@ -39,6 +39,7 @@ mod regions;
 mod reports;
 pub mod rides;
 pub mod router;
+mod sms;
 mod sos;
 pub mod startup;
 pub mod storage_keys;
@@ -63,20 +64,28 @@ use crate::telemetry::metrics::Metrics;
 use crate::telemetry::traces::Traces;
 use actors::payments::provider::Provider;
 use actors::runtime::deps::RandomSource;
-use actors::runtime::matching::eta::Eta;
+use actors::runtime::matching::eta::Estimator;
 use actors::seeded_bugs::SeededBugs;
 pub use config::{Args, Config};
 use connectors::notifications::Channels;
 use connectors::payments::Providers;
 use membership::Membership;
-use proto::NodeId;
 use proto::units::Clock;
+use proto::{NodeId, Tenancy};
 use roads::Roads;
-pub use startup::{Build, Node, NodeDeps, run, run_as};
+pub use startup::{Node, NodeDeps, run};
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
+
+/// The release of this build.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The commit of this build. Only `packaging/build` sets it, so that a commit causes no rebuild.
+pub const COMMIT: &str = match option_env!("HANSOM_COMMIT") {
+    Some(commit) => commit,
+    None => "unknown",
+};
 
 /// The shared state of all handlers.
 #[derive(Clone)]
@@ -109,7 +118,7 @@ pub struct Parts {
     pub facts: Facts,
     /// The configuration that applies on all nodes.
     pub documents: Documents,
-    pub eta: Arc<dyn Eta>,
+    pub eta: Arc<Estimator>,
     /// The streets of the city, if the node has them.
     pub roads: Option<Arc<Roads>>,
     pub(crate) tiles: Arc<map::tiles::Tiles>,
@@ -162,6 +171,8 @@ pub struct Parts {
     pub limits: Limits,
     /// Verifies tokens. `None` if the node has no keys and trusts the identity headers.
     pub verifier: Option<Arc<Verifier>>,
+    /// Whether the cluster has tenants.
+    pub tenancy: Tenancy,
     /// True if the node trusts the identity headers because only programs on this machine reach it.
     pub local_only: bool,
     /// The origins of web apps on other hosts that may use the API.
@@ -170,6 +181,7 @@ pub struct Parts {
     pub rates: Rates,
     /// One permit for each request in progress.
     pub in_flight: Semaphore,
+    pub(crate) tenant_limits: http::tenant_limits::TenantLimits,
     /// None are set outside tests.
     pub seeded_bugs: SeededBugs,
 }

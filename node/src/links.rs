@@ -139,3 +139,16 @@ pub(crate) fn append(text: &mut String, link: &str, max: usize) {
     text.truncate(text.floor_char_boundary(max.saturating_sub(link.len() + 1)));
     text.extend([" ", link]);
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use samples::frozen::{check, each_variant};
+
+    #[test]
+    fn tracking_links_keep_their_bytes() {
+        let incident = Tracked::Incident { id: IncidentId::from_raw(7), generation: 2, round: 3 };
+        let links = vec![Tracked::Booking(BookingId::from_raw(7), 2), incident];
+        check("node/tracking_link.hex", each_variant(links));
+    }
+}

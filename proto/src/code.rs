@@ -175,7 +175,7 @@ codes! {
     RefundTooLarge = 6006, "REFUND_TOO_LARGE", final;
     /// Another refund of this payment is under way.
     RefundProcessing = 6007, "REFUND_PROCESSING", final;
-    /// The payment is older than 120 days and can't be refunded.
+    /// The payment can't be refunded: it is older than 120 days, or than a write-off of its wallet.
     RefundTooLate = 6008, "REFUND_TOO_LATE", final;
     /// The signature of the event does not match, or is older than 5 minutes.
     BadSignature = 6009, "BAD_SIGNATURE", final;
@@ -220,6 +220,16 @@ codes! {
     ErasureBlocked = 3013, "ERASURE_BLOCKED", final;
     /// The nodes no longer keep this backup's data; begin a new backup.
     BackupExpired = 2018, "BACKUP_EXPIRED", final;
+    /// This version of the app may not launch, book or go online; update it.
+    UpdateRequired = 2030, "UPDATE_REQUIRED", final;
+    /// Too many revocations are in force; rotate the key of the tokens instead.
+    TooManyRevocations = 2031, "TOO_MANY_REVOCATIONS", final;
+    /// The wallet has too little, beside what is set aside for open bookings.
+    WalletTooLow = 6016, "WALLET_TOO_LOW", final;
+    /// The fare is unpaid, refunded or split already, its time is over, or the rider has too many splits.
+    SplitClosed = 6017, "SPLIT_CLOSED", final;
+    /// The trip has no split that names this rider.
+    SplitNotFound = 6018, "SPLIT_NOT_FOUND", final;
 }
 
 impl fmt::Display for Code {

@@ -11,6 +11,7 @@
 //! equals numeric order, and the ids of one rider sort by time.
 
 use crate::slot::{GroupId, Slot, frozen_hash};
+use crate::tenant::Scope;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -235,6 +236,10 @@ macro_rules! party_id {
             pub fn of_name(name: &str) -> Self {
                 let [a, b, c, d, e, f, g, h, ..] = <[u8; 32]>::from(Sha256::digest(name));
                 Self(u64::from_be_bytes([a, b, c, d, e, f, g, h]))
+            }
+            /// Returns the id of `name` in a scope. Each tenant has its own names.
+            pub fn of_name_in(scope: Scope, name: &str) -> Self {
+                Self(scope.place(Self::of_name(name).0))
             }
             /// Converts a number to an id.
             pub const fn from_raw(raw: u64) -> Self {

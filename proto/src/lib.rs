@@ -4,6 +4,7 @@
 //! * [`ids`]: 128-bit and 64-bit ids. Each carries the hash slot that owns it, so any node routes
 //!   from the id alone.
 //! * [`slot`]: the frozen hash, the hash slots, and the partitions (Raft groups) that hold them.
+//! * [`tenant`]: which slots belong to which of the firms that share a cluster.
 //! * [`units`]: times, distances, coordinates; integers only. [`digits`]: digits of other scripts.
 //!   [`mod@plus_code`]: places as short texts.
 //! * [`code`]: the reasons for refusing a request, each with a stable number.
@@ -34,6 +35,7 @@ pub mod rpc;
 #[cfg(feature = "schema")]
 pub mod schema;
 pub mod slot;
+pub mod tenant;
 pub mod units;
 
 pub use code::Code;
@@ -42,4 +44,5 @@ pub use ids::{
     TripId, ZoneId,
 };
 pub use slot::{GroupId, Slot};
+pub use tenant::{Scope, Tenancy, Tenant};
 pub use units::{MonoMs, Point, WallMs};

@@ -6,7 +6,7 @@
 //!
 //! The nodes of the graph are called states. A state is an edge, which is a street in one
 //! direction. An arc is a turn. So forbidden turns, costs of turns and U-turns are no special
-//! cases. [`Roads::observe`] and [`Roads::recustomize`] adapt the times to the traffic.
+//! cases.
 //!
 //! * `source` reads files. `source::access` converts tags to access rules and speeds for cars.
 //!   `build` makes a `network` of them.
@@ -23,7 +23,6 @@
 //!
 //! # Not done
 //! * The way from a door to the road, or across a car park, takes no time.
-//! * Observed times are lost when the process ends, and they do not fade.
 
 mod address;
 mod atlas;
@@ -60,5 +59,4 @@ pub use places::Places;
 pub use report::{Read, Report, Restrictions};
 pub use roads::{OFF_ROAD_MAX_M, Roads, Settings};
 pub use routing::index::{Snap, SnapError};
-pub use routing::observed::Unusable;
 pub use routing::route::Route;

@@ -1,5 +1,5 @@
 //! The streets of a city as a node uses them. They give driving times, from one place to many and
-//! from many to one, and the line of a drive. The times adapt to the positions that cars report.
+//! from many to one, and the line of a drive.
 
 use crate::address::{Address, address};
 use crate::atlas::gazetteer::{Found, FoundKind, Gazetteer};
@@ -12,11 +12,9 @@ use crate::map::Map;
 use crate::network::{EdgeId, Network, WHOLE};
 use crate::routing::hierarchy::{Direction, Hierarchy, Times};
 use crate::routing::index::{Index, Snap, SnapError};
-use crate::routing::observed::{DRIVE_MS, Observed, Unusable};
 use crate::routing::oracle::{self, Backward};
 use crate::routing::query::{End, Streets};
 use crate::routing::route::{Leg, Route};
-use arc_swap::ArcSwap;
 use proto::Point;
 use proto::record::admin::map::MapBox;
 use std::path::Path;
@@ -44,13 +42,6 @@ impl Default for Settings {
     }
 }
 
-/// The current times. A query uses the times that were current when it began.
-#[derive(Debug)]
-struct Live {
-    edge_ms: Vec<u32>,
-    times: Times,
-}
-
 /// A city's streets, for shared use. All times are in milliseconds.
 #[derive(Debug)]
 pub struct Roads {
@@ -58,8 +49,7 @@ pub struct Roads {
     index: Index,
     hierarchy: Hierarchy,
     further: Vec<(EdgeId, u32)>,
-    live: ArcSwap<Live>,
-    observed: Observed,
+    times: Times,
     bounds: MapBox,
     /// Made for the first tile.
     atlas: OnceLock<Atlas>,
@@ -67,11 +57,10 @@ pub struct Roads {
     gazetteer: OnceLock<Gazetteer>,
 }
 
-/// Data for Dijkstra's algorithm, with the times that were current when it was created.
+/// Data for Dijkstra's algorithm.
 #[derive(Debug)]
 pub(crate) struct Oracle {
     backward: Backward,
-    edge_ms: Vec<u32>,
     weights: Vec<u32>,
 }
 
@@ -86,9 +75,8 @@ impl Roads {
         Ok(Self::new(network_of(map)?, settings))
     }
 
-    /// Writes a file in which all drives are `times` times as fast as here. Observed times are left
-    /// out. The file is for nodes of a simulated city whose clock runs faster than theirs. Returns
-    /// its size in bytes.
+    /// Writes a file in which all drives are `times` times as fast as here. The file is for nodes of
+    /// a simulated city whose clock runs faster than theirs. Returns its size in bytes.
     pub fn save_faster(&self, path: &Path, times: f64) -> Result<u64, FileError> {
         let mut network = self.network.clone();
         network.scale(1.0 / times);
@@ -98,14 +86,12 @@ impl Roads {
     pub(crate) fn new(mut network: Network, settings: &Settings) -> Self {
         network.scale(f64::from(settings.time_pct) / 100.0);
         let hierarchy = Hierarchy::of(&network);
-        let edge_ms = network.edge_ms.clone();
-        let times = hierarchy.customize(&network.weights(&edge_ms));
+        let times = hierarchy.customize(&network.weights(&network.edge_ms));
         let [south_west, north_east] = corners(&network.line).unwrap_or([network.line[0]; 2]);
         Self {
             index: Index::of(&network, settings.off_road_max_m),
             further: network.further_states(),
-            observed: Observed::new(network.edges()),
-            live: ArcSwap::from_pointee(Live { edge_ms, times }),
+            times,
             bounds: MapBox { south_west, north_east },
             atlas: OnceLock::new(),
             gazetteer: OnceLock::new(),
@@ -200,14 +186,13 @@ impl Roads {
         self.fast(Direction::Into, to, from)
     }
 
-    fn streets<'a>(&'a self, edge_ms: &'a [u32]) -> Streets<'a> {
-        Streets { network: &self.network, further: &self.further, edge_ms }
+    fn streets(&self) -> Streets<'_> {
+        Streets { network: &self.network, further: &self.further, edge_ms: &self.network.edge_ms }
     }
 
     fn fast(&self, direction: Direction, one: &Snap, many: &[Snap]) -> Vec<u64> {
-        let live = self.live.load();
-        self.streets(&live.edge_ms).times(direction, one, many, &|sources, targets| {
-            self.hierarchy.times(&live.times, direction, sources, targets)
+        self.streets().times(direction, one, many, &|sources, targets| {
+            self.hierarchy.times(&self.times, direction, sources, targets)
         })
     }
 
@@ -219,16 +204,15 @@ impl Roads {
         one: &Snap,
         many: &[Snap],
     ) -> Vec<u64> {
-        let Oracle { backward, edge_ms, weights } = oracle;
-        self.streets(edge_ms).times(direction, one, many, &|sources, targets| {
+        let Oracle { backward, weights } = oracle;
+        self.streets().times(direction, one, many, &|sources, targets| {
             oracle::times(&self.network, backward, weights, direction, sources, targets)
         })
     }
 
     pub(crate) fn oracle(&self) -> Oracle {
-        let edge_ms = self.live.load().edge_ms.clone();
-        let weights = self.network.weights(&edge_ms);
-        Oracle { backward: Backward::of(&self.network), edge_ms, weights }
+        let weights = self.network.weights(&self.network.edge_ms);
+        Oracle { backward: Backward::of(&self.network), weights }
     }
 
     /// Returns the fastest drive, street by street. It begins and ends on the road. If a place is
@@ -236,10 +220,9 @@ impl Roads {
     pub fn route(&self, from: Point, to: Point) -> Result<Route, SnapError> {
         let from = self.snap(from)?;
         let to = self.snap(to)?;
-        let live = self.live.load();
-        let streets = self.streets(&live.edge_ms);
+        let streets = self.streets();
         let request = |direction, sources: &[(u32, u32)], targets: &[u32]| {
-            self.hierarchy.times(&live.times, direction, sources, targets)
+            self.hierarchy.times(&self.times, direction, sources, targets)
         };
         let starts = streets.departures(&from);
         let goals = streets.arrivals(&to);
@@ -253,14 +236,14 @@ impl Roads {
         let Some((goal, _)) = through else {
             let (on, at) = direct.map_or((from.on[0], from.on[0].at), |(a, b, _)| (a, b.at));
             let leg = Leg { edge: on.edge, from: on.at, to: at, turn_ms: 0 };
-            return Ok(Route::of(&self.network, &live.edge_ms, &[leg]));
+            return Ok(Route::of(&self.network, &[leg]));
         };
         // Finds the start that belongs to the chosen end, with a query backwards from that end.
         let firsts: Vec<_> = starts.iter().map(|end| end.state).collect();
         let back = request(Direction::Into, &[goal.head_start()], &firsts);
         let start = starts.iter().zip(back).min_by_key(total).map(|(start, _)| *start);
         let path = start.and_then(|start| {
-            Some((start, self.hierarchy.path(&live.times, start.state, goal.state)?))
+            Some((start, self.hierarchy.path(&self.times, start.state, goal.state)?))
         });
         let Some((start, states)) = path else {
             return Ok(Route::standing(from.on[0], &self.network));
@@ -280,34 +263,6 @@ impl Roads {
         if let Some(last) = legs.last_mut() {
             last.to = goal.on.at;
         }
-        Ok(Route::of(&self.network, &live.edge_ms, &legs))
-    }
-
-    /// Learns from a car that was at `from`, and `took_ms` later at `to`. It assumes that the car
-    /// drove the fastest way. Positions 5 to 60 s apart are the most useful. The next call of
-    /// [`Self::recustomize`] applies what was learned.
-    pub fn observe(&self, from: Point, to: Point, took_ms: u64) -> Result<(), Unusable> {
-        let route = self.route(from, to)?;
-        let ms = route.edges.iter().map(|(edge, parts)| {
-            u64::from(crate::network::part_ms(self.network.edge_ms[*edge as usize], *parts))
-        });
-        let ms = ms.sum::<u64>() + route.turns_ms;
-        if ms < *DRIVE_MS.start() || took_ms < *DRIVE_MS.start() {
-            return Err(Unusable::TooShort { ms, took_ms });
-        }
-        if ms > *DRIVE_MS.end() || took_ms > *DRIVE_MS.end() {
-            return Err(Unusable::TooLong { ms, took_ms });
-        }
-        self.observed.learn(&route.edges, ms, took_ms);
-        Ok(())
-    }
-
-    /// Applies what was learned. Running queries continue with the old times. A call is some
-    /// milliseconds of work, so callers make it seconds apart, on a thread that may be busy that
-    /// long.
-    pub fn recustomize(&self) {
-        let edge_ms = self.observed.applied(&self.network.edge_ms);
-        let times = self.hierarchy.customize(&self.network.weights(&edge_ms));
-        self.live.store(std::sync::Arc::new(Live { edge_ms, times }));
+        Ok(Route::of(&self.network, &legs))
     }
 }

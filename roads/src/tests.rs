@@ -9,7 +9,7 @@ use crate::places::Places;
 use crate::roads::{OFF_ROAD_MAX_M, Roads, Settings};
 use crate::routing::hierarchy::Direction;
 use crate::source::access::Closed;
-use crate::{Map, Report, Road, SnapError, Unusable, metres};
+use crate::{Map, Report, Road, SnapError, metres};
 use indicatif::ProgressBar;
 use proto::Point;
 use std::path::PathBuf;
@@ -313,42 +313,6 @@ fn places_are_drawn_on_streets_and_near_where_they_should_be() {
         assert!(roads.snap(here).unwrap().off_m == 0 && metres(here, near) <= 90.0);
     }
     assert_eq!(places.near(xy(900.0, 900.0), 90.0), None);
-}
-
-#[test]
-fn observed_drives_change_the_times_and_stay_within_bounds() {
-    let (roads, _) = town();
-    let a = xy(0.5, 3.0);
-    let b = xy(3.5, 3.0);
-    let built_ms = roads.eta_ms(a, b).unwrap();
-    for _ in 0..100 {
-        roads.observe(a, b, built_ms * 2).unwrap();
-    }
-    assert_eq!(
-        roads.eta_ms(a, b).unwrap(),
-        built_ms,
-        "observations have no effect before recustomize"
-    );
-    roads.recustomize();
-    let slow_ms = roads.eta_ms(a, b).unwrap();
-    let oracle = roads.oracle();
-    assert!(
-        (built_ms * 18 / 10..built_ms * 22 / 10).contains(&slow_ms),
-        "{built_ms}, then {slow_ms}"
-    );
-    let from = roads.snap(a).unwrap();
-    let to = roads.snap(b).unwrap();
-    let truth = roads.slow(&oracle, Direction::Out, &from, std::slice::from_ref(&to));
-    assert_eq!(roads.one_to_many(&from, std::slice::from_ref(&to)), truth);
-    for _ in 0..100 {
-        roads.observe(a, b, 299_000).unwrap();
-    }
-    roads.recustomize();
-    let bound_ms = roads.eta_ms(a, b).unwrap();
-    assert!(bound_ms < built_ms * 45 / 10, "the factor is bounded: {bound_ms}");
-    assert!(matches!(roads.observe(a, a, 30_000), Err(Unusable::TooShort { .. })));
-    assert!(matches!(roads.observe(a, b, 900_000), Err(Unusable::TooLong { .. })));
-    assert!(matches!(roads.observe(a, xy(90.0, 3.0), 9_000), Err(Unusable::OffRoad(_))));
 }
 
 #[test]

@@ -9,11 +9,13 @@ mod repository;
 mod restore;
 
 use super::ledger::StorageKeysFile;
+use super::token::{SigningKeys, TokenError};
 use super::{NodeOption, ToolError};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 use ledger::KeyId;
 use ledger::replicated::backup::RestoreError;
+use node::auth::Role;
 use node::print;
 use repository::{Manifest, Repository};
 use std::path::PathBuf;
@@ -21,6 +23,8 @@ use std::process::ExitCode;
 
 /// Objects in transit. Each has at most 1 MB.
 const AT_ONCE: usize = 8;
+/// How long the token of `create --keys` lasts, in seconds. A first backup may take hours.
+const TOKEN_S: u64 = 24 * 60 * 60;
 
 /// The subcommands of `hansom backup`.
 #[derive(Debug, clap::Subcommand)]
@@ -42,6 +46,8 @@ pub(crate) enum BackupCommand {
         /// Delete backups that are older, in days. The first backup of each day does that.
         #[arg(long, default_value_t = 30, value_name = "DAYS", value_parser = clap::value_parser!(u16).range(1..=89))]
         keep_days: u16,
+        #[command(flatten)]
+        keys: SigningKeys,
         #[command(flatten)]
         target: NodeOption,
     },
@@ -101,6 +107,8 @@ enum BackupError {
     #[error("{0}")]
     Failed(String),
     #[error(transparent)]
+    Keys(#[from] TokenError),
+    #[error(transparent)]
     Node(#[from] ToolError),
     #[error(transparent)]
     Repository(#[from] object_store::Error),
@@ -121,8 +129,11 @@ impl From<RestoreError> for BackupError {
 /// Runs a command and prints its result.
 pub(crate) async fn run(command: BackupCommand) -> ExitCode {
     let done = match command {
-        BackupCommand::Create { place, keep_days, target } => {
-            create::create(&place, keep_days, &target).await
+        BackupCommand::Create { place, keep_days, keys, target } => {
+            match keys.authorize(target, Role::Backup, "hansom backup", TOKEN_S) {
+                Ok(target) => create::create(&place, keep_days, &target).await,
+                Err(error) => Err(error.into()),
+            }
         }
         BackupCommand::List(place) => list(&place).await,
         BackupCommand::Verify { chosen, keys } => verify(&chosen, &keys).await,

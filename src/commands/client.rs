@@ -11,6 +11,7 @@ mod phone;
 mod requests;
 mod ride;
 pub(in crate::commands) mod tables;
+mod wallet;
 
 use args::{
     BookingArgs, CancelArgs, CashArgs, DriverArgs, EndArgs, HistoryArgs, Keyed, NewDriverArgs,
@@ -189,6 +190,9 @@ enum Command {
     },
     /// Show a rider.
     Rider(RiderArgs),
+    /// Show, credit or debit a rider's wallet, and split fares.
+    #[command(subcommand)]
+    Wallet(wallet::WalletCommand),
     /// Show a driver.
     Driver {
         /// Driver, by id or name.

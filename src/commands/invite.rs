@@ -1,17 +1,13 @@
 //! `hansom invite`: prints the link with which a person signs in, also the first operator of a cluster.
 
-use super::token::{TokenError, key_file, sign};
+use super::token::{SigningKeys, TokenError};
 use super::{NodeOption, Session, ToolError};
 use api::{Invitation, NewInvitation};
-use connectors::secret::Secret;
 use node::auth::Role;
-use node::clock::SystemClock;
 use node::documents::endpoints::DocumentView;
 use node::print;
-use proto::units::Clock as _;
 use reqwest::{Method, StatusCode};
 use serde_json::json;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 const STAFF: &str = "/v1/documents/staff";
@@ -40,12 +36,12 @@ pub(crate) struct InviteArgs {
     /// Name of that member of staff [default: the one that they have, or their id]
     #[arg(long, value_name = "NAME", requires = "role")]
     name: Option<String>,
-    /// File with the keys of tokens. With it, the command needs no token.
-    #[arg(long, value_name = "FILE", value_parser = key_file)]
-    keys: Option<PathBuf>,
-    /// Name of the cluster, for --keys.
-    #[arg(long, env = "HANSOM_CLUSTER", default_value = "hansom", value_name = "NAME")]
-    cluster: String,
+    /// Tenant of that member of staff, or * for the platform. Only for a cluster with --tenants
+    /// [default: the one that they have]
+    #[arg(long, value_name = "NAME", requires = "role")]
+    tenant: Option<String>,
+    #[command(flatten)]
+    keys: SigningKeys,
     #[command(flatten)]
     target: NodeOption,
 }
@@ -64,15 +60,11 @@ pub(crate) async fn run(args: InviteArgs) -> ExitCode {
 }
 
 async fn invite(args: InviteArgs) -> Result<String, InviteError> {
-    let InviteArgs { person, role, name, keys, cluster, mut target } = args;
-    if let Some(keys) = keys {
-        let until_s = SystemClock::new().wall().0 / 1_000 + TOKEN_S;
-        let token = sign(&keys, Role::Operator, Some("hansom invite".into()), cluster, until_s)?;
-        target.bearer.token = Some(Secret(token));
-    }
+    let InviteArgs { person, role, name, tenant, keys, target } = args;
+    let target = keys.authorize(target, Role::Operator, "hansom invite", TOKEN_S)?;
     let session = Session::new(&target)?;
     if let Some(role) = role {
-        enlist(&session, &person, role, name).await?;
+        enlist(&session, &person, role, name, tenant).await?;
     }
     let new = NewInvitation { person, reveal: true };
     let invitation: Invitation =
@@ -80,12 +72,13 @@ async fn invite(args: InviteArgs) -> Result<String, InviteError> {
     Ok(invitation.link.unwrap_or_default())
 }
 
-/// Adds a member to the document `staff`, or changes their role and name.
+/// Adds a member to the document `staff`, or changes their role, name and tenant.
 async fn enlist(
     session: &Session<'_>,
     id: &str,
     role: Role,
     name: Option<String>,
+    tenant: Option<String>,
 ) -> Result<(), ToolError> {
     let (version, before) = match session.request(Method::GET, STAFF, |it| it).await {
         Ok(DocumentView { version, body, .. }) => {
@@ -103,6 +96,9 @@ async fn enlist(
     member["role"] = json!(role);
     if let Some(name) = name {
         member["name"] = json!(name);
+    }
+    if let Some(tenant) = tenant {
+        member["tenant"] = json!(tenant);
     }
     if members != before {
         let new = json!({ "version": version, "body": { "members": members } });

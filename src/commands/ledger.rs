@@ -136,16 +136,21 @@ fn kind(key: &[u8]) -> &'static str {
         Ok(Key::TripTrail(..)) => "pieces of trails",
         Ok(Key::Queue(_)) => "queues",
         Ok(Key::SurgeTable(..)) => "surge tables",
+        Ok(Key::TravelTimes(_)) => "travel times",
         Ok(Key::Payment(_)) => "payments",
         Ok(Key::Refunds(_)) => "refunds",
         Ok(Key::Accounts(_)) => "accounts",
         Ok(Key::Contacts(_)) => "contacts",
         Ok(Key::Adjustment(..)) => "adjustments",
+        Ok(Key::WalletEntry(..)) => "entries of wallets",
         Ok(Key::Logins(_)) => "logins",
         Ok(Key::Daybook(..)) => "rows of the daybook",
         Ok(Key::Secret(_)) => "secrets",
         Ok(Key::Tombstone(_)) => "erased people",
         Ok(Key::Cursors(_)) => "cursors",
+        Ok(Key::Stamps(_) | Key::Change(..) | Key::Waiting(_) | Key::CopyCursors(_)) => {
+            "records for other regions"
+        }
         Ok(Key::Due(..)) | Err(_) => "unknown",
     }
 }

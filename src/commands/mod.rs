@@ -16,6 +16,7 @@ mod policy;
 mod region;
 mod sos;
 pub(crate) mod token;
+pub(crate) mod travel_times;
 mod warnings;
 mod zones;
 

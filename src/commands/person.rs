@@ -121,6 +121,8 @@ async fn export(person: &Person) -> Result<Value, ToolError> {
         let adjustments = list(&session, &format!("{path}/adjustments"), "adjustments").await?;
         all.insert("adjustments".into(), adjustments.into());
     } else {
+        let wallet = list(&session, &format!("{path}/wallet"), "entries").await?;
+        all.insert("wallet".into(), wallet.into());
         let progress = ProgressBar::new(rides.len() as u64);
         for ride in rides.iter_mut().progress_with(progress) {
             *ride = with_trip(&session, ride.take()).await?;

@@ -11,7 +11,7 @@ use std::process::ExitCode;
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = "\
 Without a value, it shows the policy. With values, it changes those on all nodes and keeps the rest.
-The next decisions use them; a search in progress keeps the old ones. docs/policy.md explains
+The next decisions use them; a search in progress keeps the old ones. docs/reference/policy.md explains
 the values. If two operators change the policy at once, the second change is refused.
 
 Rules set other values for some cities, vehicles, places or hours. They are in the document `policy`,

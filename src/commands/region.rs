@@ -23,6 +23,7 @@ const DRILL_WITHIN_S: u32 = 120;
 #[command(after_long_help = "\
 A region is a cluster with its own nodes and disks. If a region fails, another one serves its cities,
 and gets the rides under way back from the phones of the drivers. You decide when: `take`.
+Regions copy their people and documents to each other, so set none in a new region.
 
 Write a file regions.json, the same for all regions. `nodes` are for other regions, and `phones` for
 apps. Each city lists its regions, best first. Cities have numbers: all rides are in city 1, unless
@@ -51,7 +52,7 @@ Examples:
     hansom region drill
 
 Exit status: 0 done, 1 refused or no response; for `drill` also 1 if less than 99.99 % of the trips
-could be restored. docs/regions.md has the full explanation.")]
+could be restored. docs/guides/operators/regions.md has the full explanation.")]
 pub(crate) struct RegionArgs {
     #[command(subcommand)]
     action: RegionAction,

@@ -1,8 +1,11 @@
 //! `hansom token`: creates keys and tokens, for development and for clusters without their own
 //! issuer.
 
+use super::NodeOption;
+use actors::policy::tenants::PLATFORM;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use connectors::secret::Secret;
 use jsonwebtoken::jwk::{
     AlgorithmParameters, CommonParameters, Jwk, KeyAlgorithm, OctetKeyParameters, OctetKeyType,
 };
@@ -66,6 +69,10 @@ pub(crate) enum TokenCommand {
         /// name that logs and histories show.
         #[arg(long, value_name = "ID", required_if_eq_any([("role", "rider"), ("role", "driver")]))]
         subject: Option<String>,
+        /// Name of the holder's tenant, or * for the staff of the platform. Only for a cluster with
+        /// --tenants.
+        #[arg(long, value_name = "NAME")]
+        tenant: Option<String>,
         /// Name of the cluster.
         #[arg(long, env = "HANSOM_CLUSTER", default_value = "hansom", value_name = "NAME")]
         cluster: String,
@@ -80,6 +87,35 @@ pub(crate) enum TokenCommand {
         #[arg(long, value_name = "URL", value_parser = site)]
         link: Option<String>,
     },
+}
+
+/// The options with which a command signs its own token.
+#[derive(Debug, clap::Args)]
+pub(crate) struct SigningKeys {
+    /// File with the keys of tokens. With it, the command needs no token.
+    #[arg(long, value_name = "FILE", value_parser = key_file)]
+    keys: Option<PathBuf>,
+    /// Name of the cluster, for --keys.
+    #[arg(long, env = "HANSOM_CLUSTER", default_value = "hansom", value_name = "NAME")]
+    cluster: String,
+}
+
+impl SigningKeys {
+    /// Returns `target` with a new token for `command`, or unchanged without `--keys`.
+    pub(super) fn authorize(
+        self,
+        mut target: NodeOption,
+        role: Role,
+        command: &str,
+        lifetime_s: u64,
+    ) -> Result<NodeOption, TokenError> {
+        if let Some(keys) = self.keys {
+            let until_s = SystemClock::new().wall().0 / 1_000 + lifetime_s;
+            let holder = (Some(command.into()), Some(PLATFORM.into()));
+            target.bearer.token = Some(Secret(sign(&keys, role, holder, self.cluster, until_s)?));
+        }
+        Ok(target)
+    }
 }
 
 /// Why no key or token was created.
@@ -102,7 +138,7 @@ pub(super) enum TokenError {
 }
 
 /// Returns the file among the sources of keys. The variable may also name the URL of an issuer.
-pub(super) fn key_file(text: &str) -> Result<PathBuf, String> {
+fn key_file(text: &str) -> Result<PathBuf, String> {
     let sources: KeySources = text.parse().map_err(|error| format!("{error}"))?;
     sources.file.ok_or_else(|| "only its issuer can create its keys and tokens".to_owned())
 }
@@ -127,12 +163,13 @@ fn console_link(site: &str, token: &str) -> String {
 pub(crate) fn run(command: TokenCommand) -> ExitCode {
     let done = match command {
         TokenCommand::NewKey { keys, kid } => new_key(&keys, kid),
-        TokenCommand::Mint { keys, role, subject, cluster, hours, expires_at, link } => {
+        TokenCommand::Mint { keys, role, subject, tenant, cluster, hours, expires_at, link } => {
             let in_hours = || {
                 let now_s = SystemClock::new().wall().0 / 1_000;
                 now_s.saturating_add(u64::from(hours) * 3_600)
             };
-            let token = sign(&keys, role, subject, cluster, expires_at.unwrap_or_else(in_hours));
+            let token =
+                sign(&keys, role, (subject, tenant), cluster, expires_at.unwrap_or_else(in_hours));
             match link {
                 Some(site) => token.map(|token| console_link(&site, &token)),
                 None => token,
@@ -198,15 +235,15 @@ fn keep_readers(file: &File, replaced: &Path) -> io::Result<()> {
     file.set_permissions(old.permissions())
 }
 
-pub(super) fn sign(
+fn sign(
     path: &Path,
     role: Role,
-    subject: Option<String>,
+    (subject, tenant): (Option<String>, Option<String>),
     cluster: String,
     exp: u64,
 ) -> Result<String, TokenError> {
     let named = subject.clone().unwrap_or_default();
-    if auth::identity(role, &named).is_err() {
+    if auth::identity(proto::Scope::All, role, &named).is_err() {
         return Err(TokenError::Subject(named));
     }
     let keys = auth::read_keys(path)?;
@@ -224,7 +261,8 @@ pub(super) fn sign(
     let (kid, secret) = keys.into_iter().rev().find_map(shared).ok_or_else(not_ours)?;
     let secret = URL_SAFE_NO_PAD.decode(secret).map_err(|_| not_ours())?;
     let header = Header { kid, ..Header::new(Algorithm::HS256) };
-    let claims = Claims { aud: cluster, role, sub: subject, exp, nbf: None };
+    let iat = auth::numeric_date(SystemClock::new().wall());
+    let claims = Claims { aud: cluster, role, sub: subject, tenant, iat, exp, nbf: None };
     Ok(jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(&secret))?)
 }
 
@@ -240,7 +278,7 @@ mod tests {
         let mut keys = auth::read_keys(&path).unwrap();
         keys.push(serde_json::json!({ "kty": "RSA", "kid": "theirs", "n": "AQAB", "e": "AQAB" }));
         std::fs::write(&path, serde_json::json!({ "keys": keys }).to_string()).unwrap();
-        let token = sign(&path, Role::Gateway, None, "hansom".to_owned(), 1).unwrap();
+        let token = sign(&path, Role::Gateway, (None, None), "hansom".to_owned(), 1).unwrap();
         let header = jsonwebtoken::decode_header(&token).unwrap();
         assert_eq!(header.kid.as_deref(), Some("ours"));
     }

@@ -15,7 +15,7 @@ use std::process::ExitCode;
     after_long_help = "\
 In a queue zone, such as an airport, bookings are offered to drivers in the order of their arrival.
 A booking with its pickup there goes to the first driver who can serve it. If no driver waits, it
-goes to one nearby. Drivers in a zone only get its bookings. docs/matching.md has the rules.
+goes to one nearby. Drivers in a zone only get its bookings. docs/explanation/matching.md has the rules.
 
 A file of zones is a JSON list; grace_s and refusals are optional, and \"queue\": false makes a
 zone that only rules name, as for a fixed price:
@@ -104,7 +104,7 @@ fn table(view: &Zones) -> String {
         return "there are no queue zones; see `hansom zones --help`".to_owned();
     }
     let rows = view.zones.iter().map(|zone| {
-        let Zone { zone_id, name, ring, grace_s, refusals, queue } = zone;
+        let Zone { zone_id, name, ring, grace_s, refusals, queue, .. } = zone;
         let of_queue = |value: String| if *queue { value } else { "no queue".to_owned() };
         [
             name.clone(),

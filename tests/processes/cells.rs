@@ -11,7 +11,7 @@ use tokio::time::sleep;
 const CARS: usize = 8;
 /// Interval between two positions of a car.
 const PING_EVERY: Duration = Duration::from_millis(200);
-/// A loose bound, which only checks that the wait ends. The figure in docs/benchmarks.md is from a
+/// A loose bound, which only checks that the wait ends. The figure in docs/results/README.md is from a
 /// quiet machine.
 const BACK_WITHIN: Duration = Duration::from_secs(15);
 

@@ -2,6 +2,7 @@
 //! The test reaches every row of that table through the public API, and fails if a response is not
 //! in it.
 
+mod apps;
 mod cities;
 mod contacts;
 mod desk;
@@ -9,6 +10,7 @@ mod emergencies;
 mod itineraries;
 mod logins;
 mod payments;
+mod wallets;
 
 use crate::client::Request;
 use crate::emulator::Emulator;
@@ -577,11 +579,12 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
     drop(cluster);
     let cluster = Cluster::start(
         3,
-        &["--set=policy.start_code=per-trip", "--set=policy.next_within_ms=60000"],
+        &["--set=policy.start_code=per-trip", "--set=policy.next_within_ms=60000", apps::LOWEST],
     )
     .await;
     let mut contract = Contract { cluster, stated, reached };
     contract.codes().await;
+    contract.old_apps().await;
     contract.deliveries().await;
     contract.changed_bookings().await;
     contract.search_of_a_busy_rider().await;
@@ -592,6 +595,7 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
     let cluster = Cluster::start(3, &[&table_from("payments", emulator.file())]).await;
     let mut contract = Contract { cluster, stated, reached };
     contract.payments(&emulator).await;
+    contract.wallets().await;
     let stated: BTreeSet<Row> = contract
         .stated
         .iter()
@@ -600,6 +604,10 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
         })
         .filter(|(_, code)| !EVERYWHERE.contains(&&**code))
         .filter(|(_, code)| !payments::ELSEWHERE.contains(&&**code))
+        // These clusters have no tokens. `node/tests/it/logins.rs` reaches it.
+        .filter(|(_, code)| code != "TOO_MANY_REVOCATIONS")
+        // A share can be paid for three days. `actors/tests/wallets.rs` reaches the end of them.
+        .filter(|(endpoint, code)| !(endpoint.ends_with("/split/pay") && code == "SPLIT_CLOSED"))
         // The tests of copies on phones reach theirs.
         .filter(|(endpoint, _)| !endpoint.ends_with("/backup"))
         .collect();

@@ -4,6 +4,7 @@ use crate::nodes::{Cluster, eventually, free_address, hansom};
 use reqwest::Client;
 use serde_json::{Value, json};
 use sim_harness::nodes::process::KillOnDrop;
+use std::collections::BTreeSet;
 use tempfile::NamedTempFile;
 
 /// Returns the number of an object, with which its id ends. The service counts all objects that it
@@ -60,14 +61,25 @@ impl Emulator {
         assert!(response.status().is_success(), "{path}: {}", response.text().await.unwrap());
     }
 
-    /// Returns how many payments were under way at the same time, at most. It reads the newest
-    /// hundred.
-    pub(crate) async fn most_at_once(&self) -> usize {
+    async fn newest_intents(&self) -> Value {
         let settings = std::fs::read_to_string(self.file()).unwrap();
         let settings: Value = serde_json::from_str(&settings).unwrap();
         let url = format!("{}/v1/payment_intents?limit=100", self.url);
         let list = self.client.get(url).bearer_auth(settings[0]["api_key"].as_str().unwrap());
-        let list: Value = list.send().await.unwrap().json().await.unwrap();
+        list.send().await.unwrap().json().await.unwrap()
+    }
+
+    /// Returns the ids of the newest hundred payments.
+    pub(crate) async fn payments(&self) -> BTreeSet<String> {
+        let list = self.newest_intents().await;
+        let id = |intent: &Value| intent["metadata"]["payment"].as_str().unwrap().to_owned();
+        list["data"].as_array().unwrap().iter().map(id).collect()
+    }
+
+    /// Returns how many payments were under way at the same time, at most. It reads the newest
+    /// hundred.
+    pub(crate) async fn most_at_once(&self) -> usize {
+        let list = self.newest_intents().await;
         let intents = list["data"].as_array().unwrap().iter();
         let span = |it: &Value| Some((number(&it["id"])?, number(&it["latest_charge"])?));
         let spans: Vec<(u32, u32)> = intents.filter_map(span).collect();

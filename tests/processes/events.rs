@@ -1,4 +1,4 @@
-//! `GET /v1/events`: a consumer that is written against `docs/events.md` has each step of each ride
+//! `GET /v1/events`: a consumer that is written against `docs/guides/operators/events.md` has each step of each ride
 //! once and in order, although a leader dies. Each message has the schema of its topic.
 
 use crate::emulator::Emulator;

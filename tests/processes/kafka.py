@@ -1,27 +1,39 @@
-"""A Kafka cluster in memory, for the test of the sink: the mock cluster of librdkafka.
+"""A Kafka cluster and its consumer, for the test of the sink.
+
+The cluster is librdkafka's mock, in memory. If HANSOM_TEST_KAFKA has the addresses of real brokers without TLS, such as
+`localhost:9092`, it is those. Missing topics are then created, and the records that topics already have are skipped.
 
 Prints the brokers' addresses, and then each record as a line of JSON. Ends with its standard input, or
 after two minutes. The arguments are the topics.
 """
 
 import json
+import os
 import sys
 import threading
 import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
 
 topics = sys.argv[1:]
-producer = Producer({"test.mock.num.brokers": 3, "bootstrap.servers": "ignored"})
-brokers = ",".join(f"{broker.host}:{broker.port}" for broker in producer.list_topics().brokers.values())
-partitions = []
-for topic in topics:
-    # The cluster makes a topic when a client requests it.
-    known = producer.list_topics(topic).topics[topic].partitions
-    partitions += [TopicPartition(topic, number, 0) for number in known]
-print(brokers, flush=True)
+if brokers := os.environ.get("HANSOM_TEST_KAFKA"):
+    client = AdminClient({"bootstrap.servers": brokers})
+    for topic in set(topics) - set(client.list_topics().topics):
+        client.create_topics([NewTopic(topic, num_partitions=2, replication_factor=1)])[topic].result()
+else:
+    client = Producer({"test.mock.num.brokers": 3, "bootstrap.servers": "ignored"})
+    brokers = ",".join(f"{broker.host}:{broker.port}" for broker in client.list_topics().brokers.values())
 
 consumer = Consumer({"bootstrap.servers": brokers, "group.id": "test", "auto.offset.reset": "earliest"})
+partitions = []
+for topic in topics:
+    # The mock makes a topic when a client requests it.
+    for number in client.list_topics(topic).topics[topic].partitions:
+        _, end = consumer.get_watermark_offsets(TopicPartition(topic, number))
+        partitions.append(TopicPartition(topic, number, end))
+print(brokers, flush=True)
+
 consumer.assign(partitions)
 ended = threading.Event()
 threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).start()

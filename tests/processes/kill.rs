@@ -7,7 +7,7 @@ use crate::phone::Phone;
 use serde_json::{Value, json};
 
 /// Returns the durable part of a response. The position of a car is not durable.
-pub(crate) fn record(response: &Value) -> Value {
+fn record(response: &Value) -> Value {
     let mut response = response.clone();
     if let Some(fields) = response.as_object_mut() {
         fields.retain(|name, _| !["current_location", "eta_sec"].contains(&name.as_str()));

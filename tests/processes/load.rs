@@ -127,23 +127,19 @@ impl Load {
         eventually("the clients continue", async || (self.done() >= until).then_some(())).await;
     }
 
-    /// Checks that all acknowledged data is there. Returns how many riders' names are in capitals.
-    pub(crate) async fn is_kept(&self, cluster: &Cluster) -> usize {
-        let mut shouted = 0;
+    /// Checks that all acknowledged data is there.
+    pub(crate) async fn is_kept(&self, cluster: &Cluster) {
         for at in 0..self.done() {
             let (name, rider, booking) = {
                 let acked = &self.acked.borrow()[at];
                 (acked.name.clone(), acked.rider.clone(), acked.booking.clone())
             };
             let found = cluster.get(cluster.any(), &format!("/v1/riders/{rider}")).await;
-            let stored = found.expect(200).text("name");
-            assert!(stored == name || stored == name.to_uppercase(), "{stored} of {name}");
-            shouted += usize::from(stored != name);
+            assert_eq!(found.expect(200).text("name"), name);
             if let Some(booking) = booking {
                 let found = cluster.get(cluster.any(), &format!("/v1/bookings/{booking}")).await;
                 assert_eq!(found.expect(200).text("rider_id"), rider);
             }
         }
-        shouted
     }
 }

@@ -1,6 +1,8 @@
 //! Permissions: every operation of the API with every role. An operation without a row fails the
 //! test.
 
+mod tenants;
+
 use crate::client::Request;
 use crate::people::{SQUARE, booking_body, now_ms};
 use crate::tokens::{self, Issuer};
@@ -37,6 +39,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /v1/policies/cancellation-fee", "RrDdGOPS"),
     ("GET /v1/hotspots", "DdGO"),
     ("GET /v1/cities/{id}/market", "GO"),
+    ("GET /v1/cities/{id}/travel-times", "GO"),
+    ("DELETE /v1/cities/{id}/travel-times", "O"),
     ("POST /v1/riders", "RGOP"),
     ("GET /v1/riders/{id}", "RGOPS"),
     ("PATCH /v1/riders/{id}", "RGOPS"),
@@ -77,7 +81,7 @@ const MATRIX: &[(&str, &str)] = &[
     // dispatchers may do.
     ("POST /v1/invitations", "O"),
     ("GET /v1/logins/{person}", "OPS"),
-    ("DELETE /v1/logins/{person}", "OS"),
+    ("POST /v1/revocations", "OS"),
     // Only the secret of a device counts.
     ("POST /v1/tokens", ""),
     ("POST /v1/tokens/revoke", "RrDdGOPSAVB"),
@@ -110,6 +114,12 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /v1/daybook/totals", "OPSA"),
     ("GET /v1/drivers/{id}/statement", "DGOSA"),
     // The sender signs the request, and needs no role.
+    ("GET /v1/riders/{id}/wallet", "RGOSA"),
+    ("POST /v1/riders/{id}/wallet", "GOA"),
+    ("GET /v1/trips/{id}/split", "RrGOSA"),
+    ("POST /v1/trips/{id}/split", "RGO"),
+    ("POST /v1/trips/{id}/split/pay", "RrGO"),
+    ("POST /v1/sms", ""),
     ("POST /v1/providers/{name}/events", "RrDdGOPSAVB"),
     ("GET /v1/events", "OV"),
     ("GET /v1/events/schemas/{topic}", "RrDdGOV"),
@@ -167,6 +177,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/regions/drill", "O"),
     // The body must be sealed by another region.
     ("POST /v1/regions/trips", ""),
+    ("POST /v1/regions/copies", ""),
     ("POST /v1/cluster/nodes/{id}/drain", "O"),
     ("POST /v1/cluster/nodes/{id}/activate", "O"),
     ("DELETE /v1/cluster/nodes/{id}", "O"),
@@ -187,15 +198,18 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/sos/{id}/close", "OPS"),
     ("DELETE /v1/sos/{id}/link", "OPS"),
     ("POST /v1/sos/anonymous/close", "OPS"),
+    // This comes last, because it revokes the token of the rider.
+    ("DELETE /v1/logins/{person}", "OS"),
 ];
 
 /// What gateways and operators see of all riders and drivers. A request that names a party is
 /// refused, as with the party's own token.
-const SHOWS_OTHERS: [&str; 5] = [
+const SHOWS_OTHERS: [&str; 6] = [
     "GET /v1/nearby",
     "GET /v1/supply",
     "GET /v1/zones/{id}/queue",
     "GET /v1/cities/{id}/market",
+    "GET /v1/cities/{id}/travel-times",
     "GET /v1/bookings/{id}/explain",
 ];
 
@@ -262,9 +276,13 @@ impl Ride {
             "POST /v1/drivers/{id}/backup" => json!({ "app": "dee/1.0", "keys": [] }),
             "POST /v1/riders/{id}/card/checkout" => json!({ "return_url": "https://taxi.example" }),
             "PUT /v1/riders/{id}/card" => json!({ "setup": "seti_1" }),
-            "POST /v1/drivers/{id}/adjustments" => {
+            "POST /v1/trips/{id}/split" => {
+                json!({ "rider_ids": [RiderId::of_name("bob").to_string()] })
+            }
+            "POST /v1/drivers/{id}/adjustments" | "POST /v1/riders/{id}/wallet" => {
                 json!({ "kind": "CREDIT", "amount_minor": 1, "currency": "EUR" })
             }
+            "POST /v1/revocations" => json!({ "role": "rider", "subject": "nobody" }),
             "POST /v1/invitations" => json!({ "person": ada, "reveal": true }),
             "POST /v1/tokens" | "POST /v1/tokens/revoke" => {
                 json!({ "person": ada, "secret": "7".repeat(32) })
@@ -334,6 +352,7 @@ async fn every_operation_is_for_the_roles_of_its_row() {
             missing.insert(format!("{} {path}", method.to_uppercase()));
         }
     }
+    let of_riders = ["riders", "bookings", "launch", "payments", "safety", "stops"];
     let mut wrong = BTreeMap::new();
     for (operation, expected) in MATRIX {
         assert!(missing.remove(*operation), "{operation} is not in the document, or twice here");
@@ -344,14 +363,13 @@ async fn every_operation_is_for_the_roles_of_its_row() {
                 // Drivers may not verify themselves, also not through a gateway.
                 'G' | 'O' if operation.ends_with("kyc") => request,
                 'G' | 'O' if operation.contains("logins") || operation.contains("invit") => request,
+                'G' | 'O' if operation.contains("revocations") => request,
+                'G' | 'O' if operation.ends_with("wallet") => request,
+                'G' | 'O' if operation.contains("split") => request.rider(&ada),
                 'G' | 'O' if SHOWS_OTHERS.contains(operation) => request,
                 // Roles that act for many parties name the party.
                 'G' | 'O' if operation.contains("drivers") => request.driver(&dee),
-                'G' | 'O' if operation.contains("riders") => request.rider(&ada),
-                'G' | 'O' if operation.contains("bookings") => request.rider(&ada),
-                'G' | 'O' if operation.contains("launch") => request.rider(&ada),
-                'G' | 'O' if operation.contains("payments") => request.rider(&ada),
-                'G' | 'O' if operation.contains("safety") || operation.contains("stops") => {
+                'G' | 'O' if of_riders.iter().any(|it| operation.contains(it)) => {
                     request.rider(&ada)
                 }
                 'G' | 'O' => request.driver(&dee),
@@ -374,7 +392,10 @@ async fn every_operation_is_for_the_roles_of_its_row() {
                 }
                 _ if operation.starts_with("GET") => request,
                 // Requests that move money need a key.
-                _ if operation.ends_with("refunds") || operation.ends_with("adjustments") => {
+                _ if ["refunds", "adjustments", "wallet"]
+                    .iter()
+                    .any(|it| operation.ends_with(it)) =>
+                {
                     request.json(&body).key(operation)
                 }
                 _ => request.json(&body),

@@ -1,6 +1,8 @@
 //! Two regions: a city moves from one to the other, and back. A drill brings the ride on a driver's
 //! phone to the other region, and finds out if the seal keys differ.
 
+mod copies;
+
 use crate::client::{Request, Response};
 use crate::configuration::run;
 use crate::nodes::{Cluster, WITHIN, eventually, hansom, within};
@@ -94,10 +96,9 @@ async fn moved(region: &Cluster, to: u16) {
 async fn a_city_moves_to_another_region_and_back() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let rider = two.rider_at(1, "ada").await;
-    assert_eq!(one.rider_at(1, "ada").await, rider, "an operator registers people in each region");
-    let driver = one.driver_at(1, "dee").await;
-    assert_eq!(two.driver_at(1, "dee").await, driver);
+    let (rider, driver) = (one.rider_at(1, "ada").await, one.driver_at(1, "dee").await);
+    copies::responds(two, &format!("/v1/riders/{rider}"), 200).await;
+    copies::responds(two, &format!("/v1/drivers/{driver}"), 200).await;
     let online = format!("POST /v1/drivers/{driver}/online");
     let go_online = async |region: &Cluster| region.request(1, &online).send().await;
 
@@ -279,6 +280,7 @@ async fn a_drill_shows_whether_another_region_could_go_on() {
 #[tokio::test]
 async fn a_ride_that_has_ended_does_not_go_on_in_a_region_that_does_not_serve_its_city() {
     let regions = Regions::start().await;
+    regions.keep_people_in_region_one().await;
     let Regions { one, two, .. } = &regions;
     let AssignedRide { driver, trip: ended, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
@@ -420,7 +422,7 @@ async fn operators_learn_of_a_ride_that_two_regions_have_moved_on_in_different_w
     let joined = one.get(1, &format!("/v1/trips/{trip}")).await.expect(200).json;
     assert_eq!(joined["status"], "IN_PROGRESS", "{joined}");
     let metrics = one.get(1, "/metrics").await.expect(200).text;
-    assert!(metrics.contains("\nhansom_backup_conflicts_total 1\n"), "{metrics}");
+    assert!(metrics.contains("\nhansom_phone_copy_conflicts_total 1\n"), "{metrics}");
     eventually("the log names the trip", async || {
         let log = one.read_log(1);
         let mut lines = log.lines().filter(|line| line.contains("in different ways"));

@@ -72,7 +72,7 @@ async fn the_demo_finds_each_event_once_in_nats() {
     assert_eq!(events["gaps"], 0, "{events}");
 }
 
-/// A Kafka cluster in memory, see `kafka.py`.
+/// A Kafka cluster: a mock, or the brokers in `HANSOM_TEST_KAFKA`. See `kafka.py`.
 struct Kafka {
     _process: KillOnDrop,
     records: std::io::Lines<BufReader<ChildStdout>>,

@@ -1,142 +1,194 @@
-//! Shows that this build reads what an earlier one wrote. `tests/fixtures` has an archive of the
-//! data directory of a single node, and the responses that this node gave.
+//! Shows that this build reads what every release has written. If the test fails, a change has made
+//! existing data unreadable: mend the change, never the fixtures.
 //!
-//! If the test fails, a change has made existing data unreadable. Until the first release, the
-//! archive may be rewritten, together with raising `FORMAT` in `ledger/src/store/identity.rs`:
-//! `UPDATE_FIXTURES=1 cargo t --test processes a_committed_data_directory_opens`
+//! | in `tests/fixtures/releases/VERSION` | contents |
+//! |---|---|
+//! | `data.tar.gz` | the data directories `1` to `3` of a cluster, and the folder `backup`. Node 1 and the backup are encrypted |
+//! | `keys.json` | one key for storage, seals, tokens and the cluster |
+//! | `expected.json` | the responses that this cluster gave, and its trip under way |
+//!
+//! Nodes run on the real clock, so the data is older in each run. It lasts, because a sweep lets it age by
+//! two hours at most, and because [`write`] leaves out of the responses what depends on the date.
+//!
+//! This writes the folder of the current version, unless git has its tag:
+//! `HANSOM_WRITE_RELEASE=1 cargo t --test processes stored_data`
 //!
 //! # Not done
 //!
-//! The archive has no history segments, card payments or emergencies.
+//! The fixtures have no tenants, second region, cursors of sinks, surge tables or learned travel times.
+//! Events and the responses to idempotency keys are in them, but expire after a day, so none is requested.
+//! `proto/fixtures` has the bytes of all these.
 
-use crate::kill::record;
-use crate::nodes::{Cluster, eventually};
-use crate::people::{AssignedRide, SQUARE};
+mod write;
+
+use crate::configuration::run;
+use crate::healing::files;
+use crate::nodes::{Cluster, hansom};
+use crate::people::{By, SQUARE, booking_body};
+use crate::test_lock::Turn;
+use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
-const ARCHIVE: &str = "data-directory.tar.gz";
-const EXPECTED: &str = "data-directory.json";
-/// One partition has all records, so one snapshot covers them.
-const FLAGS: &[&str] = &["--partitions=1"];
-/// A partition takes a snapshot after this many log entries at most.
-const SNAPSHOT_ENTRIES: usize = 4_096;
+const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases");
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const DATA: &str = "data.tar.gz";
+const KEYS: &str = "keys.json";
+const EXPECTED: &str = "expected.json";
+/// The most that a release adds to the repository.
+const RELEASE_BYTES_MAX: u64 = 2_000_000;
 
-/// What the archive contains, as clients see it.
-#[derive(Serialize, Deserialize)]
+/// What the data of a release contains, as clients see it.
+#[derive(Default, Serialize, Deserialize)]
 struct Expected {
+    /// The trip under way, and its people.
+    trip: String,
     rider: String,
     driver: String,
-    /// The trip that is assigned to the driver.
-    open_trip: String,
+    /// The requests with which devices that have signed in renew their tokens.
+    devices: Vec<Value>,
     /// The responses to GET requests, by path.
     responses: BTreeMap<String, Value>,
 }
 
-/// Runs `tar` with the archive and the data directory of node 1.
-fn tar(cluster: &Cluster, flags: &[&str], members: &[&str]) {
-    let mut tar = Command::new("tar");
-    tar.args(flags).arg("-zf").arg(Path::new(FIXTURES).join(ARCHIVE));
-    tar.arg("-C").arg(cluster.data(1)).args(members);
-    assert!(tar.status().unwrap().success(), "{tar:?}");
-}
+/// The folder of one release.
+struct Release(PathBuf);
 
-/// Changes a rider until the node has taken a snapshot. A log has only commands; records such as
-/// bookings are stored in snapshots.
-async fn force_snapshot(cluster: &Cluster, rider: &str) {
-    let synced = || fs::read(cluster.data(1).join("snapshots/synced")).unwrap();
-    let before = synced();
-    for entry in 0..SNAPSHOT_ENTRIES {
-        let request = cluster.request(1, &format!("PATCH /v1/riders/{rider}"));
-        request.json(&json!({ "quiet_ride": entry % 2 == 1 })).send().await.expect(200);
+impl Release {
+    fn file(&self, name: &str) -> String {
+        self.0.join(name).display().to_string()
     }
-    eventually("a snapshot is written", async || (synced() != before).then_some(())).await;
-}
 
-/// Writes an archive with a completed ride in a snapshot, and an assigned one in the log after it.
-async fn write_fixtures() {
-    let mut cluster = Cluster::start(1, FLAGS).await;
-    let AssignedRide { driver, rider, booking, trip } = cluster.assigned_ride(1).await;
-    let driver_path = format!("/v1/drivers/{driver}");
-    cluster.step(&driver, &trip, &["arrive", "start", "end"]).await;
-    cluster.becomes(&driver_path, "can_accept_bookings", true).await;
-    force_snapshot(&cluster, &rider).await;
-    cluster.ping(&driver, SQUARE).await;
-    let open_booking = cluster.book(&rider, SQUARE).await;
-    let open_trip = cluster.accept(&driver).await;
-    cluster.becomes(&driver_path, "current_trip_id", open_trip.as_str()).await;
-
-    // These requests name no rider or driver, from whom a node hides details of old rides.
-    let mut responses = BTreeMap::new();
-    for path in [
-        driver_path,
-        format!("/v1/riders/{rider}"),
-        format!("/v1/bookings/{booking}"),
-        format!("/v1/trips/{trip}"),
-        format!("/v1/trips/{trip}/receipt"),
-        format!("/v1/bookings/{open_booking}"),
-        format!("/v1/trips/{open_trip}"),
-    ] {
-        let response = record(&cluster.get(1, &path).await.expect(200).json);
-        responses.insert(path, response);
+    /// Runs `hansom` with the storage key. Returns its output.
+    async fn hansom(&self, words: &[&str]) -> String {
+        let mut command = hansom();
+        command.args(words).env("HANSOM_STORAGE_KEYS", self.file(KEYS));
+        let (status, out, stderr) = run(command).await;
+        assert_eq!(status, 0, "{words:?}: {out}{stderr}");
+        out.trim().to_owned()
     }
-    cluster.stop(1).await;
 
-    fs::create_dir_all(FIXTURES).unwrap();
-    tar(&cluster, &["-c", "--sparse", "--owner=0", "--group=0"], &["."]);
-    let expected = Expected { rider, driver, open_trip, responses };
-    let text = serde_json::to_string_pretty(&expected).unwrap();
-    fs::write(Path::new(FIXTURES).join(EXPECTED), format!("{text}\n")).unwrap();
+    async fn token(&self) -> String {
+        self.hansom(&["token", "mint", "--role=operator", "--keys", &self.file(KEYS)]).await
+    }
+
+    /// Prepares nodes with the keys, for an operator's requests. Only node 1 encrypts its disk.
+    async fn cluster(&self, nodes: u64, more: &[&str]) -> Cluster {
+        let flag = |purpose| format!("--{purpose}-keys={}", self.file(KEYS));
+        let keys = ["auth", "seal", "cluster"].map(flag);
+        // One partition has all records, so that one snapshot covers them.
+        let flags = [&keys.each_ref().map(String::as_str), &["--partitions=1"][..], more].concat();
+        // The nodes first call the ports on which they last met, which another test could use now.
+        let turn = Turn::alone();
+        let bearer = format!("Bearer {}", self.token().await).parse().unwrap();
+        let headers = HeaderMap::from_iter([(AUTHORIZATION, bearer)]);
+        let mut cluster = Cluster::prepare(turn, nodes, &flags, headers).without_cluster_key();
+        let seeds: Vec<String> = (1..=nodes).map(|node| cluster.peer(node).to_string()).collect();
+        cluster.set_own_flags(1, &[&format!("--seeds={}", seeds.join(",")), &flag("storage")]);
+        cluster
+    }
+
+    fn tar(&self, folder: &Path, words: &[&str]) {
+        let mut tar = Command::new("tar");
+        tar.arg("-C").arg(folder).args(["-zf", &self.file(DATA)]).args(words);
+        assert!(tar.status().unwrap().success(), "{tar:?}");
+    }
+
+    async fn is_served(&self) {
+        let expected = serde_json::from_slice(&fs::read(self.file(EXPECTED)).unwrap()).unwrap();
+        let unpacked = tempfile::tempdir().unwrap();
+        self.tar(unpacked.path(), &["-x", "--no-same-owner"]);
+
+        let mut cluster = self.cluster(3, &[]).await;
+        for node in 1..=3 {
+            fs::rename(unpacked.path().join(node.to_string()), cluster.data(node)).unwrap();
+            cluster.spawn(node);
+        }
+        // A node that had set its directory aside as damaged would have another id here.
+        cluster.settled().await;
+        serves(&cluster, &expected).await;
+        cluster.equal().await;
+        drop(cluster);
+
+        let mut cluster = self.cluster(1, &[]).await;
+        let [backup, data] =
+            [unpacked.path().join("backup"), cluster.data(1)].map(|it| it.display().to_string());
+        self.hansom(&["backup", "verify", &backup]).await;
+        self.hansom(&["backup", "restore", &backup, "--data-dir", &data]).await;
+        cluster.restart(1).await;
+        serves(&cluster, &expected).await;
+    }
 }
 
-/// Fails unless `given` has every value of `stored`. Its objects may have more fields.
-fn assert_contains(given: &Value, stored: &Value, at: &str) {
+/// Lists the values of `stored` that `given` lacks. Its objects may have more fields.
+fn differences(given: &Value, stored: &Value, at: &str) -> Vec<String> {
     match (given, stored) {
-        (Value::Object(given), Value::Object(stored)) => {
-            for (name, stored) in stored {
-                let given = given.get(name).unwrap_or_else(|| panic!("{at} has lost `{name}`"));
-                assert_contains(given, stored, &format!("{at}.{name}"));
-            }
-        }
-        (Value::Array(given), Value::Array(stored)) if given.len() == stored.len() => {
-            for (index, (given, stored)) in given.iter().zip(stored).enumerate() {
-                assert_contains(given, stored, &format!("{at}[{index}]"));
-            }
-        }
-        _ => assert_eq!(given, stored, "{at}"),
+        (Value::Object(given), Value::Object(stored)) => stored
+            .iter()
+            .flat_map(|(name, stored)| match given.get(name) {
+                Some(given) => differences(given, stored, &format!("{at}.{name}")),
+                None => vec![format!("{at} has lost `{name}`")],
+            })
+            .collect(),
+        (Value::Array(given), Value::Array(stored)) if given.len() == stored.len() => (0..)
+            .zip(given.iter().zip(stored))
+            .flat_map(|(n, (given, stored))| differences(given, stored, &format!("{at}[{n}]")))
+            .collect(),
+        _ if given == stored => Vec::new(),
+        _ => vec![format!("{at} is {given}, and was {stored}")],
     }
 }
 
-#[tokio::test]
-async fn a_committed_data_directory_opens() {
-    if std::env::var_os("UPDATE_FIXTURES").is_some() {
-        Box::pin(write_fixtures()).await;
+/// Checks the responses, finishes the trip under way, and drives its rider once more.
+async fn serves(cluster: &Cluster, expected: &Expected) {
+    let Expected { trip, rider, driver, devices, responses } = expected;
+    let mut wrong = Vec::new();
+    for (path, stored) in responses {
+        wrong.extend(differences(&cluster.get(cluster.any(), path).await.json, stored, path));
     }
-    let text = fs::read_to_string(Path::new(FIXTURES).join(EXPECTED));
-    let text = text.expect("UPDATE_FIXTURES=1 writes the fixtures");
-    let Expected { rider, driver, open_trip, responses } = serde_json::from_str(&text).unwrap();
-    let mut cluster = Cluster::unstarted(1, FLAGS);
-    fs::create_dir(cluster.data(1)).unwrap();
-    tar(&cluster, &["-x", "--no-same-owner"], &[]);
-    cluster.restart(1).await;
-    for (path, stored) in &responses {
-        assert_contains(&cluster.get(1, path).await.expect(200).json, stored, path);
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    for device in devices {
+        cluster.post("/v1/tokens", By::Nobody, device).await.expect(201);
     }
 
-    cluster.step(&driver, &open_trip, &["arrive", "start", "end"]).await;
-    cluster.becomes(&format!("/v1/trips/{open_trip}"), "status", "COMPLETED").await;
+    cluster.step(driver, trip, &["end"]).await;
+    let (cash, paid) = (format!("/v1/trips/{trip}/cash"), json!({ "paid": true }));
+    cluster.post(&cash, By::Driver(driver), &paid).await.expect(200);
+    cluster.becomes(&format!("/v1/trips/{trip}"), "status", "COMPLETED").await;
+    cluster.get(cluster.any(), &format!("/v1/trips/{trip}/receipt")).await.expect(200);
     cluster.becomes(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
     cluster.becomes(&format!("/v1/riders/{rider}"), "active_booking_id", Value::Null).await;
 
     // A new driver takes the next ride, because the identity check of the stored one expires.
-    let eve = cluster.free_driver_at(1, "eve", SQUARE).await;
-    let booking = cluster.book(&rider, SQUARE).await;
-    let trip = cluster.accept(&eve).await;
-    cluster.step(&eve, &trip, &["arrive", "start", "end"]).await;
-    cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
+    cluster.spread().await;
+    let home = cluster.owner(rider).await;
+    let eve = cluster.free_driver_at(home, "eve", SQUARE).await;
+    let mut ride = booking_body(SQUARE);
+    ride["payment_method"] = json!("CASH");
+    cluster.post("/v1/bookings", By::Rider(rider), &ride).await.expect(201);
+    let next = cluster.accept(&eve).await;
+    cluster.step(&eve, &next, &["arrive", "start", "end"]).await;
+}
+
+#[tokio::test]
+async fn the_data_and_the_backup_of_every_release_are_served() {
+    let current = Release(Path::new(RELEASES).join(VERSION));
+    if std::env::var_os("HANSOM_WRITE_RELEASE").is_some() {
+        Box::pin(write::write(&current)).await;
+    }
+    assert!(current.0.exists(), "{VERSION} has no fixtures; HANSOM_WRITE_RELEASE=1 writes them");
+    for folder in fs::read_dir(RELEASES).unwrap() {
+        let folder = folder.unwrap().path();
+        #[expect(clippy::print_stderr, reason = "a failed test shows which release it was reading")]
+        {
+            eprintln!("reading {}", folder.display());
+        }
+        let bytes: u64 = files(&folder).iter().map(|file| file.metadata().unwrap().len()).sum();
+        assert!(bytes <= RELEASE_BYTES_MAX, "the fixtures take {bytes} bytes");
+        Box::pin(Release(folder).is_served()).await;
+    }
 }

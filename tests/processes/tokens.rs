@@ -242,6 +242,36 @@ async fn who_calls_too_often_is_told_when_to_come_again_and_nobody_else_suffers(
 }
 
 #[tokio::test]
+async fn a_revoked_token_fails_on_all_nodes_and_its_socket_closes() {
+    let issuer = Issuer::new();
+    let cluster = cluster(&issuer).await;
+    let driver = cluster.driver_at(1, "dee").await;
+    let stolen = issuer.token("driver", Some(&driver));
+    let mut phone = Phone::with_token(&cluster, 2, &driver, &stolen).await;
+    phone.wait_for("off_duty").await;
+    let what = format!("GET /v1/drivers/{driver}");
+    let read = async |node, token: &str| {
+        cluster.request(node, &what).header("authorization", format!("Bearer {token}")).send().await
+    };
+    for node in 1..=3 {
+        read(node, &stolen).await.expect(200);
+    }
+
+    let revocation = json!({ "role": "driver", "subject": driver });
+    cluster.request(1, "POST /v1/revocations").json(&revocation).send().await.expect(204);
+    let new = issuer.token("driver", Some(&driver));
+    for node in 1..=3 {
+        eventually("the token is refused", async || {
+            (read(node, &stolen).await.status == 401).then_some(())
+        })
+        .await;
+        read(node, &new).await.expect(200);
+    }
+    let why = "the token was revoked; sign in again".to_owned();
+    assert_eq!(phone.closed_with().await, Some((1008, why)));
+}
+
+#[tokio::test]
 async fn a_socket_is_closed_when_its_token_has_run_out() {
     let issuer = Issuer::new();
     let cluster = cluster(&issuer).await;

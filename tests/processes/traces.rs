@@ -155,3 +155,22 @@ async fn a_request_is_a_part_of_the_clients_trace_and_a_position_is_none() {
     assert_eq!(*span.parent_span_id, 0x00f0_67aa_0ba9_02b7_u64.to_be_bytes());
     assert_eq!(text(&span.attributes, "hansom.served_by"), "n1");
 }
+
+#[tokio::test]
+async fn a_forwarded_server_error_has_its_trace_id_in_both_logs() {
+    let mut cluster = Cluster::start(3, &["--replicas=1"]).await;
+    let driver = cluster.driver_at(3, "dee").await;
+    let booking = cluster.book(&cluster.rider_at(1, "ada").await, SQUARE).await;
+    cluster.pause(3);
+    // Node 2 forwards this to the booking's leader, which cannot read the driver.
+    let offer = cluster.request(2, &format!("POST /v1/bookings/{booking}/offers"));
+    let failed =
+        offer.json(&serde_json::json!({ "driver_id": driver })).send_once().await.expect(503);
+    cluster.resume(3);
+    let trace = failed.text("trace_id");
+    for node in [1, 2] {
+        let is_logged = async || cluster.read_log(node).contains(&trace).then_some(());
+        eventually("the log has the trace id", is_logged).await;
+    }
+    cluster.settled().await;
+}

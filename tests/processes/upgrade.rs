@@ -1,94 +1,88 @@
-//! Nodes are replaced one after another by a newer build, while clients continue. No acknowledged
-//! data is lost, and replicas never differ. New behaviour begins when the last node supports it.
+//! A rolling upgrade, while clients continue. No acknowledged data is lost, replicas never differ, and
+//! the feature level rises only after the last node.
+//!
+//! `HANSOM_PREVIOUS=/path/to/hansom` names the binary of the previous release. Without it, this build
+//! replaces itself. The ledger's tests in `levels.rs` have builds that apply commands differently.
 
-use crate::load::{CLIENTS, Load};
-use crate::nodes::{Cluster, eventually, hansom};
+use crate::load::Load;
+use crate::nodes::{Cluster, eventually};
+use crate::people::{AssignedRide, SQUARE};
+use crate::test_lock::Turn;
+use proto::machine::Level;
+use reqwest::header::HeaderMap;
 use std::path::{Path, PathBuf};
 
-/// Returns the path of the next build; see `tests/next`.
-fn next_build() -> PathBuf {
-    let built = Path::new(env!("CARGO_BIN_EXE_hansom")).with_file_name("examples").join("next");
-    assert!(built.exists(), "not built: cargo build --example next");
-    built
-}
+const THIS: &str = env!("CARGO_BIN_EXE_hansom");
 
-/// Returns for each node the agreed level, and the levels that it lists for all nodes.
-async fn levels(cluster: &Cluster) -> Option<Vec<(u64, Vec<u64>)>> {
-    let mut levels = Vec::new();
+/// Waits until all nodes report this feature level of the cluster.
+async fn reaches(cluster: &Cluster, level: u64) {
     for node in cluster.running() {
-        let view = cluster.request(node, "GET /v1/cluster").try_send().await?.json;
-        let known = view["members"].as_array()?.iter().map(|member| member["level"].as_u64());
-        levels.push((view["level"].as_u64()?, known.collect::<Option<_>>()?));
+        eventually(&format!("node {node} reports level {level}"), async || {
+            (cluster.get(node, "/v1/cluster").await.json["level"] == level).then_some(())
+        })
+        .await;
     }
-    Some(levels)
 }
 
-async fn until_levels(cluster: &Cluster, agreed: u64, known: &[u64]) {
-    eventually(&format!("all agree on {agreed} and list {known:?}"), async || {
-        let all = levels(cluster).await?;
-        all.iter().all(|(level, list)| (*level, &list[..]) == (agreed, known)).then_some(())
-    })
-    .await;
+/// Replaces the binary of a node, and waits until it leads its partitions again.
+async fn replace(cluster: &mut Cluster, load: &Load, node: u64, binary: &Path) {
+    cluster.stop(node).await;
+    load.goes_on(5).await;
+    cluster.install(node, binary);
+    cluster.restart(node).await;
+    cluster.spread().await;
+    load.goes_on(20).await;
+    cluster.equal().await;
 }
 
-async fn upgrade(cluster: &mut Cluster, load: &Load, next: &Path) {
-    for (node, known) in [(1, [2, 1, 1]), (2, [2, 2, 1]), (3, [2, 2, 2])] {
-        load.goes_on(20).await;
-        cluster.kill(node);
-        load.goes_on(5).await;
-        cluster.install(node, next);
-        cluster.restart(node).await;
-        if node == 3 {
-            break;
-        }
-        until_levels(cluster, 1, &known).await;
-        // The new build leads some partitions now. It sends nothing that the old one does not
-        // support.
-        cluster.spread().await;
-        load.goes_on(20).await;
-        cluster.equal().await;
-        assert_eq!(load.is_kept(cluster).await, 0, "capitals before all nodes are upgraded");
-    }
-    until_levels(cluster, 2, &[2, 2, 2]).await;
-    load.goes_on(40).await;
+/// Assigns a ride to a driver on one node, whose rider is on another.
+async fn assign(cluster: &Cluster, driver_home: u64, rider_home: u64) -> AssignedRide {
+    // The bookings of the load are too far away to get this driver.
+    let at = (SQUARE.0 + f64::from(u8::try_from(rider_home).unwrap()), SQUARE.1);
+    let driver = cluster.free_driver_at(driver_home, &format!("dee {rider_home}"), at).await;
+    let rider = cluster.rider_at(rider_home, &format!("ada {rider_home}")).await;
+    let booking = cluster.book(&rider, at).await;
+    let trip = cluster.accept(&driver).await;
+    AssignedRide { driver, rider, booking, trip }
+}
+
+async fn finish(cluster: &Cluster, AssignedRide { driver, booking, trip, .. }: AssignedRide) {
+    cluster.step(&driver, &trip, &["arrive", "start", "end"]).await;
+    cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
+    cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
 }
 
 #[tokio::test]
 async fn a_cluster_is_upgraded_node_by_node_under_load() {
-    let next = next_build();
-    let mut cluster = Cluster::start_alone(3, &[]).await;
-    until_levels(&cluster, 1, &[1, 1, 1]).await;
-    let load =
-        Load::during(&mut cluster, async |cluster, load| upgrade(cluster, load, &next).await);
-    let load = load.await;
-
-    // The new behaviour is on all replicas, and never on some only.
-    let mut rider = 0..;
-    for home in 1..=3 {
-        eventually(&format!("node {home} stores capitals"), async || {
-            let stem = format!("mia {}", rider.next()?);
-            let id = cluster.rider_at(home, &stem).await;
-            let found = cluster.get(home, &format!("/v1/riders/{id}")).await.expect(200);
-            (found.text("name").starts_with("MIA")).then_some(())
-        })
-        .await;
+    let this = Path::new(THIS);
+    let previous = std::env::var_os("HANSOM_PREVIOUS").map_or_else(|| this.into(), PathBuf::from);
+    assert!(previous.is_file(), "HANSOM_PREVIOUS is no file: {}", previous.display());
+    let mut cluster = Cluster::prepare(Turn::alone(), 3, &[], HeaderMap::new());
+    for node in 1..=3 {
+        cluster.install(node, &previous);
+        cluster.spawn(node);
     }
-    cluster.equal().await;
-    let shouted = load.is_kept(&cluster).await;
-    assert!(shouted >= CLIENTS && shouted < load.done(), "{shouted} of {}", load.done());
-    let node = format!("http://{}", cluster.http(2));
-    let shown = hansom().args(["ring", "--node", &node]).output().unwrap();
-    let shown = String::from_utf8(shown.stdout).unwrap();
-    assert!(shown.contains("feature level 2"), "{shown}");
+    cluster.settled().await;
+    cluster.spread().await;
+    let view = cluster.get(1, "/v1/cluster").await.expect(200).json;
+    let before = view["members"][0]["level"].as_u64().unwrap();
+    reaches(&cluster, before).await;
 
-    // A node cannot go back to the old build.
-    cluster.kill(1);
-    cluster.install(1, Path::new(env!("CARGO_BIN_EXE_hansom")));
-    cluster.spawn(1);
-    let (status, said) = cluster.ends(1).await;
-    let last = said.lines().last().unwrap_or_default();
-    assert_eq!(status, 1, "{last}");
-    let advice = "feature level 2, this build knows 1: start a newer build";
-    assert!(last.starts_with("hansom node: ") && last.contains(advice), "{last}");
-    cluster.serving().await;
+    let load = Load::during(&mut cluster, async |cluster, load| {
+        let old_ride = assign(cluster, 1, 3).await;
+        // Until the level has risen, a node can go back.
+        for binary in [this, &previous, this] {
+            replace(cluster, load, 1, binary).await;
+        }
+        finish(cluster, assign(cluster, 3, 1).await).await;
+        replace(cluster, load, 2, this).await;
+        let mixed_ride = assign(cluster, 3, 2).await;
+        // Node 3 still has the previous release.
+        reaches(cluster, before).await;
+        replace(cluster, load, 3, this).await;
+        finish(cluster, old_ride).await;
+        finish(cluster, mixed_ride).await;
+    });
+    load.await.is_kept(&cluster).await;
+    reaches(&cluster, Level::KNOWN.0.into()).await;
 }

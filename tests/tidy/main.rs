@@ -15,13 +15,13 @@ use std::process::Command;
 /// inward; adding one is a design change.
 const ARROWS: &[(&str, &[&str], &[&str])] = &[
     ("fuzz", &[], &[]),
-    ("proto", &[], &["fuzz"]),
+    ("proto", &[], &["fuzz", "samples"]),
     ("samples", &["proto"], &[]),
     ("api", &["proto"], &["fuzz"]),
     ("connectors", &["actors", "api", "proto"], &["fuzz", "samples"]),
     ("base2histogram", &[], &[]),
     ("membership", &["proto"], &["fuzz"]),
-    ("ledger", &["membership", "proto"], &["fuzz"]),
+    ("ledger", &["membership", "proto"], &["fuzz", "samples"]),
     ("actors", &["ledger", "membership", "proto"], &["samples"]),
     (
         "node",
@@ -69,8 +69,10 @@ const TOP: &[&str] = &[
     "Cargo.toml",
     "LICENSE",
     "README.md",
+    "SECURITY.md",
     "actors",
     "api",
+    "clients",
     "clippy.toml",
     "connectors",
     "deny.toml",
@@ -78,6 +80,7 @@ const TOP: &[&str] = &[
     "ledger",
     "membership",
     "node",
+    "packaging",
     "proto",
     "roads",
     "rust-toolchain.toml",
@@ -124,7 +127,7 @@ fn root() -> &'static Path {
 }
 
 /// Every text file of the house with its path from the root, `/` between the parts. Left out are
-/// build directories (cargo marks them with CACHEDIR.TAG), hidden ones, and this file.
+/// build directories (cargo marks them with CACHEDIR.TAG), npm's, hidden ones, and this file.
 fn files(endings: &[&str]) -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut folders = vec![root().to_path_buf(), root().join(".ci"), root().join(".cargo")];
@@ -133,7 +136,8 @@ fn files(endings: &[&str]) -> Vec<(String, String)> {
             let path: PathBuf = entry.unwrap().path();
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
             if path.is_dir() {
-                if !name.starts_with('.') && !path.join("CACHEDIR.TAG").exists() {
+                let is_built = name == "node_modules" || path.join("CACHEDIR.TAG").exists();
+                if !name.starts_with('.') && !is_built {
                     folders.push(path);
                 }
                 continue;
@@ -417,20 +421,61 @@ fn no_source_says_a_banned_word() {
     fail_if_any(&wrong, "not on main:");
 }
 
+/// The headings of a Markdown document. A `#` in a block of code begins a comment instead.
+fn headings(document: &str) -> impl Iterator<Item = &str> {
+    let lines = document.split("```").step_by(2).flat_map(str::lines);
+    lines.filter_map(|line| line.strip_prefix('#')?.trim_start_matches('#').strip_prefix(' '))
+}
+
+/// What follows the `#` in a link to a heading, as GitHub and GitLab derive it.
+fn anchor(heading: &str) -> String {
+    let dropped = |c: char| !c.is_alphanumeric() && !"-_ ".contains(c);
+    heading.trim().to_lowercase().replace(dropped, "").replace(' ', "-")
+}
+
+/// The documents that a source file names, each as a path from the root with its anchor.
+fn mentions(source: &str) -> impl Iterator<Item = &str> {
+    let ends = |c: char| !c.is_alphanumeric() && !"/.-_#".contains(c);
+    let paths =
+        source.match_indices("docs/").filter_map(move |(at, _)| source[at..].split(ends).next());
+    paths.map(|path| path.trim_end_matches('.')).filter(|path| path.contains(".md"))
+}
+
+/// Whether a link leads to a file, and to one of its headings if it names one.
+fn resolves(file: &Path, wanted: &str) -> bool {
+    if wanted.is_empty() || file.extension().is_none_or(|ending| ending != "md") {
+        return file.exists();
+    }
+    let document = std::fs::read_to_string(file).unwrap_or_default();
+    headings(&document).any(|heading| anchor(heading) == wanted)
+}
+
 #[test]
 fn documents_link_to_files_that_exist() {
     let mut wrong = Vec::new();
     for (path, document) in files(&[".md"]) {
-        let folder = root().join(&path).parent().unwrap().to_path_buf();
-        for link in document.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
-            let file = link.split('#').next().unwrap_or_default();
-            let elsewhere = file.is_empty() || file.contains("://");
-            if !elsewhere && !folder.join(file).exists() {
+        let here = root().join(&path);
+        let links = document.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains(':')) {
+            let (file, wanted) = link.split_once('#').unwrap_or((link, ""));
+            let file =
+                if file.is_empty() { here.clone() } else { here.parent().unwrap().join(file) };
+            if !resolves(&file, wanted) {
                 wrong.push(format!("{path} links to {link}"));
             }
         }
     }
-    fail_if_any(&wrong, "a link to nothing:");
+    let sources =
+        [".rs", ".js", ".mjs", ".ts", ".json", ".toml", ".yml", ".yaml", ".service", "run"];
+    for (path, source) in files(&sources) {
+        for mention in mentions(&source) {
+            let (file, wanted) = mention.split_once('#').unwrap_or((mention, ""));
+            if !resolves(&root().join(file), wanted) {
+                wrong.push(format!("{path} names {mention}"));
+            }
+        }
+    }
+    fail_if_any(&wrong, "a link to no file, or to no heading:");
 }
 
 #[test]

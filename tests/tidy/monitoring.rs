@@ -1,11 +1,15 @@
-//! The alert rules and the dashboard name only metrics and labels that nodes have.
+//! The alert rules, their runbooks and the dashboard name only metrics and labels that nodes have,
+//! and each alert has a runbook.
 
-use crate::{fail_if_any, root};
+use crate::{anchor, fail_if_any, headings, root};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::read_to_string;
 
 /// Labels that Prometheus adds, or that belong to its functions.
 const EVERYWHERE: [&str; 5] = ["job", "instance", "region", "le", "alertname"];
+/// The runbooks, from the root and from the folder in which the packages install the documents.
+const RUNBOOKS: &str = "docs/guides/operators/runbooks.md";
+const INSTALLED: &str = "file:///usr/share/doc/hansom";
 
 /// Returns the labels of each metric, from the list that a test of `node` writes.
 fn metrics() -> BTreeMap<String, BTreeSet<String>> {
@@ -50,7 +54,9 @@ fn alerts_and_dashboard_name_only_metrics_that_exist() {
     let metrics = metrics();
     assert!(metrics.len() > 50, "{metrics:?}");
     let mut wrong = Vec::new();
-    for file in ["alerts.yml", "alerts_test.yml", "dashboard.json"] {
+    for file in
+        ["alerts.yml", "alerts_test.yml", "dashboard.json", "../guides/operators/runbooks.md"]
+    {
         let text = read_to_string(root().join("docs/monitoring").join(file)).unwrap();
         let found = selectors(&text);
         assert!(found.len() > 20, "{file}: {found:?}");
@@ -74,4 +80,26 @@ fn alerts_and_dashboard_name_only_metrics_that_exist() {
         }
     }
     fail_if_any(&wrong, "not in docs/monitoring/metrics.md:");
+}
+
+#[test]
+fn each_alert_links_to_its_runbook_and_each_runbook_has_an_alert() {
+    let rules = read_to_string(root().join("docs/monitoring/alerts.yml")).unwrap();
+    let runbooks = read_to_string(root().join(RUNBOOKS)).unwrap();
+    let mut sections: BTreeSet<&str> =
+        headings(&runbooks).filter(|heading| heading.starts_with("Hansom")).collect();
+    assert!(sections.len() > 50, "{sections:?}");
+    let mut wrong = Vec::new();
+    for rule in rules.split("- alert: ").skip(1) {
+        let name = rule.lines().next().unwrap();
+        let link = format!("runbook_url: {INSTALLED}/{RUNBOOKS}#{}", anchor(name));
+        if !rule.lines().any(|line| line.trim() == link) {
+            wrong.push(format!("{name} lacks the annotation `{link}`"));
+        }
+        if !sections.remove(name) {
+            wrong.push(format!("{name} has no section in {RUNBOOKS}"));
+        }
+    }
+    wrong.extend(sections.iter().map(|name| format!("the section {name} has no alert")));
+    fail_if_any(&wrong, "alerts and runbooks differ:");
 }

@@ -1,7 +1,7 @@
 //! The jobs of the dispatch desk: which bookings it shows, and in which order. Each partition selects
 //! its own most urgent ones, and the node of the desk merges them in the same order.
 
-use super::listing::{READ_MAX, booking_since};
+use super::listing::{READ_MAX, booking_since, within};
 use crate::rides::history::STAY_MS;
 use proto::codec::{self, CodecError};
 use proto::record::admin::desk::{DeskJob, JobPage, JobQuery};
@@ -73,8 +73,8 @@ pub fn page<'a>(
 ) -> Result<JobPage, CodecError> {
     let mut page = JobPage::default();
     let mut found = Vec::new();
-    for (read, (key, value)) in records.enumerate() {
-        let Key::Booking(_) = Key::from_bytes(key)? else { break };
+    for (read, record) in within(query.scope, first_key(), records).enumerate() {
+        let (_, value) = record?;
         if read == READ_MAX {
             page.more = true;
             break;

@@ -10,7 +10,7 @@ use proto::record::{
     Booking, BookingState, CityId, Driver, DriverStatus, Key, OfferState, Payment, Rider, Trip,
     TripState,
 };
-use proto::{BookingId, DriverId, PaymentId, TripId, WallMs};
+use proto::{BookingId, DriverId, PaymentId, Scope, TripId, WallMs};
 use serde::de::DeserializeOwned;
 
 /// Maximum number of records that one page reads. At a few microseconds each, a page occupies its
@@ -39,8 +39,9 @@ pub fn page<'a>(
 ) -> Result<ListPage, CodecError> {
     let reader = Reader { query, now, find };
     let mut page = ListPage::default();
-    for (read, (key, value)) in (1..).zip(records) {
-        let (row, next) = match (&query.of, Key::from_bytes(key)?) {
+    for (read, record) in (1..).zip(within(query.scope, first_key(query), records)) {
+        let (key, value) = record?;
+        let (row, next) = match (&query.of, key) {
             (Listed::Bookings(phases), Key::Booking(id)) => {
                 (reader.booking(value, phases)?, id.to_raw().checked_add(1))
             }
@@ -58,8 +59,7 @@ pub fn page<'a>(
                 let is_old = reader.is_old(Some(payment.opened_at));
                 (is_old.then_some(ListRow::Payment(payment)), id.to_raw().checked_add(1))
             }
-            // Keys are ordered by kind, so there are no more records of this one.
-            _ => break,
+            _ => break, // all records are of the kind of the first key
         };
         page.rows.extend(row);
         if page.rows.len() >= query.max.into() || read == READ_MAX {
@@ -68,6 +68,20 @@ pub fn page<'a>(
         }
     }
     Ok(page)
+}
+
+/// Returns the records of a scope that are of the kind of `first`; keys are ordered by kind. Those of
+/// other tenants are passed by their keys. They count against no limit, so no cursor has their ids.
+pub(crate) fn within<'a>(
+    scope: Scope,
+    first: Key,
+    records: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+) -> impl Iterator<Item = Result<(Key, &'a [u8]), CodecError>> {
+    let kind = first.to_bytes().first().copied();
+    records
+        .take_while(move |(key, _)| key.first().copied() == kind)
+        .map(|(key, value)| Ok((Key::from_bytes(key)?, value)))
+        .filter(move |record| !matches!(record, Ok((key, _)) if !scope.owns(Key::slot(*key))))
 }
 
 struct Reader<'q, F> {

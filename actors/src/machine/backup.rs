@@ -27,6 +27,7 @@ use crate::seeded_bugs::SeededBug;
 use proto::record::backup::RideCopy;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::events::event::EventKind;
+use proto::record::payments::Method;
 use proto::record::people::party::Party;
 use proto::record::rides::trip::Ended;
 use proto::record::{Booking, Driver, Initiator, Key, Offer, Trip, TripState};
@@ -84,6 +85,12 @@ impl Machine {
             erasure::anonymise_booking(&mut booking);
             erasure::anonymise_trip(&mut trip);
             return self.refuse(stamp, booking, trip, effects);
+        }
+        let has_wallet = trip.id.region() == region && self.riders.contains_key(&rider.id);
+        if trip.method == Method::Wallet && !has_wallet {
+            // The balance that covered the ride is not here.
+            (trip.method, booking.method) = (Method::Card, Method::Card);
+            Method::Card.name().clone_into(&mut booking.payment_method);
         }
         let is_refused = self.is_refused(at, &trip);
         if let Entry::Vacant(place) = self.riders.entry(rider.id) {

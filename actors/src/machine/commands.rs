@@ -3,7 +3,7 @@
 
 use super::{Effects, Machine};
 use crate::matching::queue;
-use crate::payments::payment;
+use crate::payments::{payment, split, wallet};
 use crate::people::strikes::{self, Penalty};
 use crate::people::{profile, rating};
 use crate::rides::booking::{self, reassign};
@@ -22,6 +22,7 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
+        self.stays_in_tenant(&command)?;
         let seeded_bugs = self.seeded_bugs;
         match command {
             Command::RegisterRider { rider: id, external_id, name, profile } => {
@@ -169,6 +170,10 @@ impl Machine {
                 Ok(Entity::Queue(Box::new(queue)))
             }
             Command::SetSurge { surge_table } => self.set_surge(surge_table, effects),
+            Command::LearnTravelTimes { id, samples } => {
+                self.learn_travel_times(id, samples, effects)
+            }
+            Command::ForgetTravelTimes { id } => self.forget_travel_times(id, effects),
             Command::Rate { rider, trip, by_driver, stars } => {
                 self.on_rider(rider, effects, |rider| rating::rate(rider, trip, by_driver, stars))
             }
@@ -235,6 +240,23 @@ impl Machine {
                 rider.collected.retain(|(paid, _)| *paid != trip);
                 Ok(())
             }),
+            Command::FundWallet { rider, change, currency, key, signature } => {
+                self.on_wallet(at, rider, effects, |rider| {
+                    wallet::fund(rider, (change, currency), key, signature)
+                })
+            }
+            Command::SplitFare { payment, friends } => {
+                self.split_fare(at, &payment, &friends, effects)
+            }
+            Command::PayShare { share } => self.pay_share(at, share, effects),
+            Command::CreditShare { share } => {
+                self.on_wallet(at, share.booker, effects, |booker| split::credit(booker, share))
+            }
+            Command::ShareSent { share, is_credited } => {
+                self.on_wallet(at, share.friend, effects, |friend| {
+                    Ok(split::sent(friend, share, is_credited))
+                })
+            }
             Command::ChangeContacts { party, change } => {
                 self.change_contacts(party, *change, effects)
             }
@@ -251,6 +273,10 @@ impl Machine {
             Command::Settle { ended, region } => self.settle_trip(at, ended, region, effects),
             Command::Rehearse { command } => self.rehearse(at, *command),
             Command::Erase { party, repeats } => self.erase(at, party, repeats, effects),
+            Command::MergePerson { copy } => self.merge_person(at, *copy, effects),
+            Command::SetCopyCursor { slot, region, cursor } => {
+                Ok(self.set_copy_cursor(slot, region, cursor, effects))
+            }
             Command::AskRider { trip, sign } => self.ask_rider(trip, sign, effects),
         }
     }

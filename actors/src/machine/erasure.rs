@@ -17,7 +17,8 @@ use proto::record::{Ban, Booking, Key};
 use proto::{BookingId, Code, DriverId, RiderId, WallMs};
 
 impl Machine {
-    /// Gives a new person their secret, and the ban that they had before an erasure.
+    /// Gives a new person their secret, and the ban that they had before an erasure. One who was
+    /// copied from another region has got that ban there, and it may have been lifted since.
     pub(super) fn welcome(
         &mut self,
         at: WallMs,
@@ -29,7 +30,8 @@ impl Machine {
             self.secrets.insert(party, secret);
             effects.changed.insert(Key::Secret(party));
         }
-        let ban = self.tombstones.get(&party).and_then(|tombstone| erasure::ban(*tombstone, at));
+        let tombstone = self.tombstones.get(&party).filter(|_| !self.has_stamps(party));
+        let ban = tombstone.and_then(|tombstone| erasure::ban(*tombstone, at));
         if let Some((ban, place)) = ban.zip(self.ban_of(party)) {
             *place = Some(ban);
         }
@@ -69,6 +71,8 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let known = self.tombstones.get(&party);
+        // The last erasure may have the time of another region's clock.
+        let erased_at = known.map_or(at, |known| at.max(known.erased_at.plus_ms(1)));
         match repeats {
             Some(repeated) if known == Some(&repeated) => return Ok(Entity::Nothing),
             Some(_) => self.wind_up(at, party, effects)?,
@@ -76,7 +80,7 @@ impl Machine {
             None => self.may_erase(party)?,
         }
         let banned_until = self.ban_of(party).and_then(|ban| Some(ban.as_ref()?.until));
-        self.tombstones.insert(party, repeats.unwrap_or(Tombstone { erased_at: at, banned_until }));
+        self.tombstones.insert(party, repeats.unwrap_or(Tombstone { erased_at, banned_until }));
         match party {
             Party::Rider(id) => {
                 self.riders.remove(&id);
@@ -113,11 +117,11 @@ impl Machine {
         if is_blocked { Err(Code::ErasureBlocked) } else { Ok(()) }
     }
 
-    fn bookings_of(&self, rider: RiderId) -> impl Iterator<Item = &Booking> {
+    pub(super) fn bookings_of(&self, rider: RiderId) -> impl Iterator<Item = &Booking> {
         self.bookings.values().filter(move |booking| booking.rider == rider)
     }
 
-    fn has_ended(&self, booking: &Booking) -> bool {
+    pub(super) fn has_ended(&self, booking: &Booking) -> bool {
         history::has_ended(booking, |id| self.trips.get(&id))
     }
 
@@ -134,6 +138,7 @@ impl Machine {
         for id in rider.bookings() {
             self.end_booking(Stamp { at, region: id.region() }, id, erasure::ERASED, effects)?;
         }
+        self.write_off_wallet(&rider, effects);
         for unpaid in rider.unpaid {
             self.on_payment(unpaid.payment, effects, |payment, _| {
                 payment::write_off(payment, payment.intent.clone().as_deref(), at)
@@ -145,16 +150,8 @@ impl Machine {
     fn write_off_balances(&mut self, id: DriverId, effects: &mut Effects) {
         let Some(driver) = self.drivers.get(&id).cloned() else { return };
         for (currency, minor) in driver.balances {
-            let (debit, credit) = match minor > 0 {
-                true => (Account::Drivers, Account::Losses),
-                false => (Account::Losses, Account::Drivers),
-            };
-            self.post(
-                id.slot(),
-                currency,
-                Posting::new(debit, credit, minor.unsigned_abs()),
-                effects,
-            );
+            let posting = Posting::signed(Account::Drivers, Account::Losses, minor);
+            self.post(id.slot(), currency, posting, effects);
         }
         for hold in driver.holds {
             let posting = Posting::new(Account::Held, Account::Losses, hold.minor);

@@ -60,7 +60,10 @@ impl Machine {
         for queue in self.queues.values() {
             crate::matching::queue::check_invariants(queue);
         }
+        let changes = self.stamps.iter().map(|(person, stamps)| (stamps.changed_at, *person));
+        assert_eq!(self.changes, changes.collect(), "`changes` is wrong");
         self.check_payments();
+        self.check_wallets();
         for key in self.keys() {
             assert_eq!(self.open.contains(&key), self.is_open(key), "`open` is wrong for {key:?}");
         }
@@ -84,6 +87,25 @@ impl Machine {
             let actions = own.map(|(_, action)| *action);
             assert!(actions.eq([Action::Pickup, Action::Dropoff]), "{driver:?}");
         }
+    }
+
+    /// The account `wallets` of each slot has the balances of its riders, and only open bookings set
+    /// money aside.
+    fn check_wallets(&self) {
+        let mut unexplained: BTreeMap<(Slot, Currency), i64> = BTreeMap::new();
+        for (slot, accounts) in &self.accounts {
+            let own = accounts.sums.iter().filter(|((account, _), _)| *account == Account::Wallets);
+            unexplained.extend(own.map(|((_, currency), sum)| ((*slot, *currency), *sum)));
+        }
+        for rider in self.riders.values() {
+            for (currency, minor) in &rider.wallet.balances {
+                *unexplained.entry((rider.id.slot(), *currency)).or_default() += minor;
+            }
+            for (id, ..) in &rider.wallet.reserved {
+                assert!(rider.bookings().any(|open| open == *id), "{id} has ended: {rider:?}");
+            }
+        }
+        assert!(unexplained.values().all(|minor| *minor == 0), "wallets differ: {unexplained:?}");
     }
 
     /// The accounts of each slot are balanced, and its riders owe what is unpaid.

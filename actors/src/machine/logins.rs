@@ -5,6 +5,7 @@ use crate::logins;
 use proto::record::Key;
 use proto::record::command::{Entity, Outcome};
 use proto::record::logins::{Logins, LoginsChange, Person};
+use proto::record::notifications::ContactsChange;
 use proto::record::people::party::Party;
 use proto::{BookingId, Code, WallMs};
 
@@ -25,6 +26,14 @@ impl Machine {
                 Party::Rider(_) => Code::RiderNotFound,
                 Party::Driver(_) => Code::DriverNotFound,
             });
+        }
+        // A stolen phone must not get the pushes about its owner's rides either.
+        if let (Person::Party(party), LoginsChange::RemoveAll) = (person, &change) {
+            let devices = self.contacts.get(&party).map(|it| it.devices.clone());
+            for device in devices.unwrap_or_default() {
+                let gone = ContactsChange::RemoveDevice { id: device.id, token: None };
+                self.change_contacts(party, gone, effects)?;
+            }
         }
         let mut changed = self.logins.get(&person).cloned().unwrap_or_default();
         logins::change(&mut changed, change, at)?;

@@ -19,11 +19,15 @@ mod notifications;
 mod payments;
 mod people;
 mod pricing;
+mod regions;
 mod rides;
 mod stored;
+mod tenants;
+mod travel_times;
+mod wallets;
 
 use crate::machine::idempotency::IdempotencyTable;
-use crate::payments::payment;
+use crate::payments::{payment, split};
 use crate::people::erasure::has_expired;
 use crate::people::{rating, strikes};
 use crate::pricing::fare;
@@ -36,15 +40,19 @@ use proto::record::command::{Command, Entity, Outcome, Proposal};
 use proto::record::events::event::{Event, EventKind};
 use proto::record::events::sink::Cursors;
 use proto::record::logins::{Logins, Person};
+use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
 use proto::record::notifications::Contacts;
 use proto::record::payments::{Accounts, PaymentState, RefundState};
 use proto::record::people::party::{Party, Tombstone};
 use proto::record::pricing::surge::SurgeTable;
+use proto::record::regions::{CopyCursors, PersonCopy, Stamps};
 use proto::record::rides::trail::TrailPiece;
 use proto::record::{
     Booking, CityId, Driver, Key, Payment, Queue, Refunds, Rider, Trip, TripState,
 };
-use proto::{BookingId, Code, DriverId, PaymentId, RiderId, Slot, TripId, WallMs, ZoneId, codec};
+use proto::{
+    BookingId, Code, DriverId, PaymentId, RiderId, Slot, Tenancy, TripId, WallMs, ZoneId, codec,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 
@@ -59,6 +67,7 @@ pub struct Machine {
     queues: BTreeMap<ZoneId, Queue>,
     /// The last two surge tables of each city, by minute.
     surge_tables: BTreeMap<(CityId, u64), SurgeTable>,
+    travel_times: BTreeMap<TravelTimesId, TravelTimes>,
     /// The payments that are neither paid nor written off.
     payments: BTreeMap<PaymentId, Payment>,
     refunds: BTreeMap<PaymentId, Refunds>,
@@ -76,6 +85,14 @@ pub struct Machine {
     /// The secret of each person, which seals their archived records.
     secrets: BTreeMap<Party, Secret>,
     tombstones: BTreeMap<Party, Tombstone>,
+    /// When the parts of each person were changed. Those who were erased are here with their tombstone.
+    stamps: BTreeMap<Person, Stamps>,
+    /// The change feed: the people of `stamps`, in the order of their last changes.
+    changes: BTreeSet<(WallMs, Person)>,
+    /// Copies from other regions that cannot be merged before a ride has ended.
+    waiting: BTreeMap<Person, PersonCopy>,
+    /// How far other regions have the feed, under the first slot of the partition.
+    copy_cursors: BTreeMap<Slot, CopyCursors>,
     responses: IdempotencyTable,
     /// Entities that need an action of the leader. The set follows from the other fields. It is
     /// kept so that a takeover need not scan all entities.
@@ -88,6 +105,7 @@ pub struct Machine {
     due: BTreeSet<(WallMs, BookingId)>,
     /// The payments with refunds in the order in which these move to the archive.
     refunds_by_age: BTreeSet<(WallMs, PaymentId)>,
+    tenancy: Tenancy,
     seeded_bugs: SeededBugs,
 }
 
@@ -145,9 +163,13 @@ impl Machine {
         }
         let newcomer = self.party(&command).filter(|_| command.may_add_person());
         let newcomer = newcomer.filter(|party| !self.exists(*party));
+        let before = self.before(&command);
         let outcome = self.command(at, command, effects);
         if let Some(party) = newcomer.filter(|party| self.exists(*party)) {
             self.welcome(at, party, secret, effects);
+        }
+        if let Some(before) = before {
+            self.stamp(at, before, effects);
         }
         // A party that does not exist has no table. The refusal of an unauthorized caller is not
         // stored in another party's table, so that only the party itself can fill it. After
@@ -178,7 +200,12 @@ impl Machine {
             let _has_ended = self.end_booking(stamp, id, trip::ABANDONED, effects);
         }
         let expired = self.tombstones.extract_if(.., |_, tombstone| has_expired(*tombstone, at));
-        effects.changed.extend(expired.map(|(party, _)| Key::Tombstone(party)));
+        for (party, _) in expired.collect::<Vec<_>>() {
+            effects.changed.insert(Key::Tombstone(party));
+            if !self.exists(party) {
+                self.forget_stamps(Person::Party(party), effects);
+            }
+        }
         self.settle(at, usize::MAX, effects);
     }
 
@@ -303,11 +330,12 @@ impl Machine {
                 driver.jobs.iter().any(|job| job.trip().is_none() || driver.is_next(job))
             }),
             Key::Queue(id) => self.queues.contains_key(&id),
-            // The leader sends ratings and paid trips to the drivers' partitions.
-            Key::Rider(id) => {
-                let rider = self.riders.get(&id);
-                rider.is_some_and(|rider| rider.owed.is_some() || !rider.collected.is_empty())
-            }
+            // The leader sends ratings and paid trips to the drivers' partitions, and shares to the
+            // bookers'.
+            Key::Rider(id) => self.riders.get(&id).is_some_and(|rider| {
+                let has_shares = split::unsent(&rider.wallet).next().is_some();
+                rider.owed.is_some() || !rider.collected.is_empty() || has_shares
+            }),
             // The leader charges the card.
             Key::Payment(id) => {
                 let payment = self.payments.get(&id);

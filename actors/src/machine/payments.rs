@@ -3,6 +3,7 @@
 
 use super::{Archived, Effects, Machine};
 use crate::payments::accounts::{self, Posting};
+use crate::payments::wallet::{self, Movement};
 use crate::payments::{daybook, earnings, payment};
 use crate::people::erasure::anonymous_payment;
 use crate::rides::driver;
@@ -12,29 +13,38 @@ use proto::record::daybook::RowKind;
 use proto::record::events::event::EventKind;
 use proto::record::payments::{
     Account, BalanceChange, HOLDS_MAX, Method, PastAdjustment, PaymentState, RefundState, Returned,
-    Signature,
+    Ride, Signature,
 };
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::driver::Kyc;
 use proto::record::rides::trip::Earned;
+use proto::record::wallet::Cause;
 use proto::record::{Ban, BookingState, Key, Payment, Refunds, Rider, Trip};
 use proto::{Code, DriverId, PaymentId, Slot, TripId, WallMs, codec};
 
 impl Machine {
     /// Opens the payment of a trip that has just ended, or whose cash was just reported. A payment
-    /// in cash or on account goes to the archive at once.
+    /// in cash, on account or from a wallet goes to the archive at once.
     pub(super) fn open_payment(&mut self, at: WallMs, trip: &Trip, effects: &mut Effects) {
         let Some(booking) = self.bookings.get(&trip.booking) else { return };
         let card = booking.card.as_ref().or_else(|| self.riders.get(&trip.rider)?.card.as_ref());
         let Some(payment) = payment::open(trip, booking, card, at) else { return };
         let is_paid = payment.state.is_settled();
-        let payer = match is_paid {
-            true if trip.method == Method::Account => Account::Invoiced,
-            true => Account::Transfers,
-            false => Account::Receivable,
+        let payer = match trip.method {
+            Method::Account => Account::Invoiced,
+            Method::CashPaid => Account::Transfers,
+            Method::External
+            | Method::Card
+            | Method::Cash
+            | Method::CashNotPaid
+            | Method::Wallet => Account::Receivable,
         };
-        if payer != Account::Transfers {
+        if trip.method == Method::Wallet {
+            let Some(rider) = self.riders.get_mut(&trip.rider) else { return };
+            let movement = wallet::bill(&mut rider.wallet, &payment);
+            self.move_money(at, movement, effects);
+        } else if payer != Account::Transfers {
             self.note_debt(&payment, effects);
         }
         for posting in trip.bill.iter().flat_map(|bill| accounts::of_bill(bill, payer)) {
@@ -98,7 +108,8 @@ impl Machine {
         }
     }
 
-    /// Begins a refund. Without a card, the firm gives the money back itself, so it is only recorded.
+    /// Begins a refund. A wallet gets the money at once. Cash and invoices are the firm's own matter, so
+    /// their refunds are only recorded.
     pub(super) fn start_refund(
         &mut self,
         at: WallMs,
@@ -107,8 +118,20 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let id = payment.id;
+        if payment.method == Method::Wallet {
+            let payer = self.riders.get(&payment.payer).ok_or(Code::RiderNotFound)?;
+            if payer.wallet.written_off_at.is_some_and(|then| payment.opened_at <= then) {
+                return Err(Code::RefundTooLate);
+            }
+        }
         let refunds = payment::start_refund(self.refunds.get(&id), payment, minor, at)?;
         self.refunds.insert(id, refunds);
+        if payment.method == Method::Wallet
+            && let Some(payer) = self.riders.get_mut(&payment.payer)
+        {
+            // The refund may end the debt that this trip caused. That pays no driver, so staff decide about the hold.
+            payer.wallet.overdrawn.retain(|(trip, ..)| *trip != id.trip());
+        }
         if payment.card.is_none() {
             return self.settle_refund(at, id, refunds.number, true, effects);
         }
@@ -131,7 +154,13 @@ impl Machine {
         let confirmed = EventKind::PaymentRefunded { number, minor, refunded_minor };
         effects.changed(Key::Refunds(id), is_new.then_some(confirmed).into_iter().collect());
         if is_new {
-            self.post(id.slot(), ride.currency, accounts::of_refund(ride.method, minor), effects);
+            let Ride { rider, currency, method, .. } = ride;
+            if let Some(posting) = accounts::of_refund(method, minor) {
+                self.post(id.slot(), currency, posting, effects);
+            } else {
+                let (cause, change_minor) = (Cause::Refund(id.trip()), accounts::signed(minor));
+                self.move_money(at, Movement { rider, cause, change_minor, currency }, effects);
+            }
             effects.enter(at, &daybook::later(ride, RowKind::Refund, -accounts::signed(minor)));
         }
         Ok(Entity::Refunds(Box::new(refunds)))

@@ -4,6 +4,7 @@ use super::{Effects, Machine};
 use proto::codec;
 use proto::record::Key;
 use proto::record::command::{Entity, Outcome};
+use proto::record::events::event::EventKind;
 use proto::record::pricing::surge::SurgeTable;
 
 /// Every so many minutes, a table goes to the archive when it leaves the state.
@@ -32,7 +33,9 @@ impl Machine {
             effects.changed(key, Vec::new());
         }
         self.surge_tables.insert((city, minute), surge_table);
-        effects.changed(Key::SurgeTable(city, minute), Vec::new());
+        // A message is made from its table, maybe hours later. Only these tables are still there.
+        let counted = minute.is_multiple_of(ARCHIVED_EVERY).then_some(EventKind::SupplyCounted);
+        effects.changed(Key::SurgeTable(city, minute), counted.into_iter().collect());
         Ok(Entity::Nothing)
     }
 }

@@ -12,7 +12,6 @@ use proto::record::command::{
     BookingChanges, Command, Entity, Outcome, RiderChanges, TripStep, Whereabouts,
 };
 use proto::record::events::event::EventKind;
-use proto::record::payments::PaymentTerms;
 use proto::record::people::party::Party;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::RiderCard;
@@ -157,7 +156,8 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::StepTrip { trip: id, step, by, driver, rider, rebook, car, region } = command
+        let Command::StepTrip { trip: id, step, by, driver, rider, rebook, car, region, staff } =
+            command
         else {
             return Err(Code::BadRequest);
         };
@@ -170,6 +170,9 @@ impl Machine {
             effects.changed(Key::Trip(id), Vec::new()); // uses up one try
         }
         stepped?;
+        if let Some(made) = trip.transitions.last_mut().filter(|_| !events.is_empty()) {
+            made.staff = staff;
+        }
         let ended = !events.is_empty() && trip.state.is_over();
         let booking = self.bookings.get(&trip.booking).filter(|_| ended);
         if booking.is_some_and(|booking| fare::was_driver_late(trip, booking)) {
@@ -279,8 +282,7 @@ impl Machine {
         let rider = self.riders.get_mut(&next.rider).ok_or(Code::BookingEnded)?;
         if has_expired {
             // The rider may have booked again, or have been banned.
-            let terms = PaymentTerms { method: next.method, grace_ms: u64::MAX };
-            rider::begin(rider, &next, terms, at)?;
+            rider::begin(rider, &next, rider::terms_of(&next, u64::MAX), at)?;
         } else {
             rider::finish(rider, id);
             rider::go_on(rider, &next);
@@ -320,8 +322,11 @@ impl Machine {
             }
             if !new.is_empty() {
                 let (since, newest) = self.trails.entry(id).or_insert((at, TrailPiece::default()));
+                let [skip, count] =
+                    [newest.len(), new.len()].map(|len| u32::try_from(len).unwrap_or(u32::MAX));
                 *newest = TrailPiece::pack(&[newest.points(), new].concat());
-                effects.changed.insert(Key::TripTrail(id, *since));
+                let extended = EventKind::TrailExtended { skip, count };
+                effects.changed(Key::TripTrail(id, *since), vec![extended]);
                 // A second piece of this trip in the batch would get the same key.
                 if *since < at && newest.len() >= history::TRAIL_POINTS {
                     self.archive_trail(id, rider, effects);

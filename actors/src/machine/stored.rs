@@ -37,6 +37,8 @@ impl Machine {
         let others = others.chain(self.logins.keys().map(|person| Key::Logins(*person)));
         let others = others.chain(self.secrets.keys().map(|party| Key::Secret(*party)));
         let others = others.chain(self.tombstones.keys().map(|party| Key::Tombstone(*party)));
+        let others = others.chain(self.travel_times.keys().map(|id| Key::TravelTimes(*id)));
+        let others = others.chain(self.copy_keys());
         let trails = self.trails.iter().map(|(trip, (since, _))| Key::TripTrail(*trip, *since));
         entities.chain(self.responses.keys()).chain(of_riders).chain(trails).chain(others)
     }
@@ -80,6 +82,7 @@ impl StateMachine for Machine {
             Key::SurgeTable(city, minute) => {
                 self.surge_tables.get(&(city, minute)).map(codec::encode)
             }
+            Key::TravelTimes(id) => self.travel_times.get(&id).map(codec::encode),
             Key::Payment(id) => self.payments.get(&id).map(codec::encode),
             Key::Refunds(id) => self.refunds.get(&id).map(codec::encode),
             Key::Accounts(slot) => self.accounts.get(&slot).map(codec::encode),
@@ -100,10 +103,15 @@ impl StateMachine for Machine {
                 let newest = self.trails.get(&trip).filter(|(since, _)| *since == at);
                 newest.map(|(_, piece)| codec::encode(piece))
             }
+            Key::Stamps(person) => self.stamps.get(&person).map(codec::encode),
+            Key::Change(at, person) => self.changes.contains(&(at, person)).then(Vec::new),
+            Key::Waiting(person) => self.waiting.get(&person).map(codec::encode),
+            Key::CopyCursors(slot) => self.copy_cursors.get(&slot).map(codec::encode),
             Key::Secret(party) => self.secrets.get(&party).map(codec::encode),
             Key::Tombstone(party) => self.tombstones.get(&party).map(codec::encode),
             Key::DriverTrip(..)
             | Key::Adjustment(..)
+            | Key::WalletEntry(..)
             | Key::Daybook(..)
             | Key::OldRiderResponse(..)
             | Key::OldDriverResponse(..)
@@ -122,6 +130,7 @@ impl StateMachine for Machine {
             Key::SurgeTable(city, minute) => {
                 self.surge_tables.insert((city, minute), codec::decode(value)?).map(drop)
             }
+            Key::TravelTimes(id) => self.travel_times.insert(id, codec::decode(value)?).map(drop),
             Key::Payment(id) => self.payments.insert(id, codec::decode(value)?).map(drop),
             Key::Refunds(id) => self.refunds.insert(id, codec::decode(value)?).map(drop),
             Key::Accounts(slot) => self.accounts.insert(slot, codec::decode(value)?).map(drop),
@@ -130,6 +139,12 @@ impl StateMachine for Machine {
             Key::Cursors(slot) => self.cursors.insert(slot, codec::decode(value)?).map(drop),
             Key::TripTrail(trip, at) => {
                 self.trails.insert(trip, (at, codec::decode(value)?)).map(drop)
+            }
+            Key::Stamps(person) => self.stamps.insert(person, codec::decode(value)?).map(drop),
+            Key::Change(at, person) => self.changes.replace((at, person)).map(drop),
+            Key::Waiting(person) => self.waiting.insert(person, codec::decode(value)?).map(drop),
+            Key::CopyCursors(slot) => {
+                self.copy_cursors.insert(slot, codec::decode(value)?).map(drop)
             }
             Key::Secret(party) => self.secrets.insert(party, codec::decode(value)?).map(drop),
             Key::Tombstone(party) => self.tombstones.insert(party, codec::decode(value)?).map(drop),
@@ -147,6 +162,7 @@ impl StateMachine for Machine {
             Key::RiderBooking(..)
             | Key::DriverTrip(..)
             | Key::Adjustment(..)
+            | Key::WalletEntry(..)
             | Key::Daybook(..)
             | Key::OldRiderResponse(..)
             | Key::OldDriverResponse(..)

@@ -12,10 +12,14 @@
 //! best score. That booking renews its claim every few seconds, before [`COUNTED_MS`] have passed.
 //! The claim gives it no right to the driver once they are free. It only keeps other bookings from
 //! waiting for the same car, and this booking from requesting one that is far away.
+//!
+//! In a burst of bookings, a driver who accepts none would get one offer after the other, and delay each
+//! rider. So claims are refused while `offers_per_minute_max` offers of the last minute went unaccepted.
 
 use crate::policy::Policy;
 use proto::rpc::ClaimResponse;
 use proto::{BookingId, MonoMs};
+use std::collections::VecDeque;
 
 /// Maximum number of pending claims of the leading booking. It repeats a claim when a response was
 /// lost. Further ones get the response that they lost.
@@ -28,6 +32,9 @@ pub const COUNTED_MS: u64 = 5_000;
 /// How long a response may take beyond the window, in milliseconds. That leaves 200 ms of the usual
 /// reservation to hold the offer.
 const GRACE_MS: u32 = 300;
+
+/// How long an unaccepted offer counts against the cap, in milliseconds.
+const CAP_WINDOW_MS: u64 = 60_000;
 
 /// Returns how long a booking waits for the response to a claim, in milliseconds. After that it
 /// skips the driver as unreachable. The driver may be reserved for it all the same, so a short
@@ -66,6 +73,8 @@ pub struct Claims {
     reserved: Option<(BookingId, MonoMs)>,
     /// The booking that counts on the driver, its score, and when that expires.
     counted_on: Option<(BookingId, i64, MonoMs)>,
+    /// When the driver declined or missed their last offers, oldest first.
+    unaccepted: VecDeque<MonoMs>,
 }
 
 impl Claims {
@@ -79,7 +88,8 @@ impl Claims {
         out: &mut Vec<Effect>,
     ) {
         let respond = |response| Effect::Response(claim.ticket, response);
-        if !free {
+        let cap = usize::from(policy.offers_per_minute_max);
+        if !free || cap > 0 && self.unaccepted(now) >= cap {
             out.push(respond(ClaimResponse::Busy(None)));
         } else if let Some(holder) = self.holder(now) {
             let mine = holder == claim.booking;
@@ -142,9 +152,20 @@ impl Claims {
         }
     }
 
-    /// Returns true if no claim is waiting and the driver is not reserved.
+    /// Counts an offer that the driver has declined or let expire.
+    pub fn count_unaccepted(&mut self, now: MonoMs) {
+        self.unaccepted.retain(|at| now.since(*at) < CAP_WINDOW_MS);
+        self.unaccepted.push_back(now);
+    }
+
+    /// Returns the number of such offers in the last minute.
+    fn unaccepted(&self, now: MonoMs) -> usize {
+        self.unaccepted.iter().filter(|at| now.since(**at) < CAP_WINDOW_MS).count()
+    }
+
+    /// Returns true if no claim is waiting, the driver is not reserved, and no offer counts against the cap.
     pub fn is_idle(&self, now: MonoMs) -> bool {
-        self.leading.is_empty() && self.holder(now).is_none()
+        self.leading.is_empty() && self.holder(now).is_none() && self.unaccepted(now) == 0
     }
 
     /// Compares a claim with the leading one of the open window.
@@ -197,6 +218,19 @@ mod tests {
         use ClaimResponse::{Busy, Granted};
         let responses = [(1, Granted), (2, Busy(Some(booking(1)))), (1, Granted), (2, Granted)];
         assert_eq!(out, responses.map(|(ticket, response)| Effect::Response(ticket, response)));
+    }
+
+    #[test]
+    fn the_cap_on_offers_ends_a_minute_after_the_first_unaccepted_one() {
+        let mut claims = Claims::default();
+        (0..6).for_each(|n| claims.count_unaccepted(MonoMs(n * 1_000)));
+        assert!(!claims.is_idle(MonoMs(64_999)), "the actor must keep the count");
+        let mut out = Vec::new();
+        for now in [59_999, 60_000] {
+            claims.claim(MonoMs(now), claim(1, 50, false), true, &Policy::default(), &mut out);
+        }
+        let responses = [ClaimResponse::Busy(None), ClaimResponse::Granted];
+        assert_eq!(out, responses.map(|response| Effect::Response(1, response)));
     }
 
     #[test]

@@ -25,7 +25,7 @@
 //! is free, any booking can claim them.
 //!
 //! Binding them was tried, and made riders wait a third longer where cars were scarce
-//! (docs/matching.md). The policy can still turn it on. Then the driver is offered the booking as
+//! (docs/explanation/matching.md). The policy can still turn it on. Then the driver is offered the booking as
 //! their next ride, like a free one.
 //!
 //! # Not done

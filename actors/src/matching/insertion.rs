@@ -379,6 +379,7 @@ mod tests {
                     status: proto::record::DriverStatus::Accepted,
                     version: 1,
                     spare: 0,
+                    rating_gap: 0,
                     idle_since: WallMs(0),
                 },
                 stops: way[1..].iter().map(stop).collect(),

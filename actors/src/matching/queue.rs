@@ -7,7 +7,7 @@
 //!   arrivals, departures, refusals and the next driver. Soft state.
 //!
 //! A queue locks no driver. The driver's own record stays the only lock, and the first driver in
-//! the queue is only offered a booking first. docs/matching.md has the rules.
+//! the queue is only offered a booking first. docs/explanation/matching.md has the rules.
 
 use proto::WallMs;
 use proto::record::matching::queue::{QUEUE_MAX, Queue, QueuePlace, QueueStep};

@@ -42,7 +42,7 @@ pub fn better<'a>(
 
 /// Maximum number of drivers on the way to other riders that could reach a stranded booking in
 /// time. If there are more, one of them becomes free soon, and no booking gets a request to yield.
-/// In a prototype, this served as many riders with some 40 % of the changes (docs/matching.md).
+/// In a prototype, this served as many riders with some 40 % of the changes (docs/explanation/matching.md).
 pub const FETCHING_MAX: usize = 16;
 
 /// Weight of the yielded driver's time to the stranded rider, in percent. The delay of the driver's

@@ -169,6 +169,16 @@ messages! {
     DeliveryCode = "delivery_code", ["code", "sender"];
     /// Staff have invited a person to sign in. The link follows the text of the SMS.
     Invitation = "invitation", [];
+    /// The reply to an SMS that has booked a ride.
+    SmsBooked = "sms_booked", ["pickup", "destination", "total"];
+    /// The reply to an SMS that is unclear, or names an unknown place.
+    SmsHelp = "sms_help", [];
+    /// The reply to an SMS with a place that has several matches.
+    SmsPlaces = "sms_places", ["places"];
+    /// The reply to an SMS that has cancelled a ride.
+    SmsCancelled = "sms_cancelled", [];
+    /// The reply to an SMS whose booking or cancellation is refused.
+    SmsRefused = "sms_refused", [];
 }
 
 /// The record that the notifications of an event need.
@@ -633,7 +643,8 @@ fn percent(bp: u32) -> String {
     money(bp.into(), 2).trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-fn amount(minor: u64, currency: Currency) -> String {
+/// Returns an amount as messages show it, such as `12.40 EUR`.
+pub fn amount(minor: u64, currency: Currency) -> String {
     format!("{} {currency}", money(minor, currency.decimals()))
 }
 

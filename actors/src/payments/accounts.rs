@@ -19,6 +19,12 @@
 //! | a driver's balance is adjusted | corrections, or drivers | drivers, or corrections |
 //! | a driver has received money | drivers | payouts |
 //! | a driver has paid the platform | payouts | drivers |
+//! | a wallet is credited, or debited | funding, or wallets | wallets, or funding |
+//! | a wallet pays a bill | wallets | receivable |
+//! | that ride is refunded | corrections | wallets |
+//! | the debt of a wallet is written off | losses | wallets |
+//! | a friend pays a share | wallets | transfers |
+//! | the share reaches the booker | transfers | wallets |
 //!
 //! Each hash slot has accounts of its own. So a partition needs no record that all its riders and
 //! drivers share, and its slots can move to another partition.
@@ -42,6 +48,14 @@ impl Posting {
     /// Returns a posting.
     pub const fn new(debit: Account, credit: Account, minor: u64) -> Self {
         Self { debit, credit, minor }
+    }
+
+    /// Returns a posting that goes the other way if the amount is negative.
+    pub const fn signed(debit: Account, credit: Account, minor: i64) -> Self {
+        match minor >= 0 {
+            true => Self::new(debit, credit, minor.unsigned_abs()),
+            false => Self::new(credit, debit, minor.unsigned_abs()),
+        }
     }
 }
 
@@ -98,7 +112,7 @@ pub fn of_release(earned: &Earned) -> Option<(Posting, i64)> {
     let Earned { total_minor, driver_minor, method, .. } = *earned;
     match method {
         Method::External | Method::Cash => None,
-        Method::Card | Method::CashNotPaid | Method::Account => {
+        Method::Card | Method::CashNotPaid | Method::Account | Method::Wallet => {
             Some((Posting::new(Account::Transfers, Account::Held, driver_minor), 0))
         }
         Method::CashPaid => {
@@ -131,14 +145,16 @@ pub fn of_adjustment(adjustment: &Adjustment) -> (Posting, i64) {
     }
 }
 
-/// Returns the posting of a refund. The money goes back the way that it came.
-pub const fn of_refund(method: Method, minor: u64) -> Posting {
+/// Returns the posting of a refund. The money goes back the way that it came. `None` for a wallet,
+/// whose movements are posted with its balance.
+pub const fn of_refund(method: Method, minor: u64) -> Option<Posting> {
     let source = match method {
+        Method::Wallet => return None,
         Method::CashPaid => Account::Payouts,
         Method::Account => Account::Invoiced,
         Method::External | Method::Card | Method::Cash | Method::CashNotPaid => Account::Provider,
     };
-    Posting::new(Account::Corrections, source, minor)
+    Some(Posting::new(Account::Corrections, source, minor))
 }
 
 /// Returns the posting that changes what has gone back to a payer. `account` bears that cost.

@@ -76,7 +76,8 @@ pub fn later(ride: Ride, kind: RowKind, change_minor: i64) -> Row {
 
 /// Returns true if a report has a row. Its time is not compared.
 pub fn matches(filter: &Filter, Row { ride, kind, .. }: &Row) -> bool {
-    ride.city == filter.city
+    filter.scope.owns(ride.booking.slot())
+        && ride.city == filter.city
         && filter.driver.is_none_or(|wanted| ride.trip.is_some_and(|(_, it)| it == wanted))
         && filter.rider.is_none_or(|wanted| wanted == ride.rider)
         && filter.kind.is_none_or(|wanted| wanted == *kind)

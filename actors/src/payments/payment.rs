@@ -12,6 +12,7 @@
 //! For a ride in cash, the driver's report opens the payment: as paid, or as failed. The driver is
 //! released after the report, so the release can move what they owe.
 
+use crate::payments::wallet;
 use crate::pricing::fare::step_of;
 use proto::record::payments::{
     Card, Charge, Failure, Method, Payment, PaymentState, RefundState, Refunds, Returned,
@@ -57,7 +58,7 @@ pub fn open(trip: &Trip, booking: &Booking, card: Option<&Card>, at: WallMs) -> 
     // Nobody charges a card on the word of a driver. The rider starts that payment.
     let card = card.filter(|_| trip.method == Method::Card);
     let state = match (trip.method, card) {
-        (Method::CashPaid | Method::Account, _) => PaymentState::Paid,
+        (Method::CashPaid | Method::Account | Method::Wallet, _) => PaymentState::Paid,
         (Method::CashNotPaid, _) => PaymentState::Failed(Failure::CashNotPaid),
         (Method::External | Method::Card | Method::Cash, Some(_)) => PaymentState::Processing,
         (Method::External | Method::Card | Method::Cash, None) => {
@@ -168,7 +169,9 @@ pub fn note_debt(rider: &mut Rider, payment: &Payment) {
 /// down.
 pub fn is_due(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
     let counts = |unpaid: &Unpaid| unpaid.failed || now.since(unpaid.opened_at) > grace_ms;
-    rider.unpaid.len() + rider.bookings().count() >= UNPAID_MAX || rider.unpaid.iter().any(counts)
+    rider.unpaid.len() + rider.bookings().count() >= UNPAID_MAX
+        || rider.unpaid.iter().any(counts)
+        || wallet::has_debt(&rider.wallet)
 }
 
 /// Begins a refund of a payment. `known` are its refunds so far.

@@ -11,7 +11,7 @@ use proto::record::{Ban, Booking, BookingState, Driver, Duty, Payment, Place, Ri
 use proto::{Point, WallMs, codec};
 
 /// How long a tombstone stays, in milliseconds: 90 days, the longest life of a backup.
-const TOMBSTONE_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
+pub const TOMBSTONE_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
 /// The reason of a ban that has outlived an erasure. The operator's own words may name the person.
 pub const BAN_REASON: &str = "BANNED_BEFORE_ERASURE";
 /// The reason of a booking or trip that an erasure has cancelled.
@@ -23,6 +23,9 @@ const SEALED: u8 = 0xe2;
 pub fn rider_obstacle(rider: &Rider) -> Option<String> {
     if let Some(booking) = rider.bookings().next() {
         return Some(format!("{booking} has not ended; cancel or end it"));
+    }
+    if let Some((currency, minor)) = rider.wallet.balances.first_key_value() {
+        return Some(format!("the wallet has {minor} minor units of {currency}; settle it"));
     }
     let unpaid = rider.unpaid.first()?;
     Some(format!("{} is not paid; collect it or write it off", unpaid.payment))

@@ -1,6 +1,7 @@
 //! Recognises the riders and drivers for whom an operator searches, by phone number, number plate
 //! or name.
 
+use proto::Scope;
 use proto::codec::{self, CodecError};
 use proto::digits;
 use proto::record::people::party::Party;
@@ -27,6 +28,7 @@ pub struct PersonMatcher {
     digits: Vec<char>,
     plate: String,
     name: String,
+    scope: Scope,
 }
 
 impl PersonMatcher {
@@ -34,7 +36,13 @@ impl PersonMatcher {
     pub fn new(SearchText(text): &SearchText) -> Self {
         let is_number = !text.chars().any(char::is_alphabetic);
         let digits = if is_number { number(text) } else { Vec::new() };
-        Self { digits, plate: plate(text), name: name(text) }
+        Self { digits, plate: plate(text), name: name(text), scope: Scope::All }
+    }
+
+    /// Returns the same matcher, whose scans find only the people of a scope.
+    #[must_use]
+    pub fn within(self, scope: Scope) -> Self {
+        Self { scope, ..self }
     }
 
     /// Returns what of a rider matches.
@@ -69,7 +77,10 @@ impl PersonMatcher {
                 return Ok(false);
             }
             let key = Key::from_bytes(key)?;
-            let person = if let Key::Rider(id) = key {
+            let is_person = matches!(key, Key::Rider(_) | Key::Driver(_));
+            let person = if is_person && !self.scope.owns(key.slot()) {
+                None
+            } else if let Key::Rider(id) = key {
                 let rider: Rider = codec::decode(value)?;
                 self.rider(&rider).map(|matched| (matched, rider.name, Party::Rider(id)))
             } else if let Key::Driver(id) = key {

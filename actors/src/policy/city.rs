@@ -1,15 +1,20 @@
 //! Cities: where each one is, and which rides it serves.
 //!
-//! Without any city document there is one city, number 1, which is the whole globe.
+//! Without any city document there is one city, number 1, which is the whole globe. In a
+//! cluster with tenants there is none, and each city belongs to one tenant for ever. Only a city's own
+//! drivers serve its bookings, so cities of two tenants may have the same border.
 
+use super::rules::Rule;
+use super::tenants::Tenants;
 use crate::geo::{center_of, surrounds};
 use h3o::{CellIndex, LatLng};
 use jiff::tz::TimeZone;
 use proto::record::pricing::fare::Currency;
 use proto::record::{CityId, VehicleType};
-use proto::{Code, Point, WallMs};
+use proto::{Code, Point, Scope, Tenancy, WallMs};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Maximum number of cities.
 pub const CITIES_MAX: usize = 512;
@@ -62,6 +67,12 @@ pub struct City {
     /// The firm that receipts and statements name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seller: Option<Seller>,
+    /// The name of the tenant, in a cluster that has tenants. It never changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// Prices and other terms of this city. They apply after the rules of the policy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<Rule>,
 }
 
 /// The firm that sells the rides of a city. Each text is one line of at most 200 bytes.
@@ -111,11 +122,13 @@ struct Served {
     to_anywhere: bool,
     classes: Vec<VehicleType>,
     seller: Option<Seller>,
+    scope: Scope,
+    rules: Arc<[Rule]>,
 }
 
 impl Served {
     /// Checks a document. The error says what is invalid.
-    fn of(city: City) -> Result<Self, String> {
+    fn of(city: City, scope: Scope) -> Result<Self, String> {
         let City {
             name,
             rings,
@@ -127,6 +140,8 @@ impl Served {
             to_anywhere,
             classes,
             seller,
+            tenant: _,
+            rules,
         } = city;
         if !(1..=NAME_MAX).contains(&name.len()) || name.chars().any(char::is_control) {
             return Err(format!(
@@ -183,6 +198,8 @@ impl Served {
             to_anywhere,
             seller: seller.map(Seller::checked).transpose()?,
             classes: classes.iter().map(class).collect::<Result<_, _>>()?,
+            scope,
+            rules: rules.into(),
         })
     }
 
@@ -258,7 +275,10 @@ fn turned(point: Point) -> Point {
 
 /// All cities of the cluster.
 #[derive(Debug, Clone, Default)]
-pub struct Cities(BTreeMap<CityId, Served>);
+pub struct Cities {
+    by_id: BTreeMap<CityId, Served>,
+    tenants: Arc<Tenants>,
+}
 
 /// What riders and apps need to know about a city.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -271,85 +291,132 @@ pub struct About<'a> {
 }
 
 impl Cities {
-    /// Adds a city, or replaces it. The error says what is invalid.
+    /// Returns the same cities, with the tenants that further ones may name.
+    #[must_use]
+    pub fn with_tenants(self, tenants: Arc<Tenants>) -> Self {
+        Self { tenants, ..self }
+    }
+
+    /// Adds a city, or replaces it. The error says what is invalid. Its rules are checked by
+    /// [`Rulebook::check_city`](super::rulebook::Rulebook::check_city).
     pub fn set(&mut self, id: CityId, city: City) -> Result<(), String> {
-        if self.0.len() >= CITIES_MAX && !self.0.contains_key(&id) {
+        if self.by_id.len() >= CITIES_MAX && !self.by_id.contains_key(&id) {
             return Err(format!("a cluster has at most {CITIES_MAX} cities"));
         }
-        self.0.insert(id, Served::of(city)?);
+        let scope = match &city.tenant {
+            Some(name) => self.tenants.named(name),
+            None => (self.tenancy() == Tenancy::Single).then_some(Scope::All),
+        };
+        let scope = scope.ok_or("tenant must be a name in the document `tenants`")?;
+        if self.by_id.get(&id).is_some_and(|known| known.scope != scope) {
+            return Err("tenant cannot change, because the city has its drivers and rides".into());
+        }
+        self.by_id.insert(id, Served::of(city, scope)?);
         Ok(())
     }
 
-    /// Returns true if drivers may work in this city.
-    pub fn has(&self, id: CityId) -> bool {
-        self.0.is_empty() || self.0.contains_key(&id)
+    /// Returns whether the cluster has tenants.
+    pub fn tenancy(&self) -> Tenancy {
+        self.tenants.tenancy()
     }
 
-    /// Returns all cities.
-    pub fn ids(&self) -> Vec<CityId> {
-        if self.0.is_empty() { vec![CityId(1)] } else { self.0.keys().copied().collect() }
+    /// Returns true if city 1 is the whole globe, because there are no documents and no tenants.
+    fn is_globe(&self) -> bool {
+        self.by_id.is_empty() && self.tenancy() == Tenancy::Single
+    }
+
+    fn of(&self, scope: Scope) -> impl Iterator<Item = (&CityId, &Served)> {
+        self.by_id.iter().filter(move |(_, city)| scope.covers(city.scope))
+    }
+
+    /// Returns the tenant of a city. An unknown city has [`Scope::All`], which no tenant covers.
+    pub fn scope(&self, id: CityId) -> Scope {
+        self.by_id.get(&id).map_or(Scope::All, |city| city.scope)
+    }
+
+    /// Returns true if drivers of a scope may work in this city.
+    pub fn has(&self, scope: Scope, id: CityId) -> bool {
+        self.is_globe() || self.by_id.get(&id).is_some_and(|city| scope.covers(city.scope))
+    }
+
+    /// Returns the cities of a scope, in ascending order.
+    pub fn ids(&self, scope: Scope) -> Vec<CityId> {
+        if self.is_globe() { vec![CityId(1)] } else { self.of(scope).map(|(id, _)| *id).collect() }
+    }
+
+    /// Returns the city of a request that names none: the first of a tenant, and otherwise city 1.
+    pub fn usual(&self, scope: Scope) -> CityId {
+        let first = self.of(scope).next().filter(|_| scope != Scope::All);
+        first.map_or(CityId(1), |(id, _)| *id)
+    }
+
+    /// Returns the rules in the document of a city.
+    pub fn rules(&self, id: CityId) -> &[Rule] {
+        self.by_id.get(&id).map_or(&[], |city| &city.rules)
     }
 
     /// Returns true if an H3 cell belongs to a city: its centre lies there, or its first corner
     /// that lies in any city. So the cells along a coast belong to the city beside them.
     pub fn has_area(&self, id: CityId, area: CellIndex) -> bool {
-        let Some(city) = self.0.get(&id) else { return self.ids() == [id] };
+        let Some(city) = self.by_id.get(&id) else { return self.is_globe() && id == CityId(1) };
         let corner = |at: &LatLng| Point::from_degrees(at.lat(), at.lng()).ok();
         let corners = area.boundary().iter().filter_map(corner).collect::<Vec<Point>>();
         let places = || std::iter::once(center_of(area)).chain(corners.iter().copied());
         // Most areas are far away. The city's bounding box excludes them.
         places().any(|place| city.contains(place))
-            && places().find_map(|place| self.at(place)) == Some(id)
+            && places().find_map(|place| self.at(city.scope, place)) == Some(id)
     }
 
-    /// Returns the city of a point. If several contain it, it is the first by id.
-    pub fn at(&self, point: Point) -> Option<CityId> {
-        if self.0.is_empty() {
+    /// Returns the city of a point. If several of the scope contain it, it is the first by id.
+    pub fn at(&self, scope: Scope, point: Point) -> Option<CityId> {
+        if self.is_globe() {
             return Some(CityId(1));
         }
-        self.0.iter().find(|(_, city)| city.contains(point)).map(|(id, _)| *id)
+        self.of(scope).find(|(_, city)| city.contains(point)).map(|(id, _)| *id)
     }
 
     /// Returns the city that serves a ride. A ride ends in its own city, or in one that the city
     /// names, unless the city lets rides end anywhere.
-    pub fn serving(&self, from: Point, to: Point) -> Result<CityId, Code> {
-        let id = self.at(from).ok_or(Code::NotServed)?;
-        let Some(city) = self.0.get(&id) else { return Ok(id) };
-        let others = city.to.iter().filter_map(|other| self.0.get(other));
+    pub fn serving(&self, scope: Scope, from: Point, to: Point) -> Result<CityId, Code> {
+        let id = self.at(scope, from).ok_or(Code::NotServed)?;
+        let Some(city) = self.by_id.get(&id) else { return Ok(id) };
+        let others = city.to.iter().filter_map(|other| self.by_id.get(other));
         let ends = city.to_anywhere
             || city.contains(to)
-            || others.into_iter().any(|other| other.contains(to));
+            || others.into_iter().any(|other| other.scope == city.scope && other.contains(to));
         if ends { Ok(id) } else { Err(Code::NotServed) }
     }
 
     /// Returns true if a city offers rides in a vehicle class.
     pub fn offers(&self, id: CityId, kind: VehicleType) -> bool {
-        self.0.get(&id).is_none_or(|city| city.classes.is_empty() || city.classes.contains(&kind))
+        self.by_id
+            .get(&id)
+            .is_none_or(|city| city.classes.is_empty() || city.classes.contains(&kind))
     }
 
     /// Refuses a ride that is longer by road than its city allows.
     pub fn allows(&self, id: CityId, road_m: u32) -> Result<(), Code> {
-        let most_km = self.0.get(&id).map_or(RIDE_MOST_KM, |city| city.ride_max_km);
+        let most_km = self.by_id.get(&id).map_or(RIDE_MOST_KM, |city| city.ride_max_km);
         if road_m <= u32::from(most_km) * 1_000 { Ok(()) } else { Err(Code::RideTooLong) }
     }
 
     /// Returns what apps show of a city.
     pub fn about(&self, id: CityId) -> Option<About<'_>> {
-        if self.0.is_empty() {
+        if self.is_globe() {
             return Some(About { name: "", currency: None, languages: &[] });
         }
-        let Served { name, currency, languages, .. } = self.0.get(&id)?;
+        let Served { name, currency, languages, .. } = self.by_id.get(&id)?;
         Some(About { name, currency: Some(*currency), languages })
     }
 
     /// Returns the firm that sells the rides of a city, if its document names one.
     pub fn seller(&self, id: CityId) -> Option<&Seller> {
-        self.0.get(&id)?.seller.as_ref()
+        self.by_id.get(&id)?.seller.as_ref()
     }
 
     /// Returns the time zone of a city. It is UTC without city documents.
     pub fn time_zone(&self, id: CityId) -> TimeZone {
-        self.0.get(&id).map_or(TimeZone::UTC, |city| city.time_zone.clone())
+        self.by_id.get(&id).map_or(TimeZone::UTC, |city| city.time_zone.clone())
     }
 
     /// Returns the minute of the week in a city, from Monday 00:00. It is in UTC without city
@@ -389,6 +456,8 @@ mod tests {
             time_zone: "America/Sao_Paulo".into(),
             ride_max_km: 60,
             seller: None,
+            tenant: None,
+            rules: Vec::new(),
             to,
         }
     }
@@ -400,19 +469,53 @@ mod tests {
     #[test]
     fn a_ride_begins_in_its_city_and_ends_there_or_where_the_city_allows() {
         let mut cities = Cities::default();
-        assert_eq!(cities.serving(at(10.0, 20.0), at(-50.0, 20.0)), Ok(CityId(1)), "the globe");
+        assert_eq!(
+            cities.serving(Scope::All, at(10.0, 20.0), at(-50.0, 20.0)),
+            Ok(CityId(1)),
+            "the globe"
+        );
         cities.set(CityId(7), square(10.0, 20.0, vec![8])).unwrap();
         cities.set(CityId(8), square(10.0, 21.0, vec![])).unwrap();
         cities.set(CityId(9), square(10.5, 20.5, vec![])).unwrap();
         let [seven, eight, out] = [at(10.6, 20.6), at(10.5, 21.5), at(12.0, 20.5)];
-        assert_eq!(cities.at(seven), Some(CityId(7)), "the first by id of two");
-        assert_eq!(cities.serving(seven, seven), Ok(CityId(7)));
-        assert_eq!(cities.serving(seven, eight), Ok(CityId(7)));
-        assert_eq!(cities.serving(eight, seven), Err(Code::NotServed), "only one direction");
-        assert_eq!(cities.serving(out, seven), Err(Code::NotServed));
+        assert_eq!(cities.at(Scope::All, seven), Some(CityId(7)), "the first by id of two");
+        assert_eq!(cities.serving(Scope::All, seven, seven), Ok(CityId(7)));
+        assert_eq!(cities.serving(Scope::All, seven, eight), Ok(CityId(7)));
+        assert_eq!(
+            cities.serving(Scope::All, eight, seven),
+            Err(Code::NotServed),
+            "only one direction"
+        );
+        assert_eq!(cities.serving(Scope::All, out, seven), Err(Code::NotServed));
         assert_eq!(cities.allows(CityId(7), 60_000), Ok(()));
         assert_eq!(cities.allows(CityId(7), 60_001), Err(Code::RideTooLong));
-        assert!(cities.has(CityId(7)) && !cities.has(CityId(1)));
+        assert!(cities.has(Scope::All, CityId(7)) && !cities.has(Scope::All, CityId(1)));
+    }
+
+    #[test]
+    fn cities_of_two_tenants_have_the_same_border_and_keep_their_tenants() {
+        let entries = r#"{"amber": {"number": 1}, "birch": {"number": 2}}"#;
+        let tenants = Tenants::none(Tenancy::Multi).next(serde_json::from_str(entries).unwrap());
+        let tenants = Arc::new(tenants.unwrap());
+        let [amber, birch] = ["amber", "birch"].map(|name| tenants.named(name).unwrap());
+        let of = |name: &str, city| City { tenant: Some(name.to_owned()), ..city };
+        let town = || square(10.0, 20.0, vec![9]);
+        let (here, beside) = (at(10.5, 20.5), at(10.5, 21.5));
+        let mut cities = Cities::default().with_tenants(tenants);
+        assert_eq!((cities.at(amber, here), cities.has(amber, CityId(1))), (None, false));
+        cities.set(CityId(7), of("amber", town())).unwrap();
+        cities.set(CityId(8), of("birch", town())).unwrap();
+        cities.set(CityId(9), of("birch", square(10.0, 21.0, vec![]))).unwrap();
+        assert_eq!([amber, birch].map(|it| cities.at(it, here)), [7, 8].map(|id| Some(CityId(id))));
+        assert_eq!(cities.serving(birch, here, beside), Ok(CityId(8)));
+        assert_eq!(cities.serving(amber, here, beside), Err(Code::NotServed), "city 9 is foreign");
+        assert!(!cities.has(amber, CityId(8)) && cities.has(Scope::All, CityId(8)));
+        let area = LatLng::new(10.5, 20.5).unwrap().to_cell(h3o::Resolution::Seven);
+        assert!(cities.has_area(CityId(7), area) && cities.has_area(CityId(8), area));
+        for wrong in [of("birch", town()), of("cedar", town()), town()] {
+            assert!(cities.set(CityId(7), wrong).unwrap_err().starts_with("tenant"));
+        }
+        assert!(Cities::default().set(CityId(7), of("amber", town())).is_err());
     }
 
     #[test]
@@ -421,8 +524,8 @@ mod tests {
         city.rings.push(vec![(10.4, 20.4), (10.4, 20.6), (10.6, 20.6), (10.6, 20.4)]);
         let mut cities = Cities::default();
         cities.set(CityId(7), city).unwrap();
-        assert_eq!(cities.at(at(10.5, 20.5)), None);
-        assert_eq!(cities.at(at(10.3, 20.5)), Some(CityId(7)));
+        assert_eq!(cities.at(Scope::All, at(10.5, 20.5)), None);
+        assert_eq!(cities.at(Scope::All, at(10.3, 20.5)), Some(CityId(7)));
     }
 
     #[test]
@@ -444,11 +547,11 @@ mod tests {
             (0.0, None),
             (145.8, None),
         ] {
-            assert_eq!(cities.at(at(-16.9, lng)), expected, "{lng}");
+            assert_eq!(cities.at(Scope::All, at(-16.9, lng)), expected, "{lng}");
         }
-        assert_eq!(cities.serving(at(-16.9, 179.9), at(-16.9, -179.9)), Ok(CityId(7)));
+        assert_eq!(cities.serving(Scope::All, at(-16.9, 179.9), at(-16.9, -179.9)), Ok(CityId(7)));
         cities.set(CityId(8), city(-90.0, -180.0, 90.0, 180.0)).unwrap();
-        assert_eq!(cities.at(at(-16.9, 145.8)), Some(CityId(8)), "the globe");
+        assert_eq!(cities.at(Scope::All, at(-16.9, 145.8)), Some(CityId(8)), "the globe");
     }
 
     #[test]
@@ -462,14 +565,17 @@ mod tests {
         assert!(cities.has_area(CityId(1), inside) && !cities.has_area(CityId(2), inside));
         cities.set(CityId(7), square(10.0, 20.0, vec![])).unwrap();
         cities.set(CityId(8), square(10.0, 21.0, vec![])).unwrap();
-        assert_eq!(cities.ids(), [CityId(7), CityId(8)]);
+        assert_eq!(cities.ids(Scope::All), [CityId(7), CityId(8)]);
         // The border to the sea, and the border between the cities.
         let along = |lng| (0..50).map(move |n| cell(10.01 + 0.019 * f64::from(n), lng));
         let mut beyond = 0;
         for area in along(20.0).chain(along(21.0)).chain([inside, cell(30.0, 20.5)]) {
-            let owners: Vec<CityId> =
-                cities.ids().into_iter().filter(|id| cities.has_area(*id, area)).collect();
-            let center = cities.at(center_of(area));
+            let owners: Vec<CityId> = cities
+                .ids(Scope::All)
+                .into_iter()
+                .filter(|id| cities.has_area(*id, area))
+                .collect();
+            let center = cities.at(Scope::All, center_of(area));
             assert!(owners.len() <= 1, "{area} belongs to {owners:?}");
             assert!(center.is_none() || owners == center.as_slice(), "{area}");
             beyond += usize::from(center.is_none() && !owners.is_empty());
@@ -549,7 +655,7 @@ mod tests {
                 let Some(has) = maps.iter().map(has).collect::<Option<Vec<_>>>() else { continue };
                 let first = (1..).zip(has).find_map(|(id, has)| has.then_some(CityId(id)));
                 let (lat, lng) = degrees(place);
-                prop_assert_eq!(cities.at(at(lat, lng)), first, "{}, {}", lat, lng);
+                prop_assert_eq!(cities.at(Scope::All, at(lat, lng)), first, "{}, {}", lat, lng);
             }
         }
     }
@@ -572,12 +678,14 @@ mod tests {
             time_zone: "Europe/Lisbon".into(),
             ride_max_km: 80,
             seller: None,
+            tenant: None,
+            rules: Vec::new(),
             to: Vec::new(),
         };
-        let served = Served::of(porto("EUR")).unwrap();
+        let served = Served::of(porto("EUR"), Scope::All).unwrap();
         let is_served = |lat, lng| served.contains(Point::from_degrees(lat, lng).unwrap());
         assert!(is_served(41.18, -8.67) && is_served(41.25, -8.70) && is_served(41.15, -8.60));
         assert!(!is_served(41.11, -8.57) && !is_served(41.25, -8.60));
-        assert!(Served::of(porto("RMB")).unwrap_err().contains("no currency RMB"));
+        assert!(Served::of(porto("RMB"), Scope::All).unwrap_err().contains("no currency RMB"));
     }
 }

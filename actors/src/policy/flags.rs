@@ -17,6 +17,7 @@ use super::zone::QueueZones;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use proto::WallMs;
+use proto::record::rides::booking::Variants;
 use proto::slot::frozen_hash;
 use serde::Deserialize;
 use serde_json::Value;
@@ -25,6 +26,8 @@ use std::ops::Range;
 
 /// Maximum number of flags.
 pub const FLAGS_MAX: usize = 256;
+/// Maximum number of variants that a booking stores.
+const VARIANTS_MAX: usize = 8;
 /// Maximum length of a key, in bytes. It is part of the name of the flag's switch.
 const KEY_MAX: usize = 64;
 /// The hash range that the variants share.
@@ -288,6 +291,16 @@ impl Flags {
             return Some(Ok(flag.give(&flag.default, Reason::Disabled)));
         }
         Some(flag.respond(subject, person))
+    }
+
+    /// Returns the experiments of a booking: the flags that a share decides for it, with their variants.
+    /// Of more than eight, these are the first by key.
+    pub fn variants(&self, subject: &Subject, person: u64) -> Variants {
+        let drawn = |key: &str| {
+            let found = self.respond(key, subject, Some(person))?.ok()?;
+            (found.reason == Reason::Split).then(|| (key.to_owned(), found.variant.to_owned()))
+        };
+        self.keys().filter_map(drawn).take(VARIANTS_MAX).collect()
     }
 
     /// Returns the keys of all flags.

@@ -2,17 +2,19 @@
 //! decision, not a protocol timer. If all of them are shortened by the same factor, the city only
 //! runs faster.
 
+pub mod app_version;
 pub mod city;
 pub mod flags;
 pub mod rulebook;
 pub mod rules;
+pub mod tenants;
 pub mod zone;
 
 use crate::geo::straight_drive;
 use crate::policy::zone::QueueZones;
 use crate::pricing::surge::Limits;
 use proto::Point;
-use proto::record::payments::{METHODS, Method, ON_ACCOUNT, PaymentTerms};
+use proto::record::payments::{METHODS, Method, ON_ACCOUNT, PaymentTerms, WALLET};
 use proto::record::people::vehicle::VehicleTypes;
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
 use serde::{Deserialize, Serialize};
@@ -146,6 +148,14 @@ pub struct Policy {
     /// Addition to a driver's cost for each of their capabilities that the booking does not need,
     /// in milliseconds. It keeps drivers with rare capabilities for the bookings that need them.
     pub spare_capability_ms: u32,
+    /// Addition to the cost of a driver with five ratings or more, for each star that their mean is
+    /// below five, in milliseconds.
+    pub rating_weight_ms: u32,
+    /// A driver who has declined or missed this many offers within a minute gets none until the first
+    /// of them is a minute old. 0 turns this off.
+    pub offers_per_minute_max: u16,
+    /// The lowest version of each app that may launch, book and go online, as in `rider-ios/4.2`.
+    pub app_versions_min: Vec<String>,
     /// Credit for a driver's waiting time since the last ride, in percent of it. The driver's cost
     /// is lower by that much. 0 turns this off.
     pub fairness_pct: u16,
@@ -205,10 +215,10 @@ pub struct Policy {
     pub start_code: StartRule,
     /// The zones. In those with a queue, drivers are offered bookings in order of arrival.
     pub queue_zones: QueueZones,
-    /// The payment methods that a booking may name, of `CASH`, `CARD` and `EXTERNAL`.
+    /// The payment methods that a booking may name, of `CASH`, `CARD`, `WALLET` and `EXTERNAL`.
     /// The first one is the default. For `CARD`, the cluster charges the saved card. For `CASH`,
     /// the driver collects the fare and reports it. If the list is empty, a booking may name any
-    /// method, and the cluster keeps no accounts.
+    /// method but `WALLET`, and the cluster keeps no accounts.
     pub payment_methods: Vec<String>,
     /// How long a rider may book although the result of an earlier payment is unknown, in
     /// milliseconds. Riders can thus book while the payment service is down.
@@ -298,6 +308,9 @@ impl Default for Policy {
             no_show_shared_ms: 120_000,
             schedule_lead_ms: 600_000,
             spare_capability_ms: 0,
+            rating_weight_ms: 0,
+            offers_per_minute_max: 6,
+            app_versions_min: Vec::new(),
             fairness_pct: 0,
             fairness_max_ms: 15_000,
             speed_cms: 600,
@@ -375,6 +388,7 @@ impl Policy {
         let grace_ms = self.payment_grace_ms;
         let (name, method) = match self.payment_methods.first() {
             _ if named == ON_ACCOUNT => (named, Method::Account),
+            None if named == WALLET => return None,
             None if named.is_empty() => ("EXTERNAL", Method::External),
             None => (named, Method::External),
             Some(first) => {
@@ -383,12 +397,13 @@ impl Policy {
                 let method = match name {
                     "CARD" => Method::Card,
                     "CASH" => Method::Cash,
+                    WALLET => Method::Wallet,
                     _ => Method::External,
                 };
                 (name, method)
             }
         };
-        Some((name.to_owned(), PaymentTerms { method, grace_ms }))
+        Some((name.to_owned(), PaymentTerms { method, grace_ms, reserve_minor: 0 }))
     }
     /// Returns how a booking is paid that names no method.
     pub fn usual_payment(&self) -> PaymentTerms {
@@ -503,10 +518,13 @@ impl Policy {
         if let Some(problem) = self.queue_zones.problem() {
             return refuse("queue_zones", &problem);
         }
+        if !app_version::are_valid(&self.app_versions_min) {
+            return refuse("app_versions_min", "must be up to 32 versions, as in rider-ios/4.2");
+        }
         let methods = &self.payment_methods;
         let known = |name: &String| METHODS.contains(&name.as_str());
         if !methods.iter().all(known) || methods.len() > METHODS.len() {
-            return refuse("payment_methods", "must be a list of CASH, CARD and EXTERNAL");
+            return refuse("payment_methods", "must be a list of CASH, CARD, WALLET and EXTERNAL");
         }
         if (1..TOP_SPEED_LEAST_KMH).contains(&self.top_speed_kmh) {
             return refuse("top_speed_kmh", "must be 0, or at least 30");
@@ -572,7 +590,7 @@ mod tests {
         assert_eq!(paid(&charged, ""), Some(("CARD".into(), Method::Card)));
         assert_eq!(paid(&charged, "CASH"), Some(("CASH".into(), Method::Cash)));
         assert_eq!(paid(&charged, "EXTERNAL"), None);
-        let wallet = methods(&["CARD", "WALLET"]).check().map_err(|error| error.field);
-        assert_eq!(wallet, Err("payment_methods"), "nothing would collect the fare");
+        assert_eq!(paid(&external, "WALLET"), None, "nothing would collect the fare");
+        assert_eq!(paid(&methods(&["WALLET"]), ""), Some(("WALLET".into(), Method::Wallet)));
     }
 }

@@ -2,14 +2,16 @@
 
 use super::Policy;
 use super::flags::Flags;
-use super::rules::{RULES_MAX, Rule, Subject, Test, changed, pickup_cell};
+use super::rules::{
+    CITY_RULES_MAX, OF_CITIES, RULES_MAX, Rule, Subject, Test, changed, pickup_cell,
+};
 use crate::policy::city::Cities;
 use parking_lot::Mutex;
-use proto::WallMs;
 use proto::record::CityId;
 use proto::record::people::vehicle::Capabilities;
 use proto::record::rides::booking::{Booking, Need};
 use proto::units::Point;
+use proto::{Scope, Slot, WallMs};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -28,8 +30,19 @@ pub struct Rulebook {
     /// rules, so that the mechanism runs if any booking needs it.
     common: Policy,
     rules: Vec<(Test, Map<String, Value>)>,
-    /// Compiled policies, by the set of rules that match.
-    cache: Mutex<BTreeMap<u128, Arc<Policy>>>,
+    /// The conditions of the rules in the documents of cities. `None` if one names a zone that the
+    /// policy no longer has, so that it never holds.
+    city_tests: BTreeMap<CityId, Vec<Option<Test>>>,
+    /// Compiled policies.
+    cache: Mutex<BTreeMap<Matching, Arc<Policy>>>,
+}
+
+/// The rules that match, as bits: the first rule has the lowest one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Matching {
+    of_policy: u128,
+    /// `None` if no rule of the city matches.
+    of_city: Option<(CityId, u128)>,
 }
 
 /// A setting of a booking's policy, and where its value comes from.
@@ -38,7 +51,8 @@ pub struct Setting {
     /// The name. A part of a setting has a dot, as in `tariff.per_km_minor`.
     pub name: String,
     pub value: Value,
-    /// The number of the last rule that set the value, from 1. `None` if no rule did.
+    /// The number of the last rule that set the value, from 1. `None` if no rule did. Those of the
+    /// city follow those of the policy.
     pub rule: Option<u16>,
 }
 
@@ -63,7 +77,8 @@ impl From<Policy> for Rulebook {
         let base = Arc::new(policy.clone());
         let cache = Mutex::default();
         let flags = Arc::default();
-        Self { cities: Arc::default(), flags, base, common: policy, rules: Vec::new(), cache }
+        let (cities, rules, city_tests) = Default::default();
+        Self { cities, flags, base, common: policy, rules, city_tests, cache }
     }
 }
 
@@ -86,9 +101,41 @@ impl Rulebook {
             common.reassign_max = common.reassign_max.max(own.reassign_max);
             tests.push((test, rule.set.clone()));
         }
+        let mut city_tests = BTreeMap::new();
+        for city in cities.ids(Scope::All).into_iter().filter(|it| !cities.rules(*it).is_empty()) {
+            let zones = base.queue_zones.seen_by(cities.scope(city));
+            let own = cities.rules(city).iter().take(CITY_RULES_MAX);
+            city_tests.insert(city, own.map(|rule| rule.conditions.test(&zones).ok()).collect());
+        }
         let cache = Mutex::default();
         let flags = Arc::default();
-        Ok(Self { cities, flags, base: Arc::new(base), common, rules: tests, cache })
+        Ok(Self { cities, flags, base: Arc::new(base), common, rules: tests, city_tests, cache })
+    }
+
+    /// Checks the rules of a city that belongs to `scope`. The error names the first wrong rule.
+    pub fn check_city(&self, scope: Scope, rules: &[Rule]) -> Result<(), String> {
+        if rules.len() > CITY_RULES_MAX {
+            return Err(format!("rules must be at most {CITY_RULES_MAX}"));
+        }
+        let zones = self.base.queue_zones.seen_by(scope);
+        for (number, Rule { conditions, set }) in (1..).zip(rules) {
+            let named = |problem: String| format!("rule {number}: {problem}");
+            if let Some(name) = set.keys().find(|name| !OF_CITIES.contains(&name.as_str())) {
+                let allowed = OF_CITIES.join(", ");
+                return Err(named(format!("set: a city cannot set {name}, only {allowed}")));
+            }
+            if conditions.flag.is_some() || !conditions.cities.is_empty() {
+                return Err(named("where: flag and cities are for the rules of the policy".into()));
+            }
+            conditions.test(&zones).map_err(named)?;
+            changed(&self.base, set).map_err(named)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the tenant of a slot, or [`Scope::All`] in a cluster without tenants.
+    pub fn scope_of(&self, slot: Slot) -> Scope {
+        self.cities.tenancy().scope_of(slot)
     }
 
     /// Returns the rulebook with these flags for the conditions of its rules. A condition on an
@@ -110,7 +157,8 @@ impl Rulebook {
 
     /// Returns true if any rule depends on the rider's tier.
     pub fn reads_tiers(&self) -> bool {
-        self.rules.iter().any(|(test, _)| test.reads_tier())
+        let of_cities = self.city_tests.values().flatten().flatten();
+        self.rules.iter().map(|(test, _)| test).chain(of_cities).any(Test::reads_tier)
     }
 
     /// Returns what the conditions of rules test, for a booking that is created at this time.
@@ -138,17 +186,17 @@ impl Rulebook {
     /// Returns the policy of a whole city, for decisions without a booking. Rules with other
     /// conditions do not apply.
     pub fn of_city(&self, city: CityId) -> Arc<Policy> {
-        self.with(self.those(|test| test.covers(city)))
+        self.with(self.those(Some(city), |test| test.covers(city)))
     }
 
     /// Returns the policy with all rules that match.
     pub fn for_subject(&self, subject: &Subject) -> Arc<Policy> {
-        self.with(self.matching(subject))
+        self.with(self.holding(subject))
     }
 
     /// Returns the policy with these rules.
-    fn with(&self, matching: u128) -> Arc<Policy> {
-        if matching == 0 {
+    fn with(&self, matching: Matching) -> Arc<Policy> {
+        if matching.of_policy == 0 && matching.of_city.is_none() {
             return Arc::clone(&self.base);
         }
         let mut cache = self.cache.lock();
@@ -156,8 +204,7 @@ impl Rulebook {
             return Arc::clone(known);
         }
         let mut policy = (*self.base).clone();
-        let rules = self.rules.iter().enumerate().filter(|(bit, _)| matching & (1 << bit) != 0);
-        for (_, (_, set)) in rules {
+        for (_, set) in self.changes(matching) {
             // Each rule was checked alone, and linked settings are set together, so this succeeds.
             // An older build may have stored a rule that fails `Rule::check_new`.
             policy = changed(&policy, set).unwrap_or(policy);
@@ -172,14 +219,11 @@ impl Rulebook {
 
     /// Returns all settings of the policy of a booking, by name, with the rules that set them.
     pub fn settings(&self, subject: &Subject) -> Vec<Setting> {
-        let matching = self.matching(subject);
         let mut setters: BTreeMap<String, u16> = BTreeMap::new();
-        for (number, (_, set)) in (1_u16..).zip(&self.rules) {
-            if (matching >> (number - 1)) & 1 == 1 {
-                each_value("", &Value::Object(set.clone()), &mut |name, _| {
-                    setters.insert(name, number);
-                });
-            }
+        for (number, set) in self.changes(self.holding(subject)) {
+            each_value("", &Value::Object(set.clone()), &mut |name, _| {
+                setters.insert(name, number);
+            });
         }
         // A policy is a struct, so it becomes an object.
         let policy = serde_json::to_value(&*self.for_subject(subject)).unwrap_or_default();
@@ -191,17 +235,42 @@ impl Rulebook {
         settings
     }
 
-    /// Returns the rules that match, as bits: the first rule has the lowest one.
+    /// Returns the rules of the policy that match, as bits: the first rule has the lowest one.
     pub fn matching(&self, subject: &Subject) -> u128 {
-        let here = pickup_cell(subject);
-        let has = |key: &str, variant: &str| self.flags.has(key, variant, subject);
-        self.those(|test| test.holds(subject, &here, has))
+        self.holding(subject).of_policy
     }
 
-    fn those(&self, which: impl Fn(&Test) -> bool) -> u128 {
-        let those = self.rules.iter().enumerate().filter(|(_, (test, _))| which(test));
-        those.fold(0, |set, (bit, _)| set | 1 << bit)
+    fn holding(&self, subject: &Subject) -> Matching {
+        let here = pickup_cell(subject);
+        let has = |key: &str, variant: &str| self.flags.has(key, variant, subject);
+        self.those(subject.city, |test| test.holds(subject, &here, has))
     }
+
+    fn those(&self, city: Option<CityId>, which: impl Fn(&Test) -> bool) -> Matching {
+        let of_city = city.and_then(|city| {
+            let tests = self.city_tests.get(&city)?.iter();
+            let set = bits(tests.map(|test| test.as_ref().is_some_and(&which)));
+            (set != 0).then_some((city, set))
+        });
+        Matching { of_policy: bits(self.rules.iter().map(|(test, _)| which(test))), of_city }
+    }
+
+    /// Returns what these rules set, in their order, each with its number.
+    fn changes(&self, matching: Matching) -> impl Iterator<Item = (u16, &Map<String, Value>)> {
+        let (own, own_bits) =
+            matching.of_city.map_or((&[][..], 0), |(city, set)| (self.cities.rules(city), set));
+        let has = |set: u128, bit: u32| set.checked_shr(bit).is_some_and(|rest| rest & 1 == 1);
+        let of_policy = (0..).zip(&self.rules);
+        let of_policy = of_policy.map(move |(bit, (_, set))| (has(matching.of_policy, bit), set));
+        let of_city = (0..).zip(own).map(move |(bit, rule)| (has(own_bits, bit), &rule.set));
+        let all = (1..).zip(of_policy.chain(of_city));
+        all.filter_map(|(number, (holds, set))| holds.then_some((number, set)))
+    }
+}
+
+/// Packs at most 128 values into bits, the first into the lowest.
+fn bits(values: impl Iterator<Item = bool>) -> u128 {
+    values.enumerate().fold(0, |set, (bit, value)| set | u128::from(value) << bit)
 }
 
 #[cfg(test)]
@@ -222,6 +291,31 @@ mod tests {
     fn subject(kind: VehicleType, tier: u8) -> Subject {
         let pickup = Point::from_degrees(40.758, -73.9855).unwrap();
         Rulebook::from(Policy::default()).subject(&Need::seat(kind), pickup, tier, WallMs(0))
+    }
+
+    #[test]
+    fn the_rules_of_a_city_follow_those_of_the_policy_and_hold_only_there() {
+        let city = serde_json::json!({
+            "name": "Sampletown", "rings": [[[0.0, 0.0], [0.0, 1.0], [1.0, 1.0]]], "currency": "EUR",
+            "languages": ["en"], "time_zone": "UTC",
+            "rules": [{ "where": { "tiers": [9] }, "set": { "seats": 7 } }],
+        });
+        let mut cities = Cities::default();
+        cities.set(CityId(1), serde_json::from_value(city).unwrap()).unwrap();
+        let all = [rule(r#"{"set":{"seats":6}}"#)];
+        let book = Rulebook::new(Policy::default(), &all, Arc::new(cities)).unwrap();
+        let seats = |city, tier| {
+            let subject = Subject { city: Some(CityId(city)), ..subject(VehicleType::SUV, tier) };
+            let setting = book.settings(&subject).into_iter().find(|it| it.name == "seats");
+            (book.for_subject(&subject).seats, setting.unwrap().rule)
+        };
+        assert_eq!(
+            [seats(1, 9), seats(1, 0), seats(2, 9)],
+            [(7, Some(2)), (6, Some(1)), (6, Some(1))]
+        );
+        assert!(book.reads_tiers());
+        let refused = book.check_city(Scope::All, &[rule(r#"{"set":{"yield_ms":1}}"#)]);
+        assert!(refused.unwrap_err().contains("cannot set yield_ms"));
     }
 
     #[test]

@@ -28,8 +28,28 @@ const COMMON: &[&str] = &[
     "speed_cms",
     "detour_pct",
     "roads_eta",
+    "offers_per_minute_max",
     "queue_zones",
     "safety_answer_ms",
+];
+/// Maximum number of rules in the document of a city.
+pub const CITY_RULES_MAX: usize = 32;
+/// The settings that the rules of a city may change: what its firm sells, and at which price. Those of
+/// the search decide how much work a booking causes for nodes that all tenants share.
+pub(super) const OF_CITIES: &[&str] = &[
+    "also_vehicles",
+    "app_versions_min",
+    "extras",
+    "no_show_ms",
+    "payment_methods",
+    "quote_range_pct",
+    "ride_order",
+    "seats",
+    "share_discount_bp",
+    "start_code",
+    "surge_max_bp",
+    "surge_min_bp",
+    "tariff",
 ];
 /// Settings that limit each other. A rule sets both or neither. So a check of each rule alone
 /// covers every combination.

@@ -2,7 +2,7 @@
 //! result for a point.
 
 use crate::geo::{distance_m, surrounds};
-use proto::{Point, ZoneId};
+use proto::{Point, Scope, Tenant, ZoneId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -36,6 +36,10 @@ pub struct QueueZone {
     /// Whether drivers queue here. A zone without a queue may have any size.
     #[serde(default = "has_queue")]
     pub queue: bool,
+    /// The number of the tenant whose drivers queue here, and who alone sees the zone. In a cluster
+    /// with tenants, a zone without one is for the rules of all of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<u8>,
 }
 
 /// Returns the default grace time, in milliseconds. It is enough for a round around the block or a
@@ -56,12 +60,17 @@ pub const fn refusals() -> u16 {
 impl QueueZone {
     /// Returns the id under which the queue is stored.
     pub fn id(&self) -> ZoneId {
-        ZoneId::of_name(&self.name)
+        ZoneId::of_name_in(self.scope(), &self.name)
+    }
+
+    /// Returns whose drivers queue here.
+    pub fn scope(&self) -> Scope {
+        self.tenant.and_then(Tenant::new).map_or(Scope::All, Scope::Tenant)
     }
 
     /// Returns what is invalid, if anything.
     fn problem(&self) -> Option<String> {
-        let Self { name, ring, grace_ms, refusals, queue } = self;
+        let Self { name, ring, grace_ms, refusals, queue, .. } = self;
         let wrong = |what: &str| Some(format!("`{name}` {what}"));
         if !(1..=NAME_MAX).contains(&name.len()) || name.chars().any(char::is_control) {
             return Some(format!(
@@ -183,6 +192,13 @@ impl QueueZones {
         self.zones.iter().map(|(zone, _)| zone)
     }
 
+    /// Returns the zones of a scope, and those of no tenant.
+    #[must_use]
+    pub fn seen_by(&self, scope: Scope) -> Self {
+        let seen = self.iter().filter(|zone| zone.tenant.is_none() || scope.covers(zone.scope()));
+        seen.cloned().collect::<Vec<_>>().into()
+    }
+
     /// Returns the zones that have a queue.
     pub fn queues(&self) -> impl Iterator<Item = &QueueZone> {
         self.iter().filter(|zone| zone.queue)
@@ -198,11 +214,11 @@ impl QueueZones {
         self.queues().find(|zone| zone.id() == id)
     }
 
-    /// Returns the queue zone that contains a point. If several overlap there, it is the first in the
-    /// list.
-    pub fn at(&self, point: Point) -> Option<&QueueZone> {
+    /// Returns the queue zone of a tenant that contains a point. If several overlap there, it is the
+    /// first in the list.
+    pub fn at(&self, scope: Scope, point: Point) -> Option<&QueueZone> {
         let around = self.zones.iter().filter(|(zone, frame)| zone.queue && frame.holds(point));
-        around.map(|(zone, _)| zone).find(|zone| zone.surrounds(point))
+        around.map(|(zone, _)| zone).find(|zone| zone.scope() == scope && zone.surrounds(point))
     }
 
     /// Returns the middle of a zone, and the distance of its farthest corner in metres.
@@ -211,13 +227,13 @@ impl QueueZones {
         Some((frame.middle, frame.radius_m))
     }
 
-    /// Returns the queue zones that a circle may touch, nearest first. The distance is that of the circle
-    /// around the zone, and 0 inside of it.
-    pub fn near(&self, center: Point, radius_m: u32) -> Vec<&QueueZone> {
+    /// Returns the queue zones of a tenant that a circle may touch, nearest first. The distance is that
+    /// of the circle around the zone, and 0 inside of it.
+    pub fn near(&self, scope: Scope, center: Point, radius_m: u32) -> Vec<&QueueZone> {
         let mut near: Vec<(u32, &QueueZone)> = Vec::new();
         for (zone, frame) in self.zones.iter() {
             let away_m = distance_m(center, frame.middle).saturating_sub(frame.radius_m);
-            if zone.queue && away_m <= radius_m {
+            if zone.queue && zone.scope() == scope && away_m <= radius_m {
                 near.push((away_m, zone));
             }
         }
@@ -230,7 +246,7 @@ impl QueueZones {
         if self.zones.len() > ZONES_MAX {
             return Some(format!("must be at most {ZONES_MAX} zones"));
         }
-        let twice = |zone: &QueueZone| self.iter().filter(|it| it.id() == zone.id()).count() > 1;
+        let twice = |zone: &QueueZone| self.iter().filter(|it| it.name == zone.name).count() > 1;
         if let Some(zone) = self.iter().find(|zone| twice(zone)) {
             return Some(format!("name `{}` twice", zone.name));
         }
@@ -252,6 +268,7 @@ mod tests {
         QueueZone {
             name: name.into(),
             ring,
+            tenant: None,
             grace_ms: grace_ms(),
             refusals: refusals(),
             queue: true,
@@ -267,7 +284,7 @@ mod tests {
         let west = zone("west", &ELL);
         let east = zone("east", &[(0, 10_000), (0, 20_000), (5_000, 20_000), (5_000, 10_000)]);
         let zones = QueueZones::from(vec![west, east]);
-        let name = |lat, lng| zones.at(at(lat, lng)).map(|zone| zone.name.as_str());
+        let name = |lat, lng| zones.at(Scope::All, at(lat, lng)).map(|zone| zone.name.as_str());
         assert_eq!(name(2_500, 2_500), Some("west"));
         assert_eq!(name(7_500, 2_500), Some("west"));
         assert_eq!(name(7_500, 7_500), None, "the dent");
@@ -303,7 +320,7 @@ mod tests {
         let wide = zone("wide", &[(0, 0), (0, 450_000), (450_000, 450_000), (450_000, 0)]);
         let small = zone("small", &[(45_000, 90_000), (45_000, 91_000), (46_000, 91_000)]);
         let zones = QueueZones::from(vec![small, wide]);
-        let near = zones.near(at(45_000, 45_000), 10_000).into_iter();
+        let near = zones.near(Scope::All, at(45_000, 45_000), 10_000).into_iter();
         assert_eq!(near.map(|zone| zone.name.as_str()).collect::<Vec<_>>(), ["wide", "small"]);
     }
 
@@ -320,7 +337,7 @@ mod tests {
     #[test]
     fn a_policy_is_read_whatever_its_zones_are_and_checked_afterwards() {
         let point = Point::from_e7(0, 0).unwrap();
-        assert_eq!(QueueZones::from(vec![zone("none", &[])]).at(point), None);
+        assert_eq!(QueueZones::from(vec![zone("none", &[])]).at(Scope::All, point), None);
     }
 
     proptest! {

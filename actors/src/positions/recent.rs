@@ -44,8 +44,13 @@ impl<K: Ord, V> Recent<K, V> {
 
     /// Returns the entries that count.
     pub fn values(&self, now: MonoMs) -> impl Iterator<Item = &V> {
-        let counts = move |(at, _): &&(MonoMs, V)| now.since(*at) < WINDOW_MS;
-        self.entries.values().filter(counts).map(|(_, value)| value)
+        self.iter(now).map(|(_, value)| value)
+    }
+
+    /// Returns the entries that count, with their keys.
+    pub fn iter(&self, now: MonoMs) -> impl Iterator<Item = (&K, &V)> {
+        let counted = self.entries.iter().filter(move |(_, (at, _))| now.since(*at) < WINDOW_MS);
+        counted.map(|(key, (_, value))| (key, value))
     }
 }
 
@@ -62,7 +67,7 @@ pub struct Rider {
 }
 
 /// Riders by the slot that their bookings share with them. Among 500 riders, about two pairs have
-/// the same slot and count as one.
+/// the same slot and count as one. A tenant has only 1,024 slots, so 100 of its riders count as 95.
 pub type RecentRiders = Recent<Slot, Rider>;
 
 impl RecentRiders {

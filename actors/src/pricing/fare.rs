@@ -331,7 +331,7 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
 
 /// Returns true if the car was not at the drop-off at the end: by its driver's report, or because it cannot have got
 /// there since its last position.
-fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
+pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
     let goal = trip.dropoff().point;
     let known =
         [&trip.meter, &trip.live].map(|meter| meter.waiting.last().or(meter.anchor.as_ref()));

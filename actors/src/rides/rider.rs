@@ -1,12 +1,13 @@
 //! The state machine of a rider: one active ride at a time, and beside it rides for later and deliveries.
 //! An account, such as a hotel, has no active ride: all its bookings run beside each other.
 
-use crate::payments::payment;
+use crate::payments::{payment, wallet};
 use proto::record::events::event::EventKind;
 use proto::record::payments::{Method, PaymentTerms};
 use proto::record::people::party::{Rating, is_banned};
 use proto::record::rides::booking::SCHEDULED_MAX;
 use proto::record::rides::delivery::DELIVERIES_MAX;
+use proto::record::wallet::Wallet;
 use proto::record::{Booking, BookingState, Profile, Rider};
 use proto::{BookingId, Code, RiderId, WallMs};
 
@@ -29,6 +30,7 @@ pub fn newcomer(id: RiderId, external_id: Option<String>, name: String, profile:
         collected: Vec::new(),
         scheduled: Vec::new(),
         beside: Vec::new(),
+        wallet: Wallet::default(),
     }
 }
 
@@ -66,7 +68,12 @@ pub fn can_open(rider: &Rider, booking: &Booking, now: WallMs) -> Result<(), Cod
     // The booking has its place among the rider's possible debts already.
     let mut others = rider.clone();
     finish(&mut others, booking.id);
-    admit(&others, busy, PaymentTerms { method: booking.method, grace_ms }, now)
+    admit(&others, busy, terms_of(booking, grace_ms), now)
+}
+
+/// Returns the terms on which a booking that exists is admitted again.
+pub const fn terms_of(booking: &Booking, grace_ms: u64) -> PaymentTerms {
+    PaymentTerms { method: booking.method, grace_ms, reserve_minor: booking.reserve_minor }
 }
 
 /// Checks a rider for a further booking. `full` is the refusal if they have no room for one of its kind.
@@ -96,6 +103,10 @@ pub fn begin(
     } else {
         rider.active.map(|_| Code::RiderBusy)
     };
+    if terms.method == Method::Wallet && full.is_none() && !is_banned(rider.ban.as_ref(), now) {
+        // This comes before other debts, because its amount includes that of the wallet.
+        wallet::covers(&rider.wallet, booking.quote.tariff.currency, terms.reserve_minor)?;
+    }
     admit(rider, full, terms, now)?;
     go_on(rider, booking);
     Ok(())
@@ -105,6 +116,10 @@ pub fn begin(
 /// ended. A ban does not apply here, because it does not end a ride.
 pub fn go_on(rider: &mut Rider, booking: &Booking) {
     finish(rider, booking.id);
+    if booking.method == Method::Wallet {
+        let currency = booking.quote.tariff.currency;
+        rider.wallet.reserved.push((booking.id, currency, booking.reserve_minor));
+    }
     if is_beside(rider, booking) {
         rider.beside.push(booking.id);
     } else if booking.state == BookingState::Scheduled {
@@ -119,6 +134,7 @@ pub fn finish(rider: &mut Rider, booking: BookingId) {
     rider.active.take_if(|active| *active == booking);
     rider.scheduled.retain(|id| *id != booking);
     rider.beside.retain(|id| *id != booking);
+    rider.wallet.reserved.retain(|(id, ..)| *id != booking);
 }
 
 #[cfg(test)]
@@ -131,7 +147,7 @@ mod tests {
     fn a_debt_prevents_bookings_at_once_or_after_the_grace_period() {
         let ada = RiderId::of_name("ada");
         let mut rider = newcomer(ada, None, "ada".to_owned(), Profile::default());
-        let terms = |method| PaymentTerms { method, grace_ms: 1_000 };
+        let terms = |method| PaymentTerms { method, grace_ms: 1_000, reserve_minor: 0 };
         let may = |rider: &Rider, now| can_book(rider, terms(Method::External), WallMs(now));
         assert_eq!(can_book(&rider, terms(Method::Card), WallMs(0)), Err(Code::CardMissing));
         let payment = PaymentId::of(TripId::from_raw(7));

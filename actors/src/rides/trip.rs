@@ -464,6 +464,6 @@ fn note(
     let to = trip.state;
     let sequence = u32::try_from(trip.transitions.len() + 1).unwrap_or(u32::MAX);
     let reason = reason.into();
-    trip.transitions.push(Transition { sequence, from, to, by, reason, at, region });
+    trip.transitions.push(Transition { sequence, from, to, by, reason, at, region, staff: None });
     events.push(EventKind::TripMoved { from, to, by });
 }

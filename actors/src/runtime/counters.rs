@@ -92,7 +92,7 @@ counters! {
     /// Time in the queue of drivers who left it with a trip.
     queue_waited_seconds / 1_000;
     /// Trips on phones that this region had moved on in another way.
-    backup_conflicts;
+    phone_copy_conflicts;
     /// Riders who were asked whether they are safe.
     safety_questions;
     /// Riders who did not answer whether they are safe.

@@ -10,7 +10,7 @@ use proto::record::backup::{Backup, BackupKey};
 use proto::record::matching::explain::Explanation;
 use proto::record::notifications::EmergencyContact;
 use proto::rpc::{LastPosition, Push, Request, Rpc, Session};
-use proto::{BookingId, DriverId, GroupId, IncidentId, TripId};
+use proto::{BookingId, DriverId, GroupId, IncidentId, Scope, TripId};
 
 /// Who a request is for, its trace, and its deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,12 +21,19 @@ pub struct Context {
     pub subject: Subject,
     /// How long the caller waits, in milliseconds.
     pub deadline_ms: u32,
+    /// The records that the request may be about. The router of the caller's node enforces it.
+    pub scope: Scope,
 }
 
 impl Context {
     /// Returns the same context with another deadline.
     pub const fn within_ms(self, deadline_ms: u32) -> Self {
         Self { deadline_ms, ..self }
+    }
+    /// Returns the same context for any record. The caller has checked in another way that the
+    /// request is within the scope.
+    pub const fn unscoped(self) -> Self {
+        Self { scope: Scope::All, ..self }
     }
 }
 

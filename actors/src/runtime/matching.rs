@@ -4,3 +4,4 @@
 pub mod eta;
 pub(crate) mod queue;
 pub(crate) mod search;
+pub(crate) mod travel_times;

@@ -71,7 +71,7 @@ use proto::record::admin::map::NodeFigures;
 use proto::record::{CityId, Key, Trip};
 use proto::rpc::ActorRequest;
 use proto::units::Clock;
-use proto::{BookingId, GroupId, NodeId, OfferId, RegionId, Slot, TripId, WallMs};
+use proto::{BookingId, GroupId, NodeId, OfferId, RegionId, Scope, Slot, TripId, WallMs};
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -128,7 +128,7 @@ pub struct RuntimeDeps {
     /// Measures the stages of dispatches.
     pub stages: Arc<dyn stages::Stages>,
     pub clock: Arc<dyn Clock>,
-    pub eta: Arc<dyn eta::Eta>,
+    pub eta: Arc<eta::Estimator>,
     pub rng: Arc<dyn RandomSource>,
     /// The current policy, which an operator may change at any time. A decision that is made at
     /// once reads it only once. A search keeps the policy that it began with.
@@ -225,6 +225,7 @@ struct Inner {
     drivers: driver::Drivers,
     payments: payments::Payments,
     queues: queue::Queues,
+    samples: matching::travel_times::Samples,
     scans: search::Scans,
     searches: matching::search::Searches,
     tails: follow::Tails,
@@ -259,6 +260,7 @@ impl Runtime {
             drivers: driver::Drivers::new(),
             payments: payments::Payments::new(),
             queues: queue::Queues::default(),
+            samples: matching::travel_times::Samples::default(),
             scans: search::Scans::default(),
             searches: matching::search::Searches::default(),
             tails: follow::Tails::default(),
@@ -282,6 +284,7 @@ impl Runtime {
         runtime.keep("owners of cells", Self::follow_ring);
         runtime.keep("queue zones", Self::run_queues);
         runtime.keep("surge", Self::run_surge);
+        runtime.keep("travel times", Self::exchange_travel_times);
         runtime.keep("silent drivers", Self::end_silent_duties);
         if runtime.deps().cell_replicas > 1 {
             runtime.keep("copies of cells", Self::mirror);
@@ -387,6 +390,11 @@ impl Runtime {
         self.deps().off.load().contains("payments")
     }
 
+    /// Returns the tenant of a slot, or [`Scope::All`] in a cluster without tenants.
+    pub(crate) fn scope_of(&self, slot: Slot) -> Scope {
+        self.deps().policy.load().scope_of(slot)
+    }
+
     fn deps(&self) -> &RuntimeDeps {
         &self.0.deps
     }
@@ -395,7 +403,12 @@ impl Runtime {
     fn background(&self) -> Context {
         let RuntimeDeps { node, rng, .. } = self.deps();
         let trace = u128::from(rng.random()) << 64 | u128::from(rng.random());
-        Context { trace, subject: Subject::Node(*node), deadline_ms: BACKGROUND_MS }
+        Context {
+            trace,
+            subject: Subject::Node(*node),
+            deadline_ms: BACKGROUND_MS,
+            scope: Scope::All,
+        }
     }
 
     /// Makes all cells check their owner when the ring or the split table changes.

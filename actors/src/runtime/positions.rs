@@ -42,7 +42,7 @@ use proto::record::positions::cell::{Sharing, SharingQuery};
 use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{AreaCount, LastPosition, Wake};
 use proto::slot::frozen_hash;
-use proto::{BookingId, DriverId, MonoMs, NodeId, Point, WallMs};
+use proto::{BookingId, DriverId, MonoMs, NodeId, Point, Scope, Slot, Tenancy, WallMs};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use registry::CellRegistry;
 use replicas::ReplicaQueue;
@@ -164,15 +164,14 @@ enum Message {
 pub(crate) struct Cell {
     ring_key: u64,
     created_at: MonoMs,
+    tenancy: Tenancy,
     state: Mutex<State>,
 }
 
 struct State {
     supply: Supply,
-    board: Board,
-    pressure: DemandCounts,
-    riders: RecentRiders,
-    crowd: CrowdCounter,
+    /// The demand of each tenant. A cluster without tenants has one, under [`Scope::All`].
+    markets: BTreeMap<Scope, Market>,
     empty_ticks: u32,
     whose: Whose,
     /// True once the cell was removed from [`CellRegistry`], because it was empty for long or has
@@ -180,14 +179,31 @@ struct State {
     left: bool,
 }
 
+/// The bookings of one tenant. Those of another compete for none of its cars, and cannot fill its board.
+#[derive(Default)]
+struct Market {
+    board: Board,
+    pressure: DemandCounts,
+    riders: RecentRiders,
+    crowd: CrowdCounter,
+}
+
 impl State {
+    /// Returns the markets in a scope.
+    fn markets(&self, scope: Scope) -> impl Iterator<Item = &Market> {
+        self.markets.iter().filter(move |(of, _)| scope.covers(**of)).map(|(_, market)| market)
+    }
+
     /// Returns true if the cell has no content and may be removed.
     fn is_empty(&self, now: MonoMs) -> bool {
+        let is_idle = |market: &Market| {
+            market.board.is_empty()
+                && market.pressure.counts(now).next().is_none()
+                && market.riders.values(now).next().is_none()
+        };
         self.supply.is_empty()
-            && self.board.is_empty()
-            && self.pressure.counts(now).next().is_none()
-            && self.riders.values(now).next().is_none()
-            && self.supply.left(now).next().is_none()
+            && self.markets.values().all(is_idle)
+            && self.supply.left(Scope::All, now).next().is_none()
     }
 }
 
@@ -199,17 +215,19 @@ type Take = fn(&mut Supply, &DriverAvailability, MonoMs) -> AvailabilityChange;
 
 impl Cell {
     /// Creates an empty cell. `owner_since` is since when this node owns it, if it does.
-    fn new(ring_key: u64, created_at: MonoMs, owner_since: MonoMs) -> Arc<Self> {
+    fn new(ring_key: u64, tenancy: Tenancy, created_at: MonoMs, owner_since: MonoMs) -> Arc<Self> {
         let supply = Supply::new(VERIFY_MS);
-        let board = Board::new();
-        let pressure = DemandCounts::default();
-        let riders = RecentRiders::default();
-        let crowd = CrowdCounter::default();
+        let markets = BTreeMap::new();
         let empty_ticks = 0;
         let whose = Whose::since(owner_since);
         let left = false;
-        let state = State { supply, board, pressure, riders, crowd, empty_ticks, whose, left };
-        Arc::new(Self { ring_key, created_at, state: Mutex::new(state) })
+        let state = State { supply, markets, empty_ticks, whose, left };
+        Arc::new(Self { ring_key, created_at, tenancy, state: Mutex::new(state) })
+    }
+
+    /// Returns the market of the booking or driver with this slot.
+    fn market<'a>(&self, state: &'a mut State, slot: Slot) -> &'a mut Market {
+        state.markets.entry(self.tenancy.scope_of(slot)).or_default()
     }
 
     /// Returns true if a copy is old enough to contain everything that its owner has.
@@ -272,9 +290,9 @@ impl Cell {
     /// Returns the drivers near a place, and puts a demand on the board if one is given.
     pub(crate) fn search(&self, query: &Query, post: Option<Demand>, now: MonoMs) -> Hits {
         let mut state = self.state.lock();
-        let State { supply, board, pressure, riders, .. } = &mut *state;
-        let Some(demand) = post else { return supply.find(query, now, false) };
-        let Demand { pickup, need, age_ms, .. } = demand;
+        let Some(demand) = post else { return state.supply.find(query, now, false) };
+        let Demand { booking, pickup, need, age_ms, .. } = demand;
+        let Market { board, pressure, riders, .. } = self.market(&mut state, booking.slot());
         if board.post(demand, now)
             && let Some(area) = self.area_of(pickup)
         {
@@ -283,7 +301,7 @@ impl Cell {
                 pressure.count(area, need.kind, now);
             }
         }
-        supply.search_and_tell(query, now)
+        state.supply.search_and_tell(query, now)
     }
 
     /// Returns the best cars that a booking could share.
@@ -294,14 +312,16 @@ impl Cell {
     /// Returns how many other bookings on this board wait within the circle of a demand.
     pub(crate) fn waiting_near(&self, demand: &Demand, now: MonoMs) -> u32 {
         let Demand { booking, pickup, radius_m, .. } = *demand;
-        self.state.lock().board.waiting_near(pickup, radius_m, booking, WAITING_MAX, now)
+        let mut state = self.state.lock();
+        let board = &self.market(&mut state, booking.slot()).board;
+        board.waiting_near(pickup, radius_m, booking, WAITING_MAX, now)
     }
 
     /// Returns how many other bookings than that of a demand were made here within `within_ms`, and
     /// how many of them wait.
     pub(crate) fn crowd(&self, demand: &Demand, within_ms: u64, now: MonoMs) -> Crowd {
         let mut state = self.state.lock();
-        let State { board, riders, crowd, .. } = &mut *state;
+        let Market { board, riders, crowd, .. } = self.market(&mut state, demand.booking.slot());
         crowd.others(demand, within_ms, riders, board, now)
     }
 
@@ -313,30 +333,38 @@ impl Cell {
         is_here.then(|| cell.parent(Resolution::Seven)).flatten()
     }
 
-    /// Calls `show` with the counts by r7 cell and vehicle type. Counts for the same pair add up.
-    fn count_areas(&self, now: MonoMs, mut show: impl FnMut(CellIndex, VehicleType, AreaCount)) {
+    /// Calls `show` with the counts of a scope by r7 cell and vehicle type. Counts for the same pair
+    /// add up.
+    fn count_areas(
+        &self,
+        scope: Scope,
+        now: MonoMs,
+        mut show: impl FnMut(CellIndex, VehicleType, AreaCount),
+    ) {
         let state = self.state.lock();
         let none = AreaCount { is_new: state.whose.is_new(now), ..AreaCount::default() };
-        for area in state.supply.areas() {
+        for area in state.supply.areas_of(scope).iter() {
             for (kind, counts) in state.supply.kinds().iter().copied().zip(&area.by_kind) {
                 let AreaCounts { drivers, busy, accepts_pct, .. } = *counts;
                 let silent_ms = counts.silent_ms(now) * u64::from(drivers);
                 show(area.cell, kind, AreaCount { drivers, busy, accepts_pct, silent_ms, ..none });
             }
         }
-        for ((area, kind), bookings_5m) in state.pressure.counts(now) {
-            show(area, kind, AreaCount { bookings_5m, ..none });
-        }
-        for Rider { area, kind, found, .. } in state.riders.values(now) {
-            show(*area, *kind, AreaCount { requested: 1, found: u32::from(*found), ..none });
-        }
-        for (area, kind) in state.supply.left(now) {
+        for (area, kind) in state.supply.left(scope, now) {
             show(area, kind, AreaCount { left: 1, ..none });
         }
-        // A booking is on the boards of its whole circle. It is counted only where its rider waits.
-        for Demand { pickup, need, .. } in state.board.waiting(now) {
-            if let Some(area) = self.area_of(*pickup) {
-                show(area, need.kind, AreaCount { waiting: 1, ..none });
+        for Market { board, pressure, riders, .. } in state.markets(scope) {
+            for ((area, kind), bookings_5m) in pressure.counts(now) {
+                show(area, kind, AreaCount { bookings_5m, ..none });
+            }
+            for Rider { area, kind, found, .. } in riders.values(now) {
+                show(*area, *kind, AreaCount { requested: 1, found: u32::from(*found), ..none });
+            }
+            // A booking is on the boards of its whole circle. It is counted only where its rider waits.
+            for Demand { pickup, need, .. } in board.waiting(now) {
+                if let Some(area) = self.area_of(*pickup) {
+                    show(area, need.kind, AreaCount { waiting: 1, ..none });
+                }
             }
         }
     }
@@ -362,7 +390,8 @@ impl Cell {
             return Vec::new();
         }
         let eta_ms = |distance_m| geo::eta_ms(distance_m, policy.speed_cms, policy.detour_pct);
-        state.board.wake(&car, availability, eta_ms, WAKE_MAX, now)
+        let board = &self.market(&mut state, car.driver.slot()).board;
+        board.wake(&car, availability, eta_ms, WAKE_MAX, now)
     }
 
     /// Returns the last known positions of those drivers who are in this cell.
@@ -402,9 +431,10 @@ impl Actor for CellActor {
         match message {
             Message::Withdraw(booking, found) => {
                 let mut state = self.cell.state.lock();
-                state.board.withdraw(booking);
+                let market = self.cell.market(&mut state, booking.slot());
+                market.board.withdraw(booking);
                 if found {
-                    state.riders.found(booking);
+                    market.riders.found(booking);
                 }
             }
             Message::Restand(availabilities) => {
@@ -453,8 +483,10 @@ impl CellActor {
         let now = self.runtime.deps().clock.mono();
         let mut state = self.cell.state.lock();
         state.supply.expire(now, EXPIRE_MS, SWEEP_MAX);
-        state.board.expire(now);
-        state.riders.expire(now);
+        for market in state.markets.values_mut() {
+            market.board.expire(now);
+            market.riders.expire(now);
+        }
         self.cell.verify(&self.runtime, &mut state, now);
         let empty = state.is_empty(now);
         state.empty_ticks = if empty { state.empty_ticks + 1 } else { 0 };
@@ -472,7 +504,6 @@ impl CellActor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::Slot;
     use proto::record::CityId;
     use proto::record::people::vehicle::Capabilities;
     use proto::record::rides::booking::Need;
@@ -500,6 +531,7 @@ mod tests {
             seats_free: 4,
             version,
             accepts_pct: 100,
+            rating_gap: 0,
             idle_since: WallMs(0),
             next_stop: None,
             boxes_free: 0,
@@ -508,7 +540,7 @@ mod tests {
         let policy = Policy::default();
         // The driver lets an offer expire, so many milliseconds after the last position.
         let woken = |silent_ms| {
-            let cell = Cell::new(0, MonoMs(0), MonoMs(0));
+            let cell = Cell::new(0, Tenancy::Single, MonoMs(0), MonoMs(0));
             let at = WallMs(1);
             let ping = Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 5, at };
             cell.state.lock().supply.ping(&ping, MonoMs(0));
@@ -518,7 +550,7 @@ mod tests {
                     .is_empty()
             );
             let now = MonoMs(silent_ms);
-            cell.state.lock().board.post(demand, now);
+            cell.market(&mut cell.state.lock(), demand.booking.slot()).board.post(demand, now);
             let free = availability(DriverStatus::Free, 2);
             cell.update_availability(&free, Supply::update_availability, &policy, now).len()
         };

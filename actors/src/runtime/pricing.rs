@@ -13,7 +13,7 @@ use proto::record::command::Command;
 use proto::record::pricing::surge::SurgeTable;
 use proto::record::{CityId, VehicleType};
 use proto::rpc::{AreaSet, Areas, GetSurgeTables};
-use proto::{NodeId, WallMs};
+use proto::{NodeId, Scope, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tracing::debug;
@@ -45,7 +45,8 @@ impl Runtime {
                 let leads = deps.partitions.leader(city.slot()) == Some(deps.node);
                 leads && done.get(city) != Some(&minute)
             };
-            let due: Vec<CityId> = book.cities().ids().into_iter().filter(is_due).collect();
+            let due: Vec<CityId> =
+                book.cities().ids(Scope::All).into_iter().filter(is_due).collect();
             for cities in due.chunks(AT_ONCE) {
                 let tables = cities.iter().map(|city| self.update_surge(&book, *city, minute));
                 let ready = join_all(tables).await;
@@ -101,9 +102,10 @@ impl Runtime {
     async fn census(&self, city: CityId, last: Option<&SurgeTable>) -> Census {
         let deps = self.deps();
         let view = deps.membership.view();
+        let scope = deps.policy.load().cities().scope(city);
         let requests = view.members().iter().map(|member| {
             let node = member.id;
-            let request = Areas { node, of: AreaSet::City(city) };
+            let request = Areas { node, of: AreaSet::City(city), scope };
             let context = self.background().within_ms(COUNT_WITHIN_MS);
             async move { (node, deps.router.request(request, context).await) }
         });

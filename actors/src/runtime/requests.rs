@@ -103,6 +103,9 @@ pub(crate) async fn serve(
             };
             responder.encode(runtime.call_driver(rpc.driver, message).await)
         }
+        ActorRequest::WalletEntries(rpc) => {
+            rpc.responder().encode(runtime.wallet_entries(rpc).await)
+        }
         ActorRequest::DriverAdjustments(rpc) => {
             rpc.responder().encode(runtime.adjustments_of(rpc).await)
         }
@@ -147,7 +150,9 @@ pub(crate) async fn serve(
             let message = |reply| payments::Message::Refund { minor, idempotency, reply };
             responder.encode(runtime.call_payment(rpc.payment, message).await)
         }
-        ActorRequest::GetAccounts(rpc) => rpc.responder().encode(runtime.accounts(rpc.slot).await),
+        ActorRequest::GetAccounts(rpc) => {
+            rpc.responder().encode(runtime.accounts(rpc.slot, rpc.scope).await)
+        }
         ActorRequest::GetTotals(rpc) => rpc.responder().encode(runtime.totals(rpc).await),
         ActorRequest::GetStatement(rpc) => {
             rpc.responder().encode(Box::pin(runtime.statement(rpc)).await)
@@ -236,7 +241,9 @@ pub(crate) async fn serve(
                 rider: None,
                 car: Whereabouts::default(),
             };
-            responder.encode(runtime.step_trip(rpc.trip, rpc.step, mover, rpc.idempotency).await)
+            responder.encode(
+                runtime.step_trip(rpc.trip, rpc.step, mover, rpc.staff, rpc.idempotency).await,
+            )
         }
         ActorRequest::RiderStep(rpc) => {
             let responder = rpc.responder();
@@ -246,7 +253,9 @@ pub(crate) async fn serve(
                 rider: Some(rpc.rider),
                 car: Whereabouts::default(),
             };
-            responder.encode(runtime.step_trip(rpc.trip, rpc.step, mover, rpc.idempotency).await)
+            responder.encode(
+                runtime.step_trip(rpc.trip, rpc.step, mover, rpc.staff, rpc.idempotency).await,
+            )
         }
         ActorRequest::RateTrip(rpc) => rpc.responder().encode(runtime.rate(rpc).await),
         ActorRequest::OperatorStep(rpc) => {
@@ -257,7 +266,9 @@ pub(crate) async fn serve(
                 rider: None,
                 car: Whereabouts::default(),
             };
-            responder.encode(runtime.step_trip(rpc.trip, rpc.step, mover, rpc.idempotency).await)
+            responder.encode(
+                runtime.step_trip(rpc.trip, rpc.step, mover, rpc.staff, rpc.idempotency).await,
+            )
         }
         ActorRequest::AddTrail(rpc) => rpc.responder().encode(runtime.add_trail(rpc).await),
         ActorRequest::ReadTrail(rpc) => rpc.responder().encode(runtime.trail(rpc).await),
@@ -303,7 +314,7 @@ pub(crate) async fn serve(
         ActorRequest::ListRecords(rpc) => rpc.responder().encode(runtime.list(&rpc.query).await),
         ActorRequest::ListJobs(rpc) => rpc.responder().encode(runtime.jobs(rpc.query).await),
         ActorRequest::FindPeople(rpc) => {
-            rpc.responder().encode(runtime.find_people(&rpc.text).await)
+            rpc.responder().encode(runtime.find_people(rpc.scope, &rpc.text).await)
         }
         ActorRequest::RiderBookings(rpc) => rpc.responder().encode(runtime.bookings_of(rpc).await),
         ActorRequest::DriverTrips(rpc) => rpc.responder().encode(runtime.trips_of(rpc).await),
@@ -315,13 +326,16 @@ pub(crate) async fn serve(
             rpc.responder().encode(runtime.driver_cells(&rpc.drivers))
         }
         ActorRequest::GetPositions(rpc) => rpc.responder().encode(runtime.positions(rpc.sought)),
-        ActorRequest::Areas(rpc) => rpc.responder().encode(runtime.areas(rpc.of)),
+        ActorRequest::Areas(rpc) => rpc.responder().encode(runtime.areas(rpc.scope, rpc.of)),
         ActorRequest::GetSurgeTables(rpc) => {
             rpc.responder().encode(runtime.surge_tables(rpc).await)
         }
+        ActorRequest::GetTravelTimes(rpc) => {
+            rpc.responder().encode(runtime.travel_times(rpc.id).await)
+        }
         ActorRequest::Loads(rpc) => rpc.responder().encode(Ok(runtime.heaviest())),
         ActorRequest::GetMapView(rpc) => {
-            rpc.responder().encode(Ok(runtime.map_view(rpc.query).await))
+            rpc.responder().encode(Ok(runtime.map_view(rpc.scope, rpc.query).await))
         }
         ActorRequest::GetLogins(rpc) => rpc.responder().encode(runtime.logins(rpc.person).await),
         ActorRequest::GetReach(rpc) => rpc.responder().encode(runtime.reach(rpc.party).await),
@@ -363,6 +377,9 @@ impl Runtime {
     /// Proposes a command. The actor of a driver is the only writer of their record, so a command
     /// that changes it passes through that actor.
     async fn submit(&self, Submit { command, idempotency }: Submit) -> Result<Entity, Refusal> {
+        if let Command::MergePerson { copy } = *command {
+            return self.merge_person(copy).await;
+        }
         if let Command::Erase { party: Party::Driver(id), .. } = *command {
             let (erased, _) = self.commit(None, *command).await?;
             self.0.drivers.stop_those(|driver| *driver == id);
@@ -391,7 +408,15 @@ impl Runtime {
             let driver = self.change_driver(id, idempotency, *command).await?;
             return Ok(Entity::Driver(Box::new(driver)));
         }
-        Ok(self.commit(idempotency, *command).await?.0)
+        let moves_money = matches!(
+            *command,
+            Command::FundWallet { .. } | Command::PayShare { .. } | Command::CreditShare { .. }
+        );
+        let (entity, _) = self.commit(idempotency, *command).await?;
+        if moves_money && let Entity::Rider(rider) = &entity {
+            self.send_outbox(rider.id);
+        }
+        Ok(entity)
     }
 }
 
@@ -492,7 +517,8 @@ fn search(runtime: &Runtime, request: Search) -> Result<Found, Refusal> {
     let now = deps.clock.mono();
     let Search { center, radius_m, need, seek, max, fresh_ms, ending_m, post, copies, .. } =
         request;
-    let query = Query { center, radius_m, need, seek, fresh_ms, max, ending_m };
+    let query =
+        Query { center, radius_m, need, seek, fresh_ms, max, ending_m, scope: request.scope };
     // Both nodes may have different rings for a moment, so the ring keys of either count.
     let mut ring_keys: BTreeSet<u64> = request.ring_keys.into_iter().collect();
     let mut owned = Vec::new();

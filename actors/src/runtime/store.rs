@@ -16,6 +16,7 @@ use proto::record::admin::desk::{JobPage, JobQuery};
 use proto::record::admin::list::{ListPage, ListQuery};
 use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, StoredResponse};
 use proto::record::logins::{Logins, Person};
+use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
 use proto::record::notifications::Contacts;
 use proto::record::payments::{Accounts, PastAdjustment};
 use proto::record::people::party::Party;
@@ -23,9 +24,12 @@ use proto::record::pricing::surge::SurgeTable;
 use proto::record::rides::driver::DriverAvailability;
 use proto::record::rides::trail::TrailPiece;
 use proto::record::rides::trip::PastTrip;
+use proto::record::wallet::WalletEntry;
 use proto::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
-use proto::rpc::{DriverAdjustments, DriverTrips, GetDriver, GetSurgeTables, RiderBookings};
-use proto::{BookingId, DriverId, PaymentId, RiderId, Slot, TripId, WallMs, ZoneId, codec};
+use proto::rpc::{
+    DriverAdjustments, DriverTrips, GetDriver, GetSurgeTables, RiderBookings, WalletEntries,
+};
+use proto::{BookingId, DriverId, PaymentId, RiderId, Scope, Slot, TripId, WallMs, ZoneId, codec};
 use serde::de::DeserializeOwned;
 
 /// Maximum number of entries in one page, for any request. With 64 offers each they still fit a
@@ -282,6 +286,17 @@ impl Runtime {
         page.into_iter().map(|(_, past)| codec::decode(&past).map_err(malformed)).collect()
     }
 
+    /// Returns the statement of a rider's wallet, newest first.
+    pub(crate) async fn wallet_entries(
+        &self,
+        request: WalletEntries,
+    ) -> Result<Vec<WalletEntry>, Refusal> {
+        let WalletEntries { rider, before, max } = request;
+        let before = before.map(|at| Key::WalletEntry(rider, at).to_bytes());
+        let page = self.archived(rider.slot(), Key::of_wallet(rider), before, max).await?;
+        page.into_iter().map(|(_, entry)| codec::decode(&entry).map_err(malformed)).collect()
+    }
+
     /// Returns surge tables of a city, newest first.
     pub(crate) async fn surge_tables(
         &self,
@@ -321,14 +336,16 @@ impl Runtime {
     }
 
     /// Returns the accounts of a partition.
-    pub(crate) async fn accounts(&self, slot: Slot) -> Result<Accounts, Refusal> {
+    pub(crate) async fn accounts(&self, slot: Slot, scope: Scope) -> Result<Accounts, Refusal> {
         let partitions = &self.deps().partitions;
         let live = partitions.ledger().live(partitions.group(slot)).await.map_err(refusal)?;
         let first = Key::of_accounts();
         let mut all = Accounts::default();
         let own = live.starting_at(first.clone()).take_while(|(key, _)| key.starts_with(&first));
-        for (_, value) in own {
-            accounts::merge(&mut all, &codec::decode(value).map_err(malformed)?);
+        for (key, value) in own {
+            if scope.owns(Key::from_bytes(key).map_err(malformed)?.slot()) {
+                accounts::merge(&mut all, &codec::decode(value).map_err(malformed)?);
+            }
         }
         Ok(all)
     }
@@ -427,6 +444,10 @@ impl Runtime {
     /// Returns the queue of a zone. A queue without a record is empty.
     pub(crate) async fn logins(&self, person: Person) -> Result<Logins, Refusal> {
         Ok(self.find(Key::Logins(person)).await?.unwrap_or_default())
+    }
+
+    pub(crate) async fn travel_times(&self, id: TravelTimesId) -> Result<TravelTimes, Refusal> {
+        Ok(self.find(Key::TravelTimes(id)).await?.unwrap_or_default())
     }
 
     pub(crate) async fn queue(&self, zone: ZoneId) -> Result<Queue, Refusal> {

@@ -195,6 +195,7 @@ fn candidate(word: &str) -> Option<Prospect> {
         status: DriverStatus::Free,
         version: 1,
         spare: 0,
+        rating_gap: 0,
         idle_since: WallMs(0),
     };
     let eta_ms = geo::eta_ms(distance_m, speed_cms, detour_pct);

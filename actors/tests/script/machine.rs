@@ -295,6 +295,7 @@ fn parse(
         [step, name, who] => {
             let is_driver = who.starts_with('d');
             Command::StepTrip {
+                staff: None,
                 trip: trip(name),
                 step: match *step {
                     "arrive" | "arrive-clear" => TripStep::Arrive,

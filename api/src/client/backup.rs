@@ -1,5 +1,5 @@
 //! The phone's part of backups. A driver's phone stores sealed copies of the trip, and gives them
-//! to a region that lacks it. The rules for all phones: `docs/phone-backup.md`.
+//! to a region that lacks it. The rules for all phones: `docs/guides/apps/phone-backup.md`.
 //!
 //! The phone starts each exchange. [`Client::back_up`] runs one when the app starts, after each
 //! change of the trip, at once in a new region, and every minute during a trip.

@@ -1,12 +1,12 @@
-//! The endpoints of cards, payments and accounts, one method each.
+//! The endpoints of cards, wallets, payments and accounts, one method each.
 
 use super::Client;
 use super::call::{Call, Party, Request};
 use crate::{
-    Accounts, CardSetup, DriverBalances, Empty, NewAdjustment, NewRefund, Payment, Refund, Rider,
-    SavedCard,
+    Accounts, CardSetup, DriverBalances, Empty, NewAdjustment, NewRefund, NewSplit, Payment,
+    Refund, Rider, SavedCard, Split, Wallet, WalletChange,
 };
-use proto::ids::{DriverId, PaymentId, RiderId};
+use proto::ids::{DriverId, PaymentId, RiderId, TripId};
 
 /// Requests about payments by card.
 impl Client {
@@ -54,6 +54,35 @@ impl Client {
     pub fn adjust(&self, driver: DriverId, change: &NewAdjustment) -> Call<'_, DriverBalances> {
         let request = Request::change(format!("/v1/drivers/{driver}/adjustments"), change);
         self.call(request.of(driver.slot()))
+    }
+    /// Reads a rider's balances, and the newest entries of their wallet.
+    pub fn wallet(&self, rider: RiderId) -> Call<'_, Wallet> {
+        self.call(Request::read(format!("/v1/riders/{rider}/wallet")).of(rider.slot()))
+    }
+    /// Credits or debits a rider's wallet, for an operator or a gateway.
+    pub fn change_wallet(&self, rider: RiderId, change: &WalletChange) -> Call<'_, Rider> {
+        self.call(Request::change(format!("/v1/riders/{rider}/wallet"), change).of(rider.slot()))
+    }
+    /// Splits the paid fare of a trip between its booker and up to three friends.
+    pub fn split_fare(
+        &self,
+        booker: RiderId,
+        trip: TripId,
+        friends: &[RiderId],
+    ) -> Call<'_, Split> {
+        let new = NewSplit { rider_ids: friends.to_vec() };
+        let request = Request::change(format!("/v1/trips/{trip}/split"), &new);
+        self.call(request.of(trip.slot()).by(Party::Rider(booker)))
+    }
+    /// Reads a split, as its booker or one of the friends sees it.
+    pub fn split(&self, rider: RiderId, trip: TripId) -> Call<'_, Split> {
+        let request = Request::read(format!("/v1/trips/{trip}/split"));
+        self.call(request.of(trip.slot()).by(Party::Rider(rider)))
+    }
+    /// Pays a friend's share from their wallet. A second call moves no money.
+    pub fn pay_share(&self, friend: RiderId, trip: TripId) -> Call<'_, Rider> {
+        let request = Request::change(format!("/v1/trips/{trip}/split/pay"), &Empty {});
+        self.call(request.of(friend.slot()).by(Party::Rider(friend)))
     }
     /// Returns the accounts of all partitions, for an operator.
     pub fn accounts(&self) -> Call<'_, Accounts> {

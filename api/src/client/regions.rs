@@ -478,7 +478,8 @@ mod tests {
 
     #[test]
     fn a_region_keeps_its_nodes_while_its_place_does_not_change() {
-        let place = |address: &str| RegionPlace { nodes: vec![address.into()], phones: Vec::new() };
+        let place =
+            |address: &str| RegionPlace { nodes: vec![address.into()], ..RegionPlace::default() };
         let list = |first: &str, second: &str| Regions {
             this: 1,
             regions: [(1, place(first)), (2, place(second))].into(),

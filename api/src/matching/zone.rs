@@ -29,6 +29,10 @@ pub struct NewZone {
     /// `from` and `to` of rules, such as a fixed price to the airport, and may have any size.
     #[serde(default = "has_queue")]
     pub queue: bool,
+    /// The name of the tenant whose drivers queue here. In a cluster with tenants, a zone with a queue
+    /// must have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 fn has_queue() -> bool {
@@ -73,6 +77,9 @@ pub struct Zone {
     /// `from` and `to` of rules, such as a fixed price to the airport, and may have any size.
     #[serde(default = "has_queue")]
     pub queue: bool,
+    /// The name of its tenant, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 /// All queue zones, and the version of the policy to which they belong.

@@ -2,6 +2,7 @@
 
 pub(crate) mod reports;
 pub(crate) mod totals;
+pub(crate) mod wallet;
 
 use super::schema::api_enum;
 use super::text;
@@ -19,7 +20,7 @@ api_enum! {
         NothingToPay,
         /// The card is being charged. The result is not known yet.
         Processing,
-        /// The card was charged, or the driver got cash.
+        /// The card was charged, the wallet has paid, or the driver got cash.
         Paid,
         /// The last attempt failed. The rider can pay again.
         Failed,

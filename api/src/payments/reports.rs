@@ -66,7 +66,7 @@ pub struct DaybookRow {
     /// The class that was booked.
     #[serde(with = "text")]
     pub vehicle_type: VehicleType,
-    /// How the rider pays: `CASH`, `CARD`, `ACCOUNT`, or `EXTERNAL` if others collect the fare.
+    /// How the rider pays: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, or `EXTERNAL` if others collect the fare.
     pub payment_method: String,
     /// For `CASH`: true if the driver got the fare, false if the rider did not pay them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -214,7 +214,7 @@ pub struct StatementEntry {
     /// The trip, for a `RIDE`, `RELEASE` or `WITHHOLD`.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub trip_id: Option<TripId>,
-    /// For a ride: `CASH`, `CARD`, `ACCOUNT`, or `EXTERNAL` if others collect the fare and pay the driver.
+    /// For a ride: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, or `EXTERNAL` if others collect the fare and pay the driver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_method: Option<String>,
     /// For a ride: what the rider pays.

@@ -87,3 +87,17 @@ macro_rules! debug_person_only {
 }
 
 debug_person_only!(Invitation, DeviceSecret, IssuedToken);
+
+/// Whose tokens are revoked.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewRevocation {
+    /// The `role` of the tokens. For staff and programs, those of the subject's other roles end too.
+    #[schema(example = "rider")]
+    pub role: String,
+    /// The `sub` of the tokens. A rider or driver may be named by id or by `external_id`.
+    pub subject: String,
+    /// In a cluster with tenants, the name of theirs, or `*` for the platform. It is required there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+}

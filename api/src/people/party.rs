@@ -158,6 +158,9 @@ pub struct Rider {
     /// Payments that are not paid yet, oldest first.
     #[serde(default, with = "text::list")]
     pub unpaid_payment_ids: Vec<PaymentId>,
+    /// What the rider has in their wallet, for each currency in use.
+    #[serde(default)]
+    pub balances: Vec<crate::WalletBalance>,
     /// True for a business, such as a hotel. It may have 50 open bookings, may pay by `ACCOUNT`, and gets
     /// no strikes. Only operators set it.
     #[serde(default)]
@@ -389,6 +392,10 @@ pub struct DriverMeta {
     /// The booking that the driver has accepted.
     #[serde(default, with = "text::maybe")]
     pub current_booking_id: Option<BookingId>,
+    /// The mean of the driver's ratings, 1 to 5. `null` if there are none.
+    #[serde(default)]
+    #[schema(minimum = 1, maximum = 5)]
+    pub rating: Option<f64>,
 }
 
 /// Whether a party may take part in a new ride, and if not, why.

@@ -12,7 +12,7 @@ pub struct Policy {
     /// How often the policy was set. 0 if never: then each node uses the policy it was started
     /// with.
     pub version: u64,
-    /// The values by name, as `docs/policy.md` explains them.
+    /// The values by name, as `docs/reference/policy.md` explains them.
     #[schema(value_type = Object)]
     pub policy: Map<String, Value>,
 }

@@ -32,7 +32,7 @@ pub struct NewBooking {
     #[serde(default)]
     #[schema(value_type = Vec<Capability>)]
     pub capabilities: Vec<String>,
-    /// The payment method: `CASH`, `CARD` or `EXTERNAL`, in upper or lower case. The
+    /// The payment method: `CASH`, `CARD`, `WALLET` or `EXTERNAL`, in upper or lower case. The
     /// policy may allow only some of them, and then the first one is the default. For `CARD`, the
     /// cluster charges the rider's saved card. For `CASH`, the driver collects the fare. If the
     /// policy names no method, the cluster collects nothing, and `EXTERNAL` is the default. A rider with an

@@ -147,6 +147,9 @@ pub struct Transition {
     /// The region that made the step.
     #[serde(default = "first_region")]
     pub region: u16,
+    /// The `sub` of the member of staff who sent the step. Only staff who read the trip get it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub staff: Option<String>,
 }
 
 /// Nodes of a cluster with one region did not name it.
@@ -155,7 +158,7 @@ const fn first_region() -> u16 {
 }
 
 /// The rider, as shown to the driver.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct RiderCard {
     /// The rider's id.
     #[serde(with = "text")]
@@ -167,10 +170,14 @@ pub struct RiderCard {
     /// True if the rider wants a ride without conversation.
     #[serde(default)]
     pub quiet_ride: bool,
+    /// The mean of the rider's ratings, 1 to 5. `null` if there are none.
+    #[serde(default)]
+    #[schema(minimum = 1, maximum = 5)]
+    pub rating: Option<f64>,
 }
 
 /// The driver and the vehicle, as shown to the rider.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct DriverCard {
     /// The driver's id.
     #[serde(with = "text")]
@@ -181,6 +188,10 @@ pub struct DriverCard {
     pub phone: Option<String>,
     /// The vehicle.
     pub vehicle: Vehicle,
+    /// The mean of the driver's ratings when they accepted, 1 to 5. `null` if there are none.
+    #[serde(default)]
+    #[schema(minimum = 1, maximum = 5)]
+    pub rating: Option<f64>,
 }
 
 /// A trip.

@@ -16,6 +16,9 @@ use std::time::Duration;
 /// The name of the sink that sends receipts by mail. No sink in the table `sinks` can have it.
 pub const MAIL: &str = "mail";
 
+/// The topics that only consumers get who name them. They are large, and one has positions of people.
+pub const ON_REQUEST: [&str; 2] = ["supply.snapshot", "trip.location_updated"];
+
 /// Stores messages outside the cluster.
 pub trait Sink: Send + Sync + 'static {
     /// Returns the most messages of one delivery.
@@ -64,10 +67,12 @@ pub enum Start {
 pub struct Target {
     /// The name. The cursors are stored under it.
     pub name: String,
-    /// The topics. Empty for all.
+    /// The topics. Empty for all but those of [`ON_REQUEST`].
     pub topics: BTreeSet<String>,
     /// From where on it gets events.
     pub start: Start,
+    /// The name of the tenant whose events it gets. `None` for all events.
+    pub tenant: Option<String>,
     pub sink: Arc<dyn Sink>,
 }
 
@@ -80,6 +85,6 @@ impl fmt::Debug for Target {
 impl Target {
     /// Returns true if the sink gets messages of a topic.
     pub fn wants(&self, topic: &str) -> bool {
-        self.topics.is_empty() || self.topics.contains(topic)
+        self.topics.is_empty() && !ON_REQUEST.contains(&topic) || self.topics.contains(topic)
     }
 }

@@ -2,15 +2,19 @@
 
 use super::apns::Apns;
 use super::fcm::Fcm;
+use super::inbound::{Form, InboundSms};
 use super::mail::{Mail, Untaken};
 use super::settings::{BadChannels, ChannelSettings};
 use super::sms::Sms;
 use super::web_push::WebPush;
 use super::{Channel, Delivered, Failed, Notification, Recipient};
+use actors::policy::tenants::Tenants;
 use arc_swap::ArcSwap;
 use futures_util::future::BoxFuture;
 use proto::record::notifications::DeviceKind;
 use proto::units::Clock;
+use proto::{Scope, Tenancy};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -66,20 +70,46 @@ struct Adapters {
     web_push: Option<WebPush>,
     sms: Option<Sms>,
     mail: Option<Mail>,
+    tenants: BTreeMap<String, Self>,
 }
 
 impl Adapters {
     fn new(settings: ChannelSettings, clock: &Arc<dyn Clock>) -> Result<Self, BadChannels> {
-        let ChannelSettings { apns, fcm, web_push, sms, mail } = settings;
-        let bad =
-            |service: Service| move |problem| BadChannels { service: service.name(), problem };
+        let ChannelSettings { apns, fcm, web_push, sms, mail, tenants } = settings;
+        let of_tenant = |(name, settings): (String, ChannelSettings)| {
+            let within = format!("tenants.{name}.");
+            if !settings.tenants.is_empty() {
+                return Err(BadChannels {
+                    within,
+                    service: "tenants",
+                    problem: "cannot be nested",
+                });
+            }
+            Ok((name, Self::new(settings, clock).map_err(|bad| BadChannels { within, ..bad })?))
+        };
+        let bad = |service: Service| {
+            move |problem| BadChannels { within: String::new(), service: service.name(), problem }
+        };
         Ok(Self {
             apns: apns.map(Apns::new).transpose().map_err(bad(Service::Apns))?,
             fcm: fcm.map(Fcm::new).transpose().map_err(bad(Service::Fcm))?,
             web_push: web_push.map(WebPush::new).transpose().map_err(bad(Service::WebPush))?,
             sms: sms.map(|sms| Sms::new(sms, clock)).transpose().map_err(bad(Service::Sms))?,
             mail: mail.map(Mail::new).transpose().map_err(bad(Service::Mail))?,
+            tenants: tenants.into_iter().map(of_tenant).collect::<Result<_, _>>()?,
         })
+    }
+
+    /// Returns the adapters of a tenant if they have a service, and otherwise those of the platform.
+    fn of(&self, tenant: Option<&str>, service: Service) -> &Self {
+        tenant
+            .and_then(|name| self.tenants.get(name))
+            .filter(|own| own.has(service))
+            .unwrap_or(self)
+    }
+
+    fn has_for_any(&self, service: Service) -> bool {
+        self.has(service) || self.tenants.values().any(|own| own.has(service))
     }
 
     const fn has(&self, service: Service) -> bool {
@@ -162,26 +192,55 @@ impl Channels {
         Ok(move || self.adapters.store(Arc::new(adapters)))
     }
 
-    /// Returns true if there is this service.
+    /// Returns true if the platform has this service.
     pub fn has(&self, service: Service) -> bool {
         self.adapters.load().has(service)
     }
 
+    /// Returns true if a tenant has this service, or can use the platform's.
+    pub fn has_for(&self, tenant: Option<&str>, service: Service) -> bool {
+        self.adapters.load().of(tenant, service).has(service)
+    }
+
+    /// Returns true if the platform or any tenant has this service.
+    pub fn has_for_any(&self, service: Service) -> bool {
+        self.adapters.load().has_for_any(service)
+    }
+
     /// Returns the public VAPID key in base64url, which browsers need to subscribe to pushes.
-    pub fn web_push_key(&self) -> Option<String> {
-        self.adapters.load().web_push.as_ref().map(|push| push.public_key.clone())
+    pub fn web_push_key(&self, tenant: Option<&str>) -> Option<String> {
+        let adapters = self.adapters.load();
+        adapters.of(tenant, Service::WebPush).web_push.as_ref().map(|push| push.public_key.clone())
+    }
+
+    /// Reads Twilio's webhook. Returns the SMS, and the tenant whose account has signed it. `None` if no
+    /// account that takes bookings has.
+    pub fn receive_sms(
+        &self,
+        tenants: &Tenants,
+        signature: &str,
+        body: &[u8],
+    ) -> Option<(Scope, InboundSms)> {
+        let form = Form::parse(body);
+        let all = self.adapters.load();
+        let own = all.tenants.iter().filter_map(|(name, own)| Some((tenants.named(name)?, own)));
+        // A platform has no riders of its own.
+        let only = (tenants.tenancy() == Tenancy::Single).then_some((Scope::All, &**all));
+        own.chain(only)
+            .find_map(|(scope, it)| Some((scope, it.sms.as_ref()?.receive(signature, &form)?)))
     }
 
     /// Returns true if there is no service.
     pub fn is_empty(&self) -> bool {
         let adapters = self.adapters.load();
-        !Service::ALL.into_iter().any(|service| adapters.has(service))
+        !Service::ALL.into_iter().any(|service| adapters.has_for_any(service))
     }
 
     /// Sends a receipt once. Repeats with the same key have the same `Message-ID`.
     pub async fn receipt(&self, key: &str, notification: &Notification) -> Result<(), Untaken> {
         let adapters = self.adapters.load_full();
-        let Some(mail) = &adapters.mail else { return Err(Untaken(None)) };
+        let own = adapters.of(notification.tenant.as_deref(), Service::Mail);
+        let Some(mail) = &own.mail else { return Err(Untaken(None)) };
         let Recipient::Mail(to) = &notification.recipient else { return Err(Untaken(None)) };
         mail.receipt(key, to, notification, self.clock.wall()).await
     }
@@ -189,7 +248,7 @@ impl Channels {
     /// Returns the names of the services.
     pub fn names(&self) -> Vec<&'static str> {
         let adapters = self.adapters.load();
-        Service::ALL.into_iter().filter(|it| adapters.has(*it)).map(Service::name).collect()
+        Service::ALL.into_iter().filter(|it| adapters.has_for_any(*it)).map(Service::name).collect()
     }
 }
 
@@ -200,6 +259,11 @@ impl Channel for Channels {
         notification: &'a Notification,
     ) -> BoxFuture<'a, Result<Delivered, Failed>> {
         let adapters = self.adapters.load_full();
-        Box::pin(async move { adapters.deliver(key, notification, &*self.clock).await })
+        Box::pin(async move {
+            let (tenant, service) =
+                (notification.tenant.as_deref(), Service::of(&notification.recipient));
+            let own = service.map_or(&*adapters, |service| adapters.of(tenant, service));
+            own.deliver(key, notification, &*self.clock).await
+        })
     }
 }

@@ -11,6 +11,7 @@ mod channels;
 mod device;
 mod fcm;
 pub mod http;
+mod inbound;
 mod mail;
 pub mod phone_numbers;
 mod settings;
@@ -20,6 +21,7 @@ mod web_push;
 
 pub use channels::{Channels, Service};
 pub use device::{BadDevice, checked_device};
+pub use inbound::InboundSms;
 pub use mail::Untaken;
 pub use settings::{BadChannels, ChannelSettings};
 
@@ -132,6 +134,8 @@ pub struct Notification {
     pub incident: Option<Value>,
     /// The budget that an SMS counts against.
     pub budget: Budget,
+    /// The name of the tenant whose services send it. `None` for those of the platform.
+    pub tenant: Option<String>,
 }
 
 impl Notification {
@@ -147,6 +151,7 @@ impl Notification {
             data: BTreeMap::new(),
             incident: None,
             budget: Budget::Unlimited,
+            tenant: None,
         }
     }
 }

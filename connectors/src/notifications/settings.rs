@@ -3,12 +3,15 @@
 
 use reqwest::Url;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 /// Why the settings of a service are not usable. No message contains a secret.
 #[derive(Debug, thiserror::Error)]
-#[error("{service}: {problem}")]
+#[error("{within}{service}: {problem}")]
 pub struct BadChannels {
+    /// `tenants.NAME.` for the service of a tenant, and otherwise empty.
+    pub(super) within: String,
     pub(super) service: &'static str,
     pub(super) problem: &'static str,
 }
@@ -22,6 +25,9 @@ pub struct ChannelSettings {
     pub(super) web_push: Option<WebPushSettings>,
     pub(super) sms: Option<SmsSettings>,
     pub(super) mail: Option<MailSettings>,
+    /// The services of tenants, by name. For one that it lacks, a tenant uses the platform's.
+    #[serde(default)]
+    pub(super) tenants: BTreeMap<String, Self>,
 }
 
 /// Apple's push service.
@@ -81,7 +87,19 @@ pub(super) struct SmsSettings {
     pub(super) per_hour: Option<NonZeroU32>,
     /// The most SMS to emergency contacts that this node sends in an hour.
     pub(super) contacts_per_hour: Option<NonZeroU32>,
+    /// `None` if riders cannot book by SMS.
+    pub(super) bookings: Option<SmsBookings>,
     pub(super) url: Option<String>,
+}
+
+/// Bookings by SMS.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SmsBookings {
+    /// The URL of the webhook exactly as Twilio has it, because the signature covers it.
+    pub(super) url: String,
+    /// The centre of the city that the number serves.
+    pub(super) near: api::LatLng,
 }
 
 /// Mail through an SMTP server.

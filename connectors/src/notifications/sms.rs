@@ -4,17 +4,18 @@
 //! SMS to numbers from which they earn a share ("SMS pumping"). So some numbers get none, and all
 //! but those to staff have budgets.
 
-use super::settings::{SmsSettings, address};
+use super::inbound::{Form, InboundSms};
+use super::settings::{SmsBookings, SmsSettings, address};
 use super::{Budget, Delivered, Failed, Notification, http};
 use crate::http_client::Caller;
 use crate::limiter::Limiter;
 use crate::notifications::phone_numbers::{International, is_calling_code};
 use crate::secret::Secret;
 use governor::Quota;
-use proto::WallMs;
 use proto::record::Phone;
 use proto::record::people::party::Party;
 use proto::units::Clock;
+use proto::{Point, WallMs};
 use reqwest::{Client, Url};
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -46,6 +47,8 @@ pub(super) struct Sms {
     of_passengers: Limiter<String>,
     of_node: Limiter<()>,
     of_contacts: Limiter<()>,
+    /// The URL of the webhook, and the centre of the city, if riders can book by SMS.
+    bookings: Option<(String, Point)>,
 }
 
 impl Sms {
@@ -61,7 +64,11 @@ impl Sms {
             code.ok_or("country_code and countries must be calling codes, such as 351")
         };
         let budget = |own: Option<NonZeroU32>, default| Quota::per_hour(own.unwrap_or(default));
+        let bookings = settings.bookings.map(|SmsBookings { url, near }| {
+            near.point().map(|near| (url, near)).map_err(|_| "bookings.near is not on the globe")
+        });
         Ok(Self {
+            bookings: bookings.transpose()?,
             client: http::client(&url, |client| client)?,
             url,
             caller: Caller::new(http::RESPONSE_MAX, PAUSE_MAX),
@@ -107,6 +114,23 @@ impl Sms {
         }
         .map_err(|refusal| refusal.detail)?;
         Ok(to)
+    }
+
+    /// Reads a webhook. `None` if riders cannot book by SMS, or this account has not signed it.
+    pub(super) fn receive(&self, signature: &str, form: &Form) -> Option<InboundSms> {
+        let (url, near) = self.bookings.as_ref()?;
+        if self.auth_token.0.is_empty() || !form.is_signed(url, signature, &self.auth_token) {
+            return None;
+        }
+        let from = form.get("From").to_owned();
+        Some(InboundSms {
+            id: form.get("MessageSid").to_owned(),
+            text: form.get("Body").to_owned(),
+            near: *near,
+            home: self.home,
+            may_reply: self.admit(&Phone(from.clone()), Budget::Passengers).is_ok(),
+            from,
+        })
     }
 
     pub(super) async fn send(

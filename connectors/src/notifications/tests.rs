@@ -156,6 +156,26 @@ fn notification(to: &Recipient) -> Notification {
 }
 
 #[tokio::test]
+async fn a_tenant_uses_its_own_service_and_else_that_of_the_platform() {
+    let services = Services::start().await;
+    let sms = |account: &str| {
+        let url = format!("http://{}", services.at);
+        json!({ "account": account, "auth_token": "secret", "from": "+15550100", "url": url })
+    };
+    let table =
+        json!({ "sms": sms("AC0"), "tenants": { "amber": { "sms": sms("AC1") }, "birch": {} } });
+    services.channels.prepare(serde_json::from_value(table).unwrap()).unwrap()();
+    for (tenant, account) in [(Some("amber"), "AC1"), (Some("birch"), "AC0"), (None, "AC0")] {
+        services.responses.lock().push_back((201, json!({})));
+        let to = Recipient::Phone(Phone("+358401230001".to_owned()));
+        let sms = Notification { tenant: tenant.map(str::to_owned), ..notification(&to) };
+        services.channels.deliver("key", &sms).await.unwrap();
+        let line = services.requested.lock().pop().unwrap().line;
+        assert!(line.contains(account), "{tenant:?}: {line}");
+    }
+}
+
+#[tokio::test]
 async fn apple_gets_http_2_with_one_token_for_many_notifications() {
     let services = Services::start().await;
     let to = device(DeviceKind::Apns, "ab01");

@@ -16,25 +16,28 @@ use actors::payments::provider::{
     Checkout, Intent, IntentRef, NewIntent, NewRefund, Payer, Provider, ProviderError, Setup,
     StatementPage, StatementQuery,
 };
+use actors::policy::tenants::Tenants;
 use arc_swap::ArcSwap;
 use breaker::Breaker;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::record::payments::{Card, RefundState, Returned};
 use proto::units::Clock;
-use proto::{PaymentId, RiderId, WallMs};
+use proto::{PaymentId, RiderId, Scope, Slot, WallMs};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use stripe::Stripe;
 pub use stripe::classify;
 
 /// The payment services of the configuration.
 pub struct Providers {
-    /// In the order of the table. New cards use the first one.
+    /// In the order of the table. New cards use the first one of the rider's tenant.
     services: ArcSwap<Vec<Stripe>>,
     /// By name of the service.
     breakers: Mutex<BTreeMap<String, Breaker>>,
+    /// Empty until the node has documents.
+    tenants: OnceLock<Arc<ArcSwap<Tenants>>>,
     clock: Arc<dyn Clock>,
 }
 
@@ -47,7 +50,31 @@ impl fmt::Debug for Providers {
 impl Providers {
     /// Returns a list without services.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { services: ArcSwap::default(), breakers: Mutex::default(), clock }
+        Self {
+            services: ArcSwap::default(),
+            breakers: Mutex::default(),
+            tenants: OnceLock::new(),
+            clock,
+        }
+    }
+
+    /// Lets services name the tenants of the cluster. Only the first call counts.
+    pub fn attach_tenants(&self, tenants: Arc<ArcSwap<Tenants>>) {
+        self.tenants.get_or_init(|| tenants);
+    }
+
+    /// Returns true if a service takes the money of the rider or payment with this slot. No tenant
+    /// falls back to a service of the platform, because another firm would get its fares.
+    fn is_for(&self, service: &Stripe, slot: Slot) -> bool {
+        let tenants = self.tenants.get().map(|tenants| tenants.load_full()).unwrap_or_default();
+        let tenant = service.settings.tenant.as_deref();
+        tenant.map_or(Some(Scope::All), |name| tenants.named(name)) == Some(tenants.scope_of(slot))
+    }
+
+    /// Returns true if a payment may be charged at the service with this name.
+    pub fn serves(&self, name: &str, payment: PaymentId) -> bool {
+        let all = self.services.load();
+        all.iter().any(|it| it.settings.name == name && self.is_for(it, payment.slot()))
     }
 
     /// Checks the table, if there is one. Its services are used once the result is called.
@@ -83,19 +110,25 @@ impl Providers {
         self.breakers.lock().values().any(Breaker::is_open)
     }
 
-    /// Calls the service with this name, or the first one that is not closed, unless the circuit
-    /// breaker is open.
+    /// Calls a service, unless its circuit breaker is open.
     async fn call<T, F>(
         &self,
-        name: Option<&str>,
+        meant: Meant<'_>,
         request: impl FnOnce(Stripe) -> F,
     ) -> Result<T, ProviderError>
     where
         F: Future<Output = Result<T, ProviderError>>,
     {
-        let is_meant = |service: &&Stripe| match name {
-            Some(name) => service.settings.name == name,
-            None => !service.settings.closed,
+        let is_meant = |service: &&Stripe| match meant {
+            Meant::Named(name) => service.settings.name == name,
+            Meant::Charging(name, slot) => {
+                service.settings.name == name && self.is_for(service, slot)
+            }
+            Meant::First(slot) => !service.settings.closed && self.is_for(service, slot),
+        };
+        let name = match meant {
+            Meant::Named(name) | Meant::Charging(name, _) => Some(name),
+            Meant::First(_) => None,
         };
         let service = self.services.load().iter().find(is_meant).cloned();
         let known = service.as_ref().map(|service| service.settings.name.clone());
@@ -136,20 +169,31 @@ impl Providers {
     }
 }
 
+/// The service that a call is for.
+#[derive(Clone, Copy)]
+enum Meant<'a> {
+    Named(&'a str),
+    /// The same, if it belongs to the tenant of the payment with this slot.
+    Charging(&'a str, Slot),
+    /// The first one that is not closed, of the tenant of the rider with this slot.
+    First(Slot),
+}
+
 type Reply<'a, T> = BoxFuture<'a, Result<T, ProviderError>>;
 
 impl Provider for Providers {
     fn create(&self, new: NewIntent) -> Reply<'_, Intent> {
         Box::pin(async move {
             let name = new.card.provider.clone();
-            self.call(Some(&name), |stripe| async move { stripe.create(&new).await }).await
+            let meant = Meant::Charging(&name, new.payment.slot());
+            self.call(meant, |stripe| async move { stripe.create(&new).await }).await
         })
     }
 
     fn find(&self, new: NewIntent) -> Reply<'_, Option<Intent>> {
         Box::pin(async move {
             let name = new.card.provider.clone();
-            self.call(Some(&name), |stripe| async move { stripe.find(&new).await }).await
+            self.call(Meant::Named(&name), |stripe| async move { stripe.find(&new).await }).await
         })
     }
 
@@ -157,7 +201,7 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let set = |stripe: Stripe| async move { stripe.set_card(&intent, &card).await };
-            self.call(Some(&provider), set).await
+            self.call(Meant::Named(&provider), set).await
         })
     }
 
@@ -165,7 +209,7 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let confirm = |stripe: Stripe| async move { stripe.confirm(&intent, payer).await };
-            self.call(Some(&provider), confirm).await
+            self.call(Meant::Named(&provider), confirm).await
         })
     }
 
@@ -173,7 +217,7 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let look = |stripe: Stripe| async move { stripe.look_up(&intent).await };
-            self.call(Some(&provider), look).await
+            self.call(Meant::Named(&provider), look).await
         })
     }
 
@@ -181,14 +225,14 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let cancel = |stripe: Stripe| async move { stripe.cancel(&intent).await };
-            self.call(Some(&provider), cancel).await
+            self.call(Meant::Named(&provider), cancel).await
         })
     }
 
     fn refund(&self, new: NewRefund) -> Reply<'_, RefundState> {
         Box::pin(async move {
             let name = new.intent.provider.clone();
-            self.call(Some(&name), |stripe| async move { stripe.refund(&new).await }).await
+            self.call(Meant::Named(&name), |stripe| async move { stripe.refund(&new).await }).await
         })
     }
 
@@ -203,7 +247,7 @@ impl Provider for Providers {
             let look = |stripe: Stripe| async move {
                 stripe.look_up_refund(&intent, payment, number).await
             };
-            self.call(Some(&provider), look).await
+            self.call(Meant::Named(&provider), look).await
         })
     }
 
@@ -211,7 +255,7 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let read = |stripe: Stripe| async move { stripe.returned(&intent).await };
-            self.call(Some(&provider), read).await
+            self.call(Meant::Named(&provider), read).await
         })
     }
 
@@ -219,7 +263,7 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let read = |stripe: Stripe| async move { stripe.payment_of(&intent).await };
-            self.call(Some(&provider), read).await
+            self.call(Meant::Named(&provider), read).await
         })
     }
 
@@ -229,7 +273,7 @@ impl Provider for Providers {
                 let own = card.filter(|card| card.provider == stripe.settings.name);
                 stripe.start_setup(rider, own.map(|card| card.customer)).await
             };
-            self.call(None, start).await
+            self.call(Meant::First(rider.slot()), start).await
         })
     }
 
@@ -244,21 +288,22 @@ impl Provider for Providers {
                 let own = card.filter(|card| card.provider == stripe.settings.name);
                 stripe.start_checkout(rider, own.map(|card| card.customer), return_url).await
             };
-            self.call(None, start).await
+            self.call(Meant::First(rider.slot()), start).await
         })
     }
 
     fn finish_setup(&self, rider: RiderId, setup: String) -> Reply<'_, Option<Card>> {
         Box::pin(async move {
             let finish = |stripe: Stripe| async move { stripe.finish_setup(rider, &setup).await };
-            self.call(None, finish).await
+            self.call(Meant::First(rider.slot()), finish).await
         })
     }
 
     fn statement(&self, wanted: StatementQuery) -> Reply<'_, StatementPage> {
         Box::pin(async move {
             let name = wanted.provider.clone();
-            self.call(Some(&name), |stripe| async move { stripe.statement(&wanted).await }).await
+            self.call(Meant::Named(&name), |stripe| async move { stripe.statement(&wanted).await })
+                .await
         })
     }
 }

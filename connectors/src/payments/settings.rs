@@ -5,7 +5,7 @@ use reqwest::Url;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
-/// The most services.
+/// The most services of a cluster without tenants, or of one tenant.
 const PROVIDERS_MAX: usize = 8;
 /// The longest name, in bytes.
 const NAME_MAX: usize = 32;
@@ -25,6 +25,8 @@ pub(super) struct Settings {
     pub(super) off_session: bool,
     /// Whether the account no longer exists. Then no request is sent.
     pub(super) closed: bool,
+    /// The name of the tenant whose riders pay here.
+    pub(super) tenant: Option<String>,
 }
 
 /// Why the table is not usable. No message contains a secret.
@@ -59,6 +61,8 @@ pub struct ProviderEntry {
     off_session: bool,
     #[serde(default)]
     closed: bool,
+    #[serde(default)]
+    tenant: Option<String>,
 }
 
 const fn yes() -> bool {
@@ -66,7 +70,8 @@ const fn yes() -> bool {
 }
 
 pub(super) fn check(entries: Vec<ProviderEntry>) -> Result<Vec<Settings>, BadSettings> {
-    if !(1..=PROVIDERS_MAX).contains(&entries.len()) {
+    let beside = |one: &ProviderEntry| entries.iter().filter(|it| it.tenant == one.tenant).count();
+    if entries.is_empty() || entries.iter().any(|entry| beside(entry) > PROVIDERS_MAX) {
         return Err(BadSettings::Count);
     }
     let mut names = BTreeSet::new();
@@ -85,8 +90,16 @@ pub(super) fn check(entries: Vec<ProviderEntry>) -> Result<Vec<Settings>, BadSet
 }
 
 fn checked(entry: ProviderEntry) -> Result<Settings, &'static str> {
-    let ProviderEntry { name, url, api_key, publishable_key, webhook_secrets, off_session, closed } =
-        entry;
+    let ProviderEntry {
+        name,
+        url,
+        api_key,
+        publishable_key,
+        webhook_secrets,
+        off_session,
+        closed,
+        tenant,
+    } = entry;
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     if !(1..=NAME_MAX).contains(&name.len()) || !name.bytes().all(plain) {
         return Err("name must have 1 to 32 lower-case letters, digits or dashes");
@@ -112,6 +125,7 @@ fn checked(entry: ProviderEntry) -> Result<Settings, &'static str> {
         webhook_secrets: webhook_secrets.into_iter().map(Secret::new).collect(),
         off_session,
         closed,
+        tenant,
     })
 }
 

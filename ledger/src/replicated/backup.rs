@@ -73,7 +73,7 @@ pub enum CutError {
 
 /// What the bytes of an object are.
 #[derive(Debug, Serialize, Deserialize)]
-enum Content {
+pub(super) enum Content {
     /// The first chunk of a group has the header.
     Chunk(GroupId, Option<Box<Header>>, Vec<Piece>),
     Segment(GroupId, SegmentId, Bytes),

@@ -36,6 +36,7 @@ use super::cluster::{Cluster, NodeEntry, NodeStatus};
 use super::seeded_bugs::{SeededBug, SeededBugs};
 use crate::store::DiskId;
 use membership::Address;
+use proto::Tenancy;
 use proto::machine::Level;
 use proto::slot::frozen_hash;
 use proto::{NodeId, codec};
@@ -50,11 +51,14 @@ pub struct Layout {
     pub partitions: u16,
     /// The voters that each partition should have. With fewer nodes it has fewer, until more join.
     pub replicas: u8,
+    /// Whether the slots belong to tenants.
+    pub tenancy: Tenancy,
 }
 
 impl fmt::Display for Layout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "--partitions {} --replicas {}", self.partitions, self.replicas)
+        let tenants = if self.tenancy == Tenancy::Multi { " --tenants" } else { "" };
+        write!(f, "--partitions {} --replicas {}{tenants}", self.partitions, self.replicas)
     }
 }
 
@@ -81,6 +85,7 @@ impl InitialSet {
             version: 1,
             partitions: self.layout.partitions,
             replicas: self.layout.replicas,
+            tenancy: self.layout.tenancy,
             nodes: (1..).map(NodeId).zip(self.disks.iter().map(entry)).collect(),
             level: Level::FIRST,
             last_id: self.disks.len() as u64,

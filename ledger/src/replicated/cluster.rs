@@ -11,6 +11,7 @@ use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::splits::{SplitCell, Splits};
 use crate::store::DiskId;
 use membership::Ring;
+use proto::Tenancy;
 use proto::codec::{self, CodecError};
 use proto::machine::{Applied, Level, StateMachine};
 use proto::slot::SlotMap;
@@ -60,6 +61,8 @@ pub struct Cluster {
     pub partitions: u16,
     /// The voters that each group should have. With fewer active nodes, it has one on each.
     pub replicas: u8,
+    /// Whether the slots belong to tenants. A restore takes it from here.
+    pub tenancy: Tenancy,
     pub nodes: BTreeMap<NodeId, NodeEntry>,
     /// How often the cluster continued although a majority of some group's disks was lost, since an
     /// operator last acknowledged that.

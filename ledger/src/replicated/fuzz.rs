@@ -4,8 +4,8 @@
 use super::cluster::{Change, Join, NodeStatus};
 use crate::replicated::cluster::documents::NewDocument;
 use crate::replicated::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
-use crate::replicated::raft::log;
 use crate::replicated::raft::types::{Append, Ballot, Entry, LogId, RaftEntry, SnapshotMeta, Vote};
+use crate::replicated::raft::{format, log};
 use crate::replicated::rollback::Stamp;
 use crate::replicated::state::snapshot::{Header, SnapshotAssembler, StateSnapshot};
 use crate::replicated::state::snapshot_files;
@@ -58,6 +58,7 @@ fn frames() -> Vec<Vec<u8>> {
         by: "ann".to_owned(),
         why: String::new(),
         body: b"{}".to_vec(),
+        at: None,
     };
     let join = Join { disk, zone: "a".into(), level };
     let vote = bytes.clone();
@@ -104,10 +105,10 @@ fn fuzz_words_of_the_consensus_library() {
         leader_commit: Some(id),
     };
     let vote = Ballot::new(Vote::new(4, 2), Some(id));
-    each(vec![codec::encode(&append), codec::encode(&vote)], |bytes| {
-        let _words = codec::decode::<Append>(bytes);
-        let _words = codec::decode::<Ballot>(bytes);
-        let _meta = codec::decode::<SnapshotMeta>(bytes);
+    each(vec![format::encode(&append), format::encode(&vote)], |bytes| {
+        let _words = format::decode::<Append>(bytes);
+        let _words = format::decode::<Ballot>(bytes);
+        let _meta = format::decode::<SnapshotMeta>(bytes);
     });
 }
 
@@ -136,8 +137,8 @@ fn disk(prefix: &[u8], bytes: &[u8]) -> impl Store + use<> {
 
 #[test]
 fn fuzz_records_of_the_log() {
-    let entry = codec::encode(&Entry::new_blank(LogId::new_term_index(1, 0)));
-    each(vec![entry, codec::encode(&Vote::new(4, 2))], |bytes| {
+    let entry = format::encode(&Entry::new_blank(LogId::new_term_index(1, 0)));
+    each(vec![entry, format::encode(&Vote::new(4, 2))], |bytes| {
         for prefix in [b"l", b"v", b"p", b"g"] {
             let _tails = log::load(&disk(prefix, bytes));
         }

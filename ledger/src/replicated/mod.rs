@@ -34,6 +34,8 @@ pub(crate) mod cluster;
 mod cluster_changes;
 mod figures;
 #[cfg(test)]
+mod fixtures;
+#[cfg(test)]
 mod fuzz;
 mod handover;
 mod images;

@@ -24,8 +24,8 @@ use tokio::sync::watch;
 /// The number of writes that a node has synced, and the run in which it said so.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Synced {
-    run: u32,
-    writes: u64,
+    pub(super) run: u32,
+    pub(super) writes: u64,
 }
 
 /// What is known of each other node.
@@ -34,10 +34,10 @@ pub(crate) type Witnessed = BTreeMap<NodeId, Synced>;
 /// The part of a message that reveals a rollback.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Stamp {
-    sender: Synced,
+    pub(super) sender: Synced,
     /// The writes on the sender's disk at its start.
-    sender_began: u64,
-    receiver: Synced,
+    pub(super) sender_began: u64,
+    pub(super) receiver: Synced,
 }
 
 /// One node's part of the protocol.

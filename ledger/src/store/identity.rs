@@ -9,8 +9,9 @@ use std::io::{self, Write};
 use std::path::Path;
 
 const FILE: &str = "identity";
-/// The end of the file's line. Raise the number if this build cannot read older records.
-const FORMAT: &str = ", format 6";
+/// The end of the file's line. Lower numbers are from builds before release 0.1.0. Every later release
+/// must read this format.
+const FORMAT: &str = ", format 7";
 
 /// The random id of a node's data directory. An emptied directory gets a new one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

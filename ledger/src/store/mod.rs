@@ -63,7 +63,7 @@ pub enum StoreError {
         version: u8,
     },
     /// A build with another format of records wrote the directory.
-    #[error("another build wrote it, and this one cannot read it; see \"Data\" in CHANGELOG.md")]
+    #[error("another build wrote it, and this one cannot read it; start the build that wrote it")]
     Obsolete,
     /// The value of a key is missing or has an unexpected format.
     #[error("{what} at key {key:02x?} is missing or damaged")]

@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub(super) const GROUPS: u16 = 4;
-const LAYOUT: Layout = Layout { partitions: GROUPS, replicas: 3 };
+const LAYOUT: Layout = Layout { partitions: GROUPS, replicas: 3, tenancy: proto::Tenancy::Single };
 
 /// The time of the paused runtime, and how many milliseconds the wall clock is ahead of it.
 #[derive(Debug)]

@@ -17,7 +17,7 @@ const SENT_IN_PARTS: u64 = 300;
 fn new(expected: u64, by: &str) -> NewDocument {
     let [name, by, why] = [NAME, by, "because"].map(str::to_owned);
     let body = format!("after {expected}, some content that fills segments").into_bytes();
-    NewDocument { name, expected: Some(expected), most: 1, by, why, body }
+    NewDocument { name, expected: Some(expected), most: 1, by, why, body, at: None }
 }
 
 impl Cluster {

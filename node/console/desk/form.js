@@ -453,7 +453,9 @@ function explained(error) {
  * @param {Caller['rider']} rider
  */
 function paymentMethods(allowed, rider) {
-    const possible = allowed.filter((method) => method !== 'CARD' || rider?.card);
+    /** @type {Record<string, boolean>} */
+    const has = { CARD: !!rider?.card, WALLET: !!rider?.balances?.length };
+    const possible = allowed.filter((method) => has[method] ?? true);
     const methods = possible.length ? possible : allowed.length ? allowed : ['CASH'];
     const isCash = (/** @type {string} */ method) => Number(method === 'CASH');
     return [...(rider?.account ? ['ACCOUNT'] : []), ...methods.toSorted((a, b) => isCash(b) - isCash(a))];

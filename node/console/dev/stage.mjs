@@ -251,12 +251,20 @@ class Stage extends Region {
             nodes: nodes.map(({ http }) => http),
             phones: nodes.map(({ url }) => url),
         });
-        for (const region of this.regions) {
-            if (city) await region.document('city.1', () => ({ ...CITY, ...city }));
-            if (!this.second) continue;
-            const regions = { 1: address(this), 2: address(this.second) };
+        if (city) await this.document('city.1', () => ({ ...CITY, ...city }));
+        if (!this.second) return;
+        const regions = { 1: address(this), 2: address(this.second) };
+        for (const region of this.regions)
             await region.api('PUT', '/v1/regions', { regions, cities: { 1: [1, 2] } });
-        }
+        if (city) await this.copied('/v1/documents/city.1');
+    }
+
+    /** Waits until the second region has a person or a document. Version 0 of a document is its default. */
+    async copied(path) {
+        await eventually(`the second region has ${path}`, async () => {
+            const { status, body } = await this.second.request('GET', path);
+            return status === 200 && body.version !== 0;
+        });
     }
 
     /** Builds the roads and starts the outside services. Returns the settings that name them. */

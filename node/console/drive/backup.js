@@ -1,5 +1,5 @@
 // The sealed copies of trips that a driver's phone keeps for the loss of a region. It follows
-// docs/phone-backup.md, and passes the script api/fixtures/phone-backup.json.
+// docs/guides/apps/phone-backup.md, and passes the script api/fixtures/phone-backup.json.
 
 /** @import { Table } from '../phone/store.js' */
 /** @import { BackupOrders, NewBackup } from '../dev/types' */

@@ -203,7 +203,7 @@ export function settle() {
     return restoring ?? Promise.resolve();
 }
 
-/** Follows docs/phone-backup.md, "Continue in a new region". */
+/** Follows docs/guides/apps/phone-backup.md, "Continue in a new region". */
 async function restore() {
     await runExchange().catch(unlessRetryable);
     uploadAgain();

@@ -184,7 +184,9 @@ function writeOff({ payment_id, total_minor, currency }, name) {
  */
 export function refundOf({ payment_id, total_minor, refunded_minor, currency, card }, name, trip) {
     const left = total_minor - refunded_minor;
-    const withoutCard = trip?.payment_method === 'ACCOUNT' ? "The account's bill falls by" : 'You hand back';
+    /** @type {Record<string, string>} */
+    const ways = { ACCOUNT: "The account's bill falls by", WALLET: 'The wallet gets back' };
+    const withoutCard = ways[trip?.payment_method ?? ''] ?? 'You hand back';
     const debitField = { name: 'debit', label: 'Charge to the driver', optional: true };
     // Support may refund, but not change a balance.
     const mayDebit = trip && claims().role !== 'support';
@@ -240,7 +242,7 @@ export function refundOf({ payment_id, total_minor, refunded_minor, currency, ca
  * @param {string | undefined} text
  * @param {string} currency
  */
-function amountOf(text, currency) {
+export function amountOf(text, currency) {
     const minor = text ? minorOf(text, currency) : null;
     if (text && minor === null)
         throw new Refusal({ detail: `Enter an amount such as ${typed(1_250, currency)}.` });

@@ -6,7 +6,7 @@
  * @import { BookingsPage, Driver, DriverMeta, Eligibility, Payment, Rider, TripsPage } from '../dev/types'
  */
 
-import { get, Refusal, request } from '../api.js';
+import { claims, get, Refusal, request } from '../api.js';
 import { h, show } from '../dom.js';
 import { ago, duration, money, percent, sentence, short, time, words } from '../format.js';
 import { pointOf } from '../geo.js';
@@ -31,6 +31,7 @@ import {
     table,
     toSettings,
 } from '../ui.js';
+import { amountOf } from './booking-actions.js';
 
 /** How often the position of a driver is read, in milliseconds. */
 const AGAIN_MS = 2_000;
@@ -99,6 +100,55 @@ function ban(path, { name, banned_until_ms }, again) {
         'Ban',
     );
 }
+
+/** @type {[string, string][]} */
+const WALLET_CHANGES = [
+    ['CREDIT', 'Credit: you have received money'],
+    ['DEBIT', 'Debit: you give money back'],
+];
+
+/**
+ * Returns the button that credits or debits a wallet. `null` for roles that may not.
+ * @param {string} path of the rider
+ * @param {Rider} rider
+ * @param {() => void} again
+ */
+function fund(path, { name, balances }, again) {
+    if (['dispatcher', 'support'].includes(claims().role ?? '')) return null;
+    const onclick = async () => {
+        const done = await change({
+            title: `Change the wallet of ${name}?`,
+            text: 'This only records the amount. You collect it or pay it out yourself.',
+            button: 'Record',
+            fields: [
+                { name: 'kind', label: 'Change', value: 'CREDIT', options: WALLET_CHANGES },
+                { name: 'amount', label: 'Amount' },
+                { name: 'code', label: 'Currency', value: balances?.[0]?.currency, hint: 'Such as EUR.' },
+                { ...REASON, hint: 'The rider sees it.' },
+            ],
+            run: ({ kind, amount, code = '', reason }, key) => {
+                const currency = code.trim().toUpperCase();
+                if (!/^[A-Z]{3}$/.test(currency))
+                    throw new Refusal({ detail: 'Enter a currency such as EUR.' });
+                const body = { kind, amount_minor: amountOf(amount, currency), currency, reason };
+                return request('POST', `${path}/wallet`, { body, key });
+            },
+        });
+        if (done) again();
+    };
+    return h('button', { type: 'button', onclick }, 'Wallet');
+}
+
+/** @param {Rider} rider */
+const walletText = ({ balances = [] }) =>
+    balances
+        .map(({ balance_minor: minor, reserved_minor, currency }) =>
+            minor < 0
+                ? `owes ${money(-minor, currency)}`
+                : money(minor, currency) +
+                  (reserved_minor ? ` (${money(reserved_minor, currency)} set aside)` : ''),
+        )
+        .join(', ') || null;
 
 /**
  * Returns the button that verifies a driver.
@@ -284,6 +334,7 @@ async function rider({ main, signal, id }) {
                 ),
                 actions: [
                     toSettings(`accounts?edit=${id}`, 'Edit or invite'),
+                    fund(path, person, () => void draw()),
                     ban(path, person, () => void draw()),
                     asCurl(path, `${path}/bookings`),
                 ],
@@ -297,6 +348,7 @@ async function rider({ main, signal, id }) {
                         ['Booking', active_booking_id ? link(active_booking_id, 'under way') : 'none'],
                         ['May book', may(eligibility)],
                         ['Banned', banned(person.banned_until_ms, eligibility)],
+                        ['Wallet', walletText(person)],
                         ...unpaid.map(owed),
                     ]),
                 ),

@@ -16,7 +16,13 @@ const DAY_MS = 86_400_000;
 export const DAYS_MAX = 31;
 
 /** The names of payment methods. @type {Record<string, string>} */
-export const METHODS = { CASH: 'Cash', CARD: 'Card', ACCOUNT: 'Account', EXTERNAL: 'Collected by others' };
+export const METHODS = {
+    CASH: 'Cash',
+    CARD: 'Card',
+    WALLET: 'Wallet',
+    ACCOUNT: 'Account',
+    EXTERNAL: 'Collected by others',
+};
 
 /** The names of outcomes. @type {Record<DaybookRow['outcome'], string>} */
 export const OUTCOMES = {

@@ -28,22 +28,31 @@ const START = {
     list: checklist,
 };
 
-/** Accountants may open the payouts only. Each login has its own name for the role, so a request decides. */
-const isOperator = () =>
-    get('/v1/cluster/partitions', { retry_timeout_ms: 0 }).then(
+/** What the operators of a tenant may change here. The other sections edit documents of the platform. */
+const TENANT_MENU = { People: { drivers, accounts, payouts } };
+
+/** Returns whether the user may read a path. Each login has its own names for claims, so a request decides. */
+const mayRead = (/** @type {string} */ path) =>
+    get(path, { retry_timeout_ms: 0 }).then(
         () => true,
         (error) => error.problem?.status !== 403,
     );
 
-/** @param {string} current */
-function menu(current) {
+/** Returns the sections of an operator; `null` for accountants, who may open the payouts only. */
+async function sectionsOfUser() {
+    if (await mayRead('/v1/cluster/partitions')) return MENU;
+    return (await mayRead('/v1/events?wait_s=0&max=1')) ? TENANT_MENU : null;
+}
+
+/** @param {typeof MENU} all @param {string} current */
+function menu(all, current) {
     const item = (/** @type {string} */ name, /** @type {string} */ title) =>
         h('a', { href: `#/settings/${name}`, 'aria-current': name === current ? 'page' : null }, title);
-    const groups = Object.entries(MENU).flatMap(([heading, sections]) => [
+    const groups = Object.entries(all).flatMap(([heading, sections]) => [
         h('p', heading),
         ...Object.entries(sections).map(([name, { title }]) => item(name, title)),
     ]);
-    return h('nav', { 'aria-label': 'Settings' }, item('', START.title), ...groups);
+    return h('nav', { 'aria-label': 'Settings' }, all === MENU && item('', START.title), ...groups);
 }
 
 /**
@@ -88,9 +97,10 @@ async function formPage(name, section, { signal, query }) {
 /** @param {Visit} visit */
 export async function open(visit) {
     const { main, signal, query } = visit;
-    const seesAll = await isOperator();
-    const name = seesAll ? visit.id : 'payouts';
-    const section = Object.values(MENU).find((group) => Object.hasOwn(group, name))?.[name];
+    /** @type {typeof MENU | null} */
+    const all = await sectionsOfUser();
+    const name = all ? visit.id || (all === MENU ? '' : 'drivers') : 'payouts';
+    const section = Object.values(all ?? MENU).find((group) => Object.hasOwn(group, name))?.[name];
     const content = h('div');
     const draw = async () => {
         try {
@@ -109,6 +119,6 @@ export async function open(visit) {
         }
     };
     signal.throwIfAborted();
-    main.replaceChildren(h('div', { class: 'settings' }, seesAll && menu(section ? name : ''), content));
+    main.replaceChildren(h('div', { class: 'settings' }, all && menu(all, section ? name : ''), content));
     await draw();
 }

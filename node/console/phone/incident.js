@@ -1,4 +1,4 @@
-// The phone's part of an emergency, by the rules of docs/emergencies.md. Entries are numbered and
+// The phone's part of an emergency, by the rules of docs/guides/apps/emergencies.md. Entries are numbered and
 // stored, and are sent until a listener has them, however long the phone is without a network.
 
 import { authorization, newKey, sleep } from '../api.js';

@@ -1,5 +1,5 @@
 // The way to the cluster: which region and address get a request, and when it is repeated. The rules
-// are those of docs/phone-backup.md, "Choose the region".
+// are those of docs/guides/apps/phone-backup.md, "Choose the region".
 
 import { Refusal, request, sleep } from '../api.js';
 import { recall, remember } from './store.js';

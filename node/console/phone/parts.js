@@ -180,4 +180,4 @@ export function when(ms, zone) {
 export const firstName = (name) => name.split(' ')[0] ?? name;
 
 /** What people call the payment methods. @type {Record<string, string>} */
-export const METHODS = { CARD: 'Card', CASH: 'Cash', ACCOUNT: 'On account' };
+export const METHODS = { CARD: 'Card', CASH: 'Cash', WALLET: 'Wallet', ACCOUNT: 'On account' };

@@ -115,10 +115,18 @@ export const methodsOf = (ride) => [
     ...(ride.payment_methods ?? []),
 ];
 
+/** Returns what the wallet has for a new ride, in the currency of the prices. */
+export function walletMinor() {
+    const balance = rider.record?.balances?.find(({ currency }) => currency === prices.quotes?.currency);
+    return balance ? balance.balance_minor - balance.reserved_minor : 0;
+}
+
 /** Returns the rider's choice, or their last one, or the first that they can pay with. @param {RideQuote} ride */
 export function chosenMethod(ride) {
     const methods = methodsOf(ride);
-    const usable = methods.filter((method) => method !== 'CARD' || rider.record?.card);
+    /** @type {Record<string, unknown>} */
+    const has = { CARD: !!rider.record?.card, WALLET: walletMinor() >= ride.high_minor };
+    const usable = methods.filter((method) => has[method] ?? true);
     const last = usable.find((method) => method === rider.bookings[0]?.payment_method);
     return methods.find((method) => method === draft?.method) ?? last ?? usable[0] ?? methods[0];
 }

@@ -239,6 +239,7 @@ function paymentText({ payment_status, payment_method }) {
         return payment_method === 'CASH' ? 'Please pay your driver in cash' : '';
     if (payment_status === 'FAILED') return 'Not paid yet';
     if (payment_status !== 'PAID') return '';
+    if (payment_method === 'WALLET') return 'Paid from your wallet';
     return payment_method === 'ACCOUNT'
         ? 'On your account'
         : payment_method === 'CASH'

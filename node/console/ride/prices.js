@@ -29,6 +29,7 @@ import {
     chosenMethod,
     chosenRide,
     methodsOf,
+    walletMinor,
     prices,
     revise,
     rides,
@@ -111,7 +112,11 @@ async function askOptions({ seats = 1, capabilities = [], note }) {
 }
 
 /** @param {string} method */
-const methodName = (method) => (method === 'CARD' && cardName()) || METHODS[method] || 'Other';
+const methodName = (method) =>
+    (method === 'CARD' && cardName()) ||
+    (method === 'WALLET' && `Wallet: ${money(walletMinor(), prices.quotes?.currency)}`) ||
+    METHODS[method] ||
+    'Other';
 /** @param {string} method */
 const methodIcon = (method) => (method === 'CARD' ? 'card' : method === 'CASH' ? 'cash' : 'receipt');
 

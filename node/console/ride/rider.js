@@ -73,6 +73,16 @@ export function openWallet() {
             debtNote(),
             rows(
                 card && row({ icon: 'card', title: card, end: remove() }),
+                ...(rider.record?.balances ?? []).map(({ balance_minor, currency }) =>
+                    row({
+                        icon: 'receipt',
+                        title: `Wallet: ${money(balance_minor, currency)}`,
+                        detail:
+                            balance_minor < 0
+                                ? 'Top it up with us before your next ride'
+                                : 'We top it up for you',
+                    }),
+                ),
                 !!rider.record?.account &&
                     row({ icon: 'receipt', title: 'On account', detail: 'You get a bill later' }),
                 row({

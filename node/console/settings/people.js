@@ -381,6 +381,11 @@ export const staff = {
         const old = entryOf(members, id, (member) => member.id);
         // An operator who gave up their own role could not take it back.
         const isSelf = old?.id === claims().sub && id !== null;
+        const { documents } = await get('/v1/documents', { signal });
+        const hasTenants = documents.some((/** @type {any} */ { name }) => name === 'tenants');
+        const tenants = hasTenants ? Object.keys((await readDocument('tenants')).body) : [];
+        /** @type {Option[]} */
+        const firms = [...tenants.map((name) => /** @type {Option} */ ([name, name])), ['*', 'The platform']];
         const fields = [
             text({ name: 'name', label: 'Name' }),
             phone({ name: 'phone', label: 'Phone', optional: true, hint: PHONE_HINT }),
@@ -392,10 +397,13 @@ export const staff = {
                 locked: isSelf,
                 hint: isSelf ? 'Only another operator can change your role.' : '',
             }),
+            ...(hasTenants
+                ? [choice({ name: 'tenant', label: 'Tenant', options: firms, locked: isSelf })]
+                : []),
         ];
         return {
             title: old?.name ?? 'New member of staff',
-            values: old ?? { role: 'dispatcher' },
+            values: old ?? { role: 'dispatcher', tenant: tenants[0] },
             groups: [{ fields }],
             async save(values) {
                 const ids = members.map((member) => member.id);

@@ -32,6 +32,7 @@ export const STANDARD = 'standard';
 const METHODS = [
     ['CASH', 'Cash'],
     ['CARD', 'Saved card'],
+    ['WALLET', 'Wallet, which you top up'],
     ['EXTERNAL', 'Directly to the driver, outside your accounts'],
 ];
 

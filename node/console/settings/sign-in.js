@@ -30,7 +30,7 @@ export function signInCard({ id, name, phone }, signal) {
     const remove = async () => {
         const done = await change({
             title: `Remove the devices of ${name}?`,
-            text: 'Do this if a phone is lost. They need a new invitation to sign in again.',
+            text: 'Do this if a phone is lost. They are signed out at once, and need a new invitation.',
             button: 'Remove devices',
             danger: true,
             run: () => request('DELETE', `/v1/logins/${id}`),

@@ -169,3 +169,15 @@ pub(crate) async fn record_backup(
     app.facts.ledger.backed_up(WallMs(sent.value.at_ms)).await.map_err(refusal)?;
     Ok(Json(Empty {}).into_response())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn handles_keep_their_bytes() {
+        let source = Source::Incidents { cut: 77, number: 2, after: b"key".into() };
+        let handle = Handle { key: Some(KeyId(70_000)), source };
+        samples::frozen::check_one("node/backup_handle.hex", handle);
+    }
+}

@@ -92,6 +92,7 @@ async fn page(
     let partitions = app.router.partitions().ok_or_else(|| Refusal::from(Code::NotReady))?;
     let mut query = ListQuery {
         slot: Slot(0),
+        scope: call.scope(),
         of,
         city: wanted.city.map(CityId),
         older_than_ms: u64::from(wanted.older_than_s.unwrap_or(0)) * 1_000,

@@ -1,7 +1,7 @@
 //! The live map of operators. Each member tells what it owns, and the node of the open tab merges
 //! the responses.
 //!
-//! One task serves all tabs that show the same box, another all that show the same jobs, and a
+//! One task serves all tabs of a tenant that show the same box, another all that show the same jobs, and a
 //! third all that show the state of the cluster. A task ends when its last tab has closed, so a node
 //! without tabs queries no member. Each event is complete. Only the newest one waits for a slow tab.
 //!
@@ -34,7 +34,7 @@ use proto::record::admin::desk::JobQuery;
 use proto::record::admin::map::{MapArea, MapBox, MapPlace, MapQuery, MapView};
 use proto::rpc::{GetMapView, ListJobs};
 use proto::units::Clock;
-use proto::{MonoMs, NodeId};
+use proto::{MonoMs, NodeId, Scope};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
@@ -94,8 +94,8 @@ pub struct Live {
     places: Arc<Semaphore>,
     map_places: Arc<Semaphore>,
     /// The running tasks.
-    feeds: Mutex<BTreeMap<Topic, Arc<Feed>>>,
-    extent: tokio::sync::Mutex<Option<(MonoMs, LiveExtent)>>,
+    feeds: Mutex<BTreeMap<(Scope, Topic), Arc<Feed>>>,
+    extent: tokio::sync::Mutex<BTreeMap<Scope, (MonoMs, LiveExtent)>>,
 }
 
 /// The newest event of each kind.
@@ -213,6 +213,7 @@ impl Live {
     /// `None` if it would exceed [`TABS_MAX`] or [`MAPS_MAX`].
     pub(crate) fn open(
         self: &Arc<Self>,
+        scope: Scope,
         within: Option<MapBox>,
         city: Option<CityId>,
         layers: Layers,
@@ -223,11 +224,11 @@ impl Live {
         let places = (place, map_place.transpose().ok()?);
         let mut feeds = self.feeds.lock();
         let mut feed = |shows: Topic| {
-            let feed = feeds.entry(shows).or_insert_with(|| {
+            let feed = feeds.entry((scope, shows)).or_insert_with(|| {
                 let feed = Arc::new(Feed::default());
                 let live = Arc::clone(self);
                 let sends = Arc::clone(&feed);
-                let run = move || Arc::clone(&live).run(shows, Arc::clone(&sends));
+                let run = move || Arc::clone(&live).run(scope, shows, Arc::clone(&sends));
                 // It first looks for tabs once this function has released the lock.
                 tokio::spawn(restarted("live map", run));
                 feed
@@ -249,32 +250,34 @@ impl Live {
     }
 
     /// Returns the smallest box with nearly all cars and waiting bookings.
-    pub(crate) async fn extent(&self) -> LiveExtent {
+    pub(crate) async fn extent(&self, scope: Scope) -> LiveExtent {
         let mut known = self.extent.lock().await;
         let now = self.clock.mono();
-        if let Some((at, extent)) = *known
+        if let Some((at, extent)) = known.get(&scope).copied()
             && now.since(at) < EXTENT_MS
         {
             return extent;
         }
         let query = MapQuery { extent: true, ..MapQuery::default() };
-        let views = self.query_members(&query).await.views;
+        let views = self.query_members(scope, &query).await.views;
         let places: Vec<MapPlace> = views.into_values().flat_map(|view| view.places).collect();
         let extent = extent::extent(&places);
         // The first cars of a new cluster must appear at once.
-        *known = (!places.is_empty()).then_some((now, extent));
+        if !places.is_empty() {
+            known.insert(scope, (now, extent));
+        }
         extent
     }
 
     /// Returns the state of the cluster, with the figures of the members that respond in time.
     pub(crate) async fn cluster_state(&self) -> ClusterState {
         let query = MapQuery { figures: true, ..MapQuery::default() };
-        let views = self.query_members(&query).await.views.into_iter();
+        let views = self.query_members(Scope::All, &query).await.views.into_iter();
         self.facts.state(views.filter_map(|(node, view)| Some((node, view.figures?))).collect())
     }
 
     /// Returns the jobs of the partitions that respond in time.
-    async fn jobs(&self, city: Option<CityId>) -> LiveJobs {
+    async fn jobs(&self, scope: Scope, city: Option<CityId>) -> LiveJobs {
         let router = &self.facts.router;
         let mut slots = Vec::new();
         if let Some(partitions) = router.partitions() {
@@ -283,7 +286,8 @@ impl Live {
         let max = jobs::per_partition(slots.len());
         let context = router.own_context(JOBS_WITHIN_MS);
         let requests = slots.into_iter().map(|slot| async move {
-            let served = router.served(ListJobs { query: JobQuery { slot, city, max } }, context);
+            let served =
+                router.served(ListJobs { query: JobQuery { slot, scope, city, max } }, context);
             timeout(Duration::from_millis(JOBS_WITHIN_MS.into()), served).await.ok()?.result.ok()
         });
         let pages = join_all(requests).await;
@@ -291,11 +295,11 @@ impl Live {
     }
 
     /// Queries all members, and waits for [`RESPONSE_WITHIN_MS`] at most.
-    async fn query_members(&self, query: &MapQuery) -> Responses {
+    async fn query_members(&self, scope: Scope, query: &MapQuery) -> Responses {
         let view = self.facts.membership.view();
         let context = self.facts.router.own_context(RESPONSE_WITHIN_MS);
         let requests = view.members().iter().map(|member| {
-            let request = GetMapView { node: member.id, query: query.clone() };
+            let request = GetMapView { node: member.id, scope, query: query.clone() };
             let served = self.facts.router.served(request, context);
             timeout(Duration::from_millis(RESPONSE_WITHIN_MS.into()), served)
         });
@@ -318,28 +322,28 @@ impl Live {
     }
 
     /// Sends the events of a feed until its last tab has closed.
-    async fn run(self: Arc<Self>, shows: Topic, feed: Arc<Feed>) {
+    async fn run(self: Arc<Self>, scope: Scope, shows: Topic, feed: Arc<Feed>) {
         let mut ticks = interval(pace::TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut picture = None;
         let mut rhythm = Rhythm::default();
         loop {
             ticks.tick().await;
-            if self.closes(shows, &feed) {
+            if self.closes((scope, shows), &feed) {
                 return;
             }
             let lag_ms = (self.lag_ms)();
             match shows {
                 Topic::Map(within) => {
                     let picture = picture.get_or_insert_with(|| Picture::new(within));
-                    self.show_map(picture, &feed, lag_ms).await;
+                    self.show_map(scope, picture, &feed, lag_ms).await;
                 }
                 Topic::Cluster if rhythm.is_due(true, pace::nodes_ticks(lag_ms)) => {
                     let state = self.cluster_state().await;
                     set(&feed.nodes, "nodes", &nodes::nodes(&state, self.clock.wall()));
                 }
                 Topic::Jobs(city) if rhythm.is_due(true, pace::JOBS_TICKS) => {
-                    set(&feed.jobs, "jobs", &self.jobs(city).await);
+                    set(&feed.jobs, "jobs", &self.jobs(scope, city).await);
                 }
                 Topic::Cluster | Topic::Jobs(_) => {}
             }
@@ -347,7 +351,7 @@ impl Live {
     }
 
     /// Removes a feed that no tab uses. A new tab then starts another task.
-    fn closes(&self, shows: Topic, feed: &Feed) -> bool {
+    fn closes(&self, shows: (Scope, Topic), feed: &Feed) -> bool {
         let mut feeds = self.feeds.lock();
         let unused = feed.is_unused();
         if unused {
@@ -357,12 +361,12 @@ impl Live {
     }
 
     /// Sends those events of a box that are due.
-    async fn show_map(&self, picture: &mut Picture, feed: &Arc<Feed>, lag_ms: u32) {
+    async fn show_map(&self, scope: Scope, picture: &mut Picture, feed: &Arc<Feed>, lag_ms: u32) {
         let view = self.facts.membership.view();
         let Some(area) = picture.due(feed, &view, lag_ms).await else { return };
         let due = area.clone();
         let query = MapQuery { area: Some(area), ..MapQuery::default() };
-        let Responses { views, silent } = self.query_members(&query).await;
+        let Responses { views, silent } = self.query_members(scope, &query).await;
         picture.heard(&silent, due.cells.is_some());
         let views: Vec<MapView> = views.into_values().collect();
         let now = self.clock.wall();

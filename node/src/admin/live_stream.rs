@@ -14,6 +14,7 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use proto::Scope;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use serde::Deserialize;
@@ -52,7 +53,8 @@ pub(crate) struct Shown {
 ///
 /// Each event is complete, so a client may skip events and continue at any node. While the node is
 /// overloaded, `nodes` comes every second and the map every 5 s. The node closes a stream after
-/// a minute, or when its token is no longer valid. It serves 64 streams, of which 8 may have a box.
+/// a minute, or when its token is no longer valid. It serves 64 streams, of which 8 may have a box. A tenant gets its own
+/// cars, bookings and jobs, and no `nodes`.
 #[utoipa::path(
     get,
     path = "/v1/live",
@@ -70,14 +72,15 @@ pub(crate) async fn live(
 ) -> Reply {
     call.identity().operates()?;
     let within = shown.within.as_deref().map(map_box).transpose()?;
-    let layers = layers(shown.layers.as_deref())?;
-    let tab = app.live.open(within, shown.city.map(CityId), layers).ok_or_else(|| {
+    let mut layers = layers(shown.layers.as_deref())?;
+    layers.nodes &= call.scope() == Scope::All;
+    let tab = app.live.open(call.scope(), within, shown.city.map(CityId), layers).ok_or_else(|| {
         let detail = format!(
             "{MAPS_MAX} live maps or {TABS_MAX} streams are open at this node, close one or use another node"
         );
         Refusal::new(Code::Overloaded, detail)
     })?;
-    let extent = app.live.extent().await;
+    let extent = app.live.extent(call.scope()).await;
     let retry = Bytes::from(format!("retry: {}\n", COME_BACK.as_millis()));
     let events = stream::unfold(tab, |mut tab| async move {
         let event = or_beat(tab.next()).await;

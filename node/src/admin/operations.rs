@@ -6,13 +6,14 @@ use crate::http::identity::identify;
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
+use crate::http::tenants::platform_only;
 use api::{Addresses, Cluster, Lookup, Partitions, Readiness};
 use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use proto::code::Refusal;
-use proto::{Code, NodeId};
+use proto::{Code, NodeId, Scope};
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 use utoipa::{IntoParams, ToSchema};
@@ -79,7 +80,11 @@ pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Reply
         let detail = "the metrics are at another address, see --metrics";
         return Err(Refusal::new(Code::NoSuchPath, detail).into());
     }
-    identify(&app, &headers).await?.identity.scrapes()?;
+    let caller = identify(&app, &headers).await?;
+    caller.identity.scrapes()?;
+    if caller.scope != Scope::All {
+        return Err(platform_only().into());
+    }
     Ok(exposed(&app))
 }
 
@@ -117,9 +122,9 @@ pub(crate) async fn cluster(
     call: RequestContext,
 ) -> Json<ClusterOrAddresses> {
     let all = app.facts.cluster();
-    Json(match call.identity().oversees() {
-        Ok(()) => ClusterOrAddresses::Cluster(all),
-        Err(_) => ClusterOrAddresses::Addresses(all.into()),
+    Json(match call.caller().sees_cluster() {
+        true => ClusterOrAddresses::Cluster(all),
+        false => ClusterOrAddresses::Addresses(all.into()),
     })
 }
 

@@ -123,11 +123,11 @@ async fn by_text(app: &App, call: &RequestContext, text: &str) -> Result<SearchR
         let result = SearchResult { kind, id, label: name, matched };
         external_id.is_some_and(|known| known == text).then_some(result)
     };
-    let rider = GetRider { rider: RiderId::of_name(text) };
+    let rider = GetRider { rider: RiderId::of_name_in(call.scope(), text) };
     let rider = read(app, call, rider, |rider| {
         named(ResultKind::Rider, rider.id.to_string(), rider.name, rider.external_id)
     });
-    let driver = GetDriver { driver: DriverId::of_name(text) };
+    let driver = GetDriver { driver: DriverId::of_name_in(call.scope(), text) };
     let driver = read(app, call, driver, |driver| {
         named(ResultKind::Driver, driver.id.to_string(), driver.name, driver.external_id)
     });
@@ -183,7 +183,8 @@ async fn people(app: &App, call: &RequestContext, text: &str) -> Result<SearchRe
     let context = call.context().within_ms(NODE_WITHIN_MS);
     let view = app.membership.view();
     let requests = view.members().iter().map(|member| {
-        let request = FindPeople { node: member.id, text: SearchText(text.to_owned()) };
+        let request =
+            FindPeople { node: member.id, scope: call.scope(), text: SearchText(text.to_owned()) };
         app.router.served(request, context)
     });
     let mut all = FoundPeople::default();

@@ -3,7 +3,7 @@
 use super::{BadToken, Identity, Job, Role};
 use clap::ValueEnum as _;
 use clap::builder::NonEmptyStringValueParser;
-use proto::{DriverId, RiderId};
+use proto::{DriverId, RiderId, Scope};
 use serde::Deserialize as _;
 use serde_json::Value;
 use std::fmt;
@@ -90,6 +90,11 @@ pub struct TokenRules {
     /// an id is their external_id. Users must not be able to choose or change the claim.
     #[arg(long, env = "HANSOM_AUTH_SUBJECT_CLAIM", default_value = "sub", value_name = "CLAIM")]
     pub auth_subject_claim: ClaimPath,
+
+    /// Claim with the name of the tenant in the tokens of your issuer, for --tenants. Users must not
+    /// be able to choose or change the claim.
+    #[arg(long, env = "HANSOM_AUTH_TENANT_CLAIM", default_value = "tenant", value_name = "CLAIM")]
+    pub auth_tenant_claim: ClaimPath,
 }
 
 /// Parses the role of tokens without one. The other roles act for others, so nobody gets them by
@@ -112,12 +117,18 @@ impl TokenRules {
             auth_role_claim: ClaimPath(vec!["role".to_owned()]),
             auth_role_default: None,
             auth_subject_claim: ClaimPath(vec!["sub".to_owned()]),
+            auth_tenant_claim: ClaimPath(vec!["tenant".to_owned()]),
         }
     }
 
     /// Returns the holder of a token with these claims.
-    pub(super) fn identity(&self, claims: &Value) -> Result<Identity, BadToken> {
-        identity(self.role(claims)?, self.subject(claims))
+    pub(super) fn identity(&self, scope: Scope, claims: &Value) -> Result<Identity, BadToken> {
+        identity(scope, self.role(claims)?, self.subject(claims))
+    }
+
+    /// Returns the name of the tenant, if the token has one.
+    pub(super) fn tenant<'a>(&self, claims: &'a Value) -> Option<&'a str> {
+        self.auth_tenant_claim.find(claims)?.as_str()
     }
 
     /// Returns the subject; empty if the token has none.
@@ -149,13 +160,13 @@ impl TokenRules {
 }
 
 /// Returns the identity of a token's holder. Their subject is an id, or the operator's own key for
-/// them (`external_id`). The id is then its hash.
-pub fn identity(role: Role, subject: &str) -> Result<Identity, BadToken> {
+/// them (`external_id`). The id is then its hash, within the scope.
+pub fn identity(scope: Scope, role: Role, subject: &str) -> Result<Identity, BadToken> {
     // A shortened id, or the id of another role, must not become another person.
     let is_like_id = ["rdr_", "drv_"].iter().any(|prefix| subject.starts_with(prefix));
     let external = || Some(subject).filter(|text| !text.is_empty() && !is_like_id);
-    let rider = || subject.parse().ok().or_else(|| external().map(RiderId::of_name));
-    let driver = || subject.parse().ok().or_else(|| external().map(DriverId::of_name));
+    let rider = || subject.parse().ok().or_else(|| Some(RiderId::of_name_in(scope, external()?)));
+    let driver = || subject.parse().ok().or_else(|| Some(DriverId::of_name_in(scope, external()?)));
     match role {
         Role::Rider => rider().map(Identity::Rider).ok_or(BadToken::Nobody),
         Role::Driver => driver().map(Identity::Driver).ok_or(BadToken::Nobody),
@@ -214,7 +225,11 @@ mod tests {
             // Firebase
             ("role", "sub", json!({ "role": "driver", "sub": "kR7" }), driver("kR7")),
         ] {
-            assert_eq!(rules(role_claim, subject_claim).identity(&claims), Ok(holder), "{claims}");
+            assert_eq!(
+                rules(role_claim, subject_claim).identity(Scope::All, &claims),
+                Ok(holder),
+                "{claims}"
+            );
         }
     }
 
@@ -222,7 +237,7 @@ mod tests {
     fn a_role_is_given_once_or_by_default() {
         let mut rules = rules("realm.roles", "sub");
         let who = |rules: &TokenRules, roles: Value| {
-            rules.identity(&json!({ "realm": { "roles": roles }, "sub": "ada" }))
+            rules.identity(Scope::All, &json!({ "realm": { "roles": roles }, "sub": "ada" }))
         };
         let ada = Identity::Rider(RiderId::of_name("ada"));
         let none = Err(BadToken::NoRole("realm.roles".into()));
@@ -233,7 +248,10 @@ mod tests {
         for roles in &without {
             assert_eq!(who(&rules, roles.clone()), none, "{roles}");
         }
-        assert_eq!(rules.identity(&json!({ "realm.roles": "rider", "sub": "ada" })), none);
+        assert_eq!(
+            rules.identity(Scope::All, &json!({ "realm.roles": "rider", "sub": "ada" })),
+            none
+        );
 
         rules.auth_role_default = Some(Role::Rider);
         for roles in &without {
@@ -247,14 +265,28 @@ mod tests {
     fn an_id_stays_the_same_id_and_a_damaged_one_is_nobody() {
         let rider = RiderId::of_name("ada");
         let driver = DriverId::of_name("dee");
-        assert_eq!(identity(Role::Rider, &rider.to_string()), Ok(Identity::Rider(rider)));
-        assert_eq!(identity(Role::Driver, &driver.to_string()), Ok(Identity::Driver(driver)));
+        assert_eq!(
+            identity(Scope::All, Role::Rider, &rider.to_string()),
+            Ok(Identity::Rider(rider))
+        );
+        assert_eq!(
+            identity(Scope::All, Role::Driver, &driver.to_string()),
+            Ok(Identity::Driver(driver))
+        );
         let shortened = rider.to_string()[..12].to_owned();
         for subject in ["", &driver.to_string(), &shortened] {
-            assert_eq!(identity(Role::Rider, subject), Err(BadToken::Nobody), "{subject}");
+            assert_eq!(
+                identity(Scope::All, Role::Rider, subject),
+                Err(BadToken::Nobody),
+                "{subject}"
+            );
         }
         for subject in ["", &rider.to_string()] {
-            assert_eq!(identity(Role::Driver, subject), Err(BadToken::Nobody), "{subject}");
+            assert_eq!(
+                identity(Scope::All, Role::Driver, subject),
+                Err(BadToken::Nobody),
+                "{subject}"
+            );
         }
     }
 
@@ -281,7 +313,8 @@ mod tests {
     fn an_issuer_grants_only_the_roles_that_it_may() {
         let rules =
             TokenRules { auth_roles: vec![Role::Rider, Role::Driver], ..rules("roles", "sub") };
-        let who = |roles: Value| rules.identity(&json!({ "roles": roles, "sub": "ada" }));
+        let who =
+            |roles: Value| rules.identity(Scope::All, &json!({ "roles": roles, "sub": "ada" }));
         assert_eq!(who(json!(["operator"])), Err(BadToken::NotGranted(Role::Operator)));
         assert_eq!(who(json!(["operator", "rider"])), Ok(Identity::Rider(RiderId::of_name("ada"))));
     }
@@ -290,6 +323,6 @@ mod tests {
     fn subjects_with_the_same_fast_hash_are_two_people() {
         let (one, twin) = ("james f harris", "LXbvŏac");
         assert_eq!(frozen_hash(one.as_bytes()), frozen_hash(twin.as_bytes()));
-        assert_ne!(identity(Role::Rider, one), identity(Role::Rider, twin));
+        assert_ne!(identity(Scope::All, Role::Rider, one), identity(Scope::All, Role::Rider, twin));
     }
 }

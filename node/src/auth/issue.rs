@@ -1,7 +1,7 @@
 //! The tokens that a node signs itself, for devices that have signed in by invitation.
 
-use super::staff::Staff;
-use super::{BadToken, Role, VerifiedToken, Verifier, identity};
+use super::staff::{Member, Staff};
+use super::{BadToken, Role, VerifiedToken, Verifier, identity, numeric_date};
 use arc_swap::ArcSwapOption;
 use jsonwebtoken::{Algorithm, Header};
 use proto::WallMs;
@@ -20,14 +20,24 @@ impl Verifier {
     /// Signs a token, and returns it with its end. `None` if this node cannot sign.
     ///
     /// The first shared secret signs, because during a rotation other nodes may still lack the last.
-    pub(crate) fn issue(&self, role: Role, subject: &str, for_ms: u64) -> Option<(String, WallMs)> {
+    /// A revocation after `invited_at` ends all tokens of the device, also one that is signed at that moment.
+    pub(crate) fn issue(
+        &self,
+        (role, tenant): (Role, Option<&str>),
+        subject: &str,
+        invited_at: WallMs,
+        for_ms: u64,
+    ) -> Option<(String, WallMs)> {
         let longest_ms = u64::from(self.own.token_hours_max) * 3_600_000;
         let until = self.clock.wall().plus_ms(for_ms.min(longest_ms));
         let claims = json!({
             "aud": self.own.auth_audience,
             "role": role,
             "sub": subject,
+            "tenant": tenant,
             "exp": until.0 / 1_000,
+            "iat": self.clock.wall().0 / 1_000,
+            "auth_time": numeric_date(invited_at),
             MEMBER: !matches!(role, Role::Rider | Role::Driver),
         });
         let keys = self.keys.read();
@@ -42,13 +52,17 @@ impl Verifier {
         let _attached_before = self.staff.set(staff);
     }
 
-    /// Refuses the token of a member who was removed, or has another role by now. A node that has not
+    /// Refuses the token of a member who was removed, or has another role or tenant by now. A node that has not
     /// read the document yet accepts it, so that agents reach emergencies while the node starts.
     pub(super) fn check_member(&self, token: &VerifiedToken) -> Result<(), BadToken> {
         let staff = self.staff.get().filter(|_| token.is_member);
         let Some(staff) = staff.and_then(|staff| staff.load_full()) else { return Ok(()) };
         let member = token.operator.as_deref().and_then(|id| staff.member(id));
-        match member.is_some_and(|it| identity(it.role, &it.id) == Ok(token.identity)) {
+        let agrees = |it: &Member| {
+            identity(token.scope, it.role, &it.id) == Ok(token.identity)
+                && self.scope(it.tenant.as_deref()) == Ok(token.scope)
+        };
+        match member.is_some_and(agrees) {
             true => Ok(()),
             false => Err(BadToken::NoMember),
         }

@@ -8,8 +8,10 @@
 //! | `role` | `rider`, `driver`, `gateway`, `dispatcher`, `support`, `accountant`, `operator` or `service` |
 //! | `iss` | the value of `--auth-issuer`, unless a shared secret has signed the token |
 //! | `sub` | for a rider or driver: their id, or their `external_id`; for staff: any name |
+//! | `tenant` | with `--tenants`: the name of a tenant, or `*` for the staff of the platform |
 //! | `exp` | seconds since 1970, not past, and not too far ahead; required |
 //! | `nbf` | seconds since 1970, not ahead; optional |
+//! | `auth_time`, or else `iat` | seconds since 1970, not before a revocation of the subject; optional without one |
 //!
 //! The keys come from a file, which SIGHUP reads again, and from the URL of an issuer, which
 //! `KeyReader` reads. Flags name the claims of an issuer ([`TokenRules`]). They do not apply to
@@ -32,14 +34,17 @@ mod key_reader;
 mod key_schedule;
 mod key_set;
 mod key_sources;
+pub(crate) mod revoked;
 pub(crate) mod staff;
+mod tenant;
 
 pub use claims::{BadClaim, ClaimPath, TokenRules, identity};
 pub(crate) use key_reader::KeyReader;
 pub use key_set::{BadKeys, KeyMark, read_keys};
 pub use key_sources::{BadSources, KeySources};
 
-use arc_swap::ArcSwapOption;
+use actors::policy::tenants::Tenants;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, Validation};
@@ -49,6 +54,7 @@ use parking_lot::{Mutex, RwLock};
 use proto::record::people::party::Party;
 use proto::units::Clock;
 use proto::{DriverId, RiderId, WallMs};
+use proto::{Scope, Tenancy};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -172,6 +178,11 @@ pub struct Claims {
     /// The id of the rider or driver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sub: Option<String>,
+    /// The name of the tenant, or `*` for the platform.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// When the token was made, in seconds since 1970, with a fraction.
+    pub iat: f64,
     /// When the token expires, in seconds since 1970.
     pub exp: u64,
     /// When the token becomes valid, in seconds since 1970.
@@ -189,6 +200,11 @@ struct Said {
     exp: f64,
     #[serde(default)]
     nbf: Option<f64>,
+    #[serde(default)]
+    iat: Option<f64>,
+    /// When the holder signed in (OpenID Connect). A renewed token keeps it.
+    #[serde(default)]
+    auth_time: Option<f64>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -214,8 +230,13 @@ fn ms(seconds: f64) -> u64 {
         clippy::cast_sign_loss,
         reason = "a cast of a float stays within the range of the integer"
     )]
-    let ms = (seconds * 1_000.0) as u64;
+    let ms = (seconds * 1_000.0).round() as u64;
     ms
+}
+
+/// Converts a time to a NumericDate.
+pub fn numeric_date(at: WallMs) -> f64 {
+    std::time::Duration::from_millis(at.0).as_secs_f64()
 }
 
 /// The result of verifying a token.
@@ -223,6 +244,8 @@ fn ms(seconds: f64) -> u64 {
 pub struct VerifiedToken {
     /// The holder of the token.
     pub identity: Identity,
+    /// The records that they may be shown.
+    pub scope: Scope,
     /// The subject of the token of staff or of a gateway, if it has one. It is the author of
     /// what they change.
     pub operator: Option<Arc<str>>,
@@ -232,6 +255,10 @@ pub struct VerifiedToken {
     pub key: KeyMark,
     /// True if the token depends on the document `staff`.
     pub is_member: bool,
+    /// The key of its holder in the document `revoked`.
+    holder: Arc<str>,
+    /// When its holder signed in, or else when it was made; 0 if it says neither.
+    since: WallMs,
 }
 
 /// Why a token is refused. The messages never repeat the token.
@@ -280,12 +307,24 @@ pub enum BadToken {
     /// The role of the token requires a rider or driver as its subject.
     #[error("the token's subject is neither an id of its role nor an external_id")]
     Nobody,
+    /// The cluster has tenants, and the token names none.
+    #[error("the token has no claim `tenant`, which this cluster needs (--auth-tenant-claim)")]
+    NoTenant,
+    /// The document `tenants` lacks the token's tenant.
+    #[error("the token's `tenant` is not in the document tenants")]
+    UnknownTenant,
+    /// A rider or driver has the token of the platform, or of a tenant that does not own their id.
+    #[error("the token's `tenant` is not that of its rider or driver")]
+    OtherTenant,
     /// The key that signed the token is no longer in the set.
     #[error("the key of the token was removed")]
     KeyRemoved,
     /// The holder has left the staff, or has another role by now.
     #[error("the document staff no longer gives the token's subject this role")]
     NoMember,
+    /// The tokens of the holder were revoked, and this one is older, or has no `iat`.
+    #[error("the token was revoked; sign in again")]
+    Revoked,
 }
 
 /// Verifies tokens, and caches the results.
@@ -299,6 +338,9 @@ pub struct Verifier {
     keys: RwLock<Vec<Key>>,
     verified: Mutex<BTreeMap<String, VerifiedToken>>,
     staff: OnceLock<Arc<ArcSwapOption<staff::Staff>>>,
+    revoked: OnceLock<Arc<ArcSwap<revoked::Revoked>>>,
+    tenancy: Tenancy,
+    tenants: OnceLock<Arc<ArcSwap<Tenants>>>,
     clock: Arc<dyn Clock>,
 }
 
@@ -337,6 +379,9 @@ impl Verifier {
             keys: RwLock::default(),
             verified: Mutex::default(),
             staff: OnceLock::new(),
+            revoked: OnceLock::new(),
+            tenancy: Tenancy::Single,
+            tenants: OnceLock::new(),
             clock,
         };
         verifier.reload()?;
@@ -407,6 +452,7 @@ impl Verifier {
         if held.until < self.clock.wall() {
             return Err(BadToken::Expired);
         }
+        self.check_revoked(&held)?;
         self.check_member(&held)?;
         Ok(held)
     }
@@ -419,15 +465,24 @@ impl Verifier {
         if !self.has(token.key) {
             return Err(BadToken::KeyRemoved);
         }
+        self.check_revoked(token)?;
         self.check_member(token)
     }
 
     /// Returns the holder of a token in an emergency. The app of a rider or driver has no time to
-    /// renew its token then, so theirs counts for a week after its end. `None` if it is not valid.
-    pub fn identify_in_emergency(&self, token: &str) -> Option<Identity> {
-        let VerifiedToken { identity, until, .. } = self.held(token).ok()?;
-        let grace_ms = if identity.party().is_some() { EMERGENCY_GRACE_MS } else { 0 };
-        (self.clock.wall() <= until.plus_ms(grace_ms)).then_some(identity)
+    /// renew its token then, so theirs counts for a week after its end, and also after a revocation.
+    /// `None` if it is not valid.
+    pub fn identify_in_emergency(&self, token: &str) -> Option<(Identity, Scope)> {
+        let held = self.held(token).ok()?;
+        let VerifiedToken { identity, scope, until, .. } = held;
+        let grace_ms = if identity.party().is_some() {
+            EMERGENCY_GRACE_MS
+        } else {
+            // A gateway or an operator can name any person, so a revocation ends that too.
+            self.check_revoked(&held).ok()?;
+            0
+        };
+        (self.clock.wall() <= until.plus_ms(grace_ms)).then_some((identity, scope))
     }
 
     /// Returns the holder of a token, whenever it expires.
@@ -481,7 +536,11 @@ impl Verifier {
         if said.nbf.is_some_and(|nbf| ms(nbf) > now.0 + LEEWAY_MS) {
             return Err(BadToken::Early);
         }
-        let identity = rules.identity(&claims)?;
+        let scope = self.scope(rules.tenant(&claims))?;
+        let identity = rules.identity(scope, &claims)?;
+        if identity.party().is_some_and(|party| self.tenancy.scope_of(party.slot()) != scope) {
+            return Err(BadToken::OtherTenant);
+        }
         let hours_max = match identity {
             Identity::Gateway | Identity::Service | Identity::Backup => {
                 rules.token_hours_max.max(GATEWAY_HOURS_MAX)
@@ -501,7 +560,9 @@ impl Verifier {
         let named = identity.party().is_none() && !subject.is_empty();
         let operator = named.then(|| subject.chars().take(SUBJECT_MAX).collect::<String>().into());
         let is_member = *algorithm == Algorithm::HS256 && claims[issue::MEMBER] == true;
-        Ok(VerifiedToken { identity, operator, until, key: *mark, is_member })
+        let holder = revoked::holder(identity, scope, subject).into();
+        let since = WallMs(said.auth_time.or(said.iat).map_or(0, ms));
+        Ok(VerifiedToken { identity, scope, operator, until, key: *mark, is_member, holder, since })
     }
 }
 

@@ -1,6 +1,8 @@
 //! The document `staff`: who may sign in to the console by invitation, and in which role.
 
 use super::Role;
+use actors::policy::tenants::{PLATFORM, Tenants};
+use proto::Tenancy;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
@@ -26,6 +28,9 @@ pub(crate) struct Member {
     pub(crate) id: String,
     pub(crate) name: String,
     pub(crate) role: Role,
+    /// In a cluster with tenants, the name of theirs, or `*` for the platform.
+    #[serde(default)]
+    pub(crate) tenant: Option<String>,
     /// Where their invitations go.
     #[serde(default)]
     pub(crate) phone: Option<String>,
@@ -45,18 +50,29 @@ impl Staff {
         self.members.iter().find(|member| member.id == id)
     }
 
-    /// Checks ids and roles. The error names the member and the field.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    /// Checks ids, roles and tenants. The error names the member and the field.
+    pub(crate) fn check(&self, tenants: &Tenants) -> Result<(), String> {
         if self.members.len() > MEMBERS_MAX {
             return Err(format!("members: at most {MEMBERS_MAX} are possible"));
         }
         let mut ids = BTreeSet::new();
-        for (n, Member { id, role, .. }) in self.members.iter().enumerate() {
+        for (n, Member { id, role, tenant, .. }) in self.members.iter().enumerate() {
             if !is_id(id) || !ids.insert(id) {
                 return Err(format!(
                     "members[{n}].id: must be unique, and have 1 to {ID_MAX} lower-case letters, \
                      digits, dots and hyphens"
                 ));
+            }
+            let is_known = |name| name == PLATFORM || tenants.named(name).is_some();
+            match (tenants.tenancy(), tenant.as_deref()) {
+                (Tenancy::Single, None) => {}
+                (Tenancy::Multi, Some(name)) if is_known(name) => {}
+                (Tenancy::Single, Some(_)) => {
+                    return Err(format!("members[{n}].tenant: this cluster has no tenants"));
+                }
+                (Tenancy::Multi, _) => {
+                    return Err(format!("members[{n}].tenant: must be a tenant's name, or *"));
+                }
             }
             if !matches!(role, Role::Operator | Role::Dispatcher | Role::Support | Role::Accountant)
             {

@@ -20,7 +20,7 @@ fn write(path: &Path, keys: &[(&str, &[u8])]) {
 }
 
 fn claims(role: Role, sub: Option<String>) -> Claims {
-    Claims { aud: "city".into(), role, sub, exp: NOW_S + 3_600, nbf: None }
+    Claims { aud: "city".into(), role, sub, tenant: None, iat: 0.0, exp: NOW_S + 3_600, nbf: None }
 }
 
 fn token(kid: Option<&str>, secret: &[u8], claims: &Claims) -> String {
@@ -124,7 +124,10 @@ fn in_an_emergency_an_expired_token_still_names_the_caller() {
     let of_ada = |secret| token(Some("new"), secret, &claims(Role::Rider, Some(ada.to_string())));
     clock.0.store((NOW_S + 7_200) * 1_000, Ordering::Relaxed);
     assert_eq!(verifier.identify(&of_ada(NEW)), Err(BadToken::Expired));
-    assert_eq!(verifier.identify_in_emergency(&of_ada(NEW)), Some(Identity::Rider(ada)));
+    assert_eq!(
+        verifier.identify_in_emergency(&of_ada(NEW)),
+        Some((Identity::Rider(ada), Scope::All))
+    );
     assert_eq!(verifier.identify_in_emergency(&of_ada(OLD)), None, "another key's signature");
     clock.0.store((NOW_S + 365 * 86_400) * 1_000, Ordering::Relaxed);
     assert_eq!(verifier.identify_in_emergency(&of_ada(NEW)), None, "it expired a year ago");

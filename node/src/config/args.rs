@@ -14,6 +14,7 @@ use ipnet::IpNet;
 use ledger::replicated::SeededBugs as LedgerBugs;
 use membership::Address;
 use proto::RegionId;
+use proto::Tenancy;
 use std::fmt::Display;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -193,6 +194,11 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_REPLICAS", value_name = "N")]
     replicas: Option<u8>,
 
+    /// Host up to 64 firms that see nothing of each other. Needs --auth-keys. It is fixed when the
+    /// cluster is bootstrapped. Equal on all nodes.
+    #[arg(long, env = "HANSOM_TENANTS")]
+    tenants: bool,
+
     /// Number of members that hold the positions in each cell, including its owner. With 2, another
     /// member serves a search if the owner is slow. Positions are kept in memory only, whatever
     /// the number. Equal on all nodes.
@@ -224,11 +230,6 @@ pub(super) struct Flags {
     /// traffic; `hansom roads eval` reports a fitting value.
     #[arg(long, env = "HANSOM_ROADS_TIME_PCT", default_value_t = 100, value_name = "PERCENT", requires = "roads", value_parser = clap::value_parser!(u32).range(10..=1_000))]
     roads_time_pct: u32,
-
-    /// Adjust driving times, street by street, to recent trips in this node's partitions. The times
-    /// come from the trails that phones upload, and are lost when the node stops.
-    #[arg(long, env = "HANSOM_ROADS_LEARN", requires = "roads")]
-    roads_learn: bool,
 
     /// JWK set with the keys that seal copies of trips on drivers' phones, from `hansom token
     /// new-key`. The first one seals. If all disks are lost, phones bring their trips back. It is
@@ -354,6 +355,7 @@ impl Flags {
             tls: self.tls()?,
             authorities: self.authorities()?,
             replicas: self.replicas()?,
+            tenancy: self.tenancy()?,
             region: self.region,
             cell_replicas: self.cell_replicas,
             replace_after_ms: self.replace_after_ms,
@@ -377,7 +379,6 @@ impl Flags {
                 let time_pct = self.roads_time_pct;
                 (path, roads::Settings { time_pct, ..roads::Settings::default() })
             }),
-            roads_learn: self.roads_learn,
             map: super::map::MapSettings::read(&settings)?,
             sos: self.sos.unwrap_or_else(|| beside(self.http)),
             sos_is_default: self.sos.is_none(),
@@ -416,6 +417,16 @@ impl Flags {
         let Some(file) = &self.ca_file else { return Ok(Vec::new()) };
         connectors::http_client::authorities(file)
             .map_err(|why| ConfigError::new(format!("--ca-file {}: {why}", file.display())))
+    }
+
+    fn tenancy(&self) -> Result<Tenancy, ConfigError> {
+        match (self.tenants, &self.auth_keys) {
+            (false, _) => Ok(Tenancy::Single),
+            (true, Some(_)) => Ok(Tenancy::Multi),
+            (true, None) => Err(ConfigError::new(
+                "--tenants needs --auth-keys, because only a token says whose a request is",
+            )),
+        }
     }
 
     fn replicas(&self) -> Result<Option<u8>, ConfigError> {

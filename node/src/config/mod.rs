@@ -37,6 +37,7 @@ use ledger::replicated::SeededBugs as LedgerBugs;
 use ledger::replicated::bootstrap::{ClusterId, Layout};
 use membership::{Address, SplitTable};
 use proto::RegionId;
+use proto::Tenancy;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -90,6 +91,8 @@ pub struct Config {
     pub partitions: Option<u16>,
     /// The same for the number of nodes that store each partition.
     pub replicas: Option<u8>,
+    /// Whether the cluster has tenants. Tokens are read before the cluster is known, so each node has it.
+    pub tenancy: Tenancy,
     /// The number of members that hold each cell, including its owner.
     pub cell_replicas: u8,
     /// The time after which an unreachable node is replaced, in milliseconds.
@@ -120,8 +123,6 @@ pub struct Config {
     pub trusted_proxies: Vec<ipnet::IpNet>,
     /// The road network for driving times and its settings; `None` for straight lines.
     pub roads: Option<(PathBuf, roads::Settings)>,
-    /// True if driving times on roads follow the trails that phones upload.
-    pub roads_learn: bool,
     /// Outside services for tiles and places.
     pub map: MapSettings,
     /// The address of the listener for emergencies.
@@ -183,13 +184,13 @@ impl Config {
 }
 
 /// The layout of a cluster that is bootstrapped without `--partitions` and `--replicas`.
-const LAYOUT_DEFAULT: Layout = Layout { partitions: 12, replicas: 3 };
+const LAYOUT_DEFAULT: Layout = Layout { partitions: 12, replicas: 3, tenancy: Tenancy::Single };
 
 /// A flag contradicts what was fixed when the cluster was bootstrapped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the cluster was bootstrapped with {0}, which cannot change; nothing was changed; start this \
-     node with these values, or without the two flags"
+     node with these values, or without the two flags; --tenants is for all nodes or none"
 )]
 pub struct OtherLayout(Layout);
 
@@ -218,6 +219,7 @@ impl Config {
         Layout {
             partitions: self.partitions.unwrap_or(other.partitions),
             replicas: self.replicas.unwrap_or(other.replicas),
+            tenancy: self.tenancy,
         }
     }
 }

@@ -36,25 +36,3 @@ fn replace(
     }
     Ok(())
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_guide_names_every_value_with_its_default() {
-        let guide = include_str!("../../../docs/policy.md");
-        let rows =
-            policy_document::values(&Policy::default()).into_iter().flat_map(|(name, value)| {
-                match value.as_object() {
-                    Some(inner) => {
-                        inner.iter().map(|(of, it)| format!("`{name}.{of}` | {it}")).collect()
-                    }
-                    None => vec![format!("`{name}` | {value}")],
-                }
-            });
-        let missing: Vec<String> =
-            rows.filter(|row| !guide.contains(&format!("{row} |"))).collect();
-        assert!(missing.is_empty(), "{missing:#?}");
-    }
-}

@@ -12,10 +12,10 @@ use std::path::Path;
 /// The width of comments, in characters.
 const COLUMNS: usize = 100;
 
-const ABOUT_TABLES: &str = "The tables are [[payments]] (docs/payments.md), [channels] \
-    (docs/notifications.md), [[sinks]] (docs/events.md), [emergencies] (docs/emergencies.md), \
-    [map] and [geocoder] (docs/map.md), and \
-    [policy] (docs/operations.md). In them, { file = \"PATH\" } stands for the text of a file, and \
+const ABOUT_TABLES: &str = "The tables are [[payments]] (docs/guides/operators/payments.md), [channels] \
+    (docs/guides/operators/notifications.md), [[sinks]] (docs/guides/operators/events.md), [emergencies] (docs/guides/operators/emergencies.md), \
+    [map] and [geocoder] (docs/guides/operators/map.md), and \
+    [policy] (docs/reference/policy.md). In them, { file = \"PATH\" } stands for the text of a file, and \
     { json_file = \"PATH\" } for the JSON in it.";
 
 fn comment(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {

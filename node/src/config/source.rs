@@ -16,8 +16,8 @@ use serde_json::{Map, Value};
 use std::any::TypeId;
 use std::path::{Path, PathBuf};
 
-/// The flags that `--help` shows: those for a first try. `--print-config` shows all.
-const SHOWN: [&str; 6] = ["single", "seeds", "http", "peer", "data_dir", "partitions"];
+/// The flags that `--help` shows: those for a first start. `--print-config` shows all.
+const SHOWN: [&str; 7] = ["single", "seeds", "http", "peer", "data_dir", "partitions", "tenants"];
 
 /// The configuration file, and changes of its tables.
 #[derive(Debug, Clone, clap::Args)]

@@ -1,13 +1,14 @@
 //! Documents: the configuration that applies on all nodes, with its history.
 
 use crate::App;
-use crate::auth::staff;
-use crate::documents::{Edit, for_operators};
+use crate::auth::{revoked, staff};
+use crate::documents::{Edit, for_operators, not_found, vehicles};
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::paging::PageIn;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
+use crate::http::tenants::platform_only;
 use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
@@ -104,11 +105,23 @@ pub(crate) struct DryRun {
 
 /// Checks whether the caller may use a document. That of the staff has their phone numbers, and gives
 /// roles, so it is closed to all jobs whatever `http::jobs` admits.
-fn may_use(call: &RequestContext, name: &str) -> Result<(), Problem> {
+fn may_use(app: &App, call: &RequestContext, name: &str) -> Result<(), Problem> {
     match name {
-        staff::NAME => call.identity().administers("use the document staff"),
-        _ => call.identity().operates(),
+        staff::NAME => call.identity().administers("use the document staff")?,
+        revoked::NAME => call.identity().administers("use the document revoked")?,
+        _ => call.identity().operates()?,
     }
+    if is_in_scope(app, call, name) {
+        return Ok(());
+    }
+    // A tenant cannot tell another's document from one that does not exist.
+    let may_be_foreign =
+        ["city.", "off.bookings.", "places."].iter().any(|it| name.starts_with(it));
+    Err(if may_be_foreign { not_found(name) } else { platform_only() }.into())
+}
+
+fn is_in_scope(app: &App, call: &RequestContext, name: &str) -> bool {
+    call.scope().covers(app.documents.current().owner(name))
 }
 
 /// Lists the documents.
@@ -122,7 +135,9 @@ fn may_use(call: &RequestContext, name: &str) -> Result<(), Problem> {
 )]
 pub(crate) async fn documents(State(app): State<App>, call: RequestContext) -> Reply {
     call.identity().operates()?;
-    let documents = app.documents.all()?.into_iter().map(DocumentEntry::from).collect();
+    let all = app.documents.all()?.into_iter();
+    let documents =
+        all.filter(|(name, _)| is_in_scope(&app, &call, name)).map(DocumentEntry::from).collect();
     Ok(Json(DocumentsView { documents }).into_response())
 }
 
@@ -141,7 +156,11 @@ pub(crate) async fn document(
     call: RequestContext,
     Id(name): Id<String>,
 ) -> Reply {
-    may_use(&call, &name)?;
+    match name.as_str() {
+        // The cars of all tenants have these classes.
+        vehicles::NAME => call.identity().operates()?,
+        _ => may_use(&app, &call, &name)?,
+    }
     Ok(Json(DocumentView::of(&name, app.documents.get(&name)?)).into_response())
 }
 
@@ -153,6 +172,9 @@ pub(crate) async fn document(
 /// feature is off. `staff` has the `members` who may sign in by invitation, each with `id`, `name`,
 /// `role` and maybe `phone`. `places` has the `places` that the place search shows first, each with
 /// `name`, `lat`, `lng` and maybe `address` and `aliases`.
+///
+/// The operators of a tenant may change its `city.N`, `off.bookings.N` and `places.TENANT`. Only the
+/// platform adds a city.
 ///
 /// After `RETRY`, the version tells whether the change happened. The same request may be sent
 /// again.
@@ -174,7 +196,7 @@ pub(crate) async fn set_document(
     QueryParams(DryRun { dry_run }): QueryParams<DryRun>,
     sent: JsonBody<DocumentIn>,
 ) -> Reply {
-    may_use(&call, &name)?;
+    may_use(&app, &call, &name)?;
     for_operators(&name)?;
     let DocumentIn { version, why, body } = sent.value;
     let edit = Edit { version, by: call.author().to_owned(), why, body };
@@ -201,7 +223,7 @@ pub(crate) async fn versions(
     Id(name): Id<String>,
     QueryParams(page): QueryParams<PageIn>,
 ) -> Reply {
-    may_use(&call, &name)?;
+    may_use(&app, &call, &name)?;
     let before = page.cursor::<u64>()?;
     let found = app.documents.history(&name, before, page.limit()?)?;
     let next_cursor = found.last().filter(|last| last.version > 1).map(|it| it.version.to_string());

@@ -99,7 +99,8 @@ fn subject_of(
     call: Result<RequestContext, Problem>,
     sent: Result<JsonBody<FlagRequest>, Problem>,
 ) -> Result<(Subject, Option<u64>), Problem> {
-    let party = call?.party();
+    let call = call?;
+    let party = call.party();
     let FlagRequest { context } = sent?.value;
     let FlagContext { targeting_key, lat, lng, vehicle_type, tier, capabilities } = context;
     let pickup = match (lat, lng) {
@@ -107,7 +108,7 @@ fn subject_of(
         (None, None) => None,
         (..) => return Err(Problem::bad("context.lat, lng", "must both be there, or neither")),
     };
-    let city = pickup.and_then(|place| book.cities().at(place));
+    let city = pickup.and_then(|place| book.cities().at(call.scope(), place));
     let subject = Subject {
         kind: vehicle_type,
         tier: ride::tier(tier)?,

@@ -1,6 +1,7 @@
 //! The kinds of documents. To add one, add a row to [`KINDS`], and a field to [`Current`] for its
 //! value.
 
+use crate::auth::revoked::{self, Revoked};
 use crate::auth::staff::{self, Staff};
 use crate::config::policy_document::{self, PolicyBody};
 use crate::documents::drill::{self, LastDrill};
@@ -15,10 +16,12 @@ use actors::policy::city::{Cities, City};
 use actors::policy::flags::{Flag, Flags};
 use actors::policy::rulebook::Rulebook;
 use actors::policy::rules::Rule;
+use actors::policy::tenants::Tenants;
+use actors::policy::zone::QueueZone;
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
-use proto::{RegionId, WallMs};
+use proto::{RegionId, Scope, Tenancy, Tenant, WallMs};
 use roads::Gazetteer;
 use serde::de::Error as _;
 use serde_json::Value;
@@ -31,8 +34,17 @@ const NAME_MAX: usize = 100;
 
 /// The switches, without `off.`. A feature adds the switch that it reads. Names that end with a dot
 /// need the number of a city or the key of a flag.
-const SWITCHES: &[&str] =
-    &["bookings.", "flag.", "notices", "payments", "penalties", "sharing", "surge", "traces"];
+const SWITCHES: &[&str] = &[
+    "bookings.",
+    "flag.",
+    "learned-eta",
+    "notices",
+    "payments",
+    "penalties",
+    "sharing",
+    "surge",
+    "traces",
+];
 /// The most switches that a refusal lists. A cluster can have 512 cities.
 const LISTED_MAX: usize = 20;
 
@@ -49,14 +61,18 @@ pub struct Current {
     cities: ArcSwap<Cities>,
     flags: ArcSwap<Flags>,
     texts: ArcSwap<Texts>,
-    places: ArcSwap<Gazetteer>,
+    /// The places of each tenant, and under [`Scope::All`] those for all.
+    places: ArcSwap<BTreeMap<Scope, Arc<Gazetteer>>>,
     vehicles: ArcSwap<Catalog>,
     /// The region of this cluster.
     pub(super) region: RegionId,
     regions: ArcSwap<RegionTable>,
     drill: ArcSwap<LastDrill>,
+    /// The tenants, and whether the cluster can have any.
+    pub tenants: Arc<ArcSwap<Tenants>>,
     /// `None` until there is a document.
     pub(crate) staff: Arc<ArcSwapOption<Staff>>,
+    pub(crate) revoked: Arc<ArcSwap<Revoked>>,
     pub(super) retention: ArcSwap<Retention>,
     /// The switches of the features that are off, without `off.`.
     pub off: Arc<ArcSwap<BTreeSet<String>>>,
@@ -82,7 +98,9 @@ impl Current {
             region: RegionId::FIRST,
             regions: ArcSwap::default(),
             drill: ArcSwap::default(),
+            tenants: Arc::default(),
             staff: Arc::default(),
+            revoked: Arc::default(),
             retention: ArcSwap::default(),
             off: Arc::default(),
         }
@@ -95,6 +113,13 @@ impl Current {
         self.body.store(Arc::new(body));
         self.cities.store(cities);
         Ok(())
+    }
+
+    /// Takes tenants into use, so that cities can name them.
+    pub(super) fn take_tenants(&self, tenants: Tenants) -> Result<(), serde_json::Error> {
+        self.tenants.store(Arc::new(tenants));
+        let cities = Cities::clone(&self.cities.load()).with_tenants(self.tenants());
+        self.take(PolicyBody::clone(&self.body.load()), Arc::new(cities))
     }
 
     /// Takes flags into use, with the defaults of those that are off.
@@ -121,14 +146,31 @@ impl Current {
         catalog.in_use().filter(|class| cities.offers(city, class.name)).cloned().collect()
     }
 
+    /// Returns the tenants.
+    pub(crate) fn tenants(&self) -> Arc<Tenants> {
+        self.tenants.load_full()
+    }
+
     /// Returns the cities.
     pub(crate) fn cities(&self) -> Arc<Cities> {
         self.cities.load_full()
     }
 
-    /// Returns the places that the firm has named.
-    pub(crate) fn places(&self) -> Arc<Gazetteer> {
-        self.places.load_full()
+    /// Returns the places that a tenant has named, and then those for all.
+    pub(crate) fn places(&self, scope: Scope) -> Vec<Arc<Gazetteer>> {
+        let places = self.places.load();
+        let seen = places.iter().rev().filter(|(of, _)| of.covers(scope));
+        seen.map(|(_, places)| Arc::clone(places)).collect()
+    }
+
+    /// Returns the tenant whose operators may change a document: its cities, their switches, and its
+    /// places. All others belong to the platform.
+    pub(super) fn owner(&self, name: &str) -> Scope {
+        if let Some(city) = split(name, "city.").or_else(|| split(name, "off.bookings.")) {
+            return city.parse().map_or(Scope::All, |id| self.cities.load().scope(CityId(id)));
+        }
+        let tenant = split(name, places::OF_TENANT);
+        tenant.and_then(|name| self.tenants().named(name)).unwrap_or(Scope::All)
     }
 
     /// Returns the region of this cluster.
@@ -197,8 +239,23 @@ const KINDS: &[Kind] = &[
         check: check_places,
         take: take_places,
     },
+    Kind {
+        name: places::OF_TENANT,
+        most: Tenant::COUNT as u16,
+        has_versions: true,
+        check: check_places,
+        take: take_places,
+    },
     Kind { name: "regions", most: 1, has_versions: true, check: check_regions, take: take_regions },
+    Kind { name: "tenants", most: 1, has_versions: true, check: check_tenants, take: take_tenants },
     Kind { name: staff::NAME, most: 1, has_versions: true, check: check_staff, take: take_staff },
+    Kind {
+        name: revoked::NAME,
+        most: 1,
+        has_versions: true,
+        check: check_revoked,
+        take: take_revoked,
+    },
     Kind { name: drill::NAME, most: 1, has_versions: true, check: check_drill, take: take_drill },
     Kind {
         name: retention::NAME,
@@ -267,6 +324,15 @@ fn check_classes(current: &Current, field: &str, names: Option<&Value>) -> Resul
         .map_err(|it| it.refusal)
 }
 
+fn check_classes_of_rules(current: &Current, body: &Value) -> Result<(), Refusal> {
+    for (number, rule) in (1..).zip(body["rules"].as_array().into_iter().flatten()) {
+        let named = |field| format!("rule {number}: {field}");
+        check_classes(current, &named("vehicles"), rule.pointer("/where/vehicles"))?;
+        check_classes(current, &named("also_vehicles"), rule.pointer("/set/also_vehicles"))?;
+    }
+    Ok(())
+}
+
 /// Refuses a condition that is an empty list. It would be no condition, so a rule would apply to
 /// all cities once the last one has left its list.
 fn check_lists(rules: Option<&Value>) -> Result<(), String> {
@@ -288,13 +354,17 @@ fn check_policy(current: &Current, _: &str, body: Value) -> Result<Value, Refusa
     check_lists(body.get("rules")).map_err(bad)?;
     let body = policy_document::check(&current.configured.base, body)?;
     check_classes(current, "also_vehicles", body.pointer("/base/also_vehicles"))?;
-    for (number, rule) in (1..).zip(body["rules"].as_array().into_iter().flatten()) {
-        let named = |field| format!("rule {number}: {field}");
-        check_classes(current, &named("vehicles"), rule.pointer("/where/vehicles"))?;
-        check_classes(current, &named("also_vehicles"), rule.pointer("/set/also_vehicles"))?;
-    }
-    let PolicyBody { rules, .. } = policy_document::read(body.clone())?;
+    check_classes_of_rules(current, &body)?;
+    let PolicyBody { base, rules } = policy_document::read(body.clone())?;
     check_conditions(&rules, &current.flags.load())?;
+    let tenants = current.tenants();
+    let is_ownerless = |zone: &&QueueZone| match zone.tenant {
+        Some(_) => tenants.name(zone.scope()).is_none(),
+        None => zone.queue && tenants.tenancy() == Tenancy::Multi,
+    };
+    if let Some(QueueZone { name, .. }) = base.queue_zones.iter().find(is_ownerless) {
+        return Err(bad(format!("the zone `{name}` must name a tenant of the document `tenants`")));
+    }
     Ok(body)
 }
 
@@ -321,8 +391,12 @@ fn check_city(current: &Current, id: &str, body: Value) -> Result<Value, Refusal
         return Err(Refusal::new(Code::DocumentNotFound, detail));
     };
     let about: City = policy_document::read(body.clone())?;
-    Cities::default().set(CityId(city), about).map_err(bad)?;
+    let (city, mut cities) = (CityId(city), Cities::clone(&current.cities.load()));
+    cities.set(city, about).map_err(bad)?;
     check_classes(current, "classes", body.get("classes"))?;
+    check_lists(body.get("rules")).map_err(bad)?;
+    current.policy.load().check_city(cities.scope(city), cities.rules(city)).map_err(bad)?;
+    check_classes_of_rules(current, &body)?;
     Ok(body)
 }
 
@@ -368,14 +442,25 @@ fn take_texts(current: &Current, id: &str, body: Value) -> Result<(), serde_json
     Ok(())
 }
 
-fn check_places(_: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
+/// Returns whose places a document has. The id is the name of a tenant, or empty for all.
+fn scope_of_places(current: &Current, id: &str) -> Result<Scope, Refusal> {
+    let scope = if id.is_empty() { Some(Scope::All) } else { current.tenants().named(id) };
+    let detail = || format!("places.{id} must end with the name of a tenant");
+    scope.ok_or_else(|| Refusal::new(Code::DocumentNotFound, detail()))
+}
+
+fn check_places(current: &Current, id: &str, body: Value) -> Result<Value, Refusal> {
+    scope_of_places(current, id)?;
     policy_document::read::<Places>(body.clone())?.index().map_err(bad)?;
     Ok(body)
 }
 
-fn take_places(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+fn take_places(current: &Current, id: &str, body: Value) -> Result<(), serde_json::Error> {
     let index = serde_json::from_value::<Places>(body)?.index();
-    current.places.store(Arc::new(index.map_err(serde_json::Error::custom)?));
+    let scope = scope_of_places(current, id).map_err(serde_json::Error::custom)?;
+    let mut places = BTreeMap::clone(&current.places.load());
+    places.insert(scope, Arc::new(index.map_err(serde_json::Error::custom)?));
+    current.places.store(Arc::new(places));
     Ok(())
 }
 
@@ -390,9 +475,19 @@ fn take_regions(current: &Current, _: &str, body: Value) -> Result<(), serde_jso
     Ok(())
 }
 
-fn check_staff(_: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
+fn check_tenants(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
+    current.tenants().next(policy_document::read(body.clone())?).map_err(bad)?;
+    Ok(body)
+}
+
+fn take_tenants(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+    let next = current.tenants().next(serde_json::from_value(body)?);
+    current.take_tenants(next.map_err(serde_json::Error::custom)?)
+}
+
+fn check_staff(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
     let staff: Staff = policy_document::read(body.clone())?;
-    staff.check().map_err(bad)?;
+    staff.check(&current.tenants()).map_err(bad)?;
     for (n, member) in staff.members.into_iter().enumerate() {
         let checked = text::name(member.name).and_then(|_| text::phone(member.phone));
         checked.map_err(|problem| bad(format!("members[{n}].{}", problem.refusal.detail)))?;
@@ -402,6 +497,16 @@ fn check_staff(_: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
 
 fn take_staff(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
     current.staff.store(Some(Arc::new(serde_json::from_value(body)?)));
+    Ok(())
+}
+
+fn check_revoked(_: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
+    let _valid: Revoked = serde_json::from_value(body.clone()).map_err(bad)?;
+    Ok(body)
+}
+
+fn take_revoked(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+    current.revoked.store(Arc::new(serde_json::from_value(body)?));
     Ok(())
 }
 
@@ -441,7 +546,7 @@ fn check_switch(current: &Current, id: &str, body: Value) -> Result<Value, Refus
 /// Returns the switches that `id` could mean: those of all cities, all flags or all features.
 fn switches_like(current: &Current, id: &str) -> Vec<String> {
     if id.starts_with("bookings.") {
-        let cities = current.cities.load().ids();
+        let cities = current.cities.load().ids(Scope::All);
         cities.iter().map(|CityId(city)| format!("bookings.{city}")).collect()
     } else if id.starts_with("flag.") {
         current.flags.load().keys().map(|key| format!("flag.{key}")).collect()
@@ -619,7 +724,7 @@ mod tests {
         let (kind, id) = find("city.7").unwrap();
         let body = (kind.check)(&current, id, city.clone()).unwrap();
         (kind.take)(&current, id, body).unwrap();
-        assert!(current.policy.load().cities().has(CityId(7)));
+        assert!(current.policy.load().cities().has(Scope::All, CityId(7)));
         let code = |id, body| (kind.check)(&current, id, body).map_err(|refusal| refusal.code);
         assert_eq!(code("07", city.clone()), Err(Code::DocumentNotFound));
         assert_eq!(code("0", city), Err(Code::DocumentNotFound));

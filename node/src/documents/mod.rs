@@ -3,9 +3,10 @@
 //! checked here, stored with its author, and archived for ever.
 //!
 //! `kinds` has the check of each kind of document. `regions`: which region serves which city.
-//! `drill`: the last drill with other regions, which no operator sets.
+//! `drill`: the last drill with other regions, which no operator sets. `copies`: what regions copy.
 
 pub(crate) mod app_texts;
+pub(crate) mod copies;
 pub(crate) mod drill;
 pub mod endpoints;
 pub(crate) mod flags;
@@ -14,6 +15,7 @@ mod places;
 pub(crate) mod policy;
 pub(crate) mod regions;
 mod retention;
+mod revocations;
 pub(crate) mod texts;
 pub(crate) mod vehicles;
 
@@ -25,11 +27,12 @@ use utoipa_axum::routes;
 
 use crate::config::policy_document::PolicyBody;
 use actors::policy::Policy;
+use actors::policy::tenants::Tenants;
 use api::PolicyChange;
 use ledger::Refused;
 use ledger::replicated::{ChangeRejected, Document, NewDocument, Replicated};
 use proto::code::{Code, Refusal};
-use proto::{RegionId, WallMs};
+use proto::{RegionId, Tenancy, WallMs};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,6 +42,8 @@ use tokio::time::timeout;
 
 /// The name of the document with the policy.
 const POLICY: &str = "policy";
+/// The name of the document with the tenants.
+pub(crate) const TENANTS: &str = "tenants";
 /// The longest reason for a change, in characters.
 const WHY_MAX: usize = 500;
 /// How long a starting node waits for the current documents. Group 0 may have no leader. Then the
@@ -108,9 +113,16 @@ enum NotTaken {
 
 impl Documents {
     /// `configured` is the policy that applies until there is a document.
-    pub(crate) fn new(ledger: Replicated, configured: PolicyBody, region: RegionId) -> Self {
+    pub(crate) fn new(
+        ledger: Replicated,
+        configured: PolicyBody,
+        region: RegionId,
+        tenancy: Tenancy,
+    ) -> Self {
         let mut current = Current::new(configured);
         current.region = region;
+        // The configuration has been checked, so it compiles.
+        let _taken = current.take_tenants(Tenants::none(tenancy));
         Self(Arc::new(Parts { ledger, current, seen: watch::Sender::default() }))
     }
 
@@ -126,7 +138,9 @@ impl Documents {
         loop {
             let news = Arc::clone(&known.borrow_and_update());
             let mut now = seen.borrow().clone();
-            for (name, version) in &*news.documents {
+            // Other documents name tenants, so that one comes first.
+            let tenants = news.documents.get_key_value(TENANTS);
+            for (name, version) in tenants.into_iter().chain(&*news.documents) {
                 if now.has(name, *version) {
                     continue;
                 }
@@ -294,6 +308,7 @@ impl Documents {
             by,
             why,
             body: body.to_string().into_bytes(),
+            at: None,
         };
         new.check_size().map_err(|rejected| not_set(name, rejected))?;
         Ok(new)

@@ -6,6 +6,8 @@ use roads::{Found, FoundKind, Gazetteer};
 use serde::Deserialize;
 
 pub(super) const NAME: &str = "places";
+/// How the name of a tenant's own document begins. The name of the tenant follows.
+pub(super) const OF_TENANT: &str = "places.";
 const PLACES_MAX: usize = 2_000;
 /// The longest name or address, in characters. Together they fit into the address of a booking.
 const TEXT_MAX: usize = 120;

@@ -11,6 +11,7 @@ use api::{Policy, PolicyAt, PolicyChange, PolicySetting};
 use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
+use proto::Scope;
 use proto::code::{Code, Refusal};
 use proto::record::VehicleType;
 use proto::record::rides::booking::Need;
@@ -56,7 +57,8 @@ pub(crate) async fn policy_at(
     let pickup = place::point("lat, lng", lat, lng)?;
     let tier = ride::tier(tier.unwrap_or(0))?;
     let book = app.documents.current().policy.load_full();
-    let city = book.cities().at(pickup).ok_or_else(|| Refusal::from(Code::NotServed))?;
+    let city =
+        book.cities().at(call.scope(), pickup).ok_or_else(|| Refusal::from(Code::NotServed))?;
     app.documents.current().vehicles().knows("vehicle_type", vehicle_type)?;
     let need = Need { city, ..Need::seat(vehicle_type.unwrap_or(VehicleType::SEDAN)) };
     let subject = book.subject(&need, pickup, tier, app.clock.wall());
@@ -67,7 +69,9 @@ pub(crate) async fn policy_at(
         let value = currency.map_or(value, |currency| currency.to_string().into());
         PolicySetting { name, value, rule }
     };
-    let settings = book.settings(&subject).into_iter().map(setting).collect();
+    // The zones are those of all tenants. Each reads its own at `/v1/zones`.
+    let is_shown = |it: &Setting| it.name != "queue_zones" || call.scope() == Scope::All;
+    let settings = book.settings(&subject).into_iter().filter(is_shown).map(setting).collect();
     Ok(Json(PolicyAt { city_id: city.0, settings }).into_response())
 }
 
@@ -82,7 +86,8 @@ pub(crate) async fn policy_at(
 )]
 pub(crate) async fn policy(State(app): State<App>, call: RequestContext) -> Reply {
     call.identity().oversees()?;
-    let (version, policy) = app.documents.policy()?;
+    let (version, mut policy) = app.documents.policy()?;
+    policy.queue_zones = policy.queue_zones.seen_by(call.scope());
     Ok(Json(Policy { version, policy: policy_document::values(&policy) }).into_response())
 }
 

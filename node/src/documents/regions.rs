@@ -42,6 +42,8 @@ pub(crate) enum BadRegions {
     Node(u16, String),
     #[error("regions.{0}.phones: `{1}` is not a URL of a host, as in https://one.example.com")]
     Phone(u16, String),
+    #[error("regions.{0}.copies_to: must list regions of this file")]
+    CopiesTo(u16),
     #[error("cities.{0}: must list regions of this file, each once")]
     City(u16),
     #[error("region {region} serves city {city}; take the city in another region first")]
@@ -119,6 +121,9 @@ impl RegionTable {
         for (number, place) in regions {
             RegionId::new(*number).ok_or(BadRegions::Number(*number))?;
             check_place(*number, place)?;
+            if !place.copies_to.iter().flatten().all(|to| regions.contains_key(to)) {
+                return Err(BadRegions::CopiesTo(*number));
+            }
         }
         if !regions.contains_key(&own.get()) {
             return Err(BadRegions::OwnMissing(own));
@@ -158,6 +163,20 @@ impl RegionTable {
         let all = self.regions.iter();
         let all = all.filter_map(|(number, place)| Some((RegionId::new(*number)?, place)));
         all.filter(move |(region, _)| *region != own)
+    }
+
+    /// Returns where a region is. `None` if the file does not list it.
+    pub(crate) fn place(&self, region: RegionId) -> Option<&RegionPlace> {
+        self.regions.get(&region.get())
+    }
+    /// Returns true if the region `to` may store the people who were registered in `home`.
+    pub(crate) fn copies(&self, home: RegionId, to: RegionId) -> bool {
+        let listed = self.place(home).and_then(|place| place.copies_to.as_ref());
+        home == to || listed.is_none_or(|listed| listed.contains(&to.get()))
+    }
+    /// Returns the regions whose people `to` may not store.
+    pub(crate) fn closed_to(&self, to: RegionId) -> Vec<RegionId> {
+        self.others(to).map(|(home, _)| home).filter(|home| !self.copies(*home, to)).collect()
     }
 
     /// Returns who serves a city. `None` if the file does not list it.
@@ -254,7 +273,7 @@ impl RegionTable {
 }
 
 fn check_place(region: u16, place: &RegionPlace) -> Result<(), BadRegions> {
-    let RegionPlace { nodes, phones } = place;
+    let RegionPlace { nodes, phones, .. } = place;
     if !(1..=ADDRESSES_MAX).contains(&nodes.len()) || phones.len() > ADDRESSES_MAX {
         return Err(BadRegions::Count(region));
     }

@@ -3,12 +3,14 @@
 use super::feed::{Feed, mark};
 use super::sender::{Next, Sender};
 use crate::telemetry::metrics::{Metrics, SinkLabels};
+use actors::policy::tenants::Tenants;
 use actors::seeded_bugs::{SeededBug, SeededBugs};
+use arc_swap::ArcSwap;
 use connectors::events::{SinkError, Target};
 use parking_lot::Mutex;
 use proto::record::events::sink::SinkCursor;
 use proto::units::Clock;
-use proto::{GroupId, MonoMs, WallMs};
+use proto::{GroupId, MonoMs, Scope, WallMs};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -33,6 +35,7 @@ const WARN_EVERY_MS: u64 = 60_000;
 #[derive(Debug, Clone)]
 pub(crate) struct DeliveryDeps {
     pub(crate) feed: Feed,
+    pub(crate) tenants: Arc<ArcSwap<Tenants>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) seeded_bugs: SeededBugs,
@@ -124,6 +127,7 @@ impl Delivery {
     /// Sends until it is dropped.
     pub(crate) async fn run(self) {
         let Self { deps, group, target, room, progress } = &self;
+        let scope = self.scope().await;
         let pause_max_ms = target.sink.pause_max_ms();
         let mut sender = Sender::new(progress.cursor(), pause_max_ms);
         let mut read_upto = None;
@@ -136,7 +140,8 @@ impl Delivery {
             }
             let Ok(turn) = room.turns.acquire().await else { return };
             let after = sender.cursor().position;
-            let page = match deps.feed.page(*group, after, EVENTS_MAX).await {
+            let wants = |topic: &str| target.wants(topic);
+            let page = match deps.feed.page(*group, scope, after, EVENTS_MAX, &wants).await {
                 Ok(page) => page,
                 Err(error) => {
                     tracing::debug!(%group, sink = target.name, %error, "cannot read events");
@@ -150,13 +155,29 @@ impl Delivery {
                 self.count("lost", 1);
             }
             read_upto = if page.upto.is_none() { newest } else { None };
-            sender.read(page, |topic| target.wants(topic));
+            sender.read(page, wants);
             progress.moved(sender.cursor(), 0);
             if let Some(pause) = self.turn(&mut sender).await {
                 sender.forget();
                 drop(turn);
                 sleep(pause).await;
             }
+        }
+    }
+
+    /// Returns whose events the sink gets. While its tenant is unknown, they wait in the log.
+    async fn scope(&self) -> Scope {
+        let Self { deps, target, room, .. } = self;
+        let Some(tenant) = &target.tenant else { return Scope::All };
+        loop {
+            let known = deps.tenants.load().named(tenant);
+            if let Some(scope) = known {
+                return scope;
+            }
+            if room.must_warn(deps.clock.mono()) {
+                tracing::warn!(sink = target.name, tenant, "a sink waits for an unknown tenant");
+            }
+            sleep(LOOK_EVERY).await;
         }
     }
 

@@ -41,7 +41,8 @@ pub(crate) struct EventsIn {
     /// The `next` of the last response, or the id of the last message. `evt_17_0_0` is the
     /// beginning of partition 17. The default is the beginning of partition 1.
     after: Option<String>,
-    /// Only messages of this topic.
+    /// Only messages of this topic. `supply.snapshot` and `trip.location_updated` come only if they
+    /// are named here.
     topic: Option<String>,
     /// Messages in the response; 100 by default.
     #[param(minimum = 1, maximum = 1000)]
@@ -94,7 +95,8 @@ pub(crate) async fn events(
     let until = app.clock.mono().plus_ms(u64::from(wait_s) * 1_000);
     let mut from = Mark::from(after);
     loop {
-        let request = ReadEvents { slot, after: from, topic: wanted.topic.clone(), max };
+        let request =
+            ReadEvents { slot, scope: call.scope(), after: from, topic: wanted.topic.clone(), max };
         let page = app.router.served(request, call.context()).await.value()?;
         let is_late = app.clock.mono() >= until;
         if !page.messages.is_empty() || page.lost_upto.is_some() || is_late {

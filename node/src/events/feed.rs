@@ -1,12 +1,12 @@
 //! Reads the messages of partitions from this node's replicas.
 
 use crate::events::topics::topics;
-use crate::events::views::{BadEvent, message};
+use crate::events::views::{BadEvent, Wants, message};
 use api::Event;
 use ledger::{Cursor, LoggedEvent, LoggedPage, Partitions, Refused};
 use proto::record::Key;
-use proto::record::events::event::Mark;
-use proto::{GroupId, WallMs};
+use proto::record::events::event::{self, Mark};
+use proto::{GroupId, Scope, WallMs, codec};
 use std::collections::BTreeMap;
 
 /// How many events are converted before other tasks run. Each needs up to three records.
@@ -51,37 +51,44 @@ impl Feed {
         &self.partitions
     }
 
-    /// Returns the messages of at most `max` events after a position.
+    /// Returns the messages of at most `max` events after a position, without those outside a scope.
     pub(crate) async fn page(
         &self,
         group: GroupId,
+        scope: Scope,
         after: Mark,
         max: usize,
+        wants: &Wants<'_>,
     ) -> Result<Page, Refused> {
         let read = self.partitions.ledger().event_page(group, cursor(after), max).await?;
         let LoggedPage { events, lost_upto } = read;
         let upto = events.last().map(|event| mark(event.cursor));
         let mut messages = Vec::new();
         for some in events.chunks(AT_ONCE) {
-            for logged in some {
-                messages.extend(self.message(group, logged)?);
+            for logged in some.iter().filter(|logged| is_within(scope, logged)) {
+                messages.extend(self.message(group, logged, wants)?);
             }
             tokio::task::yield_now().await;
         }
         Ok(Page { messages, upto, lost_upto: lost_upto.map(mark) })
     }
 
-    fn message(&self, group: GroupId, logged: &LoggedEvent) -> Result<Option<Event>, Refused> {
+    fn message(
+        &self,
+        group: GroupId,
+        logged: &LoggedEvent,
+        wants: &Wants<'_>,
+    ) -> Result<Option<Event>, Refused> {
         let read = |key: Key| self.partitions.ledger().read_stale(group, &key.to_bytes());
         let id = mark(logged.cursor).id(group);
-        match message(logged, &read) {
+        match message(logged, &read, wants) {
             Ok(Some(message)) => Ok(Some(Event {
                 event_id: id,
                 previous_event_id: id,
                 event_type: message.topic.to_owned(),
                 timestamp: rfc3339(logged.at),
-                booking_id: message.booking.map(|(id, _)| id),
-                city_id: message.booking.map(|(_, city)| city),
+                booking_id: message.booking,
+                city_id: message.city.map(|city| city.0),
                 content: message.content,
             })),
             Ok(None) | Err(BadEvent::Erased) => Ok(None),
@@ -118,6 +125,15 @@ impl Feed {
         let next = self.partitions.ledger().events(group, cursor(after), 1).await?;
         Ok(next.first().map(|event| event.at))
     }
+}
+
+/// Returns true if an event is about a record of a scope. The slot of a city shows no tenant, so its
+/// events are for the platform only.
+fn is_within(scope: Scope, logged: &LoggedEvent) -> bool {
+    scope == Scope::All
+        || codec::decode(&logged.event).is_ok_and(|event::Event { subject, .. }| {
+            !matches!(subject, Key::SurgeTable(..)) && scope.owns(subject.slot())
+        })
 }
 
 /// Writes a time as RFC 3339 has it, in UTC with milliseconds.

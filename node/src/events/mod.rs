@@ -69,7 +69,7 @@ impl Sinks {
     /// Returns the sink of receipts, if there is a mail server.
     fn receipts(&self) -> Vec<Target> {
         match self.receipts.get() {
-            Some((sink, channels)) if channels.has(Service::Mail) => vec![sink.clone()],
+            Some((sink, channels)) if channels.has_for_any(Service::Mail) => vec![sink.clone()],
             Some(_) | None => Vec::new(),
         }
     }

@@ -5,7 +5,9 @@ use super::delivery::{DeliveryDeps, Room};
 use super::feed::Feed;
 use super::partition::{Partition, Progresses};
 use crate::telemetry::metrics::{Metrics, SinkLabel, SinkLabels};
+use actors::policy::tenants::Tenants;
 use actors::seeded_bugs::SeededBugs;
+use arc_swap::ArcSwap;
 use connectors::events::Target;
 use ledger::{Ledger as _, Replicated, Term, restarted};
 use parking_lot::Mutex;
@@ -29,6 +31,7 @@ impl Drop for Task {
 /// The deliveries of a node.
 pub(crate) struct Outbox {
     sinks: Arc<Sinks>,
+    tenants: Arc<ArcSwap<Tenants>>,
     ledger: Replicated,
     clock: Arc<dyn Clock>,
     metrics: Arc<Metrics>,
@@ -47,13 +50,23 @@ impl fmt::Debug for Outbox {
 impl Outbox {
     pub(crate) fn new(
         sinks: Arc<Sinks>,
+        tenants: Arc<ArcSwap<Tenants>>,
         ledger: Replicated,
         clock: Arc<dyn Clock>,
         metrics: Arc<Metrics>,
         seeded_bugs: SeededBugs,
     ) -> Self {
         let progresses = Progresses::default();
-        Self { sinks, ledger, clock, metrics, seeded_bugs, progresses, measured: Mutex::default() }
+        Self {
+            sinks,
+            tenants,
+            ledger,
+            clock,
+            metrics,
+            seeded_bugs,
+            progresses,
+            measured: Mutex::default(),
+        }
     }
 
     /// Starts and ends deliveries as this node gains and loses partitions, and as the sinks change.
@@ -63,6 +76,7 @@ impl Outbox {
         let clock = Arc::clone(&self.clock);
         let metrics = Arc::clone(&self.metrics);
         let deps = DeliveryDeps {
+            tenants: Arc::clone(&self.tenants),
             feed: Feed::new(partitions),
             clock,
             metrics,

@@ -70,8 +70,13 @@ impl EventServer {
         let max = usize::from(request.max).min(MESSAGES_MAX);
         let mut response = EventPage { messages: Vec::new(), upto: request.after, lost_upto: None };
         let mut bytes = 0;
+        let is_named = |topic: &str| request.topic.as_deref() == Some(topic);
         for _ in 0..READS_MAX {
-            let page = self.feed.page(group, response.upto, EVENTS_MAX).await.map_err(refusal)?;
+            let page = self
+                .feed
+                .page(group, request.scope, response.upto, EVENTS_MAX, &is_named)
+                .await
+                .map_err(refusal)?;
             response.lost_upto = response.lost_upto.max(page.lost_upto);
             for message in page.messages {
                 if request.topic.as_ref().is_some_and(|topic| *topic != message.event_type) {

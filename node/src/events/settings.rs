@@ -67,6 +67,8 @@ pub(crate) struct SinkEntry {
     topics: BTreeSet<String>,
     #[serde(default)]
     start: Begin,
+    #[serde(default)]
+    tenant: Option<String>,
 }
 
 pub(super) fn check(
@@ -93,7 +95,7 @@ pub(super) fn check(
 }
 
 fn checked(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Target, String> {
-    let SinkEntry { name, kind, address, credentials, sasl, topics: wanted, start } = entry;
+    let SinkEntry { name, kind, address, credentials, sasl, topics: wanted, start, tenant } = entry;
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     if !(1..=NAME_MAX).contains(&name.len()) || !name.bytes().all(plain) {
         return Err("name must have 1 to 32 lower-case letters, digits or dashes".to_owned());
@@ -116,7 +118,7 @@ fn checked(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Target, String> {
         Begin::Now => Start::Now,
         Begin::Oldest => Start::Oldest,
     };
-    Ok(Target { name, topics: wanted, start, sink })
+    Ok(Target { name, topics: wanted, start, tenant, sink })
 }
 
 fn read_secret(path: &Path) -> Result<Secret, String> {

@@ -5,31 +5,34 @@ use crate::http::openapi::formats;
 use serde_json::{Map, Value, json};
 use utoipa::{Modify, OpenApi};
 
-/// Each topic, with the type of its content. `None` if its messages have no more than all others.
-const TOPICS: [(&str, Option<&str>); 23] = [
-    ("booking.created", Some("BookingCreated")),
-    ("booking.cancelled", Some("BookingCancelled")),
-    ("booking.opened", None),
-    ("booking.expired", None),
-    ("offers.created", Some("OffersCreated")),
-    ("offer.declined", Some("OfferDeclined")),
-    ("offers.cancelled", Some("OffersCancelled")),
-    ("dispatch.retry_scheduled", Some("RetryScheduled")),
-    ("trip.created", Some("TripStepped")),
-    ("trip.arrived", Some("TripStepped")),
-    ("trip.started", Some("TripStepped")),
-    ("trip.paused", Some("TripStepped")),
-    ("trip.resumed", Some("TripStepped")),
-    ("trip.rerouted", Some("TripStepped")),
-    ("trip.completed", Some("TripStepped")),
-    ("trip.cancelled", Some("TripStepped")),
-    ("payment.processing", Some("PaymentStepped")),
-    ("payment.failed", Some("PaymentStepped")),
-    ("payment.paid", Some("PaymentStepped")),
-    ("payment.written_off", Some("PaymentStepped")),
-    ("payment.refunded", Some("PaymentStepped")),
-    ("payment.corrected", Some("PaymentStepped")),
-    ("person.erased", Some("PersonErased")),
+/// Each topic, the type of its content, and what has happened. The type is `None` if its messages have
+/// no more than all others.
+const TOPICS: [(&str, Option<&str>, &str); 25] = [
+    ("booking.created", Some("BookingCreated"), "A booking was made."),
+    ("booking.cancelled", Some("BookingCancelled"), "A booking was cancelled."),
+    ("booking.opened", None, "The search of a booking for later has begun."),
+    ("booking.expired", None, "A booking has found no driver in its time."),
+    ("offers.created", Some("OffersCreated"), "A booking was offered to a driver."),
+    ("offer.declined", Some("OfferDeclined"), "A driver has declined an offer."),
+    ("offers.cancelled", Some("OffersCancelled"), "An offer has ended without an answer."),
+    ("dispatch.retry_scheduled", Some("RetryScheduled"), "A search has begun its next attempt."),
+    ("trip.created", Some("TripStepped"), "A driver has accepted an offer."),
+    ("trip.arrived", Some("TripStepped"), "The driver is at the pickup."),
+    ("trip.started", Some("TripStepped"), "The ride has begun."),
+    ("trip.paused", Some("TripStepped"), "The driver has paused the ride."),
+    ("trip.resumed", Some("TripStepped"), "The ride goes on after a pause."),
+    ("trip.rerouted", Some("TripStepped"), "The stops or the destination have changed."),
+    ("trip.location_updated", Some("LocationUpdated"), "A phone has uploaded positions of a ride."),
+    ("trip.completed", Some("TripStepped"), "The ride has ended, and has its fare."),
+    ("trip.cancelled", Some("TripStepped"), "A trip was cancelled."),
+    ("payment.processing", Some("PaymentStepped"), "A payment is under way."),
+    ("payment.failed", Some("PaymentStepped"), "An attempt to pay has failed."),
+    ("payment.paid", Some("PaymentStepped"), "A bill is paid."),
+    ("payment.written_off", Some("PaymentStepped"), "An unpaid amount was given up."),
+    ("payment.refunded", Some("PaymentStepped"), "A payment was refunded, wholly or in part."),
+    ("payment.corrected", Some("PaymentStepped"), "The payment service reports other sums."),
+    ("person.erased", Some("PersonErased"), "The data of a rider or driver was erased."),
+    ("supply.snapshot", Some("SurgeTable"), "Every fifth minute: a city's riders and cars."),
 ];
 
 /// The types of the messages. No endpoint names the contents.
@@ -45,12 +48,14 @@ const TOPICS: [(&str, Option<&str>); 23] = [
     api::TripStepped,
     api::PaymentStepped,
     api::PersonErased,
+    api::LocationUpdated,
+    api::SurgeTable,
 )))]
 pub(crate) struct EventTypes;
 
 /// Returns the topics.
 pub(crate) fn topics() -> impl Iterator<Item = &'static str> {
-    TOPICS.into_iter().map(|(topic, _)| topic)
+    TOPICS.into_iter().map(|(topic, ..)| topic)
 }
 
 /// Lists the messages as webhooks in the API document.
@@ -64,12 +69,13 @@ impl Modify for Webhooks {
     }
 }
 
-fn webhook((topic, content): (&str, Option<&str>)) -> (String, Value) {
+fn webhook((topic, content, meaning): (&str, Option<&str>, &str)) -> (String, Value) {
     let types = ["Event"].into_iter().chain(content);
     let types = types.map(|name| json!({ "$ref": format!("#/components/schemas/{name}") }));
     let schema = json!({ "allOf": types.collect::<Vec<_>>() });
     let operation = json!({
         "summary": format!("A message of the topic `{topic}`"),
+        "description": meaning,
         "operationId": format!("on_{}", topic.replace('.', "_")),
         "requestBody": { "required": true, "content": { "application/json": { "schema": schema } } },
         "responses": { "200": { "description": "The message is stored. Any 2xx means this." } },
@@ -79,7 +85,7 @@ fn webhook((topic, content): (&str, Option<&str>)) -> (String, Value) {
 
 /// Returns the JSON Schema of the messages of a topic. `None` if there is no such topic.
 pub(crate) fn event_schema(topic: &str) -> Option<Value> {
-    let (_, content) = TOPICS.iter().find(|(known, _)| *known == topic)?;
+    let (_, content, _) = TOPICS.iter().find(|(known, ..)| *known == topic)?;
     let mut document = EventTypes::openapi();
     formats::complete(&mut document);
     let types = serde_json::to_string(&document.components?.schemas).ok()?;
@@ -87,14 +93,16 @@ pub(crate) fn event_schema(topic: &str) -> Option<Value> {
     let mut types: Map<String, Value> = serde_json::from_str(&types).ok()?;
     let mut schema = types.remove("Event")?;
     let content = content.and_then(|name| types.remove(name)).unwrap_or_default();
-    types.retain(|name, _| TOPICS.iter().all(|(_, content)| *content != Some(name)));
+    types.retain(|name, _| TOPICS.iter().all(|(_, content, _)| *content != Some(name)));
 
     let properties = schema["properties"].as_object_mut()?;
     properties.extend(content["properties"].as_object().cloned().unwrap_or_default());
     properties.insert("event_type".to_owned(), json!({ "const": topic }));
     let required = schema["required"].as_array_mut()?;
     required.extend(content["required"].as_array().cloned().unwrap_or_default());
-    if !topic.starts_with("person.") && !topic.starts_with("payment.") {
+    if topic == "supply.snapshot" {
+        required.push("city_id".into());
+    } else if !topic.starts_with("person.") && !topic.starts_with("payment.") {
         required.extend(["booking_id".into(), "city_id".into()]);
     }
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
@@ -124,7 +132,7 @@ mod tests {
 
     #[test]
     fn each_topic_has_a_schema_that_is_complete() {
-        for (topic, content) in TOPICS {
+        for (topic, content, _) in TOPICS {
             let schema = event_schema(topic).unwrap();
             assert_eq!(schema["properties"]["event_type"]["const"], topic);
             let required = schema["required"].as_array().unwrap();
@@ -147,7 +155,7 @@ mod tests {
         assert_eq!(document["webhooks"].as_object().unwrap().len(), TOPICS.len());
         let mut targets = BTreeSet::new();
         references(&document["webhooks"], &mut targets);
-        assert_eq!(targets.len(), 10);
+        assert_eq!(targets.len(), 12);
         for target in targets {
             assert!(document.pointer(&target[1..]).is_some(), "{target}");
         }

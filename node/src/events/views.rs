@@ -4,15 +4,18 @@
 
 use crate::payments::views;
 use crate::people::views::{initiator, names};
+use crate::pricing::hotspots::table_view;
 use crate::pricing::views::fare_lines;
-use crate::rides::views::dispatch;
+use crate::rides::views::{dispatch, trail_point};
 use ledger::{LoggedEvent, Refused};
 use proto::codec::{self, CodecError};
 use proto::record::events::event::{Event, EventKind, OfferClose};
 use proto::record::payments::{PaymentState, Refunds};
 use proto::record::pricing::fare::{Bill, ONE_BP};
+use proto::record::pricing::surge::SurgeTable;
 use proto::record::rides::itinerary::Company;
-use proto::record::{Booking, BookingState, Key, Payment, Trip, TripState};
+use proto::record::rides::trail::TrailPiece;
+use proto::record::{Booking, BookingState, CityId, Key, Payment, Trip, TripState};
 use proto::{BookingId, DriverId, OfferId, WallMs};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,13 +25,23 @@ use std::collections::BTreeMap;
 /// Reads a record of the partition, from this node's replica.
 type ReadRecord<'a> = dyn Fn(Key) -> Result<Option<Vec<u8>>, Refused> + 'a;
 
+/// Returns true if a consumer wants a topic.
+pub(crate) type Wants<'a> = dyn Fn(&str) -> bool + Sync + 'a;
+
 /// A message without its ids.
 #[derive(Debug)]
 pub(crate) struct Message {
     pub(crate) topic: &'static str,
-    /// The booking and its city, if it is about one.
-    pub(crate) booking: Option<(BookingId, u16)>,
+    /// The booking, if it is about one.
+    pub(crate) booking: Option<BookingId>,
+    pub(crate) city: Option<CityId>,
     pub(crate) content: BTreeMap<String, Value>,
+}
+
+impl Message {
+    fn new(topic: &'static str, about: Option<&Booking>, content: BTreeMap<String, Value>) -> Self {
+        Self { topic, booking: about.map(|it| it.id), city: about.map(|it| it.need.city), content }
+    }
 }
 
 /// Why an event has no message.
@@ -48,10 +61,12 @@ pub(crate) enum BadEvent {
     Incomplete,
 }
 
-/// Returns the message about an event. Most events have none.
+/// Returns the message about an event. Most events have none. Nor do those of the costly topics
+/// that the consumer does not want.
 pub(crate) fn message(
     logged: &LoggedEvent,
     read: &ReadRecord<'_>,
+    wants: &Wants<'_>,
 ) -> Result<Option<Message>, BadEvent> {
     let Event { subject, what } = codec::decode(&logged.event)?;
     let source = Source { read, subject, at: logged.at };
@@ -122,8 +137,10 @@ pub(crate) fn message(
             let rider_id = if let Key::Rider(id) = subject { Some(id) } else { None };
             let driver_id = if let Key::Driver(id) = subject { Some(id) } else { None };
             let content = members(&api::PersonErased { rider_id, driver_id });
-            return Ok(Some(Message { topic: "person.erased", booking: None, content }));
+            return Ok(Some(Message::new("person.erased", None, content)));
         }
+        EventKind::SupplyCounted => return source.supply(wants),
+        EventKind::TrailExtended { skip, count } => return source.trail(skip, count, wants),
         EventKind::Registered
         | EventKind::Availability(_)
         | EventKind::OfferEnded { .. }
@@ -136,7 +153,7 @@ pub(crate) fn message(
         | EventKind::BookingOverdue
         | EventKind::SafetyCheck { .. } => return Ok(None),
     };
-    Ok(Some(Message { topic, booking: Some((booking.id, booking.need.city.0)), content }))
+    Ok(Some(Message::new(topic, Some(&booking), content)))
 }
 
 /// An event, and how to read the records that it is about.
@@ -158,6 +175,30 @@ impl Source<'_> {
 
     fn trip(&self) -> Result<Trip, BadEvent> {
         self.find(self.subject)
+    }
+
+    fn supply(&self, wants: &Wants<'_>) -> Result<Option<Message>, BadEvent> {
+        let topic = "supply.snapshot";
+        if !wants(topic) {
+            return Ok(None);
+        }
+        let table: SurgeTable = self.find(self.subject)?;
+        let content = members(&table_view(&table));
+        Ok(Some(Message { topic, booking: None, city: Some(table.city), content }))
+    }
+
+    /// Reads the positions from the trail, so they are gone after an erasure or the trail's retention.
+    fn trail(&self, skip: u32, count: u32, wants: &Wants<'_>) -> Result<Option<Message>, BadEvent> {
+        let topic = "trip.location_updated";
+        let (Key::TripTrail(trip_id, _), true) = (self.subject, wants(topic)) else {
+            return Ok(None);
+        };
+        let points = self.find::<TrailPiece>(self.subject)?.points().into_iter();
+        let locations = points.skip(skip as usize).take(count as usize).map(trail_point).collect();
+        let Trip { booking, rider: rider_id, driver: driver_id, .. } =
+            self.find(Key::Trip(trip_id))?;
+        let content = members(&api::LocationUpdated { trip_id, rider_id, driver_id, locations });
+        Ok(Some(Message::new(topic, Some(&self.find(Key::Booking(booking))?), content)))
     }
 
     fn cancelled(&self, booking: &Booking) -> Result<api::BookingCancelled, BadEvent> {
@@ -246,15 +287,15 @@ impl Source<'_> {
             refunded_minor: None,
             disputed_minor: None,
         });
-        Ok(Message { topic, booking: self.paid_ride(&payment)?, content })
+        Ok(Message::new(topic, self.paid_ride(&payment)?.as_ref(), content))
     }
 
-    /// Returns booking and city of a payment. `None` if the ride was erased; the books still need the message.
-    fn paid_ride(&self, payment: &Payment) -> Result<Option<(BookingId, u16)>, BadEvent> {
+    /// Returns the booking of a payment. `None` if the ride was erased; the books still need the message.
+    fn paid_ride(&self, payment: &Payment) -> Result<Option<Booking>, BadEvent> {
         let trip = self.find::<Trip>(Key::Trip(payment.id.trip()));
         match trip.and_then(|trip| self.find::<Booking>(Key::Booking(trip.booking))) {
             Err(BadEvent::Erased) => Ok(None),
-            booking => booking.map(|booking| Some((booking.id, booking.need.city.0))),
+            booking => booking.map(Some),
         }
     }
 
@@ -277,7 +318,7 @@ impl Source<'_> {
             refunded_minor: None,
             disputed_minor: None,
         }));
-        Ok(Message { topic, booking: self.paid_ride(&payment)?, content })
+        Ok(Message::new(topic, self.paid_ride(&payment)?.as_ref(), content))
     }
 }
 
@@ -305,6 +346,7 @@ fn created(booking: &Booking) -> api::BookingCreated {
         estimated_duration_sec: quote.duration_s,
         surge_multiplier: f64::from(quote.surge_bp) / f64::from(ONE_BP),
         replaces: booking.replaces,
+        variants: booking.variants.clone(),
         share: booking.need.company == Company::Riders,
         delivery: booking.delivery.is_some(),
         pickup_at_ms: booking.pickup_at().map(|at| at.0),

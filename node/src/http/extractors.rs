@@ -6,6 +6,7 @@ pub(crate) use super::identity::Trace;
 use super::problem::Problem;
 use crate::App;
 use crate::auth::Identity;
+use crate::router::scope::sees;
 use actors::runtime::deps::Context;
 use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
@@ -14,10 +15,11 @@ use axum::http::{HeaderMap, HeaderName, Method, Uri, header};
 use futures_util::StreamExt;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
+use proto::record::Key;
 use proto::record::command::{DRIVERS, Idempotency};
 use proto::record::people::party::Party;
 use proto::slot::frozen_hash;
-use proto::{DriverId, RiderId};
+use proto::{DriverId, RiderId, Scope};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::str::FromStr;
@@ -41,6 +43,7 @@ pub(crate) struct RequestContext {
     driver: Option<DriverId>,
     rider: Option<RiderId>,
     key: Option<u64>,
+    scope: Scope,
     caller: Caller,
 }
 
@@ -52,7 +55,16 @@ impl RequestContext {
             (None, Some(rider)) => Subject::Rider(rider),
             (None, None) => Subject::Anonymous,
         };
-        Context { trace: self.trace, subject, deadline_ms: REQUEST_WITHIN_MS }
+        Context { trace: self.trace, subject, deadline_ms: REQUEST_WITHIN_MS, scope: self.scope }
+    }
+    /// Returns the tenant of the token. A request of the platform for a rider or driver has theirs.
+    pub(crate) const fn scope(&self) -> Scope {
+        self.scope
+    }
+    /// Refuses another tenant's record as if it did not exist. The router does this for the record
+    /// that a request goes to, so handlers need it only for other ids.
+    pub(crate) fn sees(&self, key: Key) -> Result<(), Refusal> {
+        sees(self.scope, key)
     }
     /// Returns the identity of the caller.
     pub(crate) const fn identity(&self) -> Identity {
@@ -75,6 +87,11 @@ impl RequestContext {
     /// Returns the name of the operator, for the history of what they change.
     pub(crate) fn author(&self) -> &str {
         self.caller.operator.as_deref().unwrap_or("operator")
+    }
+    /// Returns that name if the caller is a member of staff, also if they act for a party.
+    pub(crate) fn staff(&self) -> Option<String> {
+        let is_staff = matches!(self.identity(), Identity::Operator | Identity::Staff(_));
+        is_staff.then(|| self.author().to_owned())
     }
     /// Returns the driver for whom the request is made. Fails if there is none.
     pub(crate) fn driver(&self) -> Result<DriverId, Problem> {
@@ -193,14 +210,21 @@ impl FromRequestParts<App> for RequestContext {
             }
             None => Caller::BELIEVED,
         };
-        let identity = caller.identity;
+        let driver = caller.identity.driver(named(&parts.headers, "x-driver-id")?)?;
+        let rider = caller.identity.rider(named(&parts.headers, "x-user-id")?)?;
+        let mut scope = caller.scope;
+        for party in driver.map(Key::Driver).into_iter().chain(rider.map(Key::Rider)) {
+            sees(scope, party)?;
+            scope = app.tenancy.scope_of(party.slot());
+        }
         Ok(Self {
+            scope,
             caller,
             trace: parts.extensions.get().map_or(0, |Trace(trace)| *trace),
             method: parts.method.clone(),
             path: parts.uri.path().to_owned(),
-            driver: identity.driver(named(&parts.headers, "x-driver-id")?)?,
-            rider: identity.rider(named(&parts.headers, "x-user-id")?)?,
+            driver,
+            rider,
             key: key(&parts.headers)?,
         })
     }
@@ -251,6 +275,11 @@ pub(crate) struct JsonBody<T> {
 }
 
 impl<T> JsonBody<T> {
+    /// Returns the body of a request that the node makes itself. Only its key decides whether it is a repeat.
+    pub(crate) const fn new(value: T) -> Self {
+        Self { value, bytes: Bytes::new() }
+    }
+
     /// Leaves a member out when the request is compared with an earlier one of the same key.
     /// Otherwise the comparison would tell a caller who tries values which one is right.
     pub(crate) fn conceal(&mut self, member: &str) {
@@ -400,6 +429,7 @@ mod tests {
                 driver,
                 rider,
                 key: Some(7),
+                scope: Scope::All,
                 caller: Caller::BELIEVED,
             };
             call.idempotency(&JsonBody { value: (), bytes: Bytes::new() }).unwrap()

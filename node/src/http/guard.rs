@@ -1,6 +1,7 @@
 //! Middleware around every request: trace id, load shedding (limits on requests in progress),
 //! timeout, error bodies and metrics.
 
+use super::app_version::APP_VERSION;
 use super::foreign;
 use super::problem::{Problem, title};
 use crate::App;
@@ -30,7 +31,6 @@ const NODE: HeaderName = HeaderName::from_static("x-hansom-node");
 const SERVED_BY: HeaderName = HeaderName::from_static("x-hansom-served-by");
 const HOPS: HeaderName = HeaderName::from_static("x-hansom-hops");
 const TRACE_ID: HeaderName = HeaderName::from_static("x-trace-id");
-const APP_VERSION: HeaderName = HeaderName::from_static("x-app-version");
 /// With the value `no`, nginx sends each event at once. Otherwise it collects several KiB of them.
 const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 

@@ -1,14 +1,14 @@
 //! Authentication, and the permissions of each role.
 
 use super::problem::{Problem, trace_text};
-use super::{jobs, subprotocol};
+use super::{jobs, subprotocol, tenants};
 use crate::App;
 use crate::auth::{BadToken, Identity, Job, VerifiedToken};
 use crate::net::connections::Place;
 use axum::extract::{MatchedPath, Request};
 use axum::http::{Extensions, HeaderMap, Method, header};
 use proto::code::{Code, Refusal};
-use proto::{DriverId, RiderId};
+use proto::{DriverId, RiderId, Scope};
 use std::sync::Arc;
 
 /// Routes that change no record, or that a gateway calls for each position. The audit log
@@ -25,6 +25,8 @@ pub(crate) struct Trace(pub(crate) u128);
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     pub(crate) identity: Identity,
+    /// The tenant of the token.
+    pub(crate) scope: Scope,
     /// The subject of the token of staff or of a gateway.
     pub(crate) operator: Option<Arc<str>>,
     token: Option<VerifiedToken>,
@@ -33,7 +35,12 @@ pub(crate) struct Caller {
 impl Caller {
     /// The caller on a node without keys, which trusts the identity headers.
     pub(crate) const BELIEVED: Self =
-        Self { identity: Identity::Believed, operator: None, token: None };
+        Self { identity: Identity::Believed, scope: Scope::All, operator: None, token: None };
+
+    /// Returns true if the caller may see how the cluster is doing, which tenants may not.
+    pub(crate) fn sees_cluster(&self) -> bool {
+        self.scope == Scope::All && self.identity.oversees().is_ok()
+    }
 
     /// Checks whether the token is still valid. Long connections call this every few seconds.
     pub(crate) fn check(&self, app: &App) -> Result<(), Refusal> {
@@ -61,8 +68,11 @@ pub(crate) async fn authorize(app: &App, request: &mut Request) -> Result<Identi
         let by = caller.operator.as_deref().unwrap_or("unnamed");
         let trace_id = trace_text(request.extensions().get().map_or(0, |Trace(trace)| *trace));
         let (method, path) = (request.method(), request.uri().path());
-        tracing::info!(by, role = identity.role(), %method, path, trace_id, "staff requests a change");
+        let tenants = app.documents.current().tenants();
+        let tenant = tenants.name(caller.scope);
+        tracing::info!(by, tenant, role = identity.role(), %method, path, trace_id, "staff requests a change");
     }
+    tenants::admit(caller.scope, request).await?;
     request.extensions_mut().insert(caller);
     Ok(identity)
 }
@@ -110,9 +120,19 @@ pub(crate) async fn caller(app: &App, token: Option<&str>) -> Result<Caller, Pro
     let unknown =
         |why: BadToken| Problem::from(Refusal::new(Code::Unauthenticated, why.to_string()));
     let token = token.ok_or_else(|| unknown(BadToken::Missing))?;
-    let token = verifier.identify_or_read(token).await.map_err(unknown)?;
+    let token = verifier.identify_or_read(token).await;
+    if token == Err(BadToken::UnknownTenant) {
+        // An app signs out after a 401, so a node that has yet to read the tenants must not send one.
+        app.documents.ready()?;
+    }
+    let token = token.map_err(unknown)?;
     app.rates.admit(token.identity)?;
-    Ok(Caller { identity: token.identity, operator: token.operator.clone(), token: Some(token) })
+    Ok(Caller {
+        identity: token.identity,
+        scope: token.scope,
+        operator: token.operator.clone(),
+        token: Some(token),
+    })
 }
 
 fn forbidden(why: &str) -> Problem {

@@ -76,6 +76,7 @@ const TABLE: &[(&str, &str, u8)] = &[
     ("POST", "/v1/invitations", D),
     ("GET", "/v1/logins/{person}", D | S),
     ("DELETE", "/v1/logins/{person}", S),
+    ("POST", "/v1/revocations", S),
     ("POST", "/v1/bookings/{id}/link", D | S),
     ("DELETE", "/v1/bookings/{id}/link", D | S),
     // Complaints.
@@ -92,6 +93,9 @@ const TABLE: &[(&str, &str, u8)] = &[
     ("GET", "/v1/holds", S | A),
     ("GET", "/v1/drivers/{id}/adjustments", S | A),
     ("POST", "/v1/drivers/{id}/adjustments", S | A),
+    ("GET", "/v1/riders/{id}/wallet", S | A),
+    ("POST", "/v1/riders/{id}/wallet", A),
+    ("GET", "/v1/trips/{id}/split", S | A),
     ("GET", "/v1/books", A),
     ("GET", "/v1/daybook", D | S | A),
     ("GET", "/v1/daybook/totals", D | S | A),

@@ -4,7 +4,8 @@
 //!
 //! * [`server`]: client connections. `guard`: the middleware around every request, with load
 //!   shedding. `traced`: trace ids and spans. `rates`: rate limits.
-//! * `identity`: authentication and permissions. `jobs`: those of staff. `subprotocol`: tokens of
+//! * `identity`: authentication and permissions. `jobs`: those of staff.
+//!   `tenants`: those of tenants. `subprotocol`: tokens of
 //!   WebSockets from browsers. `foreign`: requests from other origins or through proxies. `cors`:
 //!   web apps on other hosts.
 //! * `extractors`: headers, ids, queries and bodies. `paging`: the parameters of lists.
@@ -12,6 +13,7 @@
 //!   old. `etag`: responses that clients keep. `sse`: server-sent events.
 //! * `openapi`: the error codes and headers of each endpoint.
 
+pub(crate) mod app_version;
 pub(crate) mod cors;
 pub(crate) mod etag;
 pub(crate) mod extractors;
@@ -28,6 +30,8 @@ pub mod server;
 pub(crate) mod sse;
 pub(crate) mod stale;
 pub(crate) mod subprotocol;
+pub(crate) mod tenant_limits;
+pub(crate) mod tenants;
 mod traced;
 
 use crate::App;

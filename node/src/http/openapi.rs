@@ -2,6 +2,7 @@
 //! `/docs` shows it in a browser. The table `endpoints!` below lists the error codes of each
 //! endpoint. A test reaches every row of it.
 
+pub(crate) mod examples;
 pub(crate) mod formats;
 
 use super::problem;
@@ -126,7 +127,7 @@ endpoints! {
     ChangeDriverContacts: DriverNotFound KeyReused;
     Quote: BadCoordinate NotServed CityClosed RideTooLong WrongRegion;
     Cars: BadCoordinate NotServed;
-    Launch: BadCoordinate;
+    Launch: UpdateRequired BadCoordinate;
     Hotspots: BadCoordinate NotServed;
     RiderBookings: RiderNotFound;
     SetUpCard: RiderNotFound CardNotReady ProviderNotFound;
@@ -137,12 +138,17 @@ endpoints! {
     RefundPayment: PaymentNotFound RefundTooLarge RefundProcessing RefundTooLate AmountNotRound KeyReused WrongRegion;
     WriteOffPayment: PaymentNotFound PaymentSettled KeyReused WrongRegion;
     AdjustBalance: DriverNotFound PayoutTooLarge HoldNotFound KeyReused;
+    ChangeWallet: RiderNotFound WalletTooLow KeyReused;
+    SplitFare: TripNotFound Unauthorized SplitClosed KeyReused WrongRegion;
+    ReadSplit: TripNotFound SplitNotFound WrongRegion;
+    PayShare: TripNotFound SplitNotFound SplitClosed RiderNotFound WalletTooLow WrongRegion;
+    TakeSms: ;
     CancellationFee: TripNotFound CannotCancelInProgress TripAlreadyCompleted TripCancelled;
     ProviderEvent: BadSignature ProviderNotFound;
     RegisterDriver: KeyReused;
     ReadDriver: DriverNotFound;
     DriverBookings: DriverNotFound;
-    GoOnline: DriverNotFound DriverBanned KycRequired KeyReused WrongRegion;
+    GoOnline: UpdateRequired DriverNotFound DriverBanned KycRequired KeyReused WrongRegion;
     GoOffline: DriverNotFound DriverBusy KeyReused;
     Offers: DriverNotFound;
     BackUp: UnauthorizedDriver DriverBusy WrongRegion;
@@ -150,7 +156,7 @@ endpoints! {
     Locate: BadCoordinate;
     Nearby: BadCoordinate;
     Supply: BadCoordinate;
-    Book: BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderNotFound RiderBanned RiderBusy TooManyBookings PaymentDue CardMissing KeyReused WrongRegion;
+    Book: UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderNotFound RiderBanned RiderBusy TooManyBookings PaymentDue CardMissing WalletTooLow KeyReused WrongRegion;
     ReadBooking: BookingNotFound WrongRegion;
     Explain: BookingNotFound WrongRegion;
     FollowBooking: BookingNotFound WrongRegion;
@@ -195,6 +201,8 @@ endpoints! {
     ReadQueue: ZoneNotFound;
     OwnPlace: NotQueued;
     Logins: RiderNotFound DriverNotFound;
+    RemoveLogins: RiderNotFound DriverNotFound TooManyRevocations;
+    Revoke: TooManyRevocations;
     RevokeLinks: BookingNotFound BookingEnded WrongRegion;
     Track: NoSuchPath;
     ReadIncident: IncidentNotFound;

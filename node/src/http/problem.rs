@@ -20,11 +20,13 @@ pub struct Problem {
     pub quote: Option<Box<api::RideQuote>>,
     /// The current stops of a trip, if they have changed.
     pub route: Option<Box<api::Route>>,
+    /// What a wallet lacks, in minor units.
+    pub missing_minor: Option<u64>,
 }
 
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
-        Self { refusal, served: None, quote: None, route: None }
+        Self { refusal, served: None, quote: None, route: None, missing_minor: None }
     }
 }
 
@@ -54,7 +56,7 @@ pub const fn status(code: Code) -> StatusCode {
         Code::BadRequest | Code::BadCoordinate | Code::InvalidOtp | Code::BadSignature => {
             StatusCode::BAD_REQUEST
         }
-        Code::PaymentDue | Code::CardMissing => StatusCode::PAYMENT_REQUIRED,
+        Code::PaymentDue | Code::CardMissing | Code::WalletTooLow => StatusCode::PAYMENT_REQUIRED,
         Code::WrongRegion => StatusCode::MISDIRECTED_REQUEST,
         Code::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         Code::UnsupportedEncoding => StatusCode::UNSUPPORTED_MEDIA_TYPE,
@@ -63,6 +65,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::NotServed
         | Code::CityClosed
         | Code::AmountNotRound
+        | Code::UpdateRequired
         | Code::RideTooLong
         | Code::CannotCancelInProgress => StatusCode::UNPROCESSABLE_ENTITY,
         Code::NoSuchMethod => StatusCode::METHOD_NOT_ALLOWED,
@@ -82,6 +85,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::IncidentNotFound
         | Code::SinkNotFound
         | Code::HoldNotFound
+        | Code::SplitNotFound
         | Code::DriverNotSeen => StatusCode::NOT_FOUND,
         Code::KycRequired
         | Code::RiderBanned
@@ -93,6 +97,7 @@ pub const fn status(code: Code) -> StatusCode {
         Code::OfferTaken | Code::RefundTooLate | Code::BackupExpired => StatusCode::GONE,
         Code::NameTaken
         | Code::TooFewNodes
+        | Code::TooManyRevocations
         | Code::NodeInUse
         | Code::PolicyChanged
         | Code::DriverBusy
@@ -118,6 +123,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::IncidentRaisedAgain
         | Code::CashNotDue
         | Code::PayoutTooLarge
+        | Code::SplitClosed
         | Code::TooManyBookings
         | Code::BookingScheduled
         | Code::StopsChanged
@@ -155,6 +161,7 @@ impl Problem {
             region: region.map(RegionId::get),
             quote: self.quote.as_deref().cloned(),
             route: self.route.as_deref().cloned(),
+            missing_minor: self.missing_minor,
             trace_id: crate::http::problem::trace_text(trace),
         }
     }

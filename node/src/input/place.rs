@@ -237,7 +237,7 @@ mod tests {
         for (given, known) in [("", ""), ("cash", "CASH"), ("Card", "CARD")] {
             assert_eq!(payment_method(given).unwrap(), known);
         }
-        assert!(payment_method("WALLET").is_err(), "nothing would collect the fare");
+        assert!(payment_method("COINS").is_err(), "nothing would collect the fare");
         let problem = payment_method("VISA 4111111111111111").unwrap_err();
         assert!(!problem.refusal.detail.contains("4111"), "{problem:?}");
     }

@@ -2,15 +2,16 @@
 
 use crate::App;
 use crate::auth::Role;
-use crate::auth::staff::{self, Staff};
+use crate::auth::staff::{self, Member, Staff};
+use crate::router::scope::sees;
 use actors::runtime::deps::Context;
-use proto::WallMs;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::logins::{Logins, LoginsChange, Person};
 use proto::record::people::party::Party;
-use proto::record::{Phone, Profile};
+use proto::record::{Key, Phone, Profile};
 use proto::rpc::{GetDriver, GetLogins, GetRider, Submit};
+use proto::{Scope, WallMs};
 use std::str::FromStr;
 
 /// How many versions of the document are read at once. Mostly the first one decides.
@@ -28,6 +29,8 @@ pub(super) struct Holder {
 pub(super) struct Details {
     pub(super) name: String,
     pub(super) role: Role,
+    /// The claim `tenant` of their tokens.
+    pub(super) tenant: Option<String>,
     pub(super) phone: Option<Phone>,
     pub(super) locale: Option<String>,
     /// True for a rider with an `external_id`, who signs in with an identity provider.
@@ -56,6 +59,8 @@ impl Holder {
     /// Reads the person's record. Fails if there is none.
     pub(super) async fn details(&self, app: &App, context: Context) -> Result<Details, Refusal> {
         let mut has_other_login = false;
+        let tenants = app.documents.current().tenants();
+        let mut tenant = tenants.name(tenants.scope_of(self.person.slot())).map(str::to_owned);
         let (name, role, Profile { phone, locale, .. }) = match self.person {
             Person::Party(Party::Rider(rider)) => {
                 let rider = app.router.served(GetRider { rider }, context).await.result?;
@@ -67,29 +72,54 @@ impl Holder {
                 (driver.name, Role::Driver, driver.profile)
             }
             Person::Staff(_) => {
-                app.documents.ready()?;
-                let staff = app.documents.current().staff.load_full().unwrap_or_default();
-                let member = staff.member(&self.id).cloned().ok_or_else(|| {
-                    let detail = format!("person: the document staff has no member {}", self.id);
-                    Refusal::new(Code::BadRequest, detail)
-                })?;
+                let member = self.member(app, context.scope)?;
+                tenant = member.tenant;
                 let profile = Profile { phone: member.phone.map(Phone), ..Profile::default() };
                 (member.name, member.role, profile)
             }
         };
-        Ok(Details { name, role, phone, locale, has_other_login })
+        Ok(Details { name, role, tenant, phone, locale, has_other_login })
     }
 
-    /// Returns false for a member of staff who was missing from the document at some time since
-    /// `since`. Their old devices must not work again when they return, or when another person gets
+    /// Returns the entry of a member of staff. A tenant sees only its own.
+    fn member(&self, app: &App, scope: Scope) -> Result<Member, Refusal> {
+        app.documents.ready()?;
+        let current = app.documents.current();
+        let tenants = current.tenants();
+        let is_seen = |it: &&Member| {
+            scope == Scope::All
+                || it.tenant.as_deref().and_then(|it| tenants.named(it)) == Some(scope)
+        };
+        let staff = current.staff.load_full().unwrap_or_default();
+        staff.member(&self.id).filter(is_seen).cloned().ok_or_else(|| {
+            let detail = format!("person: the document staff has no member {}", self.id);
+            Refusal::new(Code::BadRequest, detail)
+        })
+    }
+
+    /// Returns the context with which the person's logins are reached, if they are in its scope. The
+    /// slot of a member of staff shows no tenant, so the document decides.
+    fn reach(&self, app: &App, context: Context) -> Result<Context, Refusal> {
+        match self.person {
+            Person::Party(party) => sees(context.scope, Key::of_party(party))?,
+            Person::Staff(_) if context.scope == Scope::All => {}
+            Person::Staff(_) => drop(self.member(app, context.scope)?),
+        }
+        Ok(context.unscoped())
+    }
+
+    /// Returns false for a member of staff who was missing from the document, or with another tenant,
+    /// at some time since `since`. Their old devices must not work again when they return, or when another person gets
     /// their id.
     pub(super) fn has_stayed(&self, app: &App, since: WallMs) -> Result<bool, Refusal> {
         let mut before = None;
+        let mut tenant = None;
         while self.is_staff() {
             let versions = app.documents.history(staff::NAME, before, VERSIONS_AT_ONCE)?;
             for version in &versions {
                 let staff: Staff = serde_json::from_slice(&version.body).unwrap_or_default();
-                if staff.member(&self.id).is_none() {
+                let Some(member) = staff.member(&self.id) else { return Ok(false) };
+                if *tenant.get_or_insert_with(|| member.tenant.clone()) != member.tenant {
                     return Ok(false);
                 }
                 if version.at <= since {
@@ -103,6 +133,7 @@ impl Holder {
     }
 
     pub(super) async fn logins(&self, app: &App, context: Context) -> Result<Logins, Refusal> {
+        let context = self.reach(app, context)?;
         app.router.served(GetLogins { person: self.person }, context).await.result
     }
 
@@ -112,6 +143,7 @@ impl Holder {
         context: Context,
         change: LoginsChange,
     ) -> Result<(), Refusal> {
+        let context = self.reach(app, context)?;
         let command = Box::new(Command::ChangeLogins { person: self.person, change });
         app.router.served(Submit { command, idempotency: None }, context).await.result.map(drop)
     }

@@ -4,6 +4,7 @@
 //! number and invite, or it could sign in as any person.
 
 use super::holder::{Details, Holder};
+use super::revocations::revoke_of;
 use crate::App;
 use crate::auth::{Identity, Job, Role};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
@@ -74,7 +75,8 @@ pub(super) async fn invite(
     if has_other_login {
         call.identity().administers("invite a rider who has an external_id")?;
     }
-    let phone = if reveal { None } else { Some(reachable(&app, phone)?) };
+    let tenant = tenant_of(&app, holder.person);
+    let phone = if reveal { None } else { Some(reachable(&app, tenant.as_deref(), phone)?) };
     app.rates.admit_invitation(call.identity(), call.author())?;
 
     let code = BASE64.encode(&app.rng.secret().0[..CODE_BYTES]);
@@ -140,9 +142,16 @@ pub(crate) async fn may_change_phone(
     Err(Refusal::new(Code::Forbidden, why).into())
 }
 
-fn reachable(app: &App, phone: Option<Phone>) -> Result<Phone, Problem> {
+/// Returns the name of the tenant whose service sends an invitation. Staff get theirs from the platform.
+fn tenant_of(app: &App, person: Person) -> Option<String> {
+    let Person::Party(party) = person else { return None };
+    let tenants = app.documents.current().tenants();
+    tenants.name(tenants.scope_of(party.slot())).map(str::to_owned)
+}
+
+fn reachable(app: &App, tenant: Option<&str>, phone: Option<Phone>) -> Result<Phone, Problem> {
     let refused = |why| Problem::bad("person", format!("{why}; an operator can reveal the link"));
-    match app.channels.has(Service::Sms) {
+    match app.channels.has_for(tenant, Service::Sms) {
         true => phone.ok_or_else(|| refused("has no phone number")),
         false => Err(refused("cannot get an SMS, because [channels] has no service for it")),
     }
@@ -169,6 +178,7 @@ async fn send(
     links::append(&mut words.text, link, TEXT_MAX);
     let until = app.clock.wall().plus_ms(INVITATION_MS);
     let mut sms = Notification::new(Recipient::Phone(phone), &words.language, words.text, until);
+    sms.tenant = tenant_of(app, person);
     if let Person::Party(party) = person {
         sms.budget = Budget::Rides(party);
     }
@@ -212,17 +222,16 @@ pub(super) async fn logins(
     Ok(Json(Logins { devices, invited_until_ms }).into_response())
 }
 
-/// Removes all devices of a person, and their invitation.
+/// Removes all devices of a person and their invitation, and revokes their tokens.
 ///
-/// For operators. Support may remove those of riders and drivers. The devices get no further token,
-/// but one that they have stays valid: for up to 12 hours, or 15 minutes for staff. To stop a person at
-/// once, also ban them, or remove them from the document `staff`.
+/// For operators. Support may remove those of riders and drivers. The person needs a new invitation.
+/// See `POST /v1/revocations` for what happens to the tokens.
 #[utoipa::path(
     delete,
     path = "/v1/logins/{person}",
     tag = "sign-in",
     params(("person" = String, Path, description = "The id of a rider, driver or member of staff")),
-    responses((status = 204, description = "The person has no device"), openapi::Logins),
+    responses((status = 204, description = "The person has no device"), openapi::RemoveLogins),
 )]
 pub(super) async fn remove_logins(
     State(app): State<App>,
@@ -231,5 +240,6 @@ pub(super) async fn remove_logins(
 ) -> Reply {
     may_manage(&call, &holder)?;
     holder.change(&app, call.context(), LoginsChange::RemoveAll).await?;
+    revoke_of(&app, &call, &holder).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

@@ -1,11 +1,12 @@
 //! Sign-in for firms without an identity provider. Staff invite a person, a device redeems the code of
 //! the invitation with a secret of its own, and then exchanges that secret for ordinary tokens.
 //!
-//! * `invitations`: what staff do. `tokens`: what devices do, without a token.
+//! * `invitations` and `revocations`: what staff do. `tokens`: what devices do, without a token.
 //! * `holder`: whom an id names. The rules of the stored record are in [`actors::logins`].
 
 mod holder;
 mod invitations;
+mod revocations;
 mod tokens;
 
 pub(crate) use invitations::may_change_phone;
@@ -18,6 +19,7 @@ use utoipa_axum::routes;
 pub(crate) fn routes() -> Routes {
     let served = OpenApiRouter::new()
         .routes(routes!(invitations::invite))
+        .routes(routes!(revocations::create))
         .routes(routes!(invitations::logins, invitations::remove_logins));
     let signed =
         OpenApiRouter::new().routes(routes!(tokens::issue)).routes(routes!(tokens::revoke));

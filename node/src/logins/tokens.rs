@@ -3,6 +3,7 @@
 
 use super::holder::{Details, Holder};
 use crate::App;
+use crate::auth::BadToken;
 use crate::http::extractors::{JsonBody, REQUEST_WITHIN_MS};
 use crate::http::openapi;
 use crate::http::problem::Problem;
@@ -92,7 +93,7 @@ async fn sign_in(app: &App, context: Context, sent: DeviceSecret) -> Result<Issu
     if !holder.has_stayed(app, invited_at)? {
         return Err(refused());
     }
-    let Details { name, role, .. } = holder.details(app, context).await?;
+    let Details { name, role, tenant, .. } = holder.details(app, context).await?;
     if let Some(redeem) = redeem {
         holder.change(app, context, redeem).await?;
         tracing::info!(person = holder.id, "a device has signed in");
@@ -101,7 +102,13 @@ async fn sign_in(app: &App, context: Context, sent: DeviceSecret) -> Result<Issu
     let (token, until) = match &app.verifier {
         Some(verifier) => {
             let no_key = || Refusal::new(Code::NotReady, "this node has no key to sign tokens");
-            let (token, until) = verifier.issue(role, &holder.id, for_ms).ok_or_else(no_key)?;
+            let (token, until) = verifier
+                .issue((role, tenant.as_deref()), &holder.id, invited_at, for_ms)
+                .ok_or_else(no_key)?;
+            // The revocation may be known here before the removal of the device is.
+            if verifier.identify(&token) == Err(BadToken::Revoked) {
+                return Err(refused());
+            }
             (Some(token), until)
         }
         None => (None, app.clock.wall().plus_ms(for_ms)),

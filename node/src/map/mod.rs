@@ -1,7 +1,7 @@
 //! The map: its `tiles`, the search for `places`, and the line of a booking's `route`. All of it comes
 //! from the road file of the node that gets the request, so none of it needs the cluster.
 
-mod places;
+pub(crate) mod places;
 pub(crate) mod route;
 pub(crate) mod tiles;
 

@@ -9,8 +9,8 @@ use api::{FoundPlace, FoundPlaces, NewPlaceSearch, PlaceKind};
 use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
-use proto::Point;
 use proto::code::{Code, Refusal};
+use proto::{Point, Scope};
 use roads::{Found, FoundKind, Gazetteer, Roads, metres};
 use tokio::task::spawn_blocking;
 
@@ -39,7 +39,7 @@ const FIRM_WITHIN_M: f64 = 40.0;
 )]
 pub(crate) async fn search(
     State(app): State<App>,
-    _call: RequestContext,
+    call: RequestContext,
     sent: JsonBody<NewPlaceSearch>,
 ) -> Reply {
     let NewPlaceSearch { text, near } = sent.value;
@@ -48,12 +48,13 @@ pub(crate) async fn search(
         return Err(Problem::bad("text", format!("must have at most {TEXT_MAX} characters")));
     }
     let text = text.filter(|text| !text.trim().is_empty());
-    let foreign = of_geocoder(&app, text.as_deref(), near).await;
+    let scope = call.scope();
+    let foreign = of_geocoder(&app, scope, text.as_deref(), near).await;
     let most = if text.is_some() { RESULTS_MAX } else { 1 };
     // The first search makes the index, which takes a second for a metropolis.
     let found = spawn_blocking(move || {
         let roads = app.roads.as_deref().filter(|_| foreign.is_empty());
-        let own = of_node(&app, roads, text.as_deref(), near).into_iter().map(view);
+        let own = of_node(&app, scope, roads, text.as_deref(), near).into_iter().map(view);
         own.chain(foreign).take(most).map(with_address).collect::<Vec<_>>()
     });
     let stopped = |_| Refusal::new(Code::Retry, "the search has stopped, try again");
@@ -61,16 +62,20 @@ pub(crate) async fn search(
 }
 
 /// Returns the test whether a place is of use to a user at `near`.
-fn served(app: &App, near: Point) -> impl Fn(Point) -> bool {
+fn served(app: &App, scope: Scope, near: Point) -> impl Fn(Point) -> bool {
     let cities = app.documents.current().cities();
-    let is_in_city = cities.at(near).is_some();
+    let is_in_city = cities.at(scope, near).is_some();
     move |place| {
-        if is_in_city { cities.serving(near, place).is_ok() } else { cities.at(place).is_some() }
+        if is_in_city {
+            cities.serving(scope, near, place).is_ok()
+        } else {
+            cities.at(scope, place).is_some()
+        }
     }
 }
 
 /// Returns the results of Photon. There are none if there is no Photon, or if it fails.
-async fn of_geocoder(app: &App, text: Option<&str>, near: Point) -> Vec<FoundPlace> {
+async fn of_geocoder(app: &App, scope: Scope, text: Option<&str>, near: Point) -> Vec<FoundPlace> {
     let Some(photon) = &app.geocoder else { return Vec::new() };
     let mut places = photon.search(text, near.into()).await.unwrap_or_else(|why| {
         if app.rates.may_log_failure() {
@@ -78,22 +83,29 @@ async fn of_geocoder(app: &App, text: Option<&str>, near: Point) -> Vec<FoundPla
         }
         Vec::new()
     });
-    let serves = served(app, near);
+    let serves = served(app, scope, near);
     places.retain(|place| place.at.point().is_ok_and(|at| text.is_none() || serves(at)));
     places
 }
 
-fn of_node(app: &App, roads: Option<&Roads>, text: Option<&str>, near: Point) -> Vec<Found> {
-    let firm = app.documents.current().places();
+fn of_node(
+    app: &App,
+    scope: Scope,
+    roads: Option<&Roads>,
+    text: Option<&str>,
+    near: Point,
+) -> Vec<Found> {
+    let firm = app.documents.current().places(scope);
     let Some(text) = text else {
         let apart_m = |place: &Found| metres(place.at, near);
-        let nearest = firm.places().min_by(|a, b| apart_m(a).total_cmp(&apart_m(b)));
+        let nearest =
+            firm.iter().flat_map(|it| it.places()).min_by(|a, b| apart_m(a).total_cmp(&apart_m(b)));
         let own = nearest.filter(|place| apart_m(place) <= FIRM_WITHIN_M).cloned();
         return own.or_else(|| roads?.name_of(near)).into_iter().collect();
     };
     let indexes: Vec<&Gazetteer> =
-        [&*firm].into_iter().chain(roads.map(Roads::gazetteer)).collect();
-    Gazetteer::search(&indexes, text, near, RESULTS_MAX, &served(app, near))
+        firm.iter().map(|it| &**it).chain(roads.map(Roads::gazetteer)).collect();
+    Gazetteer::search(&indexes, text, near, RESULTS_MAX, &served(app, scope, near))
 }
 
 fn view(Found { kind, name, detail, at, approximate }: Found) -> FoundPlace {

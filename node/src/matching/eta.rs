@@ -1,32 +1,19 @@
 //! Estimates driving times on the roads of a file. Places without a road nearby use a straight
 //! line. All places do while `roads_eta` of the policy is false.
 
-mod learn;
-
 use crate::config::Config;
+use crate::documents::Current;
 use actors::geo::Drive;
 use actors::policy::Policy;
-use actors::runtime::matching::eta::{Eta, StraightLine};
-use learn::{Beat, Learner};
+use actors::runtime::matching::eta::{Estimator, Eta, StraightLine};
 use proto::Point;
-use proto::record::rides::trail::TrailPiece;
+use proto::units::Clock;
 use roads::{FileError, Roads, Snap};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Why driving times can't be estimated by road.
-#[derive(Debug, thiserror::Error)]
-pub enum EtaError {
-    /// The file of the road network can't be read.
-    #[error("--roads: {0}")]
-    File(#[from] FileError),
-    /// The thread that learns driving times did not start.
-    #[error("--roads-learn: cannot start its thread: {0}")]
-    Thread(#[from] std::io::Error),
-}
-
 /// Opens the file of streets, if the configuration names one.
-pub(crate) fn open_roads(config: &Config) -> Result<Option<Arc<Roads>>, EtaError> {
+pub(crate) fn open_roads(config: &Config) -> Result<Option<Arc<Roads>>, FileError> {
     let Some((path, settings)) = &config.roads else { return Ok(None) };
     let roads = Roads::open(path, settings)?;
     tracing::info!(source = roads.source(), "estimating driving times by road");
@@ -34,15 +21,21 @@ pub(crate) fn open_roads(config: &Config) -> Result<Option<Arc<Roads>>, EtaError
 }
 
 /// Returns the estimator for these streets, or for straight lines if there are none.
-pub(crate) fn of(config: &Config, roads: Option<Arc<Roads>>) -> Result<Arc<dyn Eta>, EtaError> {
-    let Some(roads) = roads else { return Ok(Arc::new(StraightLine)) };
-    let learner = config.roads_learn.then(|| Learner::start(Arc::clone(&roads), Beat::USUAL));
-    Ok(Arc::new(OnRoads { roads, learner: learner.transpose()? }))
+pub(crate) fn estimator(
+    roads: Option<Arc<Roads>>,
+    clock: &Arc<dyn Clock>,
+    documents: &Current,
+) -> Arc<Estimator> {
+    let plain: Arc<dyn Eta> = match roads {
+        Some(roads) => Arc::new(OnRoads { roads }),
+        None => Arc::new(StraightLine),
+    };
+    let (policy, off) = (Arc::clone(&documents.policy), Arc::clone(&documents.off));
+    Arc::new(Estimator::new(plain, Arc::clone(clock), policy, off))
 }
 
 struct OnRoads {
     roads: Arc<Roads>,
-    learner: Option<Learner>,
 }
 
 impl Eta for OnRoads {
@@ -103,10 +96,8 @@ impl Eta for OnRoads {
         }
     }
 
-    fn driven(&self, trail: &TrailPiece) {
-        if let Some(learner) = &self.learner {
-            learner.take(&trail.points());
-        }
+    fn is_by_road(&self, policy: &Policy) -> bool {
+        policy.roads_eta
     }
 }
 
@@ -114,20 +105,17 @@ impl Eta for OnRoads {
 mod tests {
     use super::*;
     use proto::WallMs;
-    use proto::record::rides::trail::TrailPoint;
     use roads::{Plan, Settings, build};
-    use std::time::Duration;
 
     /// Returns the roads of the fictional town of the crate `roads`. The map file has a plan of it.
-    fn town(beat: Option<Beat>) -> OnRoads {
+    fn town() -> OnRoads {
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../roads/tests/town.osm");
         let plan = Plan { sources: vec![source.into()], left_hand: false };
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("town.roads");
         build(&plan, &file, &indicatif::ProgressBar::hidden()).unwrap();
         let roads = Arc::new(Roads::open(&file, &Settings::default()).unwrap());
-        let learner = beat.map(|beat| Learner::start(Arc::clone(&roads), beat).unwrap());
-        OnRoads { roads, learner }
+        OnRoads { roads }
     }
 
     fn xy(x: f64, y: f64) -> Point {
@@ -136,7 +124,7 @@ mod tests {
 
     #[test]
     fn drives_go_by_road_and_straight_where_there_is_none() {
-        let town = town(None);
+        let town = town();
         let policy = Policy::default();
         // This road is one-way to the east, so the second car has to drive around the block.
         let goal = xy(1.5, 0.0);
@@ -163,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_policy_can_turn_driving_times_by_road_off() {
-        let town = town(None);
+        let town = town();
         let on = Policy::default();
         let off = Policy { roads_eta: false, ..Policy::default() };
         // By road, the car has to drive around the block.
@@ -176,29 +164,6 @@ mod tests {
         assert_ne!(town.to_one(&on, &[from], to), [straight.ms]);
     }
 
-    #[test]
-    fn what_phones_recorded_changes_how_long_drives_take_if_that_is_wanted() {
-        let policy = Policy::default();
-        let a = xy(0.5, 3.0);
-        let b = xy(3.5, 3.0);
-        let slow = |built_ms: u64| {
-            let fix = |point, ms| TrailPoint { point, recorded_at: WallMs(ms), accuracy_m: 5 };
-            TrailPiece::pack(&[fix(a, 1_000_000), fix(b, 1_000_000 + built_ms * 2)])
-        };
-        let deaf = town(None);
-        let built_ms = deaf.drive(&policy, a, b).ms;
-        deaf.driven(&slow(built_ms));
-        assert_eq!(deaf.drive(&policy, a, b).ms, built_ms);
-        let quick = Beat { hops: 50, quiet: Duration::from_millis(20) };
-        let learning = town(Some(quick));
-        let doubled = (0..500).any(|_| {
-            learning.driven(&slow(built_ms));
-            std::thread::sleep(Duration::from_millis(10));
-            learning.drive(&policy, a, b).ms > built_ms * 18 / 10
-        });
-        assert!(doubled, "{built_ms} ms, and now {}", learning.drive(&policy, a, b).ms);
-    }
-
     /// Prints the time of one insertion into 16 cars with two to six stops each. To measure it in a city:
     /// `HANSOM_CITY=FILE.roads@LAT,LNG cargo test --release -p node --lib insertion -- --nocapture`
     #[test]
@@ -207,19 +172,15 @@ mod tests {
         use proto::record::DriverStatus;
         use proto::record::positions::cell::{Candidate, Sharing};
         use proto::record::rides::itinerary::{Action, Stop};
-        use proto::units::Clock;
         use rand::RngExt;
 
         let city = std::env::var("HANSOM_CITY").ok();
         let (eta, around) = match city.as_ref().and_then(|city| city.split_once('@')) {
             Some((path, around)) => {
                 let roads = Arc::new(Roads::open(path.as_ref(), &Settings::default()).unwrap());
-                (
-                    OnRoads { roads, learner: None },
-                    around.split(',').map(|it| it.parse().unwrap()).collect(),
-                )
+                (OnRoads { roads }, around.split(',').map(|it| it.parse().unwrap()).collect())
             }
-            None => (town(None), vec![41.0, -8.0]),
+            None => (town(), vec![41.0, -8.0]),
         };
         let policy = Policy::default();
         let mut rng = crate::random::SeededRandom::from_seed(1).fork();
@@ -241,6 +202,7 @@ mod tests {
                         status: DriverStatus::Accepted,
                         version: 1,
                         spare: 0,
+                        rating_gap: 0,
                         idle_since: WallMs(0),
                     },
                     stops: (0..2 + n % 5)

@@ -3,6 +3,7 @@
 pub(crate) mod eta;
 pub(crate) mod explain;
 pub(crate) mod explanations;
+mod travel_times;
 pub mod zones;
 
 use crate::http::Routes;
@@ -14,6 +15,7 @@ pub(crate) fn routes() -> Routes {
     let served = OpenApiRouter::new()
         .routes(routes!(zones::place))
         .routes(routes!(zones::queue))
+        .routes(routes!(travel_times::travel_times, travel_times::forget_travel_times))
         .routes(routes!(explain::explain));
     let operated = OpenApiRouter::new().routes(routes!(zones::zones, zones::set_zones));
     Routes { served, operated, ..Routes::default() }

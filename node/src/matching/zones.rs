@@ -8,6 +8,7 @@ use crate::http::problem::Problem;
 use crate::http::response::{Reply, show};
 use crate::input::place::point;
 use crate::router::Served;
+use actors::policy::tenants::Tenants;
 use actors::policy::zone::{QueueZone, QueueZones};
 use api::{LatLng, NewZone, NewZones, PolicyChange, Queue, QueuePlace, QueuedDriver, Zone, Zones};
 use axum::Json;
@@ -25,15 +26,21 @@ const AROUND_M: u32 = 10_000;
 /// The highest number of queues that are read to find one driver.
 const REQUESTED_MAX: usize = 4;
 
-fn queue_zone(new: NewZone) -> Result<QueueZone, Problem> {
-    let NewZone { name, ring, grace_s, refusals, queue } = new;
+fn queue_zone(tenants: &Tenants, new: NewZone) -> Result<QueueZone, Problem> {
+    let NewZone { name, ring, grace_s, refusals, queue, tenant } = new;
+    let number = |name: String| {
+        let entry = tenants.named(&name).and_then(|scope| tenants.get(scope));
+        let unknown = || Problem::bad("zones.tenant", "must be a name in the document `tenants`");
+        entry.map(|(_, entry)| entry.number).ok_or_else(unknown)
+    };
+    let tenant = tenant.map(number).transpose()?;
     let corners = ring.into_iter().map(|LatLng { lat, lng }| point("zones.ring", lat, lng));
     let ring = corners.collect::<Result<_, _>>()?;
-    Ok(QueueZone { name, ring, grace_ms: grace_s.saturating_mul(1_000), refusals, queue })
+    Ok(QueueZone { name, ring, grace_ms: grace_s.saturating_mul(1_000), refusals, queue, tenant })
 }
 
-fn zone_of(zone: &QueueZone) -> Zone {
-    let QueueZone { name, ring, grace_ms, refusals, queue } = zone;
+fn zone_of(tenants: &Tenants, zone: &QueueZone) -> Zone {
+    let QueueZone { name, ring, grace_ms, refusals, queue, .. } = zone;
     Zone {
         zone_id: zone.id(),
         name: name.clone(),
@@ -41,6 +48,7 @@ fn zone_of(zone: &QueueZone) -> Zone {
         grace_s: grace_ms / 1_000,
         refusals: *refusals,
         queue: *queue,
+        tenant: tenants.name(zone.scope()).map(str::to_owned),
     }
 }
 
@@ -66,7 +74,9 @@ fn queue_of(queue: &record::Queue, now: WallMs) -> Queue {
 pub(crate) async fn zones(State(app): State<App>, call: RequestContext) -> Reply {
     call.acts_as().drives()?;
     let (version, policy) = app.documents.policy()?;
-    let zones = policy.queue_zones.iter().map(zone_of).collect();
+    let (tenants, seen) =
+        (app.documents.current().tenants(), policy.queue_zones.seen_by(call.scope()));
+    let zones = seen.iter().map(|zone| zone_of(&tenants, zone)).collect();
     Ok(Json(Zones { version, zones }).into_response())
 }
 
@@ -87,7 +97,9 @@ pub(crate) async fn set_zones(
 ) -> Reply {
     call.identity().operates()?;
     let NewZones { version, zones } = sent.value;
-    let zones: Vec<QueueZone> = zones.into_iter().map(queue_zone).collect::<Result<_, _>>()?;
+    let tenants = app.documents.current().tenants();
+    let zones = zones.into_iter().map(|new| queue_zone(&tenants, new));
+    let zones: Vec<QueueZone> = zones.collect::<Result<_, _>>()?;
     let zones = QueueZones::from(zones);
     if let Some(problem) = zones.problem() {
         return Err(Problem::bad("zones", problem));
@@ -96,7 +108,7 @@ pub(crate) async fn set_zones(
     let set = Map::from_iter([("queue_zones".to_owned(), value)]);
     let change = PolicyChange { version, set };
     let policy = app.documents.change_policy(change, call.author().to_owned()).await?;
-    let zones = zones.iter().map(zone_of).collect();
+    let zones = zones.iter().map(|zone| zone_of(&tenants, zone)).collect();
     Ok(Json(Zones { version: policy.version, zones }).into_response())
 }
 
@@ -142,7 +154,9 @@ pub(crate) async fn place(
     call.acts_as().owns_driver(driver)?;
     let policy = app.documents.current().policy.load_full();
     let fix = app.streams.fix(driver).await;
-    let near = fix.map(|fix| policy.queue_zones.near(fix.point, AROUND_M)).unwrap_or_default();
+    let scope = policy.scope_of(driver.slot());
+    let near =
+        fix.map(|fix| policy.queue_zones.near(scope, fix.point, AROUND_M)).unwrap_or_default();
     for zone in near.into_iter().take(REQUESTED_MAX) {
         let Served { result, by, hops } =
             app.router.served(GetQueue { zone: zone.id() }, call.context()).await;
@@ -173,6 +187,6 @@ mod tests {
     fn a_zone_without_details_has_the_defaults_of_the_policy() {
         let new = serde_json::from_str(r#"{"name":"a","ring":[]}"#).unwrap();
         let of_policy = serde_json::from_str(r#"{"name":"a","ring":[]}"#).unwrap();
-        assert_eq!(queue_zone(new).unwrap(), of_policy);
+        assert_eq!(queue_zone(&Tenants::default(), new).unwrap(), of_policy);
     }
 }

@@ -33,9 +33,14 @@ impl<T: FromStr<Err: Display>> FromRequestParts<App> for DeviceOf<T> {
     }
 }
 
+fn web_push_key(app: &App, party: Party) -> Option<String> {
+    let tenants = app.documents.current().tenants();
+    app.channels.web_push_key(tenants.name(tenants.scope_of(party.slot())))
+}
+
 async fn read(app: &App, call: &RequestContext, party: Party) -> Reply {
     let served = app.router.served(GetReach { party }, call.context()).await;
-    let key = app.channels.web_push_key();
+    let key = web_push_key(app, party);
     show(StatusCode::OK, served, |reach| views::contacts(reach.contacts, key))
 }
 
@@ -50,7 +55,7 @@ async fn change(
     show(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
-        |contacts| views::contacts(contacts, app.channels.web_push_key()),
+        |contacts| views::contacts(contacts, web_push_key(app, party)),
     )
 }
 

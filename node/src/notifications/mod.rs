@@ -238,7 +238,10 @@ impl Notifier {
         let mut drafts = notifications(event, &records);
         drafts.retain(|draft| goes(draft.medium));
         let book = self.documents.current().policy.load_full();
-        let city = records.pickup().and_then(|pickup| book.cities().at(pickup));
+        let (scope, tenants) =
+            (book.scope_of(event.subject.slot()), self.documents.current().tenants());
+        let tenant = tenants.name(scope);
+        let city = records.pickup().and_then(|pickup| book.cities().at(scope, pickup));
         let about = city.and_then(|city| book.cities().about(city));
         let city_language = about.and_then(|about| about.languages.first()).map(String::as_str);
         let mut known = BTreeMap::new();
@@ -255,11 +258,14 @@ impl Notifier {
                 Entry::Vacant(new) => new.insert(self.request(GetReach { party: draft.to }).await?),
             };
             let texts = self.documents.current().texts();
-            let has = |service| self.channels.has(service);
+            let has = |service| self.channels.has_for(tenant, service);
             all.extend(address(id, at, draft, reach, (&texts, city_language), has));
             if let Some((booking, sms)) = of_passenger.zip(all.get_mut(first)) {
                 self.complete_for_passenger(&mut sms.notification, message, booking);
             }
+        }
+        for addressed in &mut all {
+            addressed.notification.tenant = tenant.map(str::to_owned);
         }
         Ok(all)
     }
@@ -270,7 +276,7 @@ impl Notifier {
         records: &Records,
         drafts: &[Draft],
     ) -> Result<Option<Booking>, Refusal> {
-        if !self.channels.has(Service::Sms) || !drafts.iter().any(is_sms_to_rider) {
+        if !self.channels.has_for_any(Service::Sms) || !drafts.iter().any(is_sms_to_rider) {
             return Ok(None);
         }
         if let Records::Trip(trip) = records {

@@ -48,6 +48,7 @@ impl Receipts {
             name: MAIL.to_owned(),
             topics: TOPICS.map(str::to_owned).into(),
             start: Start::Now,
+            tenant: None,
             sink: Arc::new(Self { notifier, waiting: Mutex::default() }),
         }
     }
@@ -58,7 +59,7 @@ impl Receipts {
         if notifier.documents.current().is_off(SWITCH) {
             return Ok(());
         }
-        if !notifier.channels.has(Service::Mail) {
+        if !notifier.channels.has_for_any(Service::Mail) {
             return Err(SinkError::Failed("[channels] has no mail server now".to_owned()));
         }
         for Addressed { key, notification, .. } in notifier.mails(event).await.map_err(unread)? {

@@ -43,7 +43,10 @@ pub(crate) async fn accounts(State(app): State<App>, call: RequestContext) -> Re
     let mut accounts = Accounts { partitions: Vec::new(), partial: false };
     for some in groups.chunks(AT_ONCE) {
         let read = |group: &GroupId| {
-            app.router.served(GetAccounts { slot: partitions.first_slot(*group) }, context)
+            app.router.served(
+                GetAccounts { slot: partitions.first_slot(*group), scope: call.scope() },
+                context,
+            )
         };
         for (group, served) in some.iter().zip(join_all(some.iter().map(read)).await) {
             match served.result {

@@ -1,13 +1,15 @@
-//! Cards, charges, refunds and balances. `actors::payments` has the rules, and `connectors::payments`
+//! Cards, wallets, charges, refunds and balances. `actors::payments` has the rules, and `connectors::payments`
 //! calls the payment service.
 
 pub(crate) mod balances;
 pub(crate) mod cards;
 pub(crate) mod charges;
 pub(crate) mod provider_events;
+pub(crate) mod splits;
 pub(crate) mod totals;
 pub(crate) mod validate;
 pub(crate) mod views;
+pub(crate) mod wallets;
 
 use crate::http::Routes;
 use utoipa_axum::router::OpenApiRouter;
@@ -25,6 +27,9 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(charges::write_off))
         .routes(routes!(balances::accounts))
         .routes(routes!(balances::adjust, balances::adjustments))
+        .routes(routes!(wallets::read, wallets::change))
+        .routes(routes!(splits::create, splits::read))
+        .routes(routes!(splits::pay))
         .routes(routes!(totals::of_rider))
         .routes(routes!(totals::of_driver));
     let signed = OpenApiRouter::new().routes(routes!(provider_events::event));

@@ -12,6 +12,7 @@ use api::Empty;
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::response::IntoResponse;
+use proto::Scope;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
 use proto::record::payments::is_reference;
@@ -55,14 +56,16 @@ pub(crate) async fn event(State(app): State<App>, Id(name): Id<String>, request:
     // A dispute, and a refund from the service's own console, name only the payment intent.
     let intent = text("/data/object/payment_intent").filter(|intent| is_reference(intent));
     if let Some(intent) = intent.filter(|_| audit && payment.is_none()) {
-        let intent = IntentRef { provider: name, intent: intent.to_owned() };
+        let intent = IntentRef { provider: name.clone(), intent: intent.to_owned() };
         let unknown = |error| Refusal::new(Code::Retry, format!("{error}; send the event again"));
         payment = app.provider.payment_of(intent).await.map_err(unknown)?;
     }
-    // Other objects of the same account concern nobody here.
-    if let Some(payment) = payment {
+    // Other objects of the same account concern nobody here. A tenant can sign any event, so it must
+    // not be able to name another's payment.
+    if let Some(payment) = payment.filter(|payment| app.providers.serves(&name, *payment)) {
         let deadline_ms = PROVIDER_WITHIN_MS;
-        let context = Context { trace, subject: Subject::Anonymous, deadline_ms };
+        let context =
+            Context { trace, subject: Subject::Anonymous, deadline_ms, scope: Scope::All };
         match app.router.served(LookUpPayment { payment, audit }, context).await.result {
             Err(refusal) if refusal.code != Code::PaymentNotFound => return Err(refusal.into()),
             Ok(_) | Err(_) => {}

@@ -1,9 +1,11 @@
-//! Checks of refunds and adjustments.
+//! Checks of refunds, adjustments and changes of wallets.
 
 use crate::http::problem::Problem;
 use crate::input::text;
-use api::{NewAdjustment, NewRefund};
+use api::{NewAdjustment, NewRefund, WalletChangeKind};
 use proto::record::payments::{Adjustment, AdjustmentKind, BalanceChange};
+use proto::record::pricing::fare::Currency;
+use proto::record::wallet::WalletChange;
 
 /// The largest amount, in minor units. A larger one is a mistake.
 const AMOUNT_MAX: u64 = 1_000_000_000_000;
@@ -48,6 +50,27 @@ pub(crate) fn adjustment(new: NewAdjustment) -> Result<(BalanceChange, String), 
         api::AdjustmentKind::Withhold => BalanceChange::Withhold(trip()?),
     };
     Ok((change, text::line("reason", Some(reason))?))
+}
+
+/// Checks a change of a wallet. Returns it with its currency and the reason.
+pub(crate) fn wallet_change(
+    new: api::WalletChange,
+) -> Result<(WalletChange, Currency, String), Problem> {
+    let api::WalletChange { kind, amount_minor, currency, reason } = new;
+    let change = match (kind, amount_minor.map(amount).transpose()?) {
+        (WalletChangeKind::Credit, Some(minor)) => WalletChange::Credit(minor),
+        (WalletChangeKind::Debit, Some(minor)) => WalletChange::Debit(minor),
+        (WalletChangeKind::WriteOff, None) => WalletChange::WriteOff,
+        (WalletChangeKind::WriteOff, Some(_)) => {
+            return Err(Problem::bad("amount_minor", "must be left out: a debt ends as a whole"));
+        }
+        (WalletChangeKind::Credit | WalletChangeKind::Debit, None) => {
+            return Err(missing("amount_minor"));
+        }
+    };
+    let currency =
+        actors::policy::city::currency(&currency).map_err(|why| Problem::bad("currency", why))?;
+    Ok((change, currency, text::line("reason", reason)?))
 }
 
 fn missing(field: &str) -> Problem {

@@ -3,13 +3,14 @@
 use crate::people::views::{balances_of, card};
 use actors::policy::city::Seller;
 use jiff::tz::TimeZone;
-use proto::GroupId;
 use proto::record::payments::{
     Accounts, AdjustmentKind, DayTotal, Failure, PastAdjustment, PaymentState, RefundState, Refunds,
 };
 use proto::record::pricing::fare::Doubt;
+use proto::record::wallet::{Cause, Split, WalletEntry};
 use proto::record::{Driver, Payment};
 use proto::rpc::PaymentReply;
+use proto::{GroupId, RiderId};
 
 pub(crate) fn payment(reply: PaymentReply) -> api::Payment {
     let PaymentReply { payment, refunds, client_secret } = reply;
@@ -98,6 +99,46 @@ pub(crate) fn adjustment(past: PastAdjustment, for_staff: bool) -> api::Adjustme
         at_ms: at.0,
         by: for_staff.then_some(signature.by),
         reason: signature.reason,
+    }
+}
+
+/// Converts a line of a wallet's statement. Only staff see who has made it.
+pub(crate) fn wallet_entry(entry: WalletEntry, for_staff: bool) -> api::WalletEntry {
+    use api::WalletEntryKind as Kind;
+    let (kind, trip_id, signature) = match entry.cause {
+        Cause::Credit(signature) => (Kind::Credit, None, Some(signature)),
+        Cause::Debit(signature) => (Kind::Debit, None, Some(signature)),
+        Cause::WriteOff(signature) => (Kind::WriteOff, None, Some(signature)),
+        Cause::Bill(trip) => (Kind::Bill, Some(trip), None),
+        Cause::Refund(trip) => (Kind::Refund, Some(trip), None),
+        Cause::SharePaid(trip) => (Kind::SharePaid, Some(trip), None),
+        Cause::ShareReceived(trip) => (Kind::ShareReceived, Some(trip), None),
+        Cause::ShareReturned(trip) => (Kind::ShareReturned, Some(trip), None),
+    };
+    let (by, reason) = signature.map(|signature| (signature.by, signature.reason)).unzip();
+    api::WalletEntry {
+        at_ms: entry.at.0,
+        kind,
+        change_minor: entry.change_minor,
+        balance_minor: entry.balance_minor,
+        currency: entry.currency.to_string(),
+        trip_id,
+        by: by.filter(|_| for_staff),
+        reason,
+    }
+}
+
+pub(crate) fn split(booker: RiderId, split: &Split) -> api::Split {
+    let Split { trip, total_minor, share_minor, currency, until, .. } = *split;
+    let share = |rider_id, amount_minor, paid| api::Share { rider_id, amount_minor, paid };
+    let own = share(booker, total_minor - share_minor * split.friends.len() as u64, true);
+    let others = split.friends.iter().map(|(friend, paid)| share(*friend, share_minor, *paid));
+    api::Split {
+        trip_id: trip,
+        total_minor,
+        currency: currency.to_string(),
+        shares: std::iter::once(own).chain(others).collect(),
+        payable_until_ms: until.0,
     }
 }
 

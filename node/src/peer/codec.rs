@@ -174,4 +174,16 @@ mod tests {
                 Pin::new(&mut PeerCodec).deserialize(&frame);
         });
     }
+
+    /// The response is a type of tarpc, so this also guards an update of that crate.
+    #[test]
+    fn frames_keep_their_bytes() {
+        use samples::frozen::{check_as, named};
+        let call = Up::RequestContext { id: 9, envelope: envelope(3) };
+        let up = named([("Call", call), ("Cancel", Up::Cancel { id: 9 })]);
+        check_as("node/frame_up.hex", up, plain::encode, plain::decode);
+        let reply = Reply::seal(NodeId(2), 1, Ok(Bytes::from_static(b"reply")));
+        let down = Response { request_id: 9, message: Ok(PeerResponse::Call(reply)) };
+        check_as("node/frame_down.hex", named([("Reply", down)]), plain::encode, plain::decode);
+    }
 }

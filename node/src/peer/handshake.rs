@@ -426,4 +426,19 @@ pub(super) mod tests {
             proptest::prop_assert!(replay(&bytes, 3).is_err(), "no peer is accepted without a proof");
         });
     }
+
+    #[test]
+    fn messages_keep_their_bytes() {
+        use HandshakeRefusal::{Cluster, Key, Node, Starting, Version};
+        use samples::frozen::{check, each_variant};
+        let priority = Priority::Urgent;
+        let hello = Hello { cluster: "hansom".into(), node: NodeId(2), envelope: 3, priority };
+        let messages =
+            vec![Message::Hello(hello, vec![7]), Message::Noise(vec![7]), Message::Refused(Key)];
+        check("node/handshake.hex", each_variant(messages));
+        let priorities = vec![Priority::Normal, Priority::Urgent, Priority::Emergency];
+        check("node/priority.hex", each_variant(priorities));
+        let refusals = vec![Cluster, Version, Key, Node, Starting];
+        check("node/handshake_refusal.hex", each_variant(refusals));
+    }
 }

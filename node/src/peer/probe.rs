@@ -63,3 +63,33 @@ pub(super) async fn respond(mut stream: BoxStream, probes: &dyn ServeProbes) -> 
     let probe = handshake::receive(&mut stream, u16::MAX).await?;
     handshake::send(&mut stream, &probes.serve(probe).await).await
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ledger::DiskId;
+    use ledger::replicated::bootstrap::{InitialSet, Layout};
+    use proto::Tenancy;
+    use proto::machine::Level;
+    use samples::frozen::{check, each_variant};
+
+    #[test]
+    fn probes_keep_their_bytes() {
+        let cluster_id = ClusterId(77);
+        let probes = vec![
+            Probe::Status(Some((cluster_id, ([10, 0, 0, 2], 7_100).into()))),
+            Probe::Join(cluster_id, Join { disk: DiskId(5), zone: "a".into(), level: Level(1) }),
+            Probe::Strength,
+        ];
+        check("node/probe.hex", each_variant(probes));
+        let layout = Layout { partitions: 64, replicas: 3, tenancy: Tenancy::Single };
+        let initial = InitialSet { disks: vec![DiskId(5)], layout };
+        let responses = vec![
+            ProbeResponse::Status(SeedStatus::Member { cluster_id, initial }),
+            ProbeResponse::Joined(Err(ChangeRejected::TooManyNodes)),
+            ProbeResponse::Retry("why".into()),
+            ProbeResponse::Strength(Strength::Whole),
+        ];
+        check("node/probe_response.hex", each_variant(responses));
+    }
+}

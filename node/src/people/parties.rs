@@ -2,6 +2,7 @@
 
 use crate::App;
 use crate::documents::vehicles;
+use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
@@ -22,7 +23,7 @@ use proto::record::people::party::Party;
 use proto::record::rides::driver::Kyc;
 use proto::record::{CityId, Initiator, Key, VehicleType};
 use proto::rpc::{GetDriver, GetRider};
-use proto::{DriverId, RiderId};
+use proto::{DriverId, RiderId, Scope, Tenancy};
 use sha2::{Digest as _, Sha256};
 
 /// Registers a rider.
@@ -49,9 +50,10 @@ pub(crate) async fn register_rider(
     }
     let idempotency = call.idempotency(&sent);
     let Newcomer { external_id, name, profile } = validate::rider(sent.value)?;
+    let home = home(&app, &call)?;
     let rider = match &external_id {
-        Some(key) => RiderId::of_name(key),
-        None => RiderId::from_raw(fresh_id(&app, &call, idempotency)?),
+        Some(key) => RiderId::of_name_in(home, key),
+        None => RiderId::from_raw(home.place(fresh_id(&app, &call, idempotency)?)),
     };
     call.acts_as().owns_rider(rider)?;
     let command = Command::RegisterRider { rider, external_id, name, profile };
@@ -60,6 +62,15 @@ pub(crate) async fn register_rider(
         app.router.submit(command, idempotency, call.context()).await,
         views::rider,
     )
+}
+
+/// Returns the scope of a new person. The platform has no people of its own.
+fn home(app: &App, call: &RequestContext) -> Result<Scope, Refusal> {
+    if app.tenancy == Tenancy::Multi && call.scope() == Scope::All {
+        let why = "people belong to a tenant; register them with a token of that tenant";
+        return Err(Refusal::new(Code::Forbidden, why));
+    }
+    Ok(call.scope())
 }
 
 /// Returns the id of a new person without an external id. It follows from the idempotency key, so
@@ -84,10 +95,17 @@ fn id_of(key: u64) -> u64 {
     hash.iter().take(8).fold(0, |id, byte| id << 8 | u64::from(*byte))
 }
 
-/// Refuses a city that does not exist.
-fn serves(app: &App, city: CityId) -> Result<(), Problem> {
+/// Refuses a city that does not exist in the tenant of a driver.
+fn serves(app: &App, driver: DriverId, city: CityId) -> Result<(), Problem> {
     app.documents.ready()?;
-    match app.documents.current().policy.load().cities().has(city) {
+    match app
+        .documents
+        .current()
+        .policy
+        .load()
+        .cities()
+        .has(app.tenancy.scope_of(driver.slot()), city)
+    {
         true => Ok(()),
         false => Err(Problem::bad("city_id", format!("there is no document city.{}", city.0))),
     }
@@ -163,7 +181,7 @@ pub(crate) async fn change_driver(
                        X-Driver-ID";
             return Err(Refusal::new(Code::Forbidden, why).into());
         }
-        serves(&app, CityId(city))?;
+        serves(&app, driver, CityId(city))?;
     }
     let idempotency = call.idempotency(&sent);
     sent.value.vehicle.iter().try_for_each(|vehicle| has_class(&app, vehicle.kind))?;
@@ -273,12 +291,13 @@ pub(crate) async fn register_driver(
     let city = CityId(sent.value.city_id);
     let kyc_verified = sent.value.kyc_verified;
     let (Newcomer { external_id, name, profile }, vehicle) = validate::driver(sent.value)?;
+    let home = home(&app, &call)?;
     let driver = match &external_id {
-        Some(key) => DriverId::of_name(key),
-        None => DriverId::from_raw(fresh_id(&app, &call, idempotency)?),
+        Some(key) => DriverId::of_name_in(home, key),
+        None => DriverId::from_raw(home.place(fresh_id(&app, &call, idempotency)?)),
     };
     call.acts_as().owns_driver(driver)?;
-    serves(&app, city)?;
+    serves(&app, driver, city)?;
     has_class(&app, vehicle.kind)?;
     let mut kyc = None;
     if kyc_verified {
@@ -330,8 +349,15 @@ pub(crate) async fn go_online(
     app: State<App>,
     call: RequestContext,
     id: Id<DriverId>,
+    version: AppVersion,
     sent: JsonBody<Empty>,
 ) -> Reply {
+    if version.is_sent() {
+        call.acts_as().owns_driver(id.0)?;
+        let driver = app.router.served(GetDriver { driver: id.0 }, call.context()).await.result;
+        // What follows says better why there is no record.
+        version.check(&app, driver.ok().map(|driver| driver.city))?;
+    }
     set_duty(app, call, id, sent, true).await
 }
 

@@ -9,6 +9,7 @@ use api::Vehicles;
 use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
+use proto::Scope;
 use proto::record::CityId;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -17,7 +18,7 @@ use utoipa::IntoParams;
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct OfCity {
-    /// Without it, the list has all classes, also retired ones.
+    /// Without it, the list has all classes, also retired ones. A tenant gets those of its cities.
     city_id: Option<u16>,
 }
 
@@ -33,17 +34,21 @@ pub(crate) struct OfCity {
 )]
 pub(crate) async fn vehicles(
     State(app): State<App>,
-    _call: RequestContext,
+    call: RequestContext,
     QueryParams(OfCity { city_id }): QueryParams<OfCity>,
 ) -> Reply {
     app.documents.ready()?;
     let current = app.documents.current();
     let mut vehicles = current.vehicles().0.clone();
     if let Some(city) = city_id {
-        if !current.policy.load().cities().has(CityId(city)) {
+        if !current.policy.load().cities().has(call.scope(), CityId(city)) {
             return Err(Problem::bad("city_id", format!("there is no document city.{city}")));
         }
         vehicles.classes = current.classes(CityId(city));
+    } else if call.scope() != Scope::All {
+        let cities = current.cities();
+        let own = cities.ids(call.scope());
+        vehicles.classes.retain(|class| own.iter().any(|city| cities.offers(*city, class.name)));
     }
     Ok(Json(vehicles).into_response())
 }

@@ -1,15 +1,27 @@
 //! Converts riders, drivers and vehicles to JSON.
 
+use actors::payments::wallet::reserved;
 use proto::record::payments::Card;
 use proto::record::people::party::Rating;
 use proto::record::people::vehicle::Capabilities;
-use proto::record::pricing::fare::ONE_BP;
+use proto::record::pricing::fare::{Currency, ONE_BP};
 use proto::record::rides::driver::DriverStatus;
+use proto::record::wallet::Wallet;
 use proto::record::{Driver, Initiator, Phone, Rider, Vehicle};
 use proto::rpc::LastPosition;
 use proto::{Code, WallMs};
 
+pub(crate) fn wallet_balances(wallet: &Wallet) -> Vec<api::WalletBalance> {
+    let balance = |(currency, minor): (&Currency, &i64)| api::WalletBalance {
+        currency: currency.to_string(),
+        balance_minor: *minor,
+        reserved_minor: reserved(wallet, *currency),
+    };
+    wallet.balances.iter().map(balance).collect()
+}
+
 pub(crate) fn rider(rider: Rider) -> api::Rider {
+    let balances = wallet_balances(&rider.wallet);
     let Rider { id, external_id, name, active, profile, ban, tier, rating, card, unpaid, .. } =
         rider;
     api::Rider {
@@ -26,11 +38,12 @@ pub(crate) fn rider(rider: Rider) -> api::Rider {
         active_booking_id: active,
         card: card.map(self::card),
         unpaid_payment_ids: unpaid.iter().map(|unpaid| unpaid.payment).collect(),
+        balances,
     }
 }
 
 /// Returns the mean of ratings. With fewer than five, single ratings could be recognised.
-fn mean(rating: Rating) -> Option<f64> {
+pub(crate) fn mean(rating: Rating) -> Option<f64> {
     let Rating { sum, count } = rating;
     (count >= 5).then(|| (f64::from(sum) / f64::from(count) * 10.0).round() / 10.0)
 }
@@ -118,6 +131,7 @@ pub(crate) fn driver_meta(known: Driver, fix: LastPosition, now: WallMs) -> api:
         vehicle,
         acceptance_rate,
         current_booking_id,
+        rating,
         ..
     } = driver(known);
     api::DriverMeta {
@@ -129,6 +143,7 @@ pub(crate) fn driver_meta(known: Driver, fix: LastPosition, now: WallMs) -> api:
         acceptance_rate,
         trip_count_today,
         last_updated_ms: fix.at.0,
+        rating,
         current_booking_id,
     }
 }

@@ -3,9 +3,12 @@
 
 use crate::auth::Identity;
 use crate::input::position;
+use crate::router::scope::sees;
+use proto::Scope;
 use proto::WallMs;
 use proto::code::Refusal;
 use proto::edge::{BadBody, Frame};
+use proto::record::Key;
 use proto::record::positions::cell::Ping;
 
 /// Appends the valid positions of a frame. Returns the number of the others.
@@ -23,13 +26,14 @@ pub(crate) fn decode(frame: &Frame<'_>, now: WallMs, to: &mut Vec<Ping>) -> Resu
 }
 
 /// Checks that the client may send positions of the drivers in a frame. The drivers are only read
-/// if the client's role requires it.
-pub(crate) fn may_say(identity: Identity, frame: &Frame<'_>) -> Result<(), Refusal> {
-    if identity.acts_for_others() {
+/// if the client's role or tenant requires it.
+pub(crate) fn may_say(identity: Identity, scope: Scope, frame: &Frame<'_>) -> Result<(), Refusal> {
+    if identity.acts_for_others() && scope == Scope::All {
         return Ok(());
     }
     // Pings that are not valid are refused later, one by one.
     for ping in frame.pings().map_err(refusal)?.flatten() {
+        sees(scope, Key::Driver(ping.driver))?;
         identity.owns_driver(ping.driver).map_err(|problem| problem.refusal)?;
     }
     Ok(())

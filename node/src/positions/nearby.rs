@@ -16,9 +16,10 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use proto::code::Refusal;
+use proto::record::Key;
 use proto::record::positions::cell::{Candidate, Ping, PingCounts, Seek};
 use proto::record::rides::booking::Need;
-use proto::{Code, DriverId, Point};
+use proto::{Code, DriverId, Point, Scope};
 
 /// The highest number of positions in a request.
 const BATCH_MAX: usize = 1_000;
@@ -53,6 +54,7 @@ pub(crate) async fn locate(
         return Err(Refusal::new(Code::TooLarge, detail).into());
     }
     for fix in &positions {
+        call.sees(Key::Driver(fix.driver_id))?;
         call.acts_as().owns_driver(fix.driver_id)?;
     }
     apply(&app, positions.iter().map(|each| ping(&each.fix, each.driver_id))).await
@@ -103,8 +105,8 @@ pub(crate) fn within_sight(radius_m: u32, max: u16) -> Result<(), Problem> {
 
 /// Returns a need with the city of a place, because only its drivers serve the bookings there.
 /// Outside all cities, the need keeps its own.
-pub(crate) fn need_at(app: &App, center: Point, need: Need) -> Need {
-    let city = app.documents.current().policy.load().cities().at(center);
+pub(crate) fn need_at(app: &App, scope: Scope, center: Point, need: Need) -> Need {
+    let city = app.documents.current().policy.load().cities().at(scope, center);
     Need { city: city.unwrap_or(need.city), ..need }
 }
 
@@ -130,7 +132,8 @@ pub(crate) async fn nearby(
     let max = around.limit.unwrap_or(SHOWN);
     within_sight(radius_m, max)?;
     app.documents.current().vehicles().knows("vehicle_type", around.vehicle_type)?;
-    let need = around.need()?.map(|need| need_at(&app, center, need));
+    let scope = call.scope();
+    let need = around.need()?.map(|need| need_at(&app, scope, center, need));
     let seek = Seek::free_only(around.free_only);
     let within_s = around.within_s.unwrap_or(0);
     if within_s > WITHIN_MAX_S {
@@ -138,7 +141,7 @@ pub(crate) async fn nearby(
     }
     let fresh_ms = None;
     let within_ms = within_s * 1_000;
-    let wanted = NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms };
+    let wanted = NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope };
     let mut nearby = app.router.nearby(wanted).await?;
     nearby.partial |= app.facts.ready().is_err();
     Ok(Json(view(nearby)).into_response())

@@ -69,8 +69,8 @@ pub(crate) async fn supply(
     let owners = owners(&app.membership.view(), &areas);
     let requests = owners.into_iter().map(|(node, areas)| {
         let areas = areas.into_iter().map(u64::from).collect();
-        let request = Areas { node, of: AreaSet::Cells(areas) };
-        app.router.served(request, call.context().within_ms(COUNT_WITHIN_MS))
+        let request = Areas { node, of: AreaSet::Cells(areas), scope: call.scope() };
+        app.router.served(request, call.context().unscoped().within_ms(COUNT_WITHIN_MS))
     });
     let mut sums: BTreeMap<(u64, VehicleType), AreaCount> = BTreeMap::new();
     let mut partial = app.facts.ready().is_err();

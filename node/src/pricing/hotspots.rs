@@ -69,7 +69,8 @@ pub(crate) async fn hotspots(
         return Err(Problem::bad("km", format!("must be 1 to {KM_MAX}")));
     }
     let book = app.documents.current().policy.load_full();
-    let city = book.cities().at(center).ok_or_else(|| Refusal::from(Code::NotServed))?;
+    let city =
+        book.cities().at(call.scope(), center).ok_or_else(|| Refusal::from(Code::NotServed))?;
     let now = app.clock.wall();
     let table = app.surge_tables.newest(city).await;
     let table = table.filter(|table| now.since(surge::counted_at(table)) <= FRESH_MS);
@@ -128,20 +129,21 @@ pub(crate) async fn city_surge(
 ) -> Reply {
     call.acts_as().oversees()?;
     let city = CityId(city);
-    if !app.documents.current().policy.load().cities().ids().contains(&city) {
+    if !app.documents.current().policy.load().cities().ids(call.scope()).contains(&city) {
         let detail = format!("there is no document city.{}", city.0);
         return Err(Refusal::new(Code::DocumentNotFound, detail).into());
     }
     // The table of the next minute may exist already.
     let before = before.map_or(app.clock.wall().0 / MINUTE_MS + 1, |ms| ms.div_ceil(MINUTE_MS));
     let request = GetSurgeTables { city, before: Some(before), max: TABLES };
-    let served = app.router.served(request, call.context()).await;
+    let served = app.router.served(request, call.context().unscoped()).await;
     show(StatusCode::OK, served, |tables| CitySurge {
         tables: tables.iter().map(table_view).collect(),
     })
 }
 
-fn table_view(table: &SurgeTable) -> api::SurgeTable {
+/// Converts a table for the API, and for the topic `supply.snapshot`.
+pub(crate) fn table_view(table: &SurgeTable) -> api::SurgeTable {
     let area = |row: &SurgeRow| {
         let SurgeRow { kind, area, requested, found, free, surge_bp, .. } = *row;
         SurgeArea {

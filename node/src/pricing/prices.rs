@@ -15,11 +15,11 @@ use api::{CancellationFee, CancellationFeeReason, Fare, TripStatus};
 use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
-use proto::TripId;
 use proto::record::command::TripStep;
 use proto::record::pricing::fare::{ONE_BP, Tariff};
 use proto::record::{CityId, Initiator, VehicleType};
 use proto::rpc::{GetCancellationFee, GetTrip};
+use proto::{Scope, TripId};
 use serde::Deserialize;
 use std::ops::RangeInclusive;
 use utoipa::IntoParams;
@@ -43,7 +43,7 @@ pub(crate) struct Ride {
     /// `SEDAN` by default.
     #[serde(default, deserialize_with = "api::text::maybe::deserialize")]
     vehicle_type: Option<VehicleType>,
-    /// The city; 1 by default.
+    /// The city; by default 1, or the first of the caller's tenant.
     city_id: Option<u16>,
 }
 
@@ -57,13 +57,13 @@ pub(crate) struct Ride {
 )]
 pub(crate) async fn calculate_fare(
     State(app): State<App>,
-    _call: RequestContext,
+    call: RequestContext,
     QueryParams(ride): QueryParams<Ride>,
 ) -> Reply {
     let Ride { distance_km, duration_sec, surge, vehicle_type, city_id } = ride;
     let metres = scaled("distance_km", distance_km, DISTANCE_KM, 1_000.0)?;
     let surge_bp = scaled("surge", surge.unwrap_or(1.0), SURGE, f64::from(ONE_BP))?;
-    let tariff = current(&app, vehicle_type, city_id)?;
+    let tariff = current(&app, call.scope(), vehicle_type, city_id)?;
     let distance_mm = u64::from(metres) * 1_000;
     let fare = fare::fare(&tariff, surge_bp, distance_mm, u64::from(duration_sec) * 1_000, 0);
     Ok(Json(fare_lines(&fare, surge_bp, tariff.currency)).into_response())
@@ -86,7 +86,7 @@ pub(crate) struct Cancellation {
     /// `SEDAN` by default.
     #[serde(default, deserialize_with = "api::text::maybe::deserialize")]
     vehicle_type: Option<VehicleType>,
-    /// The city; 1 by default.
+    /// The city; by default 1, or the first of the caller's tenant.
     city_id: Option<u16>,
 }
 
@@ -127,7 +127,7 @@ pub(crate) async fn cancellation_fee(
         api::Initiator::Driver => Initiator::Driver,
         api::Initiator::System => Initiator::System,
     };
-    let tariff = current(&app, vehicle_type, city_id)?;
+    let tariff = current(&app, call.scope(), vehicle_type, city_id)?;
     let fee_minor = fare::cancellation_fee(&tariff, by, u64::from(time_since_assigned) * 1_000);
     let reason = match by {
         Initiator::Rider if fee_minor > 0 => CancellationFeeReason::Late,
@@ -157,12 +157,13 @@ async fn fee_of_trip(app: &App, call: &RequestContext, id: TripId) -> Reply {
 /// Returns the current prices of a vehicle type in a city.
 fn current(
     app: &App,
+    scope: Scope,
     vehicle_type: Option<VehicleType>,
     city_id: Option<u16>,
 ) -> Result<Tariff, Problem> {
     let book = app.documents.current().policy.load_full();
-    let city = CityId(city_id.unwrap_or(1));
-    if !book.cities().has(city) {
+    let city = city_id.map_or_else(|| book.cities().usual(scope), CityId);
+    if !book.cities().has(scope, city) {
         return Err(Problem::bad("city_id", format!("there is no document city.{}", city.0)));
     }
     app.documents.current().vehicles().knows("vehicle_type", vehicle_type)?;

@@ -31,7 +31,7 @@ use proto::record::rides::itinerary::Company;
 use proto::record::{CityId, Rider, VehicleType};
 use proto::rpc::GetRider;
 use proto::slot::frozen_hash;
-use proto::{Point, RiderId, WallMs};
+use proto::{Point, RiderId, Scope, WallMs};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -83,7 +83,8 @@ pub(crate) async fn quote(
     let need = extras.add_to(ride::need(VehicleType::SEDAN, seats, &capabilities)?)?;
     let book = app.documents.current().policy.load_full();
     let way = Way { stops, ..Way::direct(from, to) };
-    let Surveyed { need, way, drive } = survey(&app, &book, need, way, pickup_at.as_deref())?;
+    let Surveyed { need, way, drive } =
+        survey(&app, &book, call.scope(), need, way, pickup_at.as_deref())?;
     let city = need.city;
     let tier = tier(&app, &call, rider).await?;
     let now = app.clock.wall();
@@ -147,38 +148,40 @@ pub(crate) struct Surveyed {
 pub(crate) fn survey(
     app: &App,
     book: &Rulebook,
+    scope: Scope,
     need: Need,
     way: Way,
     pickup_at: Option<&str>,
 ) -> Result<Surveyed, Problem> {
-    let city = serving(book, &way)?;
+    let city = serving(book, scope, &way)?;
     is_open(app, city)?;
     if need.company == Company::Riders && app.documents.current().is_off("sharing") {
         return Err(
             Refusal::new(Code::NotServed, "shared rides are off now; book a private one").into()
         );
     }
-    let drive = drive(app, book, &way);
-    book.cities().allows(city, drive.road_m).map_err(Refusal::from)?;
     let read =
         |text| ride::pickup_at(text, &book.cities().time_zone(city), &need, app.clock.wall());
     let way = Way { pickup_at: pickup_at.map(read).transpose()?, ..way };
+    let drive = drive(app, book, city, &way);
+    book.cities().allows(city, drive.road_m).map_err(Refusal::from)?;
     Ok(Surveyed { need: Need { city, ..need }, way, drive })
 }
 
 /// Returns the city of a ride. Each stop must be a possible destination.
-pub(crate) fn serving(book: &Rulebook, way: &Way) -> Result<CityId, Refusal> {
+pub(crate) fn serving(book: &Rulebook, scope: Scope, way: &Way) -> Result<CityId, Refusal> {
     for stop in &way.stops {
-        book.cities().serving(way.pickup, *stop)?;
+        book.cities().serving(scope, way.pickup, *stop)?;
     }
-    Ok(book.cities().serving(way.pickup, way.destination)?)
+    Ok(book.cities().serving(scope, way.pickup, way.destination)?)
 }
 
-/// Returns the sum of the legs of a way.
-pub(crate) fn drive(app: &App, book: &Rulebook, way: &Way) -> Drive {
+/// Returns the sum of the legs of a way, in the traffic at the time of its pickup.
+pub(crate) fn drive(app: &App, book: &Rulebook, city: CityId, way: &Way) -> Drive {
+    let eta = app.eta.at(city, way.pickup_at);
     let (mut from, mut sum) = (way.pickup, Drive { ms: 0, road_m: 0 });
     for to in way.goals() {
-        let leg = app.eta.drive(book, from, to);
+        let leg = eta.drive(book, from, to);
         (from, sum) =
             (to, Drive { ms: sum.ms + leg.ms, road_m: sum.road_m.saturating_add(leg.road_m) });
     }
@@ -193,8 +196,19 @@ pub(crate) fn policy_of(
     tier: u8,
     now: WallMs,
 ) -> Arc<Policy> {
+    book.for_subject(&subject_of(book, need, way, tier, now))
+}
+
+/// Returns what the rules of the policy and of flags test, for a ride that is booked now.
+pub(crate) fn subject_of(
+    book: &Rulebook,
+    need: &Need,
+    way: &Way,
+    tier: u8,
+    now: WallMs,
+) -> Subject {
     let known = book.subject(need, way.pickup, tier, way.pickup_at.unwrap_or(now));
-    book.for_subject(&Subject { destination: Some(way.destination), ..known })
+    Subject { destination: Some(way.destination), ..known }
 }
 
 /// Returns the name of a city's time zone, such as `Asia/Kolkata`.
@@ -270,7 +284,14 @@ pub(crate) async fn price(
     let discount_bp = if need.company == Company::Riders { policy.share_discount_bp } else { 0 };
     let quote = fare::quote(tariff, surge_bp, drive.road_m, drive.seconds());
     let quote = if discount_bp > 0 { fare::priced(Quote { discount_bp, ..quote }) } else { quote };
-    Terms { need, quote, tier: 0, payment: PaymentTerms::default(), schedule: None }
+    Terms {
+        need,
+        quote,
+        tier: 0,
+        payment: PaymentTerms::default(),
+        schedule: None,
+        variants: [].into(),
+    }
 }
 
 /// Returns the current price of a ride, and the time until a car can be at the pickup, in seconds.
@@ -293,20 +314,25 @@ fn sealed(rider: Option<RiderId>, terms: &Terms, way: &Way, now: WallMs) -> Seal
     Sealed { rider, need: terms.need, way: way.clone(), tariff, surge_bp, discount_bp, until }
 }
 
-fn shown(app: &App, policy: &Policy, terms: &Terms, sealed: &Sealed) -> RideQuote {
-    let Terms { need, quote, .. } = terms;
-    // The range stands for a way and a time that differ from the estimate. A fixed price has none.
+/// Returns by how much a way and a time that differ from the estimate may change the price. `None` if the
+/// price is fixed.
+pub(crate) fn range_minor(policy: &Policy, need: &Need, quote: &Quote) -> Option<u64> {
     let Tariff { per_km_minor, per_minute_minor, .. } = quote.tariff;
     let is_fixed = need.company != Company::Alone
         || quote.set_price_minor().is_some()
         || per_km_minor == 0 && per_minute_minor == 0;
-    let range_pct = if is_fixed { 0 } else { policy.quote_range_pct };
-    let part = quote.total_minor * u64::from(range_pct) / 100;
+    (!is_fixed).then(|| quote.total_minor * u64::from(policy.quote_range_pct) / 100)
+}
+
+fn shown(app: &App, policy: &Policy, terms: &Terms, sealed: &Sealed) -> RideQuote {
+    let Terms { need, quote, .. } = terms;
+    let range = range_minor(policy, need, quote);
+    let part = range.unwrap_or(0);
     let least = fare::quoted(&Quote { distance_m: 0, duration_s: 0, ..*quote }).total_minor;
     RideQuote {
         vehicle_type: need.kind,
         seats: seats_of(app, policy, need.kind),
-        fixed: is_fixed,
+        fixed: range.is_none(),
         taximeter: fare::charges::has_taximeter(quote),
         expected_minor: quote.total_minor,
         low_minor: least.max(quote.total_minor - part),
@@ -331,7 +357,7 @@ async fn pickup_s(app: &App, policy: &Policy, need: Need, from: Point) -> Option
     let mut cells = free(app, need, from, NEAREST_SOUGHT).await;
     cells.dedup();
     let places: Vec<Point> = cells.into_iter().map(center_of).collect();
-    let ms = app.eta.to_one(policy, &places, from).into_iter().min()?;
+    let ms = app.eta.of(need.city).to_one(policy, &places, from).into_iter().min()?;
     u32::try_from(ms.div_ceil(1_000)).ok()
 }
 
@@ -345,6 +371,7 @@ async fn free(app: &App, need: Need, center: Point, max: u16) -> Vec<CellIndex> 
         max,
         fresh_ms: None,
         within_ms: 0,
+        scope: app.documents.current().policy.load().cities().scope(need.city),
     };
     match timeout(CARS_WITHIN, app.router.nearby(query)).await {
         Ok(Ok(found)) => nearest_cells(&found.candidates, center),
@@ -393,11 +420,11 @@ pub(crate) struct Here {
 )]
 pub(crate) async fn cars(
     State(app): State<App>,
-    _call: RequestContext,
+    call: RequestContext,
     QueryParams(here): QueryParams<Here>,
 ) -> Reply {
     let center = place::point("lat, lng", here.lat, here.lng)?;
-    let city = app.documents.current().policy.load().cities().at(center);
+    let city = app.documents.current().policy.load().cities().at(call.scope(), center);
     let city = city.ok_or_else(|| Problem::from(Refusal::from(Code::NotServed)))?;
     Ok(Json(Cars { cars: cars_near(&app, city, center).await }).into_response())
 }
@@ -459,6 +486,7 @@ mod tests {
             status: DriverStatus::Free,
             version: 1,
             spare: 0,
+            rating_gap: 0,
             idle_since: WallMs(0),
         }
     }

@@ -219,4 +219,12 @@ mod tests {
         let also = Need { also: need.also.with(VehicleType::SEDAN), ..need };
         assert!(holds(rider, also, at(10.0), at(10.1), 0));
     }
+
+    #[test]
+    fn a_quote_keeps_its_bytes() {
+        let (stops, pickup_at) = (vec![at(10.05)], Some(WallMs(900)));
+        let way = Way { stops, pickup_at, ..quote().way };
+        let quote = Sealed { way, tariff: samples::quote().tariff, discount_bp: 500, ..quote() };
+        samples::frozen::check_one("node/quote.hex", quote);
+    }
 }

@@ -405,7 +405,8 @@ mod tests {
     use proto::record::backup::BackupKey;
 
     fn table(regions: u16) -> RegionTable {
-        let place = || RegionPlace { nodes: vec!["10.1.0.11:8001".into()], phones: Vec::new() };
+        let place =
+            || RegionPlace { nodes: vec!["10.1.0.11:8001".into()], ..RegionPlace::default() };
         let regions = (1..=regions).map(|number| (number, place())).collect();
         let mut table = RegionTable::default();
         table.set_file(RegionsFile { regions, cities: BTreeMap::new() });

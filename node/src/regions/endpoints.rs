@@ -13,6 +13,7 @@ use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
+use proto::Scope;
 use proto::envelope::Subject;
 use serde::Deserialize;
 use std::ops::RangeInclusive;
@@ -38,7 +39,7 @@ const REHEARSE_WITHIN_MS: u32 = 5_000;
 pub(crate) async fn regions(State(app): State<App>, headers: HeaderMap) -> Json<Regions> {
     let all = app.regions.view();
     let requested = identify(&app, &headers).await;
-    let oversees = requested.is_ok_and(|caller| caller.identity.oversees().is_ok());
+    let oversees = requested.is_ok_and(|caller| caller.sees_cluster());
     Json(if oversees { all } else { public(all) })
 }
 
@@ -141,7 +142,39 @@ pub(crate) async fn start_drill(
 pub(crate) async fn trips(State(app): State<App>, request: Request) -> Reply {
     let trace = request.extensions().get().map_or(0, |Trace(trace)| *trace);
     let body = read_body(request, &app).await?;
-    let context = Context { trace, subject: Subject::Anonymous, deadline_ms: REHEARSE_WITHIN_MS };
+    let context = Context {
+        trace,
+        subject: Subject::Anonymous,
+        deadline_ms: REHEARSE_WITHIN_MS,
+        scope: Scope::All,
+    };
     let response = app.regions.respond(&body, context).await?;
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], response).into_response())
+}
+
+/// Takes the people of another region, or gives it the newer documents.
+///
+/// For other regions. Request and response are sealed with the keys of `--seal-keys`, so no token
+/// is needed.
+#[utoipa::path(
+    post,
+    path = "/v1/regions/copies",
+    operation_id = "exchange_region_copies",
+    tag = "regions",
+    security(()),
+    request_body(content = String, description = "Sealed", content_type = "application/octet-stream"),
+    responses(
+        (
+            status = 200,
+            description = "The sealed response",
+            body = String,
+            content_type = "application/octet-stream",
+        ),
+        openapi::Operations,
+    ),
+)]
+pub(crate) async fn copies(State(app): State<App>, request: Request) -> Reply {
+    let body = read_body(request, &app).await?;
+    let response = app.regions.take_copies(&body).await?;
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], response).into_response())
 }

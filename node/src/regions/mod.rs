@@ -4,12 +4,15 @@
 //!
 //! * `store`: changes of the documents `regions` and `drill`. `poll`: cities that an operator has
 //!   moved in other regions.
+//! * `copying`: sends people to other regions, and fetches their documents. `merging`: the other side.
 //! * `drill`: the hourly proof that another region could go on. `phones`, `server`: what drivers'
 //!   phones send for it. `rehearsal`: the response to the drill of another region.
 //! * `neighbours`: requests to the nodes of other regions. `sealed`: their content.
 
+mod copying;
 mod drill;
 pub(crate) mod endpoints;
+mod merging;
 mod neighbours;
 mod phones;
 mod poll;
@@ -60,6 +63,8 @@ const RESPONSE_WITHIN_MS: u32 = 3_000;
 const LEARN_WITHIN: Duration = Duration::from_secs(1);
 /// The most requests of other regions at once. Each tries the restoration of up to 64 trips.
 const PLACES: usize = 16;
+/// The most people of other regions that a node merges at once: 16 full requests.
+const MERGES_MAX: usize = 16 * sealed::PEOPLE_MAX;
 
 /// What a [`RegionService`] needs of its node.
 pub(crate) struct RegionDeps {
@@ -94,6 +99,7 @@ pub(crate) struct RegionService {
     /// What this node has counted in the last round.
     counted: Mutex<Option<(WallMs, DrillCounts)>>,
     places: Semaphore,
+    merges: Semaphore,
 }
 
 impl RegionService {
@@ -128,6 +134,7 @@ impl RegionService {
             phones: Mutex::default(),
             counted: Mutex::default(),
             places: Semaphore::new(PLACES),
+            merges: Semaphore::new(MERGES_MAX),
         })
     }
 
@@ -204,7 +211,8 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(endpoints::set_regions))
         .routes(routes!(endpoints::take_city))
         .routes(routes!(endpoints::start_drill));
-    let signed = OpenApiRouter::new().routes(routes!(endpoints::trips));
+    let signed =
+        OpenApiRouter::new().routes(routes!(endpoints::trips)).routes(routes!(endpoints::copies));
     let open = OpenApiRouter::new().routes(routes!(endpoints::regions));
     Routes { operated, signed, open, ..Routes::default() }
 }

@@ -8,6 +8,7 @@ use api::{RegionPlace, Regions};
 use connectors::http_client;
 use proto::RegionId;
 use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, Url};
+use serde_json::Value;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ const TRIPS_WITHIN: Duration = Duration::from_secs(10);
 const TRIES: usize = 3;
 /// The longest response, in bytes. 64 regions with all their addresses have less.
 const RESPONSE_MAX: usize = 2 << 20;
+/// The longest refusal whose reason is logged, in bytes.
+const PROBLEM_MAX: usize = 1 << 10;
 
 /// Why a region gives no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -27,6 +30,8 @@ pub(super) enum NoResponse {
     Silent(String),
     #[error("status {0}")]
     Refused(StatusCode),
+    #[error("it refuses the request: {0}")]
+    BadRequest(String),
     #[error("the response is not valid: {0}")]
     Malformed(String),
     #[error("another region responds there: {0}")]
@@ -43,7 +48,7 @@ impl NoResponse {
             Self::Refused(status) => {
                 status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS
             }
-            Self::Malformed(_) | Self::Stranger(_) | Self::OtherKeys => false,
+            Self::BadRequest(_) | Self::Malformed(_) | Self::Stranger(_) | Self::OtherKeys => false,
         }
     }
 }
@@ -104,15 +109,24 @@ impl Neighbours {
         place: &RegionPlace,
         sealed: &[u8],
     ) -> Result<Vec<u8>, NoResponse> {
+        match self.post(place, TRIPS_PATH, sealed).await {
+            Err(NoResponse::BadRequest(_)) => Err(NoResponse::OtherKeys),
+            response => response,
+        }
+    }
+
+    /// Sends a sealed request to a path, and returns the sealed response.
+    pub(super) async fn post(
+        &self,
+        place: &RegionPlace,
+        path: &'static str,
+        sealed: &[u8],
+    ) -> Result<Vec<u8>, NoResponse> {
         let post = |client: Client, url: Url| {
             let request = client.post(url).header("content-type", "application/octet-stream");
             request.body(sealed.to_vec())
         };
-        let response = self.request(place, TRIPS_PATH, sealed.len(), post).await;
-        response.map_err(|error| match error == NoResponse::Refused(StatusCode::BAD_REQUEST) {
-            true => NoResponse::OtherKeys,
-            false => error,
-        })
+        self.request(place, path, sealed.len(), post).await
     }
 
     /// Calls some nodes of a region one after another, beginning with a random one. `bytes` is the
@@ -153,6 +167,11 @@ impl Neighbours {
 async fn responded(sent: reqwest::Result<Response>) -> Result<Vec<u8>, NoResponse> {
     let silent = |error: reqwest::Error| NoResponse::Silent(http_client::cause(&error));
     let response = sent.map_err(silent)?;
+    if response.status() == StatusCode::BAD_REQUEST {
+        let body = http_client::body(response, PROBLEM_MAX).await.map_err(silent)?;
+        let problem: Value = serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_default();
+        return Err(NoResponse::BadRequest(problem["detail"].as_str().unwrap_or("").to_owned()));
+    }
     if !response.status().is_success() {
         return Err(NoResponse::Refused(response.status()));
     }
@@ -185,7 +204,7 @@ mod tests {
         let metrics: Arc<Metrics> = Arc::default();
         let neighbours = neighbours(Arc::clone(&metrics));
         let responding = node(StatusCode::OK, "response").await;
-        let place = |node: String| RegionPlace { nodes: vec![node], phones: Vec::new() };
+        let place = |node: String| RegionPlace { nodes: vec![node], ..RegionPlace::default() };
         // Nothing listens at port 1.
         let silent = neighbours.send(&place("127.0.0.1:1".to_owned()), b"lost").await;
         assert!(matches!(silent, Err(NoResponse::Silent(_))), "{silent:?}");
@@ -212,7 +231,7 @@ mod tests {
         let neighbours = neighbours(Arc::default());
         let place = |nodes: &[&String]| {
             let nodes = nodes.iter().map(|node| (*node).clone()).collect();
-            RegionPlace { nodes, phones: Vec::new() }
+            RegionPlace { nodes, ..RegionPlace::default() }
         };
         let two = RegionId::new(2).unwrap();
         for _ in 0..8 {

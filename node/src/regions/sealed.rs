@@ -2,7 +2,10 @@
 //! needs neither tokens nor TLS.
 
 use crate::backup::SealKeys;
+use crate::documents::copies::Stamps;
+use ledger::replicated::Document;
 use proto::record::backup::BackupKey;
+use proto::record::regions::PersonCopy;
 use proto::record::rides::trip::Ended;
 use proto::{Code, DriverId, RegionId, TripId, WallMs, codec};
 use serde::de::DeserializeOwned;
@@ -10,6 +13,14 @@ use serde::{Deserialize, Serialize};
 
 /// How old a request may be, in milliseconds. The clocks of two regions can differ.
 const REQUEST_OLD_MS: u64 = 10 * 60 * 1_000;
+/// How far the time of a change may be ahead of the clock that receives it, in milliseconds.
+pub(super) const AHEAD_MAX_MS: u64 = REQUEST_OLD_MS;
+/// The most people in a request.
+pub(super) const PEOPLE_MAX: usize = 128;
+
+fn is_recent(at: WallMs, now: WallMs) -> bool {
+    now.since(at).max(at.since(now)) <= REQUEST_OLD_MS
+}
 
 /// A message between regions.
 pub(super) trait Message: Serialize + DeserializeOwned {
@@ -70,8 +81,7 @@ pub(super) struct TripsRequest {
 impl TripsRequest {
     /// Returns true if the request is for this region, and new.
     pub(super) fn is_for(&self, own: RegionId, now: WallMs) -> bool {
-        let apart_ms = now.since(self.at).max(self.at.since(now));
-        self.to == own && apart_ms <= REQUEST_OLD_MS
+        self.to == own && is_recent(self.at, now)
     }
 }
 
@@ -88,6 +98,58 @@ impl Message for TripsRequest {
 
 impl Message for TripsResponse {
     const ABOUT: &'static [u8] = b"regions/trips/answer";
+}
+
+/// A person on their way to another region.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SentPerson {
+    /// The name of their tenant. Their id has only its number, which must mean the same there.
+    pub(super) tenant: Option<String>,
+    pub(super) copy: PersonCopy,
+}
+
+/// What a region sends or wants.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Copies {
+    /// People to merge, at most [`PEOPLE_MAX`].
+    People(Vec<SentPerson>),
+    /// The documents that the sender has. It wants the newer ones.
+    Documents(Stamps),
+}
+
+/// A request that keeps two regions equal. If it is replayed, it changes nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct CopiesRequest {
+    /// A random number, which the response repeats.
+    pub(super) number: u64,
+    pub(super) at: WallMs,
+    pub(super) from: RegionId,
+    pub(super) to: RegionId,
+    pub(super) copies: Copies,
+}
+
+impl CopiesRequest {
+    /// Returns true if the request is for this region, and new.
+    pub(super) fn is_for(&self, own: RegionId, now: WallMs) -> bool {
+        self.to == own && is_recent(self.at, now)
+    }
+}
+
+/// The response. All people of the request are stored by then.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct CopiesResponse {
+    pub(super) number: u64,
+    /// The id of the cluster that responds.
+    pub(super) cluster: u64,
+    pub(super) documents: Vec<(String, Document)>,
+}
+
+impl Message for CopiesRequest {
+    const ABOUT: &'static [u8] = b"regions/copies/request";
+}
+
+impl Message for CopiesResponse {
+    const ABOUT: &'static [u8] = b"regions/copies/response";
 }
 
 #[cfg(test)]
@@ -138,5 +200,43 @@ mod tests {
         proptest!(|(bytes in fuzz::corrupted(vec![sealed.clone()]))| {
             prop_assert_eq!(TripsRequest::open(&keys, &bytes).is_some(), bytes == sealed);
         });
+    }
+
+    #[test]
+    fn messages_keep_their_bytes() {
+        use crate::documents::copies::Stamp;
+        use proto::record::TripState;
+        use proto::record::logins::Person;
+        use samples::frozen::{check, check_one, each_variant};
+
+        let (number, at, from) = (7, WallMs(300), RegionId::FIRST);
+        let (to, trip) = (RegionId::new(2).unwrap(), TripId::from_raw(5));
+        let key = BackupKey::of(&samples::trip(&samples::nth_offer(1)));
+        let copy = Some((key, b"sealed".into()));
+        let trips = vec![NamedTrip { driver: DriverId::from_raw(4), trip, copy }];
+        check_one("node/trips_request.hex", TripsRequest { number, at, to, trips });
+        let ended = Ended { trip, state: TripState::Completed, earned: None };
+        let fates = vec![
+            Fate::Over { ended, region: to },
+            Fate::UnderWay,
+            Fate::Restored,
+            Fate::Refused(Code::Retry),
+            Fate::Unreadable,
+            Fate::Unknown,
+        ];
+        let response = |(name, fate)| (name, TripsResponse { number, fates: vec![fate] });
+        check("node/trips_response.hex", each_variant(fates).into_iter().map(response).collect());
+
+        let copy =
+            PersonCopy { person: Person::Staff(9), home: None, erasure: None, parts: Vec::new() };
+        let copies = vec![
+            Copies::People(vec![SentPerson { tenant: Some("blue".into()), copy }]),
+            Copies::Documents([("policy".into(), Stamp { at, body: 8 })].into()),
+        ];
+        let request = |(name, copies)| (name, CopiesRequest { number, at, from, to, copies });
+        check("node/copies_request.hex", each_variant(copies).into_iter().map(request).collect());
+        let (by, why, body) = ("ann".into(), "rain".into(), b"{}".into());
+        let documents = vec![("policy".into(), Document { version: 4, at, by, why, body })];
+        check_one("node/copies_response.hex", CopiesResponse { number, cluster: 77, documents });
     }
 }

@@ -40,6 +40,10 @@ impl RegionStore {
         Self(documents)
     }
 
+    pub(super) const fn documents(&self) -> &Documents {
+        &self.0
+    }
+
     /// Returns the regions as this node has them.
     pub(super) fn table(&self) -> Arc<RegionTable> {
         self.0.current().regions()

@@ -17,6 +17,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use futures_util::future::try_join_all;
+use jiff::tz::TimeZone;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::record::daybook::{Filter, Line, Page, Position};
@@ -24,7 +25,7 @@ use proto::record::payments::Method;
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Currency;
 use proto::rpc::{GetDriver, GetRider, ReadDaybook};
-use proto::{DriverId, RiderId, Slot, WallMs};
+use proto::{DriverId, RiderId, Scope, Slot, WallMs};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -44,7 +45,8 @@ const ROWS_MAX: usize = 1_000_000;
 /// The most groups in one total: 3 MB of JSON.
 const GROUPS_MAX: usize = 10_000;
 /// The values of the filter `payment_method`.
-const METHODS: [Method; 4] = [Method::Cash, Method::Card, Method::Account, Method::External];
+const METHODS: [Method; 5] =
+    [Method::Cash, Method::Card, Method::Wallet, Method::Account, Method::External];
 
 /// The rows that a report is about.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -99,8 +101,8 @@ where
 }
 
 /// Returns the city of a report. It need not exist, because its rows outlive its document.
-fn city(app: &App, wanted: Option<u16>) -> Result<CityId, Problem> {
-    let all = app.documents.current().policy.load().cities().ids();
+fn city(app: &App, scope: Scope, wanted: Option<u16>) -> Result<CityId, Problem> {
+    let all = app.documents.current().policy.load().cities().ids(scope);
     match (wanted, &all[..]) {
         (Some(city), _) => Ok(CityId(city)),
         (None, [only]) => Ok(*only),
@@ -131,18 +133,21 @@ struct Report {
 }
 
 impl Report {
-    fn new(app: &App, wanted: FilterIn) -> Result<Self, Problem> {
+    fn new(app: &App, scope: Scope, wanted: FilterIn) -> Result<Self, Problem> {
         let names = METHODS.map(Method::name);
         if wanted.payment_method.as_deref().is_some_and(|method| !names.contains(&method)) {
             return Err(Problem::bad("payment_method", format!("must be {}", names.join(", "))));
         }
-        let city = city(app, wanted.city)?;
-        let zone = app.documents.current().policy.load().cities().time_zone(city);
+        let city = city(app, scope, wanted.city)?;
+        // Another tenant's city is like one that does not exist.
+        let cities = app.documents.current().cities();
+        let zone = if cities.has(scope, city) { cities.time_zone(city) } else { TimeZone::UTC };
         let dates = Dates::parse(wanted.from.as_deref(), wanted.to.as_deref())?;
         let days = dates.days(&zone, app.clock.wall())?;
         let [since, until] =
             [days.bounds.first(), days.bounds.last()].map(|at| at.copied().unwrap_or_default());
         let filter = Filter {
+            scope,
             city,
             since,
             driver: parsed("driver_id", wanted.driver_id.as_deref())?,
@@ -242,7 +247,7 @@ pub(crate) async fn rows(
     QueryParams(wanted): QueryParams<RowsIn>,
 ) -> Reply {
     call.identity().operates()?;
-    let report = Report::new(&app, filter)?;
+    let report = Report::new(&app, call.scope(), filter)?;
     let limit = wanted.limit.unwrap_or(PAGE);
     if !(1..=PAGE_MAX).contains(&limit) {
         return Err(Problem::bad("limit", format!("must be 1 to {PAGE_MAX}")));
@@ -346,7 +351,7 @@ pub(crate) async fn totals(
     QueryParams(wanted): QueryParams<TotalsIn>,
 ) -> Reply {
     call.identity().operates()?;
-    let report = Report::new(&app, filter)?;
+    let report = Report::new(&app, call.scope(), filter)?;
     let context = call.context().within_ms(PARTITION_WITHIN_MS);
     let sums = sums(&app, context, &report, wanted.by.unwrap_or(DaybookGrouping::Day)).await?;
     let people = sums.keys().filter_map(|(group, _)| group.person()).collect();

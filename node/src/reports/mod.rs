@@ -1,5 +1,5 @@
 //! Reports: the daybook, its totals, and the statement of a driver. `actors::payments::daybook` has the
-//! rules, and `docs/reports.md` is the guide.
+//! rules, and `docs/guides/office/reports.md` is the guide.
 
 mod dates;
 mod daybook;

@@ -2,12 +2,13 @@
 
 use crate::App;
 use crate::documents::vehicles;
+use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Reply, show};
 use crate::http::stale::{self, Freshness};
-use crate::payments::charges;
+use crate::payments::{charges, wallets};
 use crate::people::eligibility;
 use crate::pricing::quotes::{self, Surveyed, new_quote, price};
 use crate::pricing::seal::{Sealed, Way, agreed};
@@ -15,6 +16,8 @@ use crate::rides::privacy::{self, Shown};
 use crate::rides::validate::{self, ValidBooking};
 use crate::rides::views::{self, BookingOrOffer};
 use crate::rides::{desk, fares};
+use actors::policy::Policy;
+use actors::runtime::deps::Context;
 use actors::seeded_bugs::SeededBug;
 use api::{Booking, BookingCancellation, NewBooking, NewOffer};
 use axum::extract::{FromRequestParts, State};
@@ -22,7 +25,7 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use proto::code::Refusal;
 use proto::record::command::{Idempotency, TripStep};
-use proto::record::payments::Method;
+use proto::record::payments::{Method, PaymentTerms};
 use proto::record::people::party::{PINS, Pin};
 use proto::record::pricing::fare::{ONE_BP, Quote};
 use proto::record::rides::booking::{Need, Schedule, Terms};
@@ -68,6 +71,7 @@ impl FromRequestParts<App> for Admitted {
 pub(crate) async fn create(
     State(app): State<App>,
     Admitted(call): Admitted,
+    version: AppVersion,
     sent: JsonBody<NewBooking>,
 ) -> Reply {
     let rider = call.rider()?;
@@ -81,12 +85,14 @@ pub(crate) async fn create(
     app.documents.ready()?;
     let tier = quotes::tier(&app, &call, Some(rider)).await?;
     let agreed = terms(&app, rider, tier, &mut valid).await;
+    let agreed = agreed.and_then(|it| version.check(&app, Some(it.0.need.city)).map(|()| it));
     let details = valid.details;
     // The partition stores the code of a refusal, so that a repeated request gets its first
     // response. It does not store `RETRY`, because the city can open again, or come back to this
-    // region.
-    let is_temporary =
-        |problem: &Problem| matches!(problem.refusal.code, Code::WrongRegion | Code::CityClosed);
+    // region, and the app can be updated.
+    let is_temporary = |problem: &Problem| {
+        matches!(problem.refusal.code, Code::WrongRegion | Code::CityClosed | Code::UpdateRequired)
+    };
     let terms = agreed
         .as_ref()
         .map(|(terms, _)| terms.clone())
@@ -94,7 +100,9 @@ pub(crate) async fn create(
     let request = CreateBooking { rider, details, terms, idempotency };
     let served = app.router.book(request, call.context()).await;
     let view = |booking| views::zoned(&app, views::booking(booking));
-    show(StatusCode::CREATED, served, view).map_err(|problem| match agreed {
+    let reserve = |terms: &Terms| (rider, terms.quote.tariff.currency, terms.payment.reserve_minor);
+    let reserve = agreed.as_ref().ok().map(|(terms, _)| reserve(terms));
+    let reply = show(StatusCode::CREATED, served, view).map_err(|problem| match agreed {
         // The partition has no earlier response, and maybe does not even know the rider.
         Err(own)
             if is_temporary(&own)
@@ -114,7 +122,18 @@ pub(crate) async fn create(
             Problem { quote, ..problem }
         }
         Ok(_) | Err(_) => problem,
-    })
+    });
+    let Some(reserve) = reserve else { return reply };
+    wallets::with_missing(&app, &call, reserve, reply).await
+}
+
+/// Adds what a wallet must set aside: the highest price that the rider was shown, and the tip.
+fn with_reserve(terms: PaymentTerms, policy: &Policy, need: &Need, quote: &Quote) -> PaymentTerms {
+    if terms.method != Method::Wallet {
+        return terms;
+    }
+    let high_minor = quote.total_minor + quotes::range_minor(policy, need, quote).unwrap_or(0);
+    PaymentTerms { reserve_minor: high_minor + quote.tip_minor.map_or(0, u64::from), ..terms }
 }
 
 /// Returns random digits for a delivery.
@@ -221,9 +240,15 @@ pub(crate) async fn cancel(
         idempotency.map(|requested| Idempotency { key: requested.key ^ 2, ..requested });
     let cancelled = match rider {
         Some(rider) => {
-            app.router.served(RiderStep { trip, rider, step, idempotency }, context).await
+            app.router
+                .served(RiderStep { trip, rider, step, staff: call.staff(), idempotency }, context)
+                .await
         }
-        None => app.router.served(OperatorStep { trip, step, idempotency }, context).await,
+        None => {
+            app.router
+                .served(OperatorStep { trip, step, staff: call.staff(), idempotency }, context)
+                .await
+        }
     };
     match cancelled.value() {
         Ok(_) => show(StatusCode::OK, read().await, views::booking),
@@ -272,7 +297,9 @@ pub(crate) async fn offer(
     call.identity().operates()?;
     let idempotency = call.idempotency(&sent);
     let request = OfferTo { booking, driver: sent.value.driver_id, idempotency };
-    let context = call.context().within_ms(OFFER_WITHIN_MS);
+    // Not even the platform offers one tenant's booking to another's driver.
+    let scope = app.tenancy.scope_of(booking.slot());
+    let context = Context { scope, ..call.context() }.within_ms(OFFER_WITHIN_MS);
     let view = |booking| views::booking_for(call.identity(), booking);
     show(StatusCode::CREATED, app.router.served(request, context).await, view)
 }
@@ -289,8 +316,14 @@ async fn terms(
     let stops = details.stops.iter().map(|stop| stop.point).collect();
     let way = Way { stops, ..Way::direct(details.pickup.point, details.destination.point) };
     let book = app.documents.current().policy.load_full();
-    let Surveyed { need, way, drive } =
-        quotes::survey(app, &book, valid.need, way, valid.pickup_at.as_deref())?;
+    let Surveyed { need, way, drive } = quotes::survey(
+        app,
+        &book,
+        book.scope_of(rider.slot()),
+        valid.need,
+        way,
+        valid.pickup_at.as_deref(),
+    )?;
     let classes = app.documents.current().classes(need.city);
     let need = match valid.has_class || classes.iter().any(|class| class.name == need.kind) {
         true => need,
@@ -298,7 +331,9 @@ async fn terms(
     };
     vehicles::one_of("vehicle_type", need.kind, &classes)?;
     let now = app.clock.wall();
-    let policy = quotes::policy_of(&book, &need, &way, tier, now);
+    let subject = quotes::subject_of(&book, &need, &way, tier, now);
+    let policy = book.for_subject(&subject);
+    let variants = book.flags().variants(&subject, rider.to_raw());
     let need = Need { also: policy.also_vehicles, ..need };
     let (payment_method, payment) = policy.payment(&details.payment_method).ok_or_else(|| {
         let allowed = policy.payment_methods.join(", ");
@@ -310,8 +345,13 @@ async fn terms(
         due_at: Some(WallMs(pickup_at.0.saturating_sub(policy.schedule_lead_ms.into()))),
         grace_ms: payment.grace_ms,
     });
-    let current =
-        Terms { tier, payment, schedule, ..price(app, &book, &policy, need, (&way, drive)).await };
+    let current = Terms {
+        tier,
+        payment,
+        schedule,
+        variants,
+        ..price(app, &book, &policy, need, (&way, drive)).await
+    };
     if app.seeded_bugs.has(SeededBug::QuoteIgnored) {
         return Ok((current, way));
     }
@@ -319,7 +359,7 @@ async fn terms(
     let kept = held.as_ref().filter(|held| held.covers(rider, &need, &way, now));
     // A pin may move a little after the quote, but not across the border of a zone with another price.
     let has_crossed = |held: &Sealed| {
-        let zones = &book.queue_zones;
+        let zones = book.queue_zones.seen_by(book.scope_of(rider.slot()));
         held.tariff != current.quote.tariff
             && !(zones.are_together(held.way.pickup, way.pickup)
                 && zones.are_together(held.way.destination, way.destination))
@@ -341,7 +381,8 @@ async fn terms(
             let quote = Quote { tariff, surge_bp, discount_bp, ..current.quote };
             let quote =
                 desk::repriced(quote, valid.agreed_minor.map(Some), valid.tip_minor.map(Some))?;
-            Ok((Terms { quote, ..current }, way))
+            let payment = with_reserve(payment, &policy, &need, &quote);
+            Ok((Terms { quote, payment, ..current }, way))
         }
         Err(code) => {
             let quote = Some(new_quote(app, rider, &current, &way));

@@ -65,7 +65,8 @@ impl Workload {
         let mut car = self.car.map(|car| (car.point, 0));
         let mut eta_sec = |to: Point| {
             let (from, leaves_ms) = car?;
-            let arrives_ms: u64 = leaves_ms + app.eta.drive(&book, from, to).ms;
+            let arrives_ms: u64 =
+                leaves_ms + app.eta.of(self.driver.city).drive(&book, from, to).ms;
             car = Some((to, arrives_ms + u64::from(book.stop_ms)));
             u32::try_from(arrives_ms.div_ceil(1_000)).ok()
         };
@@ -197,5 +198,8 @@ pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approa
         return Approach { at: workload.car.zip(stop.eta_sec), stops_before: Some(before) };
     }
     let car = app.streams.fix(trip.driver).await;
-    Approach { at: car.map(|car| (car, app.streams.eta_s(car.point, to))), stops_before: None }
+    let book = app.documents.current().policy.load_full();
+    let city = book.cities().at(book.scope_of(trip.id.slot()), trip.pickup.point);
+    let at = car.map(|car| (car, app.streams.eta_s(city, car.point, to)));
+    Approach { at, stops_before: None }
 }

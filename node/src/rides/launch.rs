@@ -4,6 +4,7 @@
 //! delays the response only a little, and hides only the parts that need it.
 
 use crate::documents::flags;
+use crate::http::app_version::AppVersion;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::{Problem, title};
@@ -65,13 +66,14 @@ pub(crate) async fn launch(
     State(app): State<App>,
     call: RequestContext,
     headers: HeaderMap,
+    version: AppVersion,
     QueryParams(here): QueryParams<Here>,
 ) -> Reply {
     let id = call.rider()?;
     let here = place::point("lat, lng", here.lat, here.lng)?;
     let now = app.clock.wall();
     let book = app.documents.current().policy.load_full();
-    let city = book.cities().at(here);
+    let city = book.cities().at(book.scope_of(id.slot()), here);
     let context = call.context().within_ms(READ_WITHIN_MS);
     let record = async { app.router.served(GetRider { rider: id }, context).await.result };
     let record: Record<'_> = record.boxed().shared();
@@ -83,6 +85,10 @@ pub(crate) async fn launch(
         part(cars(&app, city, here)),
     );
 
+    // An app that restarts during a ride finds it here.
+    if rider.as_ref().is_ok_and(|rider| rider.active.is_none()) {
+        version.check(&app, city)?;
+    }
     let languages = headers.get(header::ACCEPT_LANGUAGE);
     let told = |refusal: Refusal| {
         let title = title(&app, languages, refusal.code);

@@ -156,6 +156,7 @@ mod tests {
         let mut ended = samples::trip(&samples::nth_offer(1));
         ended.state = TripState::Completed;
         ended.transitions.push(Transition {
+            staff: None,
             sequence: 1,
             from: None,
             to: TripState::Completed,

@@ -54,9 +54,21 @@ pub(crate) async fn reroute(
     let step = TripStep::Reroute(Box::new(NewRoute { version, stops, destination, quote }));
     let served = match rider {
         Some(rider) => {
-            app.router.served(RiderStep { trip, rider, step, idempotency }, call.context()).await
+            app.router
+                .served(
+                    RiderStep { trip, rider, step, staff: call.staff(), idempotency },
+                    call.context(),
+                )
+                .await
         }
-        None => app.router.served(OperatorStep { trip, step, idempotency }, call.context()).await,
+        None => {
+            app.router
+                .served(
+                    OperatorStep { trip, step, staff: call.staff(), idempotency },
+                    call.context(),
+                )
+                .await
+        }
     };
     respond(&app, &call, trip, served, None).await
 }
@@ -65,15 +77,15 @@ pub(crate) async fn reroute(
 /// so a change never forgets the way that was driven.
 async fn estimate(app: &App, trip: &Trip, ahead: Way) -> Result<Quote, Refusal> {
     let book = app.documents.current().policy.load_full();
-    let city = quotes::serving(&book, &ahead)?;
+    let city = quotes::serving(&book, book.scope_of(trip.id.slot()), &ahead)?;
     let car = match fare::started_at(trip) {
         Some(_) => app.streams.fix(trip.driver).await,
         None => None,
     };
     let stops: Vec<Point> = trip.route.those(StopState::Reached).map(|stop| stop.point).collect();
     let here = car.map(|car| car.point).or(stops.last().copied()).unwrap_or(ahead.pickup);
-    let behind = quotes::drive(app, &book, &Way { stops, ..Way::direct(ahead.pickup, here) });
-    let ahead = quotes::drive(app, &book, &Way { pickup: here, ..ahead });
+    let behind = quotes::drive(app, &book, city, &Way { stops, ..Way::direct(ahead.pickup, here) });
+    let ahead = quotes::drive(app, &book, city, &Way { pickup: here, ..ahead });
     let (driven_m, driven_s) = fare::so_far(trip, app.clock.wall());
     let distance_m = behind.road_m.max(driven_m).saturating_add(ahead.road_m);
     let duration_s = behind.seconds().max(driven_s).saturating_add(ahead.seconds());

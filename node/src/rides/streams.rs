@@ -21,7 +21,7 @@ use crate::router::NodeRouter;
 use actors::policy::rulebook::Rulebook;
 use actors::runtime::Runtime;
 use actors::runtime::deps::Context;
-use actors::runtime::matching::eta::Eta;
+use actors::runtime::matching::eta::Estimator;
 use actors::runtime::positions::locate::Directory;
 use arc_swap::ArcSwap;
 use booking::BookingStream;
@@ -31,7 +31,7 @@ pub(crate) use driver::{DriverEvent, Job, Place, Told, Why};
 use futures_util::future::join_all;
 use membership::Membership;
 use parking_lot::Mutex;
-use proto::record::{Booking, Key};
+use proto::record::{Booking, CityId, Key};
 use proto::rpc::{Follow, Following, LastPosition, Mark, Push, Rpc};
 use proto::{DriverId, GroupId, NodeId, Point};
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,7 +63,7 @@ const WITHIN_MS: u32 = 500;
 const ESTIMATES_AT_ONCE: usize = 32;
 
 /// A driver, and the place to which they are heading.
-type Heading = (DriverId, Point);
+type Heading = (DriverId, Point, CityId);
 
 /// The role of the replica that responds to a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub(crate) struct StreamDeps {
     pub(crate) router: Arc<NodeRouter>,
     pub(crate) membership: Membership,
     pub(crate) policy: Arc<ArcSwap<Rulebook>>,
-    pub(crate) eta: Arc<dyn Eta>,
+    pub(crate) eta: Arc<Estimator>,
     pub(crate) node: NodeId,
     /// Set once the node has started its actors.
     pub(crate) runtime: Arc<OnceLock<Runtime>>,
@@ -311,8 +311,9 @@ impl Streams {
         if ways.is_empty() {
             return;
         }
-        let positions = self.positions(ways.iter().map(|(driver, _)| *driver).collect()).await;
-        let estimates = estimates(ways, &positions, |from, to| self.eta_s(from, to)).await;
+        let positions = self.positions(ways.iter().map(|(driver, ..)| *driver).collect()).await;
+        let eta_s = |city, from, to| self.eta_s(Some(city), from, to);
+        let estimates = estimates(ways, &positions, eta_s).await;
         self.riders.table.lock().tell_all(|follower| {
             let (fix, eta_s) = estimates.get(&follower.way()?)?;
             follower.position(*fix, *eta_s)
@@ -325,9 +326,9 @@ impl Streams {
     }
 
     /// Returns the estimated duration of a drive, in seconds, rounded up.
-    pub(crate) fn eta_s(&self, from: Point, to: Point) -> u32 {
+    pub(crate) fn eta_s(&self, city: Option<CityId>, from: Point, to: Point) -> u32 {
         let StreamDeps { eta, policy, .. } = &self.deps;
-        let ms = eta.to_one(&policy.load(), &[from], to)[0];
+        let ms = eta.of(city).to_one(&policy.load(), &[from], to)[0];
         u32::try_from(ms.div_ceil(1_000)).unwrap_or(u32::MAX)
     }
 
@@ -354,12 +355,12 @@ impl Streams {
 async fn estimates(
     ways: BTreeSet<Heading>,
     positions: &BTreeMap<DriverId, LastPosition>,
-    eta_s: impl Fn(Point, Point) -> u32,
+    eta_s: impl Fn(CityId, Point, Point) -> u32,
 ) -> BTreeMap<Heading, (LastPosition, u32)> {
     let mut estimates = BTreeMap::new();
-    for (driver, to) in ways {
+    for (driver, to, city) in ways {
         let Some(fix) = positions.get(&driver) else { continue };
-        estimates.insert((driver, to), (*fix, eta_s(fix.point, to)));
+        estimates.insert((driver, to, city), (*fix, eta_s(city, fix.point, to)));
         if estimates.len().is_multiple_of(ESTIMATES_AT_ONCE) {
             tokio::task::yield_now().await;
         }
@@ -381,10 +382,10 @@ mod tests {
         let point = Point::from_degrees(40.75, -73.98).unwrap();
         let fix = |driver| LastPosition { driver, point, at: WallMs(1), accuracy_m: 0 };
         let drivers = || (1..).take(RIDES).map(DriverId::from_raw);
-        let ways = drivers().map(|driver| (driver, point)).collect();
+        let ways = drivers().map(|driver| (driver, point, CityId(1))).collect();
         let positions = drivers().map(|driver| (driver, fix(driver))).collect();
         let estimated = Cell::new(0);
-        let eta_s = |_, _| {
+        let eta_s = |_, _, _| {
             estimated.update(|times| times + 1);
             60
         };

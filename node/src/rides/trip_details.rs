@@ -188,8 +188,12 @@ pub(crate) async fn trip(
     }
     let at = on_its_way(&app, &call, &served).await;
     let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
-    let view = |trip| {
-        let trip = trip_for(call.only_rider(), seen(&app, &call, trip));
+    let view = |trip: Trip| {
+        let authors: Vec<_> = trip.transitions.iter().map(|it| it.staff.clone()).collect();
+        let mut trip = trip_for(call.only_rider(), seen(&app, &call, trip));
+        if call.staff().is_some() {
+            trip.transitions.iter_mut().zip(authors).for_each(|(shown, by)| shown.staff = by);
+        }
         trip_paid(paid, trip_at(at, trip))
     };
     stale::tell(served, old, view)

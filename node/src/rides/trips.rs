@@ -259,7 +259,8 @@ pub(crate) async fn cancel(
         Initiator::Driver => driver_step(&app, &call, trip, step, idempotency).await,
         Initiator::System => operator_step(&app, &call, trip, step, idempotency).await,
         Initiator::Rider => {
-            let request = RiderStep { trip, rider: call.rider()?, step, idempotency };
+            let request =
+                RiderStep { trip, rider: call.rider()?, step, staff: call.staff(), idempotency };
             show(StatusCode::OK, app.router.served(request, call.context()).await, views::trip)
         }
     }
@@ -291,7 +292,7 @@ async fn operator_step(
     step: TripStep,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    let request = OperatorStep { trip, step, idempotency };
+    let request = OperatorStep { trip, step, staff: call.staff(), idempotency };
     respond(app, call, trip, app.router.served(request, call.context()).await, None).await
 }
 
@@ -302,7 +303,8 @@ async fn driver_step(
     step: TripStep,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    let request = DriverStep { trip, driver: call.driver()?, step, idempotency };
+    let request =
+        DriverStep { trip, driver: call.driver()?, step, staff: call.staff(), idempotency };
     let served = app.router.served(request, call.context()).await;
     let itinerary = itinerary::after_step(app, call.context(), served.result.as_ref().ok()).await;
     respond(app, call, trip, served, itinerary).await

@@ -6,8 +6,8 @@ mod trip;
 use crate::people::views::{initiator, names};
 pub(crate) use dispatch::{attempts, search_log};
 pub(crate) use trip::{
-    Approach, first_payment, past_trip, receipt, route, trail, trip, trip_at, trip_for, trip_paid,
-    trip_status,
+    Approach, first_payment, past_trip, receipt, route, trail, trail_point, trip, trip_at,
+    trip_for, trip_paid, trip_status,
 };
 
 use crate::App;

@@ -11,6 +11,7 @@ mod bookings;
 mod decide;
 mod detour;
 mod frames;
+pub(crate) mod scope;
 mod services;
 
 pub use decide::{Decision, Owner, decide};
@@ -22,7 +23,9 @@ use crate::telemetry::metrics::{HopsLabels, Metrics, OutcomeLabels, RequestLabel
 use actors::runtime::deps::{Context, Router};
 use actors::runtime::{NearbyQuery, NearbyResult};
 use bookings::OverloadedNodes;
+use connectors::limiter::Limiter;
 use futures_util::future::BoxFuture;
+use governor::Quota;
 use ledger::Partitions;
 use membership::Membership;
 use parking_lot::Mutex;
@@ -31,7 +34,8 @@ use proto::envelope::{Envelope, HOPS_MAX, Reply, Route, Subject, VERSION, decode
 use proto::record::command::{Command, Entity, Idempotency};
 use proto::rpc::{Request, Rpc, Submit};
 use proto::units::Clock;
-use proto::{MonoMs, NodeId, codec};
+use proto::{MonoMs, NodeId, Scope, codec};
+use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -45,6 +49,8 @@ const HOP_MS: u32 = 1;
 /// After this many milliseconds without a request, a node is unreachable for the others. Each live
 /// node compares its incidents every 2 s.
 const UNREACHED_MS: u64 = 10_000;
+/// The most failed requests of peers a second that get a line in the log.
+const FAILURES_LOGGED: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
 
 /// The router of a node. It refuses all requests with NOT_READY until it knows the partitions, and
 /// requests that this node owns until the actors have started.
@@ -58,6 +64,8 @@ pub struct NodeRouter {
     partitions: OnceLock<Partitions>,
     services: Services,
     overloaded: Mutex<OverloadedNodes>,
+    /// Limits the lines about failed requests of peers.
+    failures: Limiter<()>,
     /// When another node last sent a request, or this node was last seen to be alone.
     reached_at: AtomicU64,
 }
@@ -93,6 +101,7 @@ impl NodeRouter {
         let reached_at = AtomicU64::new(clock.mono().0);
         Arc::new(Self {
             me,
+            failures: Limiter::new(Quota::per_second(FAILURES_LOGGED), &clock),
             membership,
             pool,
             clock,
@@ -155,7 +164,12 @@ impl NodeRouter {
 
     /// Returns the context of a request that no client causes.
     pub(crate) fn own_context(&self, deadline_ms: u32) -> Context {
-        Context { trace: self.pool.new_trace(), subject: Subject::Node(self.me), deadline_ms }
+        Context {
+            trace: self.pool.new_trace(),
+            subject: Subject::Node(self.me),
+            deadline_ms,
+            scope: Scope::All,
+        }
     }
 
     /// Returns the owner of a route, as far as this node knows.
@@ -177,7 +191,10 @@ impl NodeRouter {
     }
 
     async fn respond(&self, request: Request, context: Context) -> Served<Vec<u8>> {
-        let context = context.within_ms(context.deadline_ms.min(DEADLINE_MAX_MS));
+        if let Err(refusal) = scope::check(context.scope, &request) {
+            return Served { result: Err(refusal), by: self.me, hops: 0 };
+        }
+        let context = context.unscoped().within_ms(context.deadline_ms.min(DEADLINE_MAX_MS));
         let route = request.route();
         match decide(0, self.owner(route)) {
             Decision::Local => {
@@ -185,7 +202,7 @@ impl NodeRouter {
             }
             Decision::Forward { to, at } => {
                 let payload = codec::encode(&request).into();
-                let Context { trace, subject, deadline_ms } = context;
+                let Context { trace, subject, deadline_ms, .. } = context;
                 match Envelope::seal(route, subject, trace, deadline_ms, payload) {
                     Ok(envelope) => {
                         let reply = self.forward(to, at, envelope).await;
@@ -237,6 +254,7 @@ impl NodeRouter {
             trace: envelope.trace,
             subject: envelope.subject,
             deadline_ms: envelope.deadline_ms.min(DEADLINE_MAX_MS),
+            scope: Scope::All,
         };
         self.serve_here(request, context, envelope.hops).await
     }
@@ -340,6 +358,19 @@ impl Serve for NodeRouter {
             trace_id = format_args!("{:032x}", envelope.trace),
             "a peer sends a request"
         );
-        Box::pin(self.relay(envelope))
+        let Envelope { trace, subject, .. } = envelope;
+        Box::pin(async move {
+            let reply = self.relay(envelope).await;
+            // What nodes send on their own fails by the thousand in a takeover, and no client has its id.
+            if let Err(Refusal { code, .. }) = reply.result
+                && matches!(code, Code::NotOwner | Code::Retry | Code::NotReady | Code::BadPeer)
+                && !matches!(subject, Subject::Node(_))
+                && self.failures.admit_one(&(), "").is_ok()
+            {
+                let trace_id = format!("{trace:032x}");
+                tracing::info!(trace_id, code = code.as_str(), "a forwarded request has failed");
+            }
+            reply
+        })
     }
 }

@@ -64,7 +64,6 @@ fn look(sos: &Arc<Sos>) {
     let now = sos.clock.mono();
     let live: BTreeSet<_> = sos.live().into_iter().collect();
     let settings = sos.settings.load();
-    let recipients = settings.recipients(|service| sos.has(service));
     let mut all = Vec::new();
     let mut open = BTreeSet::new();
     let table = sos.store.table();
@@ -84,6 +83,8 @@ fn look(sos: &Arc<Sos>) {
             continue; // the first messages should have name and plate
         }
         let is_spoken_for = is_anonymous(&known.incident) && Some(id) != representative;
+        let place = known.incident.fix.as_ref().map(|fix| fix.value.point);
+        let recipients = settings.recipients(place, |service| sos.has(service));
         for due in due(&known.incident, &recipients, ages) {
             if is_spoken_for && due.action == Action::InformSupport {
                 continue;
@@ -240,7 +241,7 @@ async fn inform(sos: &Sos, id: IncidentId, due: &Due) -> Result<Delivered, Faile
         sos.store.table().get(id).map(|known| known.incident.clone()).ok_or_else(gone)?;
     let settings = sos.settings.load_full();
     let person = settings.person(&due.recipient).map(|person| &person.reach);
-    let own = settings.centres.iter().find(|centre| centre.name == due.recipient);
+    let own = settings.centres.iter().map(|(centre, _)| centre).find(|it| it.name == due.recipient);
     let (recipient, own) = match (due.action, person) {
         (Action::InformContact, _) => (Recipient::Phone(Phone(due.recipient.clone())), None),
         (Action::InformSupport, Some(Reach::Service(recipient))) => (recipient.clone(), None),

@@ -14,6 +14,7 @@ use crate::config::WebOrigin;
 use crate::http::extractors::{parse, query};
 use crate::http::identity::{bearer, prove};
 use crate::http::problem::Problem;
+use crate::http::tenants::platform_only;
 use crate::http::{cors, foreign, guard, no_such_method, no_such_path};
 use crate::random::SeededRandom;
 use crate::sos::Sos;
@@ -26,6 +27,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use futures_util::StreamExt;
 use proto::IncidentId;
+use proto::Scope;
 use proto::code::{Code, Refusal};
 use proto::units::Clock;
 use serde::de::DeserializeOwned;
@@ -197,6 +199,10 @@ impl FromRequestParts<SosApp> for Agent {
         let token = bearer(&parts.headers).ok_or_else(|| unknown(BadToken::Missing))?;
         let held = verifier.identify_or_read(token).await.map_err(unknown)?;
         prove(&parts.extensions, held.identity);
+        // An emergency needs no token, so it has no tenant.
+        if held.scope != Scope::All {
+            return Err(platform_only().into());
+        }
         match held.identity {
             Identity::Staff(Job::Support | Job::Dispatcher)
             | Identity::Operator

@@ -527,7 +527,7 @@ impl Sos {
                 let current = self.documents.get().map(Documents::current);
                 let book = current.as_ref().map(|current| current.policy.load_full());
                 let city = book.as_ref().zip(place).and_then(|(book, (at, _))| {
-                    book.cities().about(book.cities().at(at)?)?.languages.first()
+                    book.cities().about(book.cities().at(proto::Scope::All, at)?)?.languages.first()
                 });
                 let texts = current.map(|current| current.texts()).unwrap_or_default();
                 let mut text = facts.for_contact(&texts, city.map(String::as_str));

@@ -16,7 +16,7 @@ use proto::record::notifications::Private;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Caller, DETAIL_MAX, EntryKind, cut};
 use proto::rpc::{GetBooking, GetDriver, GetReach, GetRider, GetTrip};
-use proto::{IncidentId, WallMs};
+use proto::{IncidentId, Scope, WallMs};
 use std::sync::{Arc, Weak};
 
 /// How long each read may take, in milliseconds.
@@ -55,7 +55,12 @@ impl Sos {
 }
 
 async fn read(router: &dyn Router, party: Party, now: WallMs) -> Result<Caller, Refusal> {
-    let context = Context { trace: 0, subject: Subject::Anonymous, deadline_ms: READ_WITHIN_MS };
+    let context = Context {
+        trace: 0,
+        subject: Subject::Anonymous,
+        deadline_ms: READ_WITHIN_MS,
+        scope: Scope::All,
+    };
     let (name, vehicle, trip) = match party {
         Party::Rider(rider) => {
             let rider = router.request(GetRider { rider }, context).await?;

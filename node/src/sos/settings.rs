@@ -6,6 +6,8 @@ use api::{NewDevice, SosSettings, SosText};
 use connectors::notifications::{Recipient, Service, checked_device};
 use connectors::secret::{Secret, secret_file};
 use connectors::sos::Centre;
+use h3o::{CellIndex, LatLng, Resolution};
+use proto::Point;
 use proto::record::Phone;
 use proto::record::notifications::Private;
 use reqwest::Url;
@@ -30,8 +32,9 @@ pub(crate) struct Settings {
     pub(crate) app: SosSettings,
     /// The number that agents call if no dispatch centre has confirmed.
     pub(crate) agent_dial: String,
-    /// The dispatch centres, in the order of the file.
-    pub(crate) centres: Vec<Centre>,
+    /// The dispatch centres in the order of the file, each with the H3 cells that it serves. A centre
+    /// without cells serves all places.
+    pub(crate) centres: Vec<(Centre, Vec<CellIndex>)>,
     /// The support team, the first tier first.
     pub(crate) tiers: Vec<Vec<Person>>,
     /// How long closed incidents stay, in milliseconds.
@@ -98,6 +101,8 @@ struct CentreEntry {
     adapter: Adapter,
     url: String,
     token_file: Option<String>,
+    #[serde(default)]
+    cells: Vec<String>,
 }
 
 /// The protocol of a dispatch centre.
@@ -153,8 +158,8 @@ pub(crate) fn checked(table: EmergencyTable) -> Result<Settings, String> {
         Centre::new(name, url, token).map_err(|error| format!("no client for HTTPS: {error}"))
     };
     let mut checked_centres = Vec::new();
-    for CentreEntry { name: wanted, adapter: Adapter::Http, url, token_file } in centres {
-        checked_centres.push(centre(&name(wanted)?, &url, token_file)?);
+    for CentreEntry { name: wanted, adapter: Adapter::Http, url, token_file, cells } in centres {
+        checked_centres.push((centre(&name(wanted)?, &url, token_file)?, area(&cells)?));
     }
     let mut checked_tiers = Vec::new();
     for tier in tiers {
@@ -185,6 +190,22 @@ pub(crate) fn checked(table: EmergencyTable) -> Result<Settings, String> {
     })
 }
 
+/// Returns the cells of a centre, sorted.
+fn area(cells: &[String]) -> Result<Vec<CellIndex>, String> {
+    let cell = |text: &String| text.parse().map_err(|_| format!("cells: {text} is no H3 cell"));
+    let mut cells = cells.iter().map(cell).collect::<Result<Vec<CellIndex>, String>>()?;
+    cells.sort_unstable();
+    Ok(cells)
+}
+
+/// Returns true if a centre with these cells serves a place.
+fn serves(cells: &[CellIndex], place: Point) -> bool {
+    let Ok(place) = LatLng::new(place.lat(), place.lng()) else { return true };
+    // The children of a cell do not cover it exactly, so a place is looked up at each resolution.
+    let mut resolutions = Resolution::range(Resolution::Zero, Resolution::Fifteen);
+    cells.is_empty() || resolutions.any(|it| cells.binary_search(&place.to_cell(it)).is_ok())
+}
+
 fn url(text: &str) -> Result<Url, &'static str> {
     let url = Url::parse(text).map_err(|_| "is no URL")?;
     let is_web = matches!(url.scheme(), "http" | "https") && url.has_host();
@@ -197,8 +218,15 @@ fn token(path: &str) -> Result<Secret, String> {
 }
 
 impl Settings {
-    /// Returns whom the node informs, without those for whom it has no service.
-    pub(crate) fn recipients(&self, has: impl Fn(Service) -> bool) -> Recipients {
+    /// Returns whom the node informs of an emergency at a place, without those for whom it has no
+    /// service. While the place is unknown, that is every centre.
+    pub(crate) fn recipients(
+        &self,
+        at: Option<Point>,
+        has: impl Fn(Service) -> bool,
+    ) -> Recipients {
+        let centres =
+            self.centres.iter().filter(|(_, cells)| at.is_none_or(|at| serves(cells, at)));
         let is_reached = |person: &&Person| match &person.reach {
             Reach::Url(_) => true,
             Reach::Service(recipient) => Service::of(recipient).is_some_and(&has),
@@ -207,14 +235,14 @@ impl Settings {
             tier.iter().filter(is_reached).map(|person| person.name.clone()).collect()
         };
         Recipients {
-            centres: self.centres.iter().map(|centre| centre.name.clone()).collect(),
+            centres: centres.map(|(centre, _)| centre.name.clone()).collect(),
             tiers: self.tiers.iter().map(names).collect(),
         }
     }
 
     /// Returns the names of the people for whom the node has no service.
     pub(crate) fn unreached(&self, has: impl Fn(Service) -> bool) -> Vec<&str> {
-        let reached = self.recipients(has).tiers.concat();
+        let reached = self.recipients(None, has).tiers.concat();
         let names = self.tiers.iter().flatten().map(|person| person.name.as_str());
         names.filter(|name| reached.iter().all(|reached| reached != name)).collect()
     }
@@ -253,16 +281,35 @@ mod tests {
         assert_eq!((settings.app.dial.as_str(), settings.agent_dial.as_str()), ("112", "+351 1"));
         let logged = format!("{settings:?}");
         assert!(!logged.contains("very-secret") && !logged.contains("555"), "{logged}");
-        let all = settings.recipients(|_| true);
+        let all = settings.recipients(None, |_| true);
         assert_eq!(all.centres, ["city"]);
         assert_eq!(all.tiers, [["night desk"], ["pager"]]);
         assert_eq!(
-            settings.recipients(|service| service == Service::Mail).tiers,
+            settings.recipients(None, |service| service == Service::Mail).tiers,
             [vec![], vec!["pager".to_owned()]]
         );
         assert_eq!(settings.unreached(|service| service == Service::Mail), ["night desk"]);
         assert!(settings.unreached(|_| true).is_empty());
         assert!(settings.person("pager").is_some() && settings.person("city").is_none());
+    }
+
+    #[test]
+    fn a_centre_that_names_its_cells_gets_the_emergencies_there() {
+        let place = |lat| Point::from_degrees(lat, -8.6).unwrap();
+        let cell =
+            |lat, resolution| LatLng::new(lat, -8.6).unwrap().to_cell(resolution).to_string();
+        let centre = |name: &str, cells: &[String]| json!({ "name": name, "adapter": "http", "url": "https://a.b", "cells": cells });
+        let north = centre("north", &[cell(41.2, Resolution::Five), cell(42.0, Resolution::Nine)]);
+        let south = centre("south", &[cell(38.7, Resolution::Seven)]);
+        let settings =
+            read_json(&json!({ "centres": [north, south, centre("all", &[])] })).unwrap();
+        let centres = |lat: Option<f64>| settings.recipients(lat.map(place), |_| true).centres;
+        assert_eq!([centres(Some(41.2)), centres(Some(42.0))], [["north", "all"]; 2]);
+        assert_eq!(centres(Some(38.7)), ["south", "all"]);
+        assert_eq!(centres(Some(40.0)), ["all"]);
+        assert_eq!(centres(None), ["north", "south", "all"]);
+        let refused = read_json(&json!({ "centres": [centre("a", &["harbour".into()])] }));
+        assert_eq!(refused.unwrap_err(), "cells: harbour is no H3 cell");
     }
 
     #[test]

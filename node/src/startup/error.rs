@@ -73,8 +73,8 @@ pub enum StartError {
     #[error("cannot join the cluster")]
     Entry(#[from] EntryError),
     /// The file of the road network is not usable.
-    #[error(transparent)]
-    Roads(#[from] crate::matching::eta::EtaError),
+    #[error("--roads: {0}")]
+    Roads(#[from] roads::FileError),
     /// The stored state cannot be loaded.
     #[error("cannot load the stored state")]
     Ledger(#[from] OpenReplicatedError),

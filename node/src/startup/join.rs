@@ -2,8 +2,8 @@
 //! the urgent thread. Even if the rest of the node is overloaded, the partitions that this node leads
 //! keep their leader.
 
+use super::StartError;
 use super::threads::PriorityThreads;
-use super::{Build, StartError};
 use crate::config::Config;
 use crate::net::{AnyDatagrams, Net};
 use crate::peer::addresses::Addresses;
@@ -23,6 +23,7 @@ use ledger::replicated::{LastAddresses, Origin, last_addresses};
 use ledger::{DiskId, Pace, Replicated, Store, StoreError, TaskMonitor};
 use membership::{Address, Member, Membership};
 use proto::NodeId;
+use proto::machine::Level;
 use proto::units::Clock;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -61,9 +62,8 @@ pub(super) async fn join(
     threads: &PriorityThreads,
     config: &Arc<Config>,
     deps: JoinDeps,
-    build: Build,
 ) -> Result<Joined, StartError> {
-    let here = join_here(Arc::clone(config), deps, build, Handle::current(), threads.pace.clone());
+    let here = join_here(Arc::clone(config), deps, Handle::current(), threads.pace.clone());
     threads.run(Box::pin(here)).await
 }
 
@@ -97,7 +97,6 @@ async fn read_origin(
 async fn join_here(
     config: Arc<Config>,
     deps: JoinDeps,
-    build: Build,
     work: Handle,
     pace: Pace,
 ) -> Result<Joined, StartError> {
@@ -131,7 +130,7 @@ async fn join_here(
     }
     let (member, mut seeds) = match stored {
         Some(member) => (member, Vec::new()),
-        None => discovery.enter(stores.log(), build.level).await?,
+        None => discovery.enter(stores.log(), Level::KNOWN).await?,
     };
     sos.set_node(member.node);
     let last_seen: BTreeMap<NodeId, SocketAddr> =
@@ -192,8 +191,7 @@ async fn join_here(
     tasks.spawn(monitor.must_run("calls to seeds", contacts.clone().call_seeds()));
 
     let lines = LedgerPeers::new(addresses, Arc::clone(&pool), metrics);
-    let ledger =
-        open_ledger(&config, stores, &membership, lines, &clock, &rng, (build, pace)).await?;
+    let ledger = open_ledger(&config, stores, &membership, lines, &clock, &rng, pace).await?;
     router.services().ledger.attach(Arc::new(ledger.clone()));
     discovery.attach_ledger(ledger.clone());
     let following = contacts.follow_addresses(ledger.clone(), bound, last);

@@ -5,7 +5,6 @@
 //! Killing the process is a safe way to stop it: whatever was acknowledged is on disk already. An
 //! orderly stop only saves the other nodes the time to detect the failure and to elect new leaders.
 
-mod build;
 mod deps;
 mod emergency;
 pub(crate) mod error;
@@ -22,7 +21,6 @@ pub(crate) mod starting;
 mod stores;
 mod threads;
 
-pub use build::Build;
 pub use deps::{NodeDeps, Storage};
 pub use error::StartError;
 pub use threads::{PriorityThreads, threads};
@@ -85,7 +83,7 @@ impl Node {
     /// loaded. An empty node may wait for its seeds for any time. `/readyz` reports meanwhile what
     /// it waits for, and afterwards whether it serves requests.
     pub async fn start(config: Config, environment: NodeDeps) -> Result<Self, StartError> {
-        start::start(config, environment, Build::this(), None).await
+        start::start(config, environment, None).await
     }
     /// Returns the address for clients.
     pub const fn http(&self) -> SocketAddr {
@@ -161,11 +159,6 @@ impl Drop for Node {
 /// `hansom node`: runs a node until SIGTERM or Ctrl-C. Returns 0 after such a stop, 1 if the node
 /// could not run, and 2 if its configuration is not valid, or does not fit its cluster.
 pub fn run(args: Args) -> ExitCode {
-    run_as(args, Build::this())
-}
-
-/// Does what [`run`] does, with another build. Tests of upgrades use it.
-pub fn run_as(args: Args, build: Build) -> ExitCode {
     let config = match args.clone().into_config() {
         Ok(config) => config,
         Err(error) => return complain(args.log_format(), &error, 2),
@@ -176,7 +169,7 @@ pub fn run_as(args: Args, build: Build) -> ExitCode {
     let log_format = config.log_format;
     let pace = Pace::up_to(config.limits.pace_max_ms);
     match threads::paced("work", config.limits.threads(), pace.clone()) {
-        Ok(work) => work.block_on(Box::pin(run_on_threads(args, config, build, pace))),
+        Ok(work) => work.block_on(Box::pin(run_on_threads(args, config, pace))),
         Err(error) => complain(log_format, &StartError::PriorityThreads(error), 1),
     }
 }
@@ -191,7 +184,7 @@ fn complain(format: LogFormat, error: &dyn std::error::Error, status: u8) -> Exi
     ExitCode::from(status)
 }
 
-async fn run_on_threads(args: Args, config: Config, build: Build, pace: Pace) -> ExitCode {
+async fn run_on_threads(args: Args, config: Config, pace: Pace) -> ExitCode {
     // Without a handler, SIGHUP ends the process. One that comes during the start is kept.
     let hangups = signal(SignalKind::hangup());
     let log_format = config.log_format;
@@ -207,7 +200,7 @@ async fn run_on_threads(args: Args, config: Config, build: Build, pace: Pace) ->
         tracing::warn!(%error, "cannot handle SIGHUP; new keys and settings need a restart");
     });
     let hangups = hangups.ok().map(|signal| Hangups { signal, args });
-    serve(config, build, pace, hangups).await.map_or_else(failed, |()| ExitCode::SUCCESS)
+    serve(config, pace, hangups).await.map_or_else(failed, |()| ExitCode::SUCCESS)
 }
 
 /// Prints the configuration, if a start or a reload would accept it with all its files.
@@ -251,12 +244,7 @@ fn raise_file_limit(clients_max: usize) {
     }
 }
 
-async fn serve(
-    mut config: Config,
-    build: Build,
-    pace: Pace,
-    hangups: Option<Hangups>,
-) -> Result<(), StartError> {
+async fn serve(mut config: Config, pace: Pace, hangups: Option<Hangups>) -> Result<(), StartError> {
     // If its seeds are down too, the cluster that this node has left must not be founded again.
     config.no_bootstrap |= set_aside::last(&config.data_dir).is_some();
     let mut environment = NodeDeps::paced(pace)?;
@@ -272,7 +260,7 @@ async fn serve(
     );
     let (settings, clock) = (config.clone(), Arc::clone(clock));
     let starting = async {
-        match Box::pin(start::start(config, environment, build, hangups)).await {
+        match Box::pin(start::start(config, environment, hangups)).await {
             Err(error) if error.is_damage() => Err(StartError::Damaged {
                 cause: chain(&error),
                 next: set_aside::heal(&settings, &seeds, clock.wall()).await,
@@ -332,7 +320,6 @@ fn chain(error: &dyn std::error::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::matching::eta::EtaError;
     use roads::FileError;
 
     #[test]
@@ -345,7 +332,7 @@ mod tests {
     #[test]
     fn a_cause_is_told_once() {
         let source = std::io::Error::other("it is a folder");
-        let error = EtaError::from(FileError::Io { path: "city.roads".into(), source });
+        let error = FileError::Io { path: "city.roads".into(), source };
         assert_eq!(chain(&StartError::from(error)), "--roads: city.roads: it is a folder");
         let threads = StartError::PriorityThreads(std::io::Error::other("too many"));
         assert_eq!(chain(&threads), "cannot start threads: too many");

@@ -66,7 +66,7 @@ pub(super) struct NodeParts {
     pub(super) ledger: Replicated,
     pub(super) discovery: Arc<Discovery>,
     pub(super) documents: Documents,
-    pub(super) eta: Arc<dyn actors::runtime::matching::eta::Eta>,
+    pub(super) eta: Arc<actors::runtime::matching::eta::Estimator>,
     pub(super) channels: Arc<Channels>,
     /// The services in the table `payments`.
     pub(super) providers: Arc<Providers>,

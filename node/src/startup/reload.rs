@@ -65,6 +65,7 @@ impl Reloadable {
     ) -> Result<(Self, sos::settings::Settings), StartError> {
         let open_keys = |sources| {
             Verifier::open(sources, &config.tokens, &config.cluster, Arc::clone(clock))
+                .map(|verifier| verifier.with_tenancy(config.tenancy))
                 .map(Arc::new)
         };
         let vault = SealKeys::open(

@@ -4,9 +4,9 @@ use super::openapi::{Api, Messages};
 use crate::admin::console::{PAGES, Site};
 use crate::admin::operations;
 use crate::events::topics::EventTypes;
-use crate::http::openapi::formats;
+use crate::http::openapi::{examples, formats};
 use crate::http::problem::Problem;
-use crate::http::{Routes, cors, guard, identity, no_such_method, no_such_path};
+use crate::http::{Routes, cors, guard, identity, no_such_method, no_such_path, tenant_limits};
 use crate::regions::redirect;
 use crate::{
     App, admin, backup, documents, events, logins, map, matching, notifications, payments, people,
@@ -42,6 +42,7 @@ fn routes() -> Routes {
         regions::routes(),
         crate::reports::routes(),
         rides::routes(),
+        crate::sms::routes(),
         sos::routes(),
         tracking::routes(),
     ];
@@ -120,6 +121,7 @@ async fn pass_gate(
         }
         // Each rider and driver may have only a few requests in progress.
         let _own = app.rates.enter(identity)?;
+        let _share = tenant_limits::enter(&app, &request)?;
         let (request, _permit) = guard::admit(&app, request).await?;
         queries.check(&request)?;
         Ok::<_, Problem>(match kind {
@@ -141,6 +143,7 @@ pub fn document() -> utoipa::openapi::OpenApi {
     let whole = whole.merge_from(EventTypes::openapi());
     let mut api = parts.into_iter().fold(whole, |api, part| api.merge_from(part));
     formats::complete(&mut api);
+    examples::add(&mut api);
     api
 }
 

@@ -1,6 +1,6 @@
 //! The steps of the start, in order.
 
-use super::{Build, Node, NodeDeps, PriorityThreads, Storage, join, set_aside};
+use super::{Node, NodeDeps, PriorityThreads, Storage, join, set_aside};
 use crate::App;
 use crate::admin::cluster::Facts;
 use crate::admin::console::Site;
@@ -10,6 +10,7 @@ use crate::documents::Documents;
 use crate::events::Outbox;
 use crate::http::rates::Rates;
 use crate::http::server::ClientListener;
+use crate::http::tenant_limits::TenantLimits;
 use crate::links::Links;
 use crate::map::tiles::Tiles;
 use crate::matching::explanations::ExplanationStore;
@@ -38,7 +39,6 @@ use crate::telemetry::metrics::Metrics;
 use crate::telemetry::traces::Traces;
 use actors::payments::provider::Provider;
 use actors::runtime::Runtime;
-use actors::runtime::matching::eta::Eta;
 use ledger::{Ledger, StorageKeys, TaskMonitor, restarted};
 use proto::units::Clock;
 use roads::Roads;
@@ -56,7 +56,6 @@ const EXPLAINED_EVERY: Duration = Duration::from_secs(30);
 pub(super) async fn start(
     config: Config,
     environment: NodeDeps,
-    build: Build,
     hangups: Option<Hangups>,
 ) -> Result<Node, StartError> {
     let NodeDeps { net, clock, rng, mut storage, threads, provider, channel, sinks, monitor } =
@@ -110,7 +109,7 @@ pub(super) async fn start(
     let meanwhile = starting::endpoints(emergency.app.clone(), Arc::clone(&discovery));
     let joined = tokio::select! {
         biased;
-        joined = join::join(threads, config, deps, build) => joined?,
+        joined = join::join(threads, config, deps) => joined?,
         never = Box::pin(listeners.clients.serve_for_now(meanwhile)) => match never {},
     };
     let peer = joined.peer;
@@ -118,7 +117,9 @@ pub(super) async fn start(
     let (parts, mut tasks) =
         assemble(basics, &files, joined, discovery, app, explanations, provider)?;
     if let Some(verifier) = &files.reloadable.verifier {
+        verifier.attach_tenants(Arc::clone(&parts.documents.current().tenants));
         verifier.attach_staff(Arc::clone(&parts.documents.current().staff));
+        verifier.attach_revoked(Arc::clone(&parts.documents.current().revoked));
     }
     let failures = parts.watch_failures(&mut tasks);
     parts.spawn_tasks(&files, &mut tasks);
@@ -150,7 +151,6 @@ struct Files {
     reloadable: Reloadable,
     key_reader: Option<KeyReader>,
     roads: Option<Arc<Roads>>,
-    eta: Arc<dyn Eta>,
 }
 
 impl Files {
@@ -164,8 +164,7 @@ impl Files {
         if let Some(roads) = &roads {
             sos.attach_roads(Arc::clone(roads));
         }
-        let eta = crate::matching::eta::of(config, roads.clone())?;
-        Ok(Self { reloadable, key_reader, roads, eta })
+        Ok(Self { reloadable, key_reader, roads })
     }
 }
 
@@ -193,14 +192,15 @@ async fn bind_listeners(
 /// Creates the parts that need the ledger. Returns them with the tasks that run so far.
 fn assemble(
     Basics { config, clock, rng, metrics, threads, monitor, storage_keys, data_dir }: Basics,
-    Files { reloadable: Reloadable { channels, providers, sinks, vault, .. }, roads, eta, .. }: &Files,
+    Files { reloadable: Reloadable { channels, providers, sinks, vault, .. }, roads, .. }: &Files,
     Joined { membership, pool, router, ledger, mut tasks, .. }: Joined,
     discovery: Arc<Discovery>,
     emergencies: SosApp,
     explanations: Arc<ExplanationStore>,
     provider: Option<Arc<dyn Provider>>,
 ) -> Result<(Arc<NodeParts>, JoinSet<()>), StartError> {
-    let documents = Documents::new(ledger.clone(), config.policy.clone(), config.region);
+    let documents =
+        Documents::new(ledger.clone(), config.policy.clone(), config.region, config.tenancy);
     let traces = config.collector.clone().map(|collector| {
         let off = Arc::clone(&documents.current().off);
         let me = (ledger.member().node, config.cluster.as_str());
@@ -220,6 +220,7 @@ fn assemble(
         metrics: Arc::clone(&metrics),
     }));
     emergencies.sos.attach_documents(documents.clone());
+    providers.attach_tenants(Arc::clone(&documents.current().tenants));
     if config.settings.may_have("channels") {
         let receipts = Receipts::target(Arc::clone(&notifier));
         sinks.attach_receipts(receipts, Arc::clone(channels));
@@ -228,7 +229,8 @@ fn assemble(
         let sinks = Arc::clone(sinks);
         let clock = Arc::clone(&clock);
         let metrics = Arc::clone(&metrics);
-        Arc::new(Outbox::new(sinks, ledger.clone(), clock, metrics, config.seeded_bugs))
+        let tenants = Arc::clone(&documents.current().tenants);
+        Arc::new(Outbox::new(sinks, tenants, ledger.clone(), clock, metrics, config.seeded_bugs))
     };
     let regions = RegionService::new(RegionDeps {
         config: Arc::clone(&config),
@@ -242,6 +244,7 @@ fn assemble(
         metrics: Arc::clone(&metrics),
     });
     tasks.spawn(monitor.must_run("notifications", notifier.run(committed)));
+    let eta = crate::matching::eta::estimator(roads.clone(), &clock, documents.current());
     let parts = Arc::new(NodeParts {
         config,
         clock,
@@ -250,7 +253,7 @@ fn assemble(
         pool,
         router,
         documents,
-        eta: Arc::clone(eta),
+        eta,
         roads: roads.clone(),
         emergencies,
         ledger,
@@ -363,6 +366,7 @@ impl NodeParts {
         keep(tasks, "split cells", &cells, |(ledger, members)| splits::follow(ledger, members));
         keep(tasks, "documents", &self.documents, Documents::follow);
         keep(tasks, "other regions", regions, RegionService::follow_others);
+        keep(tasks, "copies for other regions", regions, RegionService::copy);
         keep(tasks, "drills", regions, RegionService::conduct_drills);
         keep(tasks, "own part of drills", regions, RegionService::take_part);
         keep(tasks, "rides of moved cities", regions, RegionService::settle_moved);
@@ -456,6 +460,7 @@ impl NodeParts {
             }),
             back_in_ms: Box::new(move || runtime.get().map_or(0, Runtime::back_in_ms)),
             verifier,
+            tenancy: self.config.tenancy,
             local_only: self.config.auth_keys.is_none() && !self.config.insecure_dev_auth,
             web_origins: self.config.web_origins.clone(),
             rates: Rates::new(
@@ -464,6 +469,10 @@ impl NodeParts {
                 Arc::clone(&self.clock),
             ),
             limits: self.config.limits,
+            tenant_limits: TenantLimits::new(
+                Arc::clone(&self.clock),
+                self.config.limits.in_flight_max,
+            ),
             in_flight: Semaphore::new(self.config.limits.in_flight_max),
             seeded_bugs: self.config.seeded_bugs,
         });

@@ -1,12 +1,13 @@
 //! The storage of a node: its data directory or a simulated disk, the number of its starts, and the
 //! ledger.
 
-use super::{Build, Storage, set_aside};
+use super::{Storage, set_aside};
 use crate::config::Config;
 use crate::matching::explanations::{self, ExplanationStore};
 use crate::peer::replicas::LedgerPeers;
 use crate::random::SeededRandom;
 use crate::startup::error::StartError;
+use actors::machine::Machine;
 use actors::runtime::deps::RandomSource;
 use ledger::replicated::{Parts, Retention, Settings};
 use ledger::{
@@ -15,6 +16,7 @@ use ledger::{
 };
 use membership::Membership;
 use membership::generation::next_generation;
+use proto::machine::StateMachine;
 use proto::units::Clock;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -162,19 +164,20 @@ pub(super) async fn open_ledger(
     peers: Arc<LedgerPeers>,
     clock: &Arc<dyn Clock>,
     rng: &Arc<SeededRandom>,
-    (build, pace): (Build, Pace),
+    pace: Pace,
 ) -> Result<Replicated, StartError> {
     let zone = config.zone.clone();
     let mut settings = Settings { zone, grace_ms: config.replace_after_ms, ..Settings::default() };
     settings.seed = rng.random();
-    settings.level = build.level;
     settings.pace = pace;
     settings.seeded_bugs = config.ledger_bugs;
     let view = membership.watch();
-    let seeded_bugs = config.seeded_bugs;
+    let (seeded_bugs, tenancy) = (config.seeded_bugs, config.tenancy);
     let living =
         move || view.borrow().members().iter().map(|member| member.id).collect::<BTreeSet<_>>();
-    let machine = move |_| (build.machine)(seeded_bugs);
+    let machine = move |_| -> Box<dyn StateMachine> {
+        Box::new(Machine::with_seeded_bugs(seeded_bugs).with_tenancy(tenancy))
+    };
     let clock = Arc::clone(clock);
     let living = Arc::new(living);
     let new_machine = Arc::new(machine);

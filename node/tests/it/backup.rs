@@ -140,8 +140,8 @@ async fn another_region_takes_a_trip_back_only_from_the_unchanged_copy_of_its_dr
     assert!(orders["set"][&ended].is_string() && orders["delete"] == json!([key]), "{orders}");
     let metrics = request(at, "GET", "/metrics", &[], "").await.text().await.unwrap();
     for line in [
-        "hansom_backup_restored_total{result=\"restored\"} 1",
-        "hansom_backup_restored_total{result=\"unreadable\"} 2",
+        "hansom_phone_copy_restored_total{result=\"restored\"} 1",
+        "hansom_phone_copy_restored_total{result=\"unreadable\"} 2",
     ] {
         assert!(metrics.lines().any(|it| it == line), "no `{line}` in\n{metrics}");
     }

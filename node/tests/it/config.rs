@@ -38,7 +38,7 @@ fn every_mistake_has_a_sentence_that_says_what_to_do() {
         ("--single --set policy.tariff.per_km=1", "the nearest name is `per_km_minor`"),
         ("--single --set zone=a", "the tables are"),
         ("--single --tls-cert a.pem", "--tls-key"),
-        ("--single --roads-learn", "--roads <"),
+        ("--single --roads-time-pct 150", "--roads <"),
         ("--single --http-body-max-bytes 5000000", "--http-body-max-bytes"),
         ("--single --in-flight-max 0", "--in-flight-max"),
         ("--single --connections-max 0", "--connections-max"),
@@ -120,7 +120,7 @@ fn what_is_printed_loads_from_anywhere_with_the_same_meaning() {
                 auth_keys = ['keys.json', 'https://a.b/c']\nauth_issuer = 'https://a.b'\n\
                 [[payments]]\napi_key = { file = 'api.key' }\n\
                 [policy]\ntariff.base_minor = 1";
-    let flags = "--seeds localhost:1,localhost:2 --roads-learn --zone 007 --set policy.seats=6 \
+    let flags = "--seeds localhost:1,localhost:2 --zone 007 --set policy.seats=6 \
                  --web-origins HTTPS://A.b:443/,http://localhost:5173";
     let first = from_file(folder.path(), text, flags).unwrap();
     let printed = first.to_string();
@@ -131,7 +131,7 @@ fn what_is_printed_loads_from_anywhere_with_the_same_meaning() {
     let second = from_file(tempfile::tempdir().unwrap().path(), &printed, "").unwrap();
     assert_eq!(second.to_string(), printed);
     for config in [first, second] {
-        assert_eq!((config.seeds.len(), &*config.zone, config.roads_learn), (2, "007", true));
+        assert_eq!((config.seeds.len(), &*config.zone), (2, "007"));
         assert_eq!(config.data_dir, folder.path().join("data"));
         assert_eq!(config.auth_keys.unwrap().file, Some(folder.path().join("keys.json")));
         assert_eq!(config.web_origins[0].as_str(), "https://a.b");

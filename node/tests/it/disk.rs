@@ -36,6 +36,7 @@ fn newer_policy(body: &Value) -> NewDocument {
         by: "ann".to_owned(),
         why: String::new(),
         body: body.to_string().into_bytes(),
+        at: None,
     }
 }
 

@@ -45,7 +45,8 @@ impl Firm {
         let settings = format!(
             "public_url = '{PUBLIC_URL}'\nauth_keys = '{path}'\nseal_keys = '{path}'\n\
              [policy]\nfresh_ms = 600000\n\
-             [channels.sms]\nurl = 'http://{sms}'\naccount = 'AC1'\nauth_token = 'stub'\nfrom = '+15550100'",
+             [channels.sms]\nurl = 'http://{sms}'\naccount = 'AC1'\nauth_token = 'stub'\nfrom = '+15550100'\n\
+             bookings = {{ url = '{PUBLIC_URL}/v1/sms', near = {{ lat = 40.75, lng = -73.98 }} }}",
             path = keys.path().display()
         );
         std::fs::write(&file, settings).unwrap();

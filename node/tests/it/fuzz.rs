@@ -323,7 +323,9 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
     add("POST", format!("/v1/payments/{payment}/refunds"), &r, refund);
     let credit =
         json!({ "kind": "CREDIT", "amount_minor": 5, "currency": "EUR", "reason": "gift" });
+    add("POST", format!("/v1/riders/{rider}/wallet"), &r, credit.clone());
     add("POST", format!("/v1/drivers/{driver}/adjustments"), &d, credit);
+    add("POST", format!("/v1/trips/{trip}/split"), &r, json!({ "rider_ids": [rider] }));
     let event = json!({ "data": { "object": { "metadata": { "payment": payment } } } });
     add("POST", "/v1/providers/stripe/events".into(), &r, event);
     add("POST", format!("/v1/trips/{trip}/cancel"), &r, reason);
@@ -374,8 +376,10 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
     let device = json!({ "person": rider, "secret": "7".repeat(32), "code": "AAAA" });
     add("POST", "/v1/tokens".into(), &r, device.clone());
     add("POST", "/v1/tokens/revoke".into(), &r, device);
+    add("POST", "/v1/revocations".into(), &nobody, json!({ "role": "rider", "subject": "ada" }));
     add("POST", "/v1/invitations".into(), &nobody, json!({ "person": rider, "reveal": true }));
     add("POST", "/v1/regions/trips".into(), &r, json!("sealed"));
+    add("POST", "/v1/regions/copies".into(), &r, json!("sealed"));
     add("PUT", "/v1/cluster/backups/last".into(), &r, json!({ "at_ms": 1_700_000_000_000_u64 }));
     add("PUT", "/v1/sinks/bus/cursor".into(), &r, json!({ "at_ms": 1_700_000_000_000_u64 }));
     for path in [
@@ -392,6 +396,7 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
         format!("/v1/riders/{rider}/totals?days=3&time_zone=Europe/Berlin"),
         format!("/v1/drivers/{driver}/statement?from=2026-12-01&to=2026-12-27&limit=5"),
         format!("/v1/payments/{payment}"),
+        format!("/v1/riders/{rider}/wallet?limit=5&cursor=7"),
         format!("/v1/drivers/{driver}/meta"),
         format!("/v1/drivers/{driver}/queue"),
         format!("/v1/drivers/{driver}/backup"),
@@ -406,6 +411,7 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
         "/v1/map/12/1206/1539".to_owned(),
         format!("/v1/trips/{trip}/trail"),
         "/v1/trips/active".to_owned(),
+        "/v1/cities/1/travel-times".to_owned(),
         "/v1/sinks/bus".to_owned(),
         "/v1/events/schemas/trip.created".to_owned(),
         "/v1/regions".to_owned(),

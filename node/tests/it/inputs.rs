@@ -71,8 +71,8 @@ async fn a_refusal_names_the_value_that_is_wrong() {
     let node = solo().await;
     let at = node.http();
     let ada = rider(at, "ada").await;
-    let mut by_wallet = new_booking(40.0, -73.0);
-    by_wallet["payment_method"] = "WALLET".into();
+    let mut by_coins = new_booking(40.0, -73.0);
+    by_coins["payment_method"] = "COINS".into();
     let rule = json!({ "rules": [{ "where": { "hours": ["22:00-06:00"] }, "set": {} }] });
     let city = json!({
         "name": "Beijing", "currency": "RMB", "languages": ["zh"], "time_zone": "Asia/Shanghai",
@@ -82,7 +82,7 @@ async fn a_refusal_names_the_value_that_is_wrong() {
         ("GET", "/v1/bookings?from=2026-12-25", Value::Null, "from"),
         ("POST", "/v1/riders", json!({ "name": "Ada", "nick": "A" }), "nick"),
         ("POST", "/v1/riders", json!({ "name": "Win at https://example.com/prize" }), "link"),
-        ("POST", "/v1/bookings", by_wallet, "payment_method"),
+        ("POST", "/v1/bookings", by_coins, "payment_method"),
         (
             "PUT",
             "/v1/documents/policy",

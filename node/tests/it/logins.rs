@@ -128,6 +128,61 @@ async fn all_that_does_not_sign_in_gets_the_same_refusal() {
 }
 
 #[tokio::test]
+async fn a_stolen_phone_loses_its_token_and_its_device_but_can_call_for_help() {
+    let firm = Firm::open("").await;
+    firm.employ(&[("pat", "dispatcher")]).await;
+    let (ada, bob) = (firm.customer("ada", PHONE).await, firm.rider("bob", THIEF).await);
+    let of_bob = firm.sign_in(&bob, 1).await;
+    let reads = async |token: &str| firm.status(token, "GET /v1/vehicles", json!(null)).await;
+    let revoke = |role, subject| {
+        ("POST /v1/revocations".to_owned(), json!({ "role": role, "subject": subject }))
+    };
+    let remove = |person| (format!("DELETE /v1/logins/{person}"), json!(null));
+    for (person, (what, body)) in [
+        (ada.as_str(), revoke("rider", "ada")),
+        (ada.as_str(), remove(ada.as_str())),
+        ("pat", revoke("dispatcher", "pat")),
+        ("pat", remove("pat")),
+    ] {
+        let stolen = firm.sign_in(person, 2).await;
+        assert_eq!(reads(&stolen).await, 200, "a new device works before {what}");
+        firm.pass(1);
+        firm.operate(&what, body).await;
+        assert_eq!([reads(&stolen).await, firm.renew(person, 2).await.0], [401; 2], "{what}");
+        firm.pass(1);
+    }
+    let without_iat = firm.token("rider", "ada");
+    assert_eq!([reads(&without_iat).await, reads(&of_bob).await], [401, 200]);
+    let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
+    firm.ok(&without_iat, "POST /v1/sos/help", tap).await;
+    let raised = firm.operate("GET /v1/sos/help", json!(null)).await;
+    assert!(raised.to_string().contains(&ada), "the caller is known: {raised}");
+
+    let (what, body) = revoke("operator", "root");
+    assert_eq!(firm.status(&firm.token("support", "sam"), &what, body).await, 403);
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn beyond_a_thousand_revocations_the_response_advises_a_new_key() {
+    let firm = Firm::open("").await;
+    let times = json!([firm.now_ms(), firm.now_ms() + 600_000]);
+    let full: serde_json::Map<_, _> =
+        (0..1_000).map(|n| (format!("staff.{n:016x}"), times.clone())).collect();
+    firm.operate("PUT /v1/documents/revoked", json!({ "version": 0, "body": full })).await;
+    let (operator, new) =
+        (firm.token("operator", "root"), json!({ "role": "rider", "subject": "ada" }));
+    let (status, problem) = firm.send(&operator, "POST /v1/revocations", new.clone()).await;
+    assert_eq!((status, text(&problem["code"]).as_str()), (409, "TOO_MANY_REVOCATIONS"));
+    assert!(text(&problem["detail"]).contains("rotate the key"), "{problem}");
+    let remove = format!("DELETE /v1/logins/{}", firm.rider("bob", PHONE).await);
+    assert_eq!(firm.status(&operator, &remove, json!(null)).await, 409);
+    firm.pass(600);
+    firm.operate("POST /v1/revocations", new).await;
+    firm.node.stop().await;
+}
+
+#[tokio::test]
 async fn a_ban_acts_on_a_token_that_is_still_valid() {
     let firm = Firm::open("").await;
     let ada = firm.rider("ada", PHONE).await;

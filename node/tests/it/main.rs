@@ -2,6 +2,7 @@
 //! three nodes as a cluster.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
+mod apps;
 mod backup;
 mod bad_input;
 mod browsers;
@@ -21,16 +22,20 @@ mod live;
 mod logins;
 mod map;
 mod names;
+mod offers;
 mod payments;
 mod peers;
 mod prices;
 mod repeats;
 mod reports;
 mod search;
+mod sms;
 mod sos;
 mod starting;
 mod streams;
 mod support;
 mod surge;
 mod tracking;
+mod travel_times;
+mod wallets;
 mod years;

@@ -38,7 +38,7 @@ async fn node_with_block(flags: &str) -> Node {
         ["block.osm", "block.roads"].map(|it| folder.path().join(it).display().to_string());
     std::fs::write(&osm, BLOCK).unwrap();
     let build = Roads::parse_from(["roads", "build", &osm, "-o", &file, "--json"]);
-    roads::cli::run(build.command, &SystemClock::new());
+    roads::cli::run(build.command, &SystemClock::new(), |_, _| Vec::new());
     let node = start(alone(&format!("--roads {file} {flags}")), &Disks::default(), 1).await;
     until_ready(node.http()).await;
     node

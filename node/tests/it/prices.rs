@@ -15,7 +15,7 @@ const TOWN: (f64, f64) = (40.7501, -73.98);
 const AIRPORT: (f64, f64) = (40.7701, -73.98);
 
 /// Starts a node whose rides may take no time.
-async fn firm(flags: &str) -> Node {
+pub(crate) async fn firm(flags: &str) -> Node {
     let node =
         start(alone(&format!("--set=policy.top_speed_kmh=0 {flags}")), &Disks::default(), 1).await;
     until_ready(node.http()).await;
@@ -35,7 +35,7 @@ pub(crate) async fn hotel(at: SocketAddr) -> String {
 }
 
 /// Books a ride from the town to the airport, with these fields.
-async fn try_to_book(at: SocketAddr, rider: &str, fields: Value) -> (u16, Value) {
+pub(crate) async fn try_to_book(at: SocketAddr, rider: &str, fields: Value) -> (u16, Value) {
     let mut body = new_booking(TOWN.0, TOWN.1);
     body.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     insist(at, "POST", "/v1/bookings", &[("x-user-id", rider)], body).await

@@ -168,7 +168,7 @@ async fn a_report_refuses_what_it_cannot_honour() {
         ("/v1/daybook?driver=1", "unknown parameter `driver`"),
         ("/v1/daybook/totals?limit=1", "unknown parameter `limit`"),
         ("/v1/daybook/totals?by=week", "expected one of `day`, `driver`, `account`"),
-        ("/v1/daybook?payment_method=GOLD", "CASH, CARD, ACCOUNT, EXTERNAL"),
+        ("/v1/daybook?payment_method=GOLD", "CASH, CARD, WALLET, ACCOUNT, EXTERNAL"),
         ("/v1/daybook?cursor=1.2", "next_cursor"),
         ("/v1/daybook?limit=501", "1 to 500"),
         ("/v1/bookings?from=2026-12-25", "unknown parameter `from`"),

@@ -3,6 +3,7 @@
 use crate::support::{
     accept, driver, get, insist, new_booking, request, rider, solo_by, text, until,
 };
+use crate::travel_times::messages;
 use node::clock::SystemClock;
 use proto::units::Clock;
 use proto::{MonoMs, WallMs};
@@ -59,7 +60,8 @@ async fn book(at: SocketAddr, rider: &str, shown: &Value) -> (u16, Value) {
 #[tokio::test]
 async fn riders_without_a_car_make_a_hotspot_and_surge_in_the_next_minute() {
     let clock = SystemClock::new();
-    let begins = clock.wall().0 / MINUTE_MS * MINUTE_MS;
+    // The next minute is a fifth one, whose table makes a snapshot.
+    let begins = (clock.wall().0 / MINUTE_MS / 5 * 5 + 4) * MINUTE_MS;
     let clock =
         Arc::new(Hands { clock, wall_ms: AtomicU64::new(begins), ahead_ms: AtomicU64::new(0) });
     let node = solo_by(Arc::clone(&clock) as Arc<dyn Clock>).await;
@@ -97,6 +99,11 @@ async fn riders_without_a_car_make_a_hotspot_and_surge_in_the_next_minute() {
         get(at, &next).await["tables"][0].is_object()
     })
     .await;
+    let snapshots = messages(at, "&topic=supply.snapshot").await;
+    let snapshot = snapshots.iter().map(|it| (&it["city_id"], &it["areas"]));
+    let areas = &get(at, &next).await["tables"][0]["areas"];
+    assert_eq!(snapshot.collect::<Vec<_>>(), [(&json!(1), areas)]);
+    assert!(messages(at, "").await.iter().all(|it| it["event_type"] != "supply.snapshot"));
     let tables = || async { get(at, "/v1/cities/1/market").await["tables"].clone() };
     assert_eq!(tables().await, json!([]), "the minute of the table has not begun");
 

@@ -15,7 +15,7 @@ fn north(metres: u32) -> Value {
     json!({ "lat": 40.75 + f64::from(metres) / 100_000.0, "lng": -73.98 })
 }
 
-fn ride(from_m: u32, to_m: u32, mut more: Value) -> Value {
+pub(crate) fn ride(from_m: u32, to_m: u32, mut more: Value) -> Value {
     (more["pickup"], more["destination"]) = (north(from_m), north(to_m));
     more
 }
@@ -27,7 +27,7 @@ fn token_in(link: &str) -> String {
 
 impl Firm {
     /// Puts a driver on duty at a place, and returns their id.
-    async fn driver(&self, name: &str, at_m: u32) -> String {
+    pub(crate) async fn driver(&self, name: &str, at_m: u32) -> String {
         let vehicle = json!({ "type": "SEDAN", "plate": "ABC-123", "capabilities": ["shared"] });
         let new =
             json!({ "name": name, "phone": DRIVER, "vehicle": vehicle, "kyc_verified": true });
@@ -44,7 +44,7 @@ impl Firm {
     }
 
     /// Accepts the next offer of a driver, and returns the trip.
-    async fn accept(&self, driver: &str) -> String {
+    pub(crate) async fn accept(&self, driver: &str) -> String {
         let offers = format!("GET /v1/drivers/{driver}/offers");
         let offer =
             async || self.operate(&offers, json!(null)).await["offers"][0]["offer_id"].clone();
@@ -53,12 +53,12 @@ impl Firm {
         text(&self.ok(&token, "POST /v1/trips/accept", body).await["trip_id"])
     }
 
-    async fn step(&self, driver: &str, trip: &str, step: &str) {
+    pub(crate) async fn step(&self, driver: &str, trip: &str, step: &str) {
         self.ok(&self.token("driver", driver), &format!("POST /v1/trips/{trip}/{step}"), json!({}))
             .await;
     }
 
-    async fn book(&self, rider: &str, body: Value) -> String {
+    pub(crate) async fn book(&self, rider: &str, body: Value) -> String {
         text(&self.ok(&self.token("rider", rider), "POST /v1/bookings", body).await["booking_id"])
     }
 

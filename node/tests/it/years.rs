@@ -72,7 +72,10 @@ impl Solo {
         pages: Arc<dyn Pages>,
         sweep_ms: u64,
     ) -> Self {
-        let set = InitialSet { disks: vec![DISK], layout: Layout { partitions: 1, replicas: 1 } };
+        let set = InitialSet {
+            disks: vec![DISK],
+            layout: Layout { partitions: 1, replicas: 1, tenancy: proto::Tenancy::Single },
+        };
         let member = set.record_of(DISK).map(|record| ("hansom".to_owned(), record));
         Origin { disk: DISK, stored: None, member }.save(&mut log).await.unwrap();
         let system = node::clock::SystemClock::new();

@@ -7,6 +7,8 @@
 //! This is a crate of its own, so that the crates that ship are built the same way for tests and
 //! without them.
 
+pub mod frozen;
+
 use proto::record::command::{CodeRule, Command, TripRules, TripStep, Whereabouts};
 use proto::record::payments::{Card, Method, PaymentTerms};
 use proto::record::people::party::Rating;
@@ -17,6 +19,7 @@ use proto::record::rides::driver::Kyc;
 use proto::record::rides::itinerary::{JobSpec, Placement};
 use proto::record::rides::trail::Meter;
 use proto::record::rides::trip::{Ended, Ending, RiderCard, Route};
+use proto::record::wallet::Wallet;
 use proto::record::{
     Booking, BookingState, CityId, Driver, Duty, Initiator, Offer, Place, Profile, Rider, Trip,
     TripState, Vehicle, VehicleType,
@@ -131,12 +134,19 @@ pub fn details() -> BookingDetails {
 /// Returns the terms of one seat in a sedan, which is paid outside the cluster.
 pub fn terms() -> Terms {
     let need = Need::seat(VehicleType::SEDAN);
-    Terms { need, quote: quote(), tier: 0, payment: PaymentTerms::default(), schedule: None }
+    Terms {
+        need,
+        quote: quote(),
+        tier: 0,
+        payment: PaymentTerms::default(),
+        schedule: None,
+        variants: [].into(),
+    }
 }
 
 /// Returns [`terms`] with another way to pay.
 pub fn terms_paid_by(method: Method, grace_ms: u64) -> Terms {
-    Terms { payment: PaymentTerms { method, grace_ms }, ..terms() }
+    Terms { payment: PaymentTerms { method, grace_ms, reserve_minor: 0 }, ..terms() }
 }
 
 /// Returns a rider who has just registered.
@@ -158,6 +168,7 @@ pub fn rider(id: RiderId, name: &str) -> Rider {
         collected: Vec::new(),
         scheduled: Vec::new(),
         beside: Vec::new(),
+        wallet: Wallet::default(),
     }
 }
 
@@ -321,6 +332,7 @@ pub fn step_trip_with(
     let driver = Some(driver);
     let by = Initiator::Driver;
     Command::StepTrip {
+        staff: None,
         trip,
         step,
         by,

@@ -1,5 +1,5 @@
 //! Copies of trips on drivers' phones. If a region loses its disks, another one takes the trips
-//! back from there. Design: `docs/phone-backup.md`.
+//! back from there. Design: `docs/guides/apps/phone-backup.md`.
 
 use super::rides::driver::Driver;
 use super::rides::trip::{Ended, Trip};

@@ -16,15 +16,19 @@ use super::backup::RideCopy;
 use super::events::sink::CursorMove;
 use super::logins::{LoginsChange, Person};
 use super::matching::queue::QueueStep;
+use super::matching::travel_times::{Sample, TravelTimesId};
 use super::notifications::ContactsChange;
 use super::payments::{BalanceChange, Card, Charge, Refunds, Returned, Signature};
 use super::people::party::{Party, Tombstone};
+use super::pricing::fare::Currency;
 use super::pricing::surge::SurgeTable;
+use super::regions::{CopyCursor, PersonCopy};
 use super::rides::booking::{BookingDetails, Offer, Terms};
 use super::rides::driver::Kyc;
 use super::rides::rider::OwedRating;
 use super::rides::trail::{TrailPiece, TrailPoint};
 use super::rides::trip::{DriverCard, Ended};
+use super::wallet::{Share, WalletChange};
 use super::{Attempt, Ban, CityId, Driver, Initiator, Key, Payment, Profile};
 use crate::cipher::Secret;
 use crate::code::Code;
@@ -170,6 +174,8 @@ commands! {
         car: Whereabouts,
         /// The region of this cluster.
         region: RegionId,
+        /// The member of staff who sends the step, if one does.
+        staff: Option<String>,
     } => Key::Trip(*trip);
     /// Records that the driver of a finished trip was released.
     Released {
@@ -509,6 +515,58 @@ commands! {
     RevokeLinks {
         booking: BookingId,
     } => Key::Booking(*booking);
+    /// Adds what one node has seen in five minutes to the travel times of a city. A repeat would count
+    /// the trips again, so it is sent at most once.
+    LearnTravelTimes {
+        id: TravelTimesId,
+        samples: Vec<Sample>,
+    } => Key::TravelTimes(*id);
+    /// Deletes the learned travel times of a city.
+    ForgetTravelTimes {
+        id: TravelTimesId,
+    } => Key::TravelTimes(*id);
+    /// Credits or debits a rider's wallet, or writes off its debt.
+    FundWallet {
+        rider: RiderId,
+        change: WalletChange,
+        currency: Currency,
+        /// The client's idempotency key, hashed.
+        key: u64,
+        /// Who decides it, and why.
+        signature: Signature,
+    } => Key::Rider(*rider);
+    /// Splits a fare between its payer and other riders.
+    SplitFare {
+        /// The payment. A paid one is in the archive and never changes.
+        payment: Box<Payment>,
+        friends: Vec<RiderId>,
+    } => Key::Rider(payment.payer);
+    /// Takes a share from the friend's wallet, and puts it into their outbox. A repeat changes nothing.
+    PayShare {
+        share: Share,
+    } => Key::Rider(share.friend);
+    /// Adds a paid share to the booker's wallet. A repeat changes nothing.
+    CreditShare {
+        share: Share,
+    } => Key::Rider(share.booker);
+    /// Removes a share from the friend's outbox, because the booker's partition has responded.
+    ShareSent {
+        share: Share,
+        /// False if the booker no longer exists. The friend then gets the money back.
+        is_credited: bool,
+    } => Key::Rider(share.friend);
+    /// Merges another region's copy of a person. It registers, changes or erases them. Repeating it
+    /// changes nothing.
+    MergePerson {
+        copy: Box<PersonCopy>,
+    } => Key::of_person(copy.person);
+    /// Stores how far another region has the people of a partition.
+    SetCopyCursor {
+        /// The first slot of the partition.
+        slot: Slot,
+        region: RegionId,
+        cursor: CopyCursor,
+    } => Key::CopyCursors(*slot);
 }
 
 impl Command {
@@ -520,6 +578,7 @@ impl Command {
                 | Self::RegisterDriver { .. }
                 | Self::Readmit { .. }
                 | Self::Restore { .. }
+                | Self::MergePerson { .. }
         )
     }
 }

@@ -4,6 +4,7 @@
 use crate::ids::{BookingId, DriverId, RiderId};
 use crate::record::CityId;
 use crate::record::payments::{PaymentState, Ride};
+use crate::tenant::Scope;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +68,8 @@ pub struct Row {
 /// Which rows a report is about. `None` allows any value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Filter {
+    /// Only records of this scope.
+    pub scope: Scope,
     pub city: CityId,
     /// The earliest time.
     pub since: WallMs,

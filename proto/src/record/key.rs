@@ -1,5 +1,6 @@
 //! Keys of durable entities. Byte order is by kind, then by id.
 
+use super::matching::travel_times::TravelTimesId;
 use crate::codec::CodecError;
 use crate::ids::{BookingId, DriverId, PaymentId, RiderId, TripId, ZoneId};
 use crate::record::CityId;
@@ -56,6 +57,18 @@ pub enum Key {
     Logins(Person),
     /// A row of the daybook, by the time at which it was written. Sorts oldest first.
     Daybook(WallMs, BookingId),
+    /// A line of the statement of a rider's wallet, by its time. Sorts oldest first.
+    WalletEntry(RiderId, WallMs),
+    /// The learned travel times of a city.
+    TravelTimes(TravelTimesId),
+    /// When each part of a person was changed, for other regions.
+    Stamps(Person),
+    /// A person's place in the change feed of their partition. Sorts oldest first. Its value is empty.
+    Change(WallMs, Person),
+    /// The copy of a person from another region, which waits for the end of their ride.
+    Waiting(Person),
+    /// How far other regions have the people of a partition, under its first slot.
+    CopyCursors(Slot),
 }
 
 impl Key {
@@ -68,13 +81,16 @@ impl Key {
             Self::Trip(id) => id.slot(),
             Self::RiderResponse(id, _) => id.slot(),
             Self::DriverResponse(id, _) => id.slot(),
-            Self::RiderBooking(id, _) => id.slot(),
+            Self::RiderBooking(id, _) | Self::WalletEntry(id, _) => id.slot(),
             Self::DriverTrip(id, ..) | Self::Adjustment(id, _) => id.slot(),
             Self::OldRiderResponse(id, _) => id.slot(),
             Self::OldDriverResponse(id, _) => id.slot(),
             Self::TripTrail(id, _) => id.slot(),
             Self::Queue(id) => id.slot(),
+            Self::TravelTimes(id) => id.city.slot(),
             Self::Logins(person) => person.slot(),
+            Self::Stamps(person) | Self::Change(_, person) | Self::Waiting(person) => person.slot(),
+            Self::CopyCursors(slot) => slot,
             Self::SurgeTable(city, _) => city.slot(),
             Self::Payment(id) | Self::Refunds(id) => id.slot(),
             Self::Accounts(slot) | Self::Cursors(slot) => slot,
@@ -86,6 +102,13 @@ impl Key {
         match party {
             Party::Rider(id) => Self::Rider(id),
             Party::Driver(id) => Self::Driver(id),
+        }
+    }
+    /// Returns the key of a rider or driver, or the only one of a member of staff.
+    pub const fn of_person(person: Person) -> Self {
+        match person {
+            Person::Party(party) => Self::of_party(party),
+            Person::Staff(_) => Self::Logins(person),
         }
     }
     /// Returns the key as stored: a kind byte and the id, big-endian, so that byte order is id
@@ -114,6 +137,9 @@ impl Key {
             Self::SurgeTable(city, minute) => {
                 (SURGE, [&city.0.to_be_bytes()[..], &minute.to_be_bytes()].concat())
             }
+            Self::TravelTimes(TravelTimesId { city, by_road }) => {
+                (TRAVEL_TIMES, [&city.0.to_be_bytes()[..], &[by_road.into()]].concat())
+            }
             Self::Payment(id) => (14, id.to_raw().to_be_bytes().into()),
             Self::Refunds(id) => (15, id.to_raw().to_be_bytes().into()),
             Self::Accounts(slot) => (ACCOUNTS, slot.0.to_be_bytes().into()),
@@ -123,8 +149,15 @@ impl Key {
             }
             Self::Cursors(slot) => (17, slot.0.to_be_bytes().into()),
             Self::Adjustment(id, at) => (ADJUSTMENT, pair(id.to_raw(), at.0)),
+            Self::WalletEntry(id, at) => (WALLET_ENTRY, pair(id.to_raw(), at.0)),
             Self::Due(at, id) => (DUE, timed(at, id)),
             Self::Daybook(at, id) => (DAYBOOK, timed(at, id)),
+            Self::Stamps(person) => (STAMPS, Self::of_person(person).to_bytes()),
+            Self::Waiting(person) => (WAITING, Self::of_person(person).to_bytes()),
+            Self::Change(at, person) => {
+                (CHANGE, [at.0.to_be_bytes().into(), Self::of_person(person).to_bytes()].concat())
+            }
+            Self::CopyCursors(slot) => (COPY_CURSORS, slot.0.to_be_bytes().into()),
             Self::Secret(party) => (SECRET, party_bytes(party)),
             Self::Tombstone(party) => (TOMBSTONE, party_bytes(party)),
             Self::Logins(Person::Party(party)) => (LOGINS, party_bytes(party)),
@@ -159,6 +192,10 @@ impl Key {
             TRIP_TRAIL => Self::TripTrail(TripId::from_raw(wide(id)?), WallMs(narrow(id)?)),
             12 => Self::Queue(ZoneId::from_raw(narrow(id)?)),
             SURGE => Self::SurgeTable(CityId(short(id)?), narrow(id)?),
+            TRAVEL_TIMES => {
+                let city = CityId(short(id)?);
+                Self::TravelTimes(TravelTimesId { city, by_road: id.try_get_u8().ok()? == 1 })
+            }
             14 => Self::Payment(PaymentId::from_raw(wide(id)?)),
             15 => Self::Refunds(PaymentId::from_raw(wide(id)?)),
             ACCOUNTS => Self::Accounts(Slot(short(id)?)),
@@ -166,8 +203,13 @@ impl Key {
             RIDER_CONTACTS => Self::Contacts(Party::Rider(RiderId::from_raw(narrow(id)?))),
             DRIVER_CONTACTS => Self::Contacts(Party::Driver(DriverId::from_raw(narrow(id)?))),
             ADJUSTMENT => Self::Adjustment(DriverId::from_raw(narrow(id)?), WallMs(narrow(id)?)),
+            WALLET_ENTRY => Self::WalletEntry(RiderId::from_raw(narrow(id)?), WallMs(narrow(id)?)),
             DAYBOOK => Self::Daybook(WallMs(narrow(id)?), BookingId::from_raw(wide(id)?)),
             DUE => Self::Due(WallMs(narrow(id)?), BookingId::from_raw(wide(id)?)),
+            STAMPS => Self::Stamps(person(id)?),
+            WAITING => Self::Waiting(person(id)?),
+            CHANGE => Self::Change(WallMs(narrow(id)?), person(id)?),
+            COPY_CURSORS => Self::CopyCursors(Slot(short(id)?)),
             SECRET => Self::Secret(party(id)?),
             TOMBSTONE => Self::Tombstone(party(id)?),
             LOGINS => Self::Logins(Person::Party(party(id)?)),
@@ -196,9 +238,21 @@ impl Key {
     pub fn of_adjustments(driver: DriverId) -> Vec<u8> {
         [&[ADJUSTMENT], &driver.to_raw().to_be_bytes()[..]].concat()
     }
+    /// Returns the prefix of the keys of the statement of a rider's wallet.
+    pub fn of_wallet(rider: RiderId) -> Vec<u8> {
+        [&[WALLET_ENTRY], &rider.to_raw().to_be_bytes()[..]].concat()
+    }
     /// Returns the prefix of the keys of all surge tables of a city.
     pub fn of_city(city: CityId) -> Vec<u8> {
         [&[SURGE], &city.0.to_be_bytes()[..]].concat()
+    }
+    /// Returns a key before those of all changes at this time and later.
+    pub fn of_changes_from(at: WallMs) -> Vec<u8> {
+        [&[CHANGE], &at.0.to_be_bytes()[..]].concat()
+    }
+    /// Returns the prefix of the keys of all copies that wait.
+    pub fn of_waiting() -> Vec<u8> {
+        vec![WAITING]
     }
     /// Returns the prefix of the keys of all tombstones.
     pub fn of_tombstones() -> Vec<u8> {
@@ -227,8 +281,14 @@ const DUE: u8 = 21;
 const SECRET: u8 = 22;
 const TOMBSTONE: u8 = 23;
 const DAYBOOK: u8 = 30;
+const WALLET_ENTRY: u8 = 31;
 const LOGINS: u8 = 40;
 const STAFF_LOGINS: u8 = 41;
+const STAMPS: u8 = 44;
+const CHANGE: u8 = 45;
+const WAITING: u8 = 46;
+const COPY_CURSORS: u8 = 47;
+const TRAVEL_TIMES: u8 = 50;
 
 fn party_bytes(party: Party) -> Vec<u8> {
     Key::of_party(party).to_bytes()
@@ -241,6 +301,12 @@ fn party(id: &mut &[u8]) -> Option<Party> {
         Key::Driver(id) => Some(Party::Driver(id)),
         _ => None,
     }
+}
+
+fn person(id: &mut &[u8]) -> Option<Person> {
+    let Some(hash) = id.strip_prefix(&[STAFF_LOGINS]) else { return party(id).map(Person::Party) };
+    *id = hash;
+    narrow(id).map(Person::Staff)
 }
 
 fn pair(id: u64, key: u64) -> Vec<u8> {
@@ -280,15 +346,21 @@ impl fmt::Debug for Key {
             Self::Queue(id) => fmt::Display::fmt(id, f),
             Self::SurgeTable(city, minute) => write!(f, "city.{}/{minute}", city.0),
             Self::DriverTrip(id, at, trip) => write!(f, "{id}/{}/{trip}", at.0),
+            Self::TravelTimes(id) => write!(f, "city.{}/travel-times", id.city.0),
             Self::Payment(id) => fmt::Display::fmt(id, f),
             Self::Refunds(id) => write!(f, "{id}/refunds"),
             Self::Accounts(slot) => write!(f, "books.{}", slot.0),
             Self::Contacts(party) => write!(f, "{party}/contacts"),
+            Self::Stamps(person) => write!(f, "{person}/stamps"),
+            Self::Waiting(person) => write!(f, "{person}/waiting"),
+            Self::Change(at, person) => write!(f, "change.{}/{person}", at.0),
+            Self::CopyCursors(slot) => write!(f, "copy-cursors.{}", slot.0),
             Self::Secret(party) => write!(f, "{party}/secret"),
             Self::Logins(person) => write!(f, "{person}/logins"),
             Self::Tombstone(party) => write!(f, "{party}/tombstone"),
             Self::Cursors(slot) => write!(f, "cursors.{}", slot.0),
             Self::Adjustment(id, at) => write!(f, "{id}/adjustment.{}", at.0),
+            Self::WalletEntry(id, at) => write!(f, "{id}/wallet.{}", at.0),
             Self::Daybook(at, id) => write!(f, "daybook.{}/{id}", at.0),
         }
     }
@@ -316,17 +388,23 @@ mod tests {
                 Key::TripTrail(TripId::from_raw(wide), WallMs(key)),
                 Key::Queue(ZoneId::from_raw(small)),
                 Key::SurgeTable(CityId(7), key),
+                Key::TravelTimes(TravelTimesId { city: CityId(7), by_road: key < small }),
                 Key::Payment(PaymentId::from_raw(wide)),
                 Key::Refunds(PaymentId::from_raw(wide)),
                 Key::Accounts(Slot(7)),
                 Key::Contacts(Party::Rider(RiderId::from_raw(small))),
                 Key::Contacts(Party::Driver(DriverId::from_raw(small))),
+                Key::Stamps(Person::Party(Party::Rider(RiderId::from_raw(small)))),
+                Key::Waiting(Person::Party(Party::Driver(DriverId::from_raw(small)))),
+                Key::Change(WallMs(key), Person::Staff(small)),
+                Key::CopyCursors(Slot(7)),
                 Key::Cursors(Slot(7)),
                 Key::Logins(Person::Party(Party::Rider(RiderId::from_raw(small)))),
                 Key::Logins(Person::Staff(small)),
                 Key::Secret(Party::Rider(RiderId::from_raw(small))),
                 Key::Tombstone(Party::Driver(DriverId::from_raw(small))),
                 Key::Adjustment(DriverId::from_raw(small), WallMs(key)),
+                Key::WalletEntry(RiderId::from_raw(small), WallMs(key)),
                 Key::Daybook(WallMs(key), BookingId::from_raw(wide)),
             ] {
                 prop_assert_eq!(Key::from_bytes(&key.to_bytes()), Ok(key));

@@ -1,4 +1,5 @@
-//! Queue zones, and explanations of the search for a driver.
+//! Queue zones, learned travel times, and explanations of the search for a driver.
 
 pub mod explain;
 pub mod queue;
+pub mod travel_times;

@@ -15,8 +15,10 @@ pub mod payments;
 pub mod people;
 pub mod positions;
 pub mod pricing;
+pub mod regions;
 pub mod rides;
 pub mod sos;
+pub mod wallet;
 
 pub use key::Key;
 pub use matching::queue::Queue;

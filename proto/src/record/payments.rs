@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The payment methods that a booking can name, as clients see them.
-pub const METHODS: [&str; 3] = ["CASH", "CARD", "EXTERNAL"];
+pub const METHODS: [&str; 4] = ["CASH", "CARD", "EXTERNAL", WALLET];
+/// The payment method of riders who have prepaid.
+pub const WALLET: &str = "WALLET";
 /// The payment method of riders with an account. They have it whatever the policy lists.
 pub const ON_ACCOUNT: &str = "ACCOUNT";
 /// The most unpaid payments of a rider. Each booking that has not ended counts as one, and a rider with
@@ -42,6 +44,8 @@ pub enum Method {
     CashNotPaid,
     /// The firm does, with an invoice to a rider who has an account.
     Account,
+    /// The cluster does, from the rider's wallet.
+    Wallet,
 }
 
 impl Method {
@@ -52,6 +56,7 @@ impl Method {
             Self::Card => "CARD",
             Self::Cash | Self::CashPaid | Self::CashNotPaid => "CASH",
             Self::Account => ON_ACCOUNT,
+            Self::Wallet => WALLET,
         }
     }
 
@@ -60,7 +65,7 @@ impl Method {
         match self {
             Self::CashPaid => Some(true),
             Self::CashNotPaid => Some(false),
-            Self::External | Self::Card | Self::Cash | Self::Account => None,
+            Self::External | Self::Card | Self::Cash | Self::Account | Self::Wallet => None,
         }
     }
 }
@@ -86,6 +91,9 @@ pub struct PaymentTerms {
     pub method: Method,
     /// How long a payment whose result is unknown does not prevent bookings, in milliseconds.
     pub grace_ms: u64,
+    /// What a wallet must have for the booking: its highest quoted price and the tip. It is 0 for other
+    /// methods.
+    pub reserve_minor: u64,
 }
 
 /// A saved card. Only the provider knows its number.
@@ -274,7 +282,7 @@ pub struct Hold {
 pub enum Account {
     /// What riders owe.
     Receivable,
-    /// What drivers have earned, on its way to their partitions.
+    /// What drivers have earned, and shares of split fares, on their way to another partition.
     Transfers,
     /// The platform's share.
     Revenue,
@@ -294,6 +302,10 @@ pub enum Account {
     Held,
     /// What riders with an account owe by invoice.
     Invoiced,
+    /// What riders have in their wallets.
+    Wallets,
+    /// What the firm has collected itself for wallets, less what it has given back.
+    Funding,
 }
 
 impl Account {
@@ -311,6 +323,8 @@ impl Account {
             Self::Payouts => "payouts",
             Self::Held => "held",
             Self::Invoiced => "invoiced",
+            Self::Wallets => "wallets",
+            Self::Funding => "funding",
         }
     }
 }

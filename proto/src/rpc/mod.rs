@@ -26,6 +26,7 @@ use crate::record::command::{Command, Entity, Idempotency, TripStep};
 use crate::record::daybook;
 use crate::record::logins::{Logins, Person};
 use crate::record::matching::explain::Explanation;
+use crate::record::matching::travel_times::{TravelTimes, TravelTimesId};
 use crate::record::notifications::Reach;
 use crate::record::payments::{Accounts, DayTotal, PastAdjustment, Refunds};
 use crate::record::people::party::Party;
@@ -39,8 +40,10 @@ use crate::record::rides::itinerary::Progress;
 use crate::record::rides::trail::TrailPiece;
 use crate::record::rides::trip::{DriverCard, Ended, PastTrip};
 use crate::record::sos::incident::{Numbers, SentEntries};
+use crate::record::wallet::WalletEntry;
 use crate::record::{Booking, CityId, Driver, Offer, Queue, Rider, Trip};
 use crate::slot::Slot;
+use crate::tenant::Scope;
 use crate::units::{Point, WallMs};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -91,6 +94,8 @@ Actors(ActorRequest) {
     /// Searches the riders and drivers of the partitions that the node leads.
     FindPeople {
         node: NodeId,
+        /// Only records of this scope.
+        scope: Scope,
         /// A phone number, a number plate or a name.
         text: SearchText,
     } -> FoundPeople, |request| Route::Node(request.node);
@@ -238,6 +243,8 @@ Actors(ActorRequest) {
         trip: TripId,
         driver: DriverId,
         step: TripStep,
+        /// The member of staff who sends the step, if one does.
+        staff: Option<String>,
         idempotency: Option<Idempotency>,
     } -> Trip, |request| Route::Slot(request.trip.slot());
     /// Cancels a trip at the rider's request.
@@ -245,12 +252,16 @@ Actors(ActorRequest) {
         trip: TripId,
         rider: RiderId,
         step: TripStep,
+        /// The member of staff who sends the step, if one does.
+        staff: Option<String>,
         idempotency: Option<Idempotency>,
     } -> Trip, |request| Route::Slot(request.trip.slot());
     /// Changes the state of a trip at an operator's request, without a start code.
     OperatorStep {
         trip: TripId,
         step: TripStep,
+        /// The member of staff who sends the step, if one does.
+        staff: Option<String>,
         idempotency: Option<Idempotency>,
     } -> Trip, |request| Route::Slot(request.trip.slot());
     /// Adds points to a trip's trail. Returns the trip, once the points are durable.
@@ -368,6 +379,8 @@ Actors(ActorRequest) {
         /// True searches only the node's copies of these cells. False also searches all other cells
         /// within the circle that the node owns.
         copies: bool,
+        /// Whose drivers to search. Those of others are not even named as left out.
+        scope: Scope,
     } -> Found, |request| Route::Node(request.node);
     /// Searches the cells that the node owns for cars with room. Returns the best 16.
         SearchSharing {
@@ -447,6 +460,8 @@ Actors(ActorRequest) {
     Areas {
         node: NodeId,
         of: AreaSet,
+        /// Whose drivers and riders to count.
+        scope: Scope,
     } -> Vec<AreaCount>, |request| Route::Node(request.node);
     /// Returns the load of the node's cells since the last request: r8 cells and their weight per
     /// second. At most 8,192 are returned, the heaviest.
@@ -457,6 +472,8 @@ Actors(ActorRequest) {
     GetMapView {
         /// The member.
         node: NodeId,
+        /// Only cars and bookings of this scope.
+        scope: Scope,
         /// What to show.
         query: MapQuery,
     } -> MapView, |request| Route::Node(request.node);
@@ -540,6 +557,8 @@ Actors(ActorRequest) {
     GetAccounts {
         /// A slot of the partition.
         slot: Slot,
+        /// Only records of this scope.
+        scope: Scope,
     } -> Accounts, |request| Route::Slot(request.slot);
     /// Returns what a rider paid or a driver earned on each day.
     GetTotals {
@@ -617,6 +636,22 @@ Actors(ActorRequest) {
     GetLogins {
         person: Person,
     } -> Logins, |request| Route::Slot(request.person.slot());
+
+    // Travel times.
+    /// Reads what a city has learned. The table is empty if that is nothing.
+    GetTravelTimes {
+        id: TravelTimesId,
+    } -> TravelTimes, |request| Route::Slot(request.id.city.slot());
+
+    // Wallets.
+    /// Returns the statement of a rider's wallet, newest first.
+    WalletEntries {
+        rider: RiderId,
+        /// Only return entries from before this time.
+        before: Option<WallMs>,
+        /// The most entries to return.
+        max: u16,
+    } -> Vec<WalletEntry>, |request| Route::Slot(request.rider.slot());
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.
@@ -650,6 +685,8 @@ Events(EventRequest) {
     ReadEvents {
         /// A slot of the partition.
         slot: Slot,
+        /// Only records of this scope.
+        scope: Scope,
         /// Only return messages after this position.
         after: Mark,
         /// Only return messages of this topic.

@@ -54,7 +54,6 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
     let mut near = Kinds::default();
     let mut anywhere = Kinds::default();
     let mut snap = Vec::new();
-    let mut customize = Vec::new();
     for _ in 0..args.rounds {
         let pickup = places.draw();
         for (kinds, within_m) in [(&mut near, args.within_m), (&mut anywhere, f64::INFINITY)] {
@@ -71,11 +70,6 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
         }
         bar.inc(1);
     }
-    for _ in 0..args.rounds.min(CUSTOMIZED_MAX) {
-        let began = clock.precise_us();
-        roads.recustomize();
-        customize.push(us(began));
-    }
     bar.finish_and_clear();
     let n = args.cars;
     let km = args.within_m / 1_000.0;
@@ -85,12 +79,8 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
     ];
     rows.extend(near.rows(&format!("{n} within {km} km")));
     rows.extend(anywhere.rows(&format!("{n} anywhere")));
-    rows.push(Row::of("customize to new times", customize, None));
     print_result(args.json, &rows, || table(&rows).to_string())
 }
-
-/// The most customizations that are measured. One takes a thousand times as long as a query.
-const CUSTOMIZED_MAX: u64 = 20;
 
 /// Times of each kind of query, in microseconds.
 #[derive(Debug, Default)]

@@ -1,6 +1,6 @@
 //! `hansom roads eval`: compares estimates with recorded taxi trips.
 
-use super::{City, Failure, bar, percentile, print_result};
+use super::{City, Drive, Failure, Learner, bar, hourly, percentile, print_result};
 use crate::geometry::metres;
 use crate::input::SourceError;
 use crate::roads::Roads;
@@ -9,17 +9,23 @@ use comfy_table::{CellAlignment, Table, presets};
 use indicatif::ProgressBar;
 use proto::Point;
 use serde::Serialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Flags of `hansom roads eval`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    city: City,
+    city: Option<City>,
     /// Table (.csv or .csv.gz) with a column POLYLINE, which has the positions of a trip as JSON
     /// `[[lng, lat], ...]`, as in the taxi data of Porto.
-    #[arg(long)]
-    trips: PathBuf,
+    #[arg(long, required_unless_present = "hourly")]
+    trips: Option<PathBuf>,
+    /// Measure the learned travel times on a network with hourly times, instead of a file of streets.
+    /// The folder has tables without headers: points.csv.gz (number from 1, lat, lng), edges.csv.gz
+    /// (number from 1, from, to), and week.csv.gz, sat.csv.gz and sun.csv.gz (edge, and its seconds in
+    /// each of 24 hours).
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["roads", "trips", "time_pct", "off_road_max_m"])]
+    hourly: Option<PathBuf>,
     /// Time from one position to the next, in seconds.
     #[arg(long, default_value_t = 15)]
     every_s: u32,
@@ -53,7 +59,7 @@ pub(super) enum TripsError {
 /// A recorded trip with its estimates.
 #[derive(Debug, Clone)]
 struct Trip {
-    positions: Vec<Point>,
+    drive: Drive,
     real_s: f64,
     straight_s: f64,
     roads_s: f64,
@@ -62,12 +68,6 @@ struct Trip {
 }
 
 type Estimate = fn(&Trip) -> f64;
-
-impl Trip {
-    fn ends(&self) -> (Point, Point) {
-        (self.positions[0], self.positions[self.positions.len() - 1])
-    }
-}
 
 /// Errors of one kind of estimate, in seconds.
 #[derive(Debug, Serialize)]
@@ -88,27 +88,28 @@ struct Evaluation {
     too_short: usize,
     off_road: usize,
     median_trip_s: f64,
-    /// Number of drives between two positions that the roads learned from.
-    learned: usize,
     /// The value of `--time-pct` that fits these trips.
     time_pct: f64,
     rows: Vec<Row>,
 }
 
-pub(super) fn run(args: &Args) -> Result<(), Failure> {
-    let roads = args.city.open()?;
+pub(super) fn run(args: &Args, learner: Learner) -> Result<(), Failure> {
+    let (Some(city), Some(path)) = (&args.city, &args.trips) else {
+        // Without these, the parser of the flags demands `--hourly`.
+        return hourly::run(&args.hourly.clone().unwrap_or_default(), learner, args.json);
+    };
+    let roads = city.open()?;
     let mut found = Evaluation::default();
-    let mut trips = trips(args, &roads, &mut found).map_err(Failure::Trips)?;
+    let mut trips = trips(args, path, &roads, &mut found).map_err(Failure::Trips)?;
     if trips.len() < TRIPS_MIN {
         let usable = trips.len();
         return Err(Failure::Trips(TripsError::TooFew { usable, read: found.read }));
     }
     // Every second trip is for fitting and learning, the others are for evaluation.
-    found.learned = trips.iter().step_by(2).map(|trip| teach(&roads, trip, args.every_s)).sum();
-    roads.recustomize();
-    for trip in &mut trips {
-        let (from, to) = trip.ends();
-        trip.taught_s = seconds(roads.eta_ms(from, to)?);
+    let drives: Vec<Drive> = trips.iter().map(|trip| trip.drive).collect();
+    let taught: Vec<Drive> = drives.iter().step_by(2).copied().collect();
+    for (trip, ms) in trips.iter_mut().zip(learner(&taught, &drives)) {
+        trip.taught_s = seconds(ms);
     }
     let mut reals: Vec<f64> = trips.iter().map(|trip| trip.real_s).collect();
     reals.sort_by(f64::total_cmp);
@@ -131,13 +132,10 @@ pub(super) fn run(args: &Args) -> Result<(), Failure> {
         let name = format!("{name}, x {factor:.2}, odd trips");
         found.rows.push(row(&name, &holdout, *estimate, factor));
     }
-    found.time_pct = (f64::from(args.city.time_pct) * factor(&fit, kinds[1].1)).round();
+    found.time_pct = (f64::from(city.time_pct) * factor(&fit, kinds[1].1)).round();
     print_result(args.json, &found, || text(&found))
 }
 
-/// Number of positions from the start to the end of one drive that the roads learn from. It is a
-/// minute of Porto's trips, so that waits at traffic lights count.
-const HOP_POSITIONS: usize = 4;
 /// The fewest trips that give a meaningful result.
 const TRIPS_MIN: usize = 4;
 
@@ -148,16 +146,13 @@ fn factor(trips: &[Trip], estimate: Estimate) -> f64 {
     percentile(&ratios, 50)
 }
 
-/// Passes a trip to the roads as observed drives. Returns how many drives they could learn from.
-fn teach(roads: &Roads, trip: &Trip, every_s: u32) -> usize {
-    let took_ms = u64::from(every_s) * 1_000 * HOP_POSITIONS as u64;
-    let hops = trip.positions.windows(HOP_POSITIONS + 1).step_by(HOP_POSITIONS);
-    hops.filter(|hop| roads.observe(hop[0], hop[HOP_POSITIONS], took_ms).is_ok()).count()
-}
-
-/// Reads the usable trips.
-fn trips(args: &Args, roads: &Roads, found: &mut Evaluation) -> Result<Vec<Trip>, TripsError> {
-    let path = &args.trips;
+/// Reads the usable trips. They all count as trips of one hour.
+fn trips(
+    args: &Args,
+    path: &Path,
+    roads: &Roads,
+    found: &mut Evaluation,
+) -> Result<Vec<Trip>, TripsError> {
     let rows = Rows::open(path, &ProgressBar::hidden())?;
     let polyline = rows.column("POLYLINE")?;
     let rows = rows.collect(|row| Ok(row.text(polyline).to_owned()))?;
@@ -182,7 +177,7 @@ fn trips(args: &Args, roads: &Roads, found: &mut Evaluation) -> Result<Vec<Trip>
         };
         let road_cm = metres(from, to) * f64::from(args.detour_pct);
         trips.push(Trip {
-            positions,
+            drive: Drive { hour: 0, ends: [from, to], plain_ms: eta_ms, took_ms: real_ms },
             real_s: seconds(real_ms),
             straight_s: road_cm / f64::from(args.speed_cms.max(1)),
             roads_s: seconds(eta_ms),
@@ -248,11 +243,10 @@ fn text(found: &Evaluation) -> String {
     for column in table.column_iter_mut().skip(1) {
         column.set_cell_alignment(CellAlignment::Right);
     }
-    let Evaluation { read, too_short, off_road, median_trip_s, learned, time_pct, .. } = found;
+    let Evaluation { read, too_short, off_road, median_trip_s, time_pct, .. } = found;
     format!(
         "{read} trips read, {too_short} too short, {off_road} off the roads; the median trip took {median_trip_s:.0} s.\n\
          Factors and learned times come from the even trips (the first, the third, ...). A factor is\n\
-         the median of real time over estimate. The roads learned from {learned} drives of {HOP_POSITIONS}\n\
-         positions each. Best fit: --time-pct {time_pct:.0}\n{table}"
+         the median of real time over estimate. Best fit: --time-pct {time_pct:.0}\n{table}"
     )
 }

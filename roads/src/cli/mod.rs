@@ -4,12 +4,14 @@ mod bench;
 mod check;
 mod eta;
 mod eval;
+mod hourly;
 mod make;
 pub(crate) mod output;
 pub(crate) mod search;
 
 use crate::build::BuildError;
 use crate::file::FileError;
+use crate::input::SourceError;
 use crate::roads::{OFF_ROAD_MAX_M, Roads, Settings};
 use crate::routing::index::SnapError;
 use clap::Subcommand;
@@ -34,6 +36,7 @@ Examples:
     hansom roads bench porto.roads
     hansom roads search porto.roads
     hansom roads eval porto.roads --trips trips.csv.gz
+    hansom roads eval --hourly manhattan/
 
   A node that uses these roads
     hansom node --single --roads porto.roads";
@@ -50,7 +53,8 @@ pub enum Command {
     Check(check::Args),
     /// Measure the speed of queries, and of Dijkstra's algorithm in the same run.
     Bench(bench::Args),
-    /// Compare estimates with recorded trips, by road and by straight line.
+    /// Compare estimates with recorded trips, by road and by straight line, and measure what nodes
+    /// would learn from them.
     Eval(eval::Args),
     /// Measure how often and how fast the place search finds random addresses.
     Search(search::Args),
@@ -78,6 +82,20 @@ impl City {
     }
 }
 
+/// A drive whose real time is known.
+#[derive(Debug, Clone, Copy)]
+pub struct Drive {
+    /// The hour of the week, from 0 to 167.
+    pub hour: u8,
+    pub ends: [Point; 2],
+    /// The estimate of the map.
+    pub plain_ms: u64,
+    pub took_ms: u64,
+}
+
+/// Learns from the first drives as nodes do, and returns its estimates for the others in milliseconds.
+pub type Learner = fn(&[Drive], &[Drive]) -> Vec<u64>;
+
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
@@ -93,18 +111,24 @@ enum Failure {
     Json(#[from] serde_json::Error),
     #[error("{0}")]
     Trips(eval::TripsError),
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    #[error("the tables do not fit together: each edge needs two points, and 24 times on each day")]
+    Tables,
+    #[error("the network has no trips of two minutes or more")]
+    NoTrips,
     #[error("{wrong} of {requested} driving times differ from Dijkstra's algorithm")]
     Wrong { wrong: u64, requested: u64 },
 }
 
 /// Runs a command. The exit status is 0 on success and 1 on failure.
-pub fn run(command: Command, clock: &dyn Clock) -> ExitCode {
+pub fn run(command: Command, clock: &dyn Clock, learner: Learner) -> ExitCode {
     let done = match command {
         Command::Build(args) => make::run(args, clock),
         Command::Eta(args) => eta::run(&args),
         Command::Check(args) => check::run(&args, clock),
         Command::Bench(args) => bench::run(&args, clock),
-        Command::Eval(args) => eval::run(&args),
+        Command::Eval(args) => eval::run(&args, learner),
         Command::Search(args) => search::run(&args, clock),
     };
     match done {

@@ -2,7 +2,6 @@
 
 pub(crate) mod hierarchy;
 pub(crate) mod index;
-pub(crate) mod observed;
 pub(crate) mod oracle;
 pub(crate) mod perfect;
 pub(crate) mod query;

@@ -11,10 +11,6 @@ pub struct Route {
     /// Places, each with the milliseconds after the start. There is at least one, and times never
     /// decrease.
     pub stops: Vec<(u64, Point)>,
-    /// The edges that are driven, and the driven part of each in 65,536ths.
-    pub(crate) edges: Vec<(EdgeId, u32)>,
-    /// Duration of all turns, in milliseconds.
-    pub(crate) turns_ms: u64,
 }
 
 /// A part of an edge that is driven, and the duration of the turn before it.
@@ -46,20 +42,17 @@ impl Route {
     /// Returns a drive that does not move.
     pub(crate) fn standing(on: OnEdge, network: &Network) -> Self {
         let here = network.part(on.edge, on.at, on.at);
-        Self { stops: vec![(0, here[0])], edges: Vec::new(), turns_ms: 0 }
+        Self { stops: vec![(0, here[0])] }
     }
 
-    /// Returns the drive along these parts, if edges take `edge_ms`.
-    pub(crate) fn of(network: &Network, edge_ms: &[u32], legs: &[Leg]) -> Self {
+    /// Returns the drive along these parts.
+    pub(crate) fn of(network: &Network, legs: &[Leg]) -> Self {
         let mut stops = Vec::new();
         let mut at_ms = 0_u64;
-        let mut turns_ms = 0;
-        let mut edges = Vec::new();
         for leg in legs {
             let Leg { edge, from, to, turn_ms } = *leg;
             at_ms += u64::from(turn_ms);
-            turns_ms += u64::from(turn_ms);
-            let ms = edge_ms[edge as usize];
+            let ms = network.edge_ms[edge as usize];
             let leg_ms = u64::from(part_ms(ms, to) - part_ms(ms, from));
             let line = network.part(edge, from, to);
             let total_m: f64 = line.windows(2).map(|pair| metres(pair[0], pair[1])).sum();
@@ -73,13 +66,12 @@ impl Route {
                 stops.push((at_ms + ms.min(leg_ms), pair[1]));
             }
             at_ms += leg_ms;
-            edges.push((edge, to - from));
         }
         if let Some((last_ms, place)) = stops.last().copied()
             && last_ms < at_ms
         {
             stops.push((at_ms, place));
         }
-        Self { stops, edges, turns_ms }
+        Self { stops }
     }
 }

@@ -58,7 +58,7 @@ Then compare `penalised`, the wait in which unserved riders count with their who
 
 /// An invalid `--set`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("--set {setting}: {problem}; docs/policy.md has the names")]
+#[error("--set {setting}: {problem}; docs/reference/policy.md has the names")]
 pub struct BadSetting {
     /// The setting as given.
     pub setting: String,
@@ -161,7 +161,7 @@ pub struct Args {
     /// Interval at which `batch` assigns, in seconds
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub batch_s: u64,
-    /// Set a value of our policy, with the names of docs/policy.md, such as soon_ms=0; can be
+    /// Set a value of our policy, with the names of docs/reference/policy.md, such as soon_ms=0; can be
     /// repeated
     #[arg(long, value_name = "NAME=JSON")]
     pub set: Vec<String>,

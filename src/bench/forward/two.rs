@@ -24,7 +24,7 @@ use proto::record::positions::cell::Crowd;
 use proto::rpc::{ActorRequest, Rpc as _, Submit};
 use proto::slot::SlotMap;
 use proto::units::Clock;
-use proto::{GroupId, NodeId, RiderId, WallMs};
+use proto::{GroupId, NodeId, RiderId, Scope, WallMs};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -115,7 +115,7 @@ fn request(rider: RiderId) -> Submit {
 }
 
 fn context() -> Context {
-    Context { trace: 1, subject: Subject::Anonymous, deadline_ms: WITHIN_MS }
+    Context { trace: 1, subject: Subject::Anonymous, deadline_ms: WITHIN_MS, scope: Scope::All }
 }
 
 fn view(me: NodeId, members: &[(NodeId, SocketAddr)]) -> View {

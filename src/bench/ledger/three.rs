@@ -72,7 +72,8 @@ impl StateMachine for Registers {
 /// Opens the ledgers, and waits until the preferred leader leads each partition.
 pub(super) async fn start(args: &LedgerArgs, dir: &Path) -> Result<Vec<Replicated>, BenchError> {
     let initial: BTreeSet<NodeId> = [1, 2, 3].map(NodeId).into();
-    let layout = Layout { partitions: args.partitions, replicas: 3 };
+    let layout =
+        Layout { partitions: args.partitions, replicas: 3, tenancy: proto::Tenancy::Single };
     let set = InitialSet { disks: [1, 2, 3].map(DiskId).into(), layout };
     let all = Arc::new(OnceLock::new());
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());

@@ -179,6 +179,7 @@ fn payments_off() -> NewDocument {
         by: "hansom backup restore".to_owned(),
         why: "payments since the backup must be reconciled first".to_owned(),
         body: b"true".to_vec(),
+        at: None,
     }
 }
 

@@ -328,7 +328,7 @@ pub(super) struct BookingArgs {
     /// Capability that the vehicle needs: child_seat, wheelchair, ... Can be repeated.
     #[arg(long, value_name = "NAME")]
     capability: Vec<String>,
-    /// How to pay: cash, card, ... The policy may allow only some methods.
+    /// How to pay: cash, card, wallet, ... The policy may allow only some methods.
     #[arg(long, value_name = "METHOD")]
     pay: Option<String>,
     /// Text of a quote, from `hansom client quote --json`. The ride keeps its prices. If the quote

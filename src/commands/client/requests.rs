@@ -110,6 +110,7 @@ pub(super) async fn run(
             step(context, args, |client, driver, trip| client.report_cash(driver, trip, !unpaid))
                 .await
         }
+        Command::Wallet(command) => Box::pin(super::wallet::run(context, command)).await,
         Command::Receipt(args) => {
             let (party, trip, _) = ridden(context, args).await?;
             context.show(client.receipt(party, trip), tables::receipt).await

@@ -59,6 +59,7 @@ pub(super) fn rider(rider: &Rider, _: WallMs) -> String {
         ("rider", Some(rider.rider_id.to_string())),
         ("name", Some(rider.name.clone())),
         ("active booking", maybe(rider.active_booking_id)),
+        ("wallet", balances(&rider.balances)),
     ])
 }
 
@@ -121,7 +122,19 @@ pub(super) fn quotes(quotes: &Quotes, _: WallMs) -> String {
 }
 
 /// Formats an amount in minor units with its currency, such as `6.42 EUR`.
-fn amount(minor: u64, currency: &str) -> Option<String> {
+/// Formats an amount that may be negative.
+pub(super) fn signed_amount(minor: i64, currency: &str) -> String {
+    let sign = if minor < 0 { "-" } else { "" };
+    format!("{sign}{}", amount(minor.unsigned_abs(), currency).unwrap_or_default())
+}
+
+/// Formats the balances of a wallet. `None` if it is empty.
+pub(super) fn balances(balances: &[api::WalletBalance]) -> Option<String> {
+    let each = balances.iter().map(|it| signed_amount(it.balance_minor, &it.currency));
+    (!balances.is_empty()).then(|| each.collect::<Vec<_>>().join(", "))
+}
+
+pub(super) fn amount(minor: u64, currency: &str) -> Option<String> {
     let currency: Currency = currency.parse().ok()?;
     Some(format!("{} {currency}", money(minor, currency.decimals())))
 }

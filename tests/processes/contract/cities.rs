@@ -115,6 +115,10 @@ impl Contract {
         let hotspots = |lat: i32| format!("GET /v1/hotspots?lat={lat}&lng=1&vehicle_type=SEDAN");
         self.refuses(&hotspots(91), "BAD_COORDINATE", |request| request).await;
         self.refuses("GET /v1/cities/77/market", "DOCUMENT_NOT_FOUND", |request| request).await;
+        for method in ["GET", "DELETE"] {
+            let unknown = format!("{method} /v1/cities/77/travel-times");
+            self.refuses(&unknown, "DOCUMENT_NOT_FOUND", |request| request).await;
+        }
         let city = json!({
             "name": "Sampletown", "rings": [[[10.0, 20.0], [10.0, 21.0], [11.0, 21.0]]],
             "currency": "USD", "languages": ["en"], "time_zone": "America/New_York",
@@ -128,6 +132,8 @@ impl Contract {
             })
             .await;
         }
+        self.cluster.get(1, "/v1/cities/78/travel-times").await.expect(200);
+        self.cluster.request(1, "DELETE /v1/cities/78/travel-times").send().await.expect(204);
         self.refuses(&hotspots(1), "NOT_SERVED", |request| request).await;
     }
 }

@@ -22,11 +22,12 @@ pub fn arrival_ms(policy: &Policy, prospect: &Prospect) -> u64 {
 }
 
 /// Returns the value that the matcher sorts by: the arrival time, minus the credit for waiting,
-/// plus a surcharge for each capability that the booking does not need. In a shared car, the cost of the
-/// insertion replaces the arrival time.
+/// plus a surcharge for each capability that the booking does not need and for each star that
+/// the driver lacks. In a shared car, the cost of the insertion replaces the arrival time.
 pub fn cost_ms(policy: &Policy, prospect: &Prospect) -> i64 {
     let spare = u64::from(prospect.candidate.spare);
-    let surcharge_ms = spare * u64::from(policy.spare_capability_ms);
+    let surcharge_ms = spare * u64::from(policy.spare_capability_ms)
+        + u64::from(prospect.candidate.rating_gap) * u64::from(policy.rating_weight_ms) / 10;
     let signed = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
     let arrival_ms = signed(arrival_ms(policy, prospect));
     let base_ms = prospect.shared.map_or(arrival_ms, |fit| fit.cost_ms.into());
@@ -215,7 +216,17 @@ mod tests {
         let version = 1;
         let spare = 0;
         let idle_since = at;
-        let car = Candidate { driver, point, at, distance_m, status, version, spare, idle_since };
+        let car = Candidate {
+            driver,
+            point,
+            at,
+            distance_m,
+            status,
+            version,
+            spare,
+            rating_gap: 0,
+            idle_since,
+        };
         Prospect::free(car, eta_ms, at)
     }
 

@@ -77,6 +77,7 @@ fn availability(n: usize, status: DriverStatus, version: u64) -> DriverAvailabil
         seats_free,
         version,
         accepts_pct,
+        rating_gap: 0,
         idle_since,
         next_stop,
         boxes_free: 0,

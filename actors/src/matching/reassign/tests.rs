@@ -17,7 +17,17 @@ fn prospect(driver: u64, eta_ms: u64, free_in_ms: u64) -> Prospect {
     let version = 1;
     let spare = 0;
     let idle_since = at;
-    let candidate = Candidate { driver, point, at, distance_m, status, version, spare, idle_since };
+    let candidate = Candidate {
+        driver,
+        point,
+        at,
+        distance_m,
+        status,
+        version,
+        spare,
+        rating_gap: 0,
+        idle_since,
+    };
     Prospect { free_in_ms, ..Prospect::free(candidate, eta_ms, at) }
 }
 

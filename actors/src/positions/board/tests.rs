@@ -35,6 +35,7 @@ fn availability() -> DriverAvailability {
         seats_free: 4,
         version: 3,
         accepts_pct: 100,
+        rating_gap: 0,
         idle_since: WallMs(0),
         next_stop: None,
         boxes_free: 0,
@@ -51,6 +52,7 @@ fn car() -> Candidate {
         status: DriverStatus::Free,
         version: 3,
         spare: 0,
+        rating_gap: 0,
         idle_since: WallMs(0),
     }
 }

@@ -3,10 +3,11 @@
 
 use super::{IndexedAvailability, Supply, index};
 use h3o::{CellIndex, Resolution};
-use proto::MonoMs;
 use proto::record::VehicleType;
 use proto::record::people::vehicle::TYPES_MAX;
 use proto::record::rides::driver::DriverStatus;
+use proto::{MonoMs, Scope};
+use std::borrow::Cow;
 
 /// The cost of a search that checks a cell's drivers, in pings.
 pub const SEARCH_LOAD: u64 = 16;
@@ -92,10 +93,33 @@ impl Supply {
         &self.areas
     }
 
-    /// Returns the r7 cell and the vehicle type of each driver who went off duty in the last five
-    /// minutes and has not come back here.
-    pub fn left(&self, now: MonoMs) -> impl Iterator<Item = (CellIndex, VehicleType)> {
-        self.left.values(now).copied()
+    /// Returns the counts of one scope. Those of a tenant take a scan of the drivers, so that a ping
+    /// costs the same with any number of tenants.
+    pub fn areas_of(&self, scope: Scope) -> Cow<'_, [Area]> {
+        if scope == Scope::All {
+            return Cow::Borrowed(self.areas());
+        }
+        let empty = |area: &Area| Area { cell: area.cell, by_kind: Default::default() };
+        let mut areas: Vec<Area> = self.areas.iter().map(empty).collect();
+        for bucket in &self.buckets {
+            for entry in bucket.slots.iter().map(|slot| &self.entries[*slot as usize]) {
+                if let Some(known) = entry.known.filter(|_| scope.owns(entry.driver.slot())) {
+                    areas[bucket.area as usize].came(known, entry.seen);
+                }
+            }
+        }
+        Cow::Owned(areas)
+    }
+
+    /// Returns the r7 cell and the vehicle type of each driver of a scope who went off duty in the last
+    /// five minutes and has not come back here.
+    pub fn left(
+        &self,
+        scope: Scope,
+        now: MonoMs,
+    ) -> impl Iterator<Item = (CellIndex, VehicleType)> {
+        let own = self.left.iter(now).filter(move |(driver, _)| scope.owns(driver.slot()));
+        own.map(|(_, left)| *left)
     }
 
     /// Returns the load of each r8 cell since the last call. A ping counts 1, and a search that

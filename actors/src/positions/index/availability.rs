@@ -44,6 +44,7 @@ pub(super) struct IndexedAvailability {
     pub(super) seats_free: u8,
     pub(super) boxes_free: u8,
     pub(super) accepts_pct: u8,
+    pub(super) rating_gap: u8,
 }
 
 const _: () = assert!(Capabilities::NAMES.len() <= 16, "`Known` stores 16 of them");
@@ -110,8 +111,15 @@ impl Supply {
     ) -> AvailabilityChange {
         let DriverAvailability { driver, status, kind, capabilities, seats_free, version, .. } =
             *availability;
-        let DriverAvailability { city, accepts_pct, idle_since, next_stop, boxes_free, .. } =
-            *availability;
+        let DriverAvailability {
+            city,
+            accepts_pct,
+            rating_gap,
+            idle_since,
+            next_stop,
+            boxes_free,
+            ..
+        } = *availability;
         let Some(slot) = self.slot_of.get(&driver).copied() else {
             return AvailabilityChange::Ignored;
         };
@@ -134,6 +142,7 @@ impl Supply {
             seats_free,
             boxes_free,
             accepts_pct,
+            rating_gap,
         };
         let area = &mut self.areas[*area as usize];
         let before = entry.known.replace(known);
@@ -165,7 +174,17 @@ impl Supply {
         let distance_m = 0;
         let spare = 0;
         let idle_since = at_second(*idle_since_s);
-        let freed = Candidate { driver, point, at, distance_m, status, version, spare, idle_since };
+        let freed = Candidate {
+            driver,
+            point,
+            at,
+            distance_m,
+            status,
+            version,
+            spare,
+            rating_gap,
+            idle_since,
+        };
         AvailabilityChange::Freed(freed)
     }
 

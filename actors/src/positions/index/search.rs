@@ -14,7 +14,7 @@ use proto::record::people::vehicle::Capabilities;
 use proto::record::positions::cell::{Candidate, Ending, Seek};
 use proto::record::rides::booking::Need;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
-use proto::{DriverId, MonoMs, Point, WallMs};
+use proto::{DriverId, MonoMs, Point, Scope, WallMs};
 
 /// A search for drivers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub struct Query {
     /// Also finds drivers whose rides end in the circle, at most this many straight metres from
     /// their position. 0 finds none.
     pub ending_m: u32,
+    /// Whose drivers to search. Those of others are not even named as left out.
+    pub scope: Scope,
 }
 
 /// Maximum number of drivers with a ride that ends soon in one response. More are not worth
@@ -103,6 +105,10 @@ impl Supply {
             for slot in &bucket.slots {
                 let entry = &self.entries[*slot as usize];
                 if full && flat.surely_beyond(entry.point, within_m) {
+                    continue;
+                }
+                // The first test spares a cluster without tenants the hash of each driver's id.
+                if query.scope != Scope::All && !query.scope.owns(entry.driver.slot()) {
                     continue;
                 }
                 if query.seek == Seek::Fetching
@@ -195,6 +201,7 @@ impl Entry {
             seats_free,
             boxes_free,
             accepts_pct,
+            rating_gap,
         } = known;
         let version = version.into();
         let Self { driver, point, at, seen, .. } = *self;
@@ -227,6 +234,7 @@ impl Entry {
                 boxes_free,
                 version,
                 accepts_pct,
+                rating_gap,
                 idle_since,
                 next_stop,
                 itinerary: None,
@@ -235,6 +243,16 @@ impl Entry {
             spare = spare_of(&availability, &need);
         }
         let distance_m = flat.distance_within(point, query.radius_m).ok_or(Filter::TooFar)?;
-        Ok(Candidate { driver, point, at, distance_m, status, version, spare, idle_since })
+        Ok(Candidate {
+            driver,
+            point,
+            at,
+            distance_m,
+            status,
+            version,
+            spare,
+            rating_gap,
+            idle_since,
+        })
     }
 }

@@ -12,7 +12,7 @@ use crate::geo::{Flat, SEARCH_RADIUS_MAX_M};
 use proto::record::positions::cell::{Seek, Sharing, SharingQuery};
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::{Itinerary, Stop};
-use proto::{MonoMs, Point};
+use proto::{MonoMs, Point, Scope};
 
 /// Maximum number of cars in one response.
 pub const SHARING_MAX: usize = 16;
@@ -31,9 +31,18 @@ impl Supply {
         let flat = Flat::around(pickup);
         // The seats are those of the itinerary.
         let seatless = Some(Need { seats: 0, ..need });
-        let seek = Seek::All;
-        let near =
-            Query { center: pickup, radius_m, need: seatless, seek, fresh_ms, max: 1, ending_m: 0 };
+        // The city of the need belongs to one tenant, and this search names no other driver.
+        let (seek, scope) = (Seek::All, Scope::All);
+        let near = Query {
+            center: pickup,
+            radius_m,
+            need: seatless,
+            seek,
+            fresh_ms,
+            max: 1,
+            ending_m: 0,
+            scope,
+        };
         let mut found = Vec::new();
         for bucket in &mut self.buckets {
             if self.itineraries.is_empty() || bucket.shape.nearest_on(&flat) > radius_m {

@@ -49,6 +49,7 @@ fn availability(id: u64, status: DriverStatus, version: u64) -> DriverAvailabili
         seats_free: 4,
         version,
         accepts_pct: 80,
+        rating_gap: 0,
         idle_since: IDLE_SINCE,
         next_stop: None,
         boxes_free: 0,
@@ -74,7 +75,7 @@ fn query() -> Query {
     let fresh_ms = 10_000;
     let max = 32;
     let ending_m = 0;
-    Query { center, radius_m, need: None, seek, fresh_ms, max, ending_m }
+    Query { center, radius_m, need: None, seek, fresh_ms, max, ending_m, scope: proto::Scope::All }
 }
 
 fn ids(found: &[Candidate]) -> Vec<u64> {
@@ -276,6 +277,7 @@ fn only_the_newest_availability_counts_and_coming_free_is_told_once() {
             status,
             version,
             spare,
+            rating_gap: 0,
             idle_since: IDLE_SINCE,
         })
     };
@@ -394,14 +396,14 @@ fn the_forgotten_come_back_only_with_a_ping_that_is_not_older() {
 #[test]
 fn a_driver_who_goes_off_duty_counts_for_a_while_unless_they_come_back() {
     let mut supply = free_at(&[around(0, 0), around(0, 50), around(0, 100), around(0, 150)]);
-    let left = |supply: &Supply, now| supply.left(MonoMs(now)).count();
+    let left = |supply: &Supply, now| supply.left(proto::Scope::All, MonoMs(now)).count();
     supply.update_availability(&availability(1, DriverStatus::Offline, 2), MonoMs(1_000));
     supply.update_availability(&availability(1, DriverStatus::Offline, 3), MonoMs(2_000));
     supply.update_availability(&availability(2, DriverStatus::Offline, 2), MonoMs(2_000));
     assert_eq!(left(&supply, 2_000), 2);
     let area = |east_m| cell_of(around(0, east_m)).parent(h3o::Resolution::Seven).unwrap();
     let sedans = [0, 50].map(|east_m| (area(east_m), VehicleType::SEDAN));
-    assert_eq!(supply.left(MonoMs(2_000)).collect::<Vec<_>>(), sedans);
+    assert_eq!(supply.left(proto::Scope::All, MonoMs(2_000)).collect::<Vec<_>>(), sedans);
     supply.update_availability(&availability(2, DriverStatus::Free, 3), MonoMs(3_000));
     assert_eq!(left(&supply, 3_000), 1);
     assert_eq!((left(&supply, 300_999), left(&supply, 301_000)), (1, 0));

@@ -180,6 +180,7 @@ proptest! {
 /// Returns a private trip that has ended after an honest drive of its quoted way. It took as long as quoted.
 fn driven(quote: Quote, ending: Ending, waited_ms: Option<u32>) -> Trip {
     let step = |sequence, to, at_ms| Transition {
+        staff: None,
         sequence,
         from: None,
         to,

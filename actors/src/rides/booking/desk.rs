@@ -74,7 +74,8 @@ pub fn card(booking: &Booking, rider: Option<&Rider>) -> RiderCard {
         }
         (None, None) => Default::default(),
     };
-    RiderCard { name, phone, quiet_ride, note }
+    let rating = rider.filter(|_| booking.passenger().is_none()).map(|rider| rider.rating);
+    RiderCard { name, phone, quiet_ride, note, rating: rating.unwrap_or_default() }
 }
 
 /// Replaces a booking that searches or has expired. A booking asks each driver only once, and the new

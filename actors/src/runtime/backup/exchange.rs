@@ -247,7 +247,7 @@ impl<'a> Exchange<'a> {
         let (RegionTrip::UnderWay(ours) | RegionTrip::Over(ours)) = known else { return };
         let theirs = &phone.version;
         if !ours.has(theirs) && !theirs.has(ours) {
-            self.runtime.0.counters.backup_conflicts.add(1);
+            self.runtime.0.counters.phone_copy_conflicts.add(1);
             warn!(
                 trip = %phone.trip, driver = %self.driver, %ours, %theirs,
                 "two regions have moved on a trip in different ways, compare its fares"

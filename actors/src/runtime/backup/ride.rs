@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 
 /// Returns the records of a ride as a phone stores them. The history of the search stays here.
 fn for_phone(rider: Rider, booking: Booking, trip: Trip) -> RideCopy {
-    backup::ride_copy(rider, Booking { attempts: Vec::new(), ..booking }, trip)
+    backup::ride_copy(rider, Booking { attempts: Vec::new(), variants: [].into(), ..booking }, trip)
 }
 
 /// Returns a record among the live ones.

@@ -14,11 +14,12 @@ use futures_util::future::join_all;
 use membership::KeyNear;
 use parking_lot::Mutex;
 use proto::code::Refusal;
+use proto::record::CityId;
 use proto::record::matching::explain::{DROPPED_MAX, Dropped};
 use proto::record::positions::cell::{Candidate, Crowd, Demand, Ending, Seek};
 use proto::record::rides::booking::Need;
 use proto::rpc::{Found, Search};
-use proto::{NodeId, Point};
+use proto::{NodeId, Point, Scope};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -53,6 +54,8 @@ pub struct NearbyQuery {
     /// Also returns drivers whose rides end in the circle within this many milliseconds. 0 returns
     /// none.
     pub within_ms: u32,
+    /// Whose drivers to return.
+    pub scope: Scope,
 }
 
 /// The results of all owners together.
@@ -84,9 +87,9 @@ impl Runtime {
     /// owners that still can are queried, all in parallel.
     pub async fn nearby(&self, wanted: NearbyQuery) -> NearbyResult {
         let deps = self.deps();
-        let NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms } = wanted;
+        let NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope } = wanted;
         let fresh_ms = fresh_ms.unwrap_or(deps.policy.load().fresh_ms);
-        let mut query = Query { center, radius_m, need, seek, fresh_ms, max, ending_m: 0 };
+        let mut query = Query { center, radius_m, need, seek, fresh_ms, max, ending_m: 0, scope };
         let near = deps.membership.view().keys_within(center, radius_m);
         let (mine, others): (Vec<KeyNear>, _) =
             near.into_iter().partition(|key| key.owner == deps.node);
@@ -117,6 +120,7 @@ impl Runtime {
             post: None,
             ring_keys: Vec::new(),
             copies: false,
+            scope,
         };
         for (.., response) in self.query_owners(request, owners).await {
             match response {
@@ -142,11 +146,12 @@ impl Runtime {
     pub(crate) fn riding(
         &self,
         policy: &Policy,
+        city: Option<CityId>,
         ending: Vec<Ending>,
         pickup: Point,
     ) -> Vec<Prospect> {
         let RuntimeDeps { eta, clock, .. } = self.deps();
-        let now = clock.wall();
+        let (eta, now) = (eta.of(city), clock.wall());
         let ends: Vec<Point> = ending.iter().map(|it| it.ends).collect();
         let prospect = |(it, eta_ms): (Ending, u64)| {
             // At least one millisecond, because the driver is not free yet.

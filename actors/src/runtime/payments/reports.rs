@@ -7,7 +7,7 @@ use proto::code::Refusal;
 use proto::record::daybook::{Details, Line, Page, Position};
 use proto::record::{Booking, Key, Payment, Rider};
 use proto::rpc::{DriverAdjustments, DriverTrips, GetStatement, ReadDaybook, Statement};
-use proto::{PaymentId, TripId, codec};
+use proto::{BookingId, PaymentId, Slot, TripId, WallMs, codec};
 use tokio::task::yield_now;
 
 /// The rows of the first read. A partition without rows in the requested days reads no more.
@@ -23,7 +23,8 @@ impl Runtime {
         let partitions = &self.deps().partitions;
         let mut lines = Vec::new();
         let mut read = 0;
-        while read < usize::from(READ_MAX) {
+        // No cursor has the id of another tenant's booking. After one, the page ends with its millisecond.
+        while read < usize::from(READ_MAX) || !filter.scope.owns(before.booking.slot()) {
             let count = read.clamp(FIRST_READ, READ_AT_ONCE);
             let end = Some(Key::Daybook(before.at, before.booking).to_bytes());
             let rows =
@@ -38,6 +39,10 @@ impl Runtime {
                 }
                 if lines.len() >= usize::from(max) {
                     return Ok(Page { lines, next: Some(before) });
+                }
+                if read >= usize::from(READ_MAX) && at < before.at {
+                    let booking = BookingId::generate(Slot(0), WallMs(0), 0);
+                    return Ok(Page { lines, next: Some(Position { booking, ..before }) });
                 }
                 before = Position { at, booking };
                 let row = codec::decode(value).map_err(malformed)?;

@@ -11,7 +11,7 @@ use proto::code::{Code, Refusal};
 use proto::record::Key;
 use proto::record::people::search::{FoundPeople, SearchText};
 use proto::units::Clock;
-use proto::{GroupId, RiderId};
+use proto::{GroupId, RiderId, Scope};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -48,7 +48,11 @@ impl Scans {
 
 impl Runtime {
     /// Returns the riders and drivers who match a text.
-    pub(crate) async fn find_people(&self, text: &SearchText) -> Result<FoundPeople, Refusal> {
+    pub(crate) async fn find_people(
+        &self,
+        scope: Scope,
+        text: &SearchText,
+    ) -> Result<FoundPeople, Refusal> {
         let permit = self.0.scans.begin()?;
         let deps = self.deps();
         let ledger = deps.partitions.ledger();
@@ -60,7 +64,7 @@ impl Runtime {
         });
         let copies: Vec<(GroupId, LiveRecords)> =
             join_all(copies).await.into_iter().flatten().collect();
-        let matcher = PersonMatcher::new(text);
+        let matcher = PersonMatcher::new(text).within(scope);
         let clock = Arc::clone(&deps.clock);
         let scan = spawn_blocking(move || {
             let _permit = permit;

@@ -8,6 +8,7 @@ use crate::runtime::Runtime;
 use h3o::{CellIndex, Resolution};
 use membership::View;
 use proto::MonoMs;
+use proto::Scope;
 use proto::record::admin::map::{
     BOOKINGS_MAX, MapArea, MapBooking, MapBox, MapCar, MapCars, MapCell, MapPlace, MapQuery,
     MapView, NodeFigures,
@@ -27,13 +28,13 @@ const PARTS_MAX: usize = 1_024;
 
 impl Runtime {
     /// Returns what this node shows of the cells that it owns. The nodes with copies show nothing.
-    pub(crate) async fn map_view(&self, query: MapQuery) -> MapView {
+    pub(crate) async fn map_view(&self, scope: Scope, query: MapQuery) -> MapView {
         let view = self.deps().membership.view();
         let me = self.deps().node;
         let cells = self.0.cells.registry.those(|key| view.cell_owner(key) == Some(me));
         let now = self.deps().clock.mono();
         let fresh_ms = self.deps().policy.load().fresh_ms.into();
-        let mut reader = Reader { runtime: self, view, now, fresh_ms, read: 0 };
+        let mut reader = Reader { runtime: self, scope, view, now, fresh_ms, read: 0 };
         let mut shown = MapView::default();
         if let Some(area) = query.area {
             if let Some(highest) = area.cars {
@@ -65,6 +66,7 @@ impl Runtime {
 /// Reads cells, and gives other tasks a turn in between.
 struct Reader<'a> {
     runtime: &'a Runtime,
+    scope: Scope,
     view: Arc<View>,
     now: MonoMs,
     fresh_ms: u64,
@@ -94,7 +96,7 @@ impl Reader<'_> {
             let slots = {
                 let state = cell.state.lock();
                 let cars = state.supply.on_duty(from..to, within, self.now, self.fresh_ms);
-                cars.for_each(&mut take);
+                cars.filter(|car| self.scope.owns(car.driver.slot())).for_each(&mut take);
                 state.supply.slots()
             };
             self.spend(slots.min(to).saturating_sub(from)).await;
@@ -125,7 +127,7 @@ impl Reader<'_> {
     async fn waiting(&mut self, cell: &Cell, within: Option<&MapBox>) -> Vec<MapBooking> {
         let posted: Vec<MapBooking> = {
             let state = cell.state.lock();
-            let posted = state.board.waiting(self.now);
+            let posted = state.markets(self.scope).flat_map(|it| it.board.waiting(self.now));
             let posted = posted.map(|it| MapBooking { booking: it.booking, pickup: it.pickup });
             posted.filter(|it| within.is_none_or(|within| within.holds(it.pickup))).collect()
         };
@@ -160,14 +162,16 @@ impl Reader<'_> {
                 sums.add(cell_of(booking.pickup), |sum| sum.waiting += 1);
             }
             let state = cell.state.lock();
-            for area in state.supply.areas() {
+            for area in state.supply.areas_of(self.scope).iter() {
                 for counts in &area.by_kind {
                     sums.add(area.cell, |sum| {
                         sum.free += counts.drivers.saturating_sub(counts.busy)
                     });
                 }
             }
-            for ((area, _), recent) in state.pressure.counts(self.now) {
+            for ((area, _), recent) in
+                state.markets(self.scope).flat_map(|it| it.pressure.counts(self.now))
+            {
                 sums.add(area, |sum| sum.recent += recent);
             }
         }

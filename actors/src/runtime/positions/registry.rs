@@ -137,7 +137,8 @@ impl Runtime {
         }
         let now = self.deps().clock.mono();
         let owner_since = self.0.cells.ring_since(&self.deps().membership.view(), now);
-        let cell = Cell::new(ring_key, now, owner_since);
+        let tenancy = self.deps().policy.load().cities().tenancy();
+        let cell = Cell::new(ring_key, tenancy, now, owner_since);
         let actor = CellActor { runtime: self.clone(), cell: Arc::clone(&cell) };
         match ActorRuntime::spawn_instant(None, actor, ()) {
             Ok((actor, _join)) => {

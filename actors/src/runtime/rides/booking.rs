@@ -278,9 +278,15 @@ impl BookingActor {
     async fn woken(&self, myself: &ActorRef<Message>, state: &mut State, car: Candidate) {
         let Some(Running { booking, .. }) = state else { return };
         let RuntimeDeps { eta, policy, clock, .. } = self.runtime.deps();
-        if policy.load().queue_zones.at(car.point).is_some() {
+        if policy
+            .load()
+            .queue_zones
+            .at(self.runtime.scope_of(booking.id.slot()), car.point)
+            .is_some()
+        {
             return; // Drivers in a queue zone are offered in queue order.
         }
+        let eta = eta.of(booking.need.city);
         let eta_ms = eta.to_one(&policy.load(), &[car.point], booking.pickup.point)[0];
         let prospect = Prospect::free(car, eta_ms, clock.wall());
         self.step(myself, state, Event::Woken(prospect)).await;

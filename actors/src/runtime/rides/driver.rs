@@ -464,6 +464,9 @@ impl DriverActor {
             if state.driver.as_ref().is_some_and(|known| known.jobs.len() > driver.jobs.len()) {
                 state.freed_at = self.runtime.deps().clock.wall();
             }
+            if state.driver.as_ref().is_some_and(|known| known.refused < driver.refused) {
+                state.claims.count_unaccepted(self.runtime.deps().clock.mono());
+            }
             state.driver = Some(driver);
         }
     }

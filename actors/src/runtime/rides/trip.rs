@@ -178,6 +178,7 @@ impl Actor for TripActor {
                 let command = Command::Released { trip: self.id };
                 match self.runtime.propose::<Trip>(None, command).await {
                     Ok(trip) => {
+                        self.runtime.learn_from(&trip);
                         if payment::is_charged(&trip) {
                             self.runtime.send_outbox(trip.rider);
                         }
@@ -354,6 +355,7 @@ impl Runtime {
         trip: TripId,
         step: TripStep,
         mover: Mover,
+        staff: Option<String>,
         idempotency: Option<Idempotency>,
     ) -> Result<Trip, Refusal> {
         let deps = self.deps();
@@ -363,8 +365,17 @@ impl Runtime {
         let car = Box::pin(self.whereabouts(trip, &step)).await?;
         let calls_off = cancels && by == Initiator::Driver || step == TripStep::Replace;
         let rebook = calls_off.then(|| deps.booking_id(trip.slot()));
-        let command =
-            Box::new(Command::StepTrip { trip, step, by, driver, rider, rebook, car, region });
+        let command = Box::new(Command::StepTrip {
+            trip,
+            step,
+            by,
+            driver,
+            rider,
+            rebook,
+            car,
+            region,
+            staff,
+        });
         let (reply, response) = oneshot::channel();
         self.tell_trip(trip, Message::Step { command, idempotency, reply });
         let trip = response_of("the trip's actor", response).await?;

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::PathBuf;
 
 const SCRIPT: &str = include_str!("../../../fixtures/phone-backup.json");
-const GUIDE: &str = include_str!("../../../../docs/phone-backup.md");
+const GUIDE: &str = include_str!("../../../../docs/guides/apps/phone-backup.md");
 /// The app in the requests of the script.
 const APP: &str = "acme-android/4.2.0";
 

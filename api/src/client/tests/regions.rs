@@ -8,7 +8,7 @@ use proto::slot::Slot;
 
 /// Returns the list of two regions, as the region `this` sends it.
 fn list(this: u16, first: &[String], second: &[String]) -> Regions {
-    let place = |nodes: &[String]| RegionPlace { nodes: nodes.to_vec(), phones: Vec::new() };
+    let place = |nodes: &[String]| RegionPlace { nodes: nodes.to_vec(), ..RegionPlace::default() };
     Regions { this, regions: [(1, place(first)), (2, place(second))].into(), ..Regions::default() }
 }
 

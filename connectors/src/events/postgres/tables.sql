@@ -40,7 +40,9 @@ SELECT
     min(happened_at) FILTER (WHERE topic = 'trip.created') AS assigned_at,
     min(happened_at) FILTER (WHERE topic = 'trip.completed') AS completed_at,
     min(happened_at) FILTER (WHERE topic IN ('booking.cancelled', 'trip.cancelled')) AS cancelled_at,
-    min(happened_at) FILTER (WHERE topic = 'booking.expired') AS expired_at
+    min(happened_at) FILTER (WHERE topic = 'booking.expired') AS expired_at,
+    -- The variant of each experiment by its flag, as in variants ->> 'new-map'. NULL without any.
+    max(data ->> 'variants')::jsonb AS variants
 FROM hansom_events
 WHERE booking_id IS NOT NULL
 GROUP BY booking_id, city_id;
@@ -61,7 +63,9 @@ SELECT
     max((data ->> 'distance_m')::bigint) AS distance_m,
     max((data ->> 'duration_sec')::bigint) AS duration_sec,
     max((data -> 'fare' ->> 'total_minor')::bigint) AS total_minor,
-    max(data -> 'fare' ->> 'currency') AS currency
+    max(data -> 'fare' ->> 'currency') AS currency,
+    (SELECT (b.data -> 'variants') FROM hansom_events b
+        WHERE b.booking_id = hansom_events.booking_id AND b.topic = 'booking.created' LIMIT 1) AS variants
 FROM hansom_events
 WHERE topic LIKE 'trip.%'
 GROUP BY 1, 2, 3, 4, 5;

@@ -27,6 +27,7 @@ impl Service {
     async fn start() -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let settings = Settings {
+            tenant: None,
             name: "stripe".to_owned(),
             url: format!("http://{}", listener.local_addr().unwrap()).parse().unwrap(),
             api_key: Secret::new("sk_test_1"),

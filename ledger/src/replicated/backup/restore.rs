@@ -125,7 +125,8 @@ impl<S: Store> Restore<S> {
         // With a new id, a cluster that had one node would have a dead one too.
         let node = cluster.active().next().ok_or_else(|| damaged("it lists no active node"))?;
         let _always_allowed = cluster.change(Change::Recover(node, disk, recovery));
-        let layout = Layout { partitions: cluster.partitions, replicas: cluster.replicas };
+        let Cluster { partitions, replicas, tenancy, .. } = cluster;
+        let layout = Layout { partitions, replicas, tenancy };
         let initial = InitialSet { disks: vec![disk], layout };
         let mut restore = Self {
             snapshots,

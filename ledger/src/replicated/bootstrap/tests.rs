@@ -2,7 +2,7 @@ use super::*;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 
-const LAYOUT: Layout = Layout { partitions: 8, replicas: 3 };
+const LAYOUT: Layout = Layout { partitions: 8, replicas: 3, tenancy: proto::Tenancy::Single };
 
 fn address(seed: usize) -> Address {
     format!("{}:7101", ["a", "b", "c"][seed]).parse().unwrap()

@@ -26,7 +26,7 @@ pub type DocumentVersions = BTreeMap<String, u64>;
 pub struct Document {
     /// Counts the changes of this document, from 1.
     pub version: u64,
-    /// When it was set.
+    /// When it was set. A version that was set in this cluster is later than the one before it.
     pub at: WallMs,
     /// Who set it.
     pub by: String,
@@ -51,6 +51,8 @@ pub struct NewDocument {
     pub why: String,
     /// The content.
     pub body: Vec<u8>,
+    /// When it was set, if that was in another cluster. `None` for now.
+    pub at: Option<WallMs>,
 }
 
 /// A version that is stored.
@@ -134,6 +136,8 @@ impl Documents {
             return Err(ChangeRejected::Stale { version });
         }
         new.check_size()?;
+        let earliest = self.0.get(&new.name).map_or(at, |old| old.at.plus_ms(1));
+        let at = new.at.unwrap_or(at.max(earliest));
         let NewDocument { name, most, by, why, body, .. } = new;
         let of_kind = || self.0.keys().filter(|known| kind(known) == kind(&name)).count();
         if version == 0 && of_kind() >= usize::from(most) {
@@ -184,7 +188,15 @@ mod tests {
 
     fn new(name: &str, expected: Option<u64>, body: &str) -> NewDocument {
         let [by, why] = [BY, "because"].map(str::to_owned);
-        NewDocument { name: name.to_owned(), expected, most: 2, by, why, body: body.into() }
+        NewDocument {
+            name: name.to_owned(),
+            expected,
+            most: 2,
+            by,
+            why,
+            body: body.into(),
+            at: None,
+        }
     }
 
     fn set(documents: &mut Documents, at: u64, new: NewDocument) -> Result<u64, ChangeRejected> {

@@ -216,7 +216,7 @@ fn what_is_stored_gives_the_machine_back_with_and_without_what_was_set() {
     let document = |name: &str| {
         let [by, why] = ["ann", ""].map(str::to_owned);
         let body = b"near".to_vec();
-        NewDocument { name: name.to_owned(), expected: None, most: 9, by, why, body }
+        NewDocument { name: name.to_owned(), expected: None, most: 9, by, why, body, at: None }
     };
     // The versions of the documents are a value as well.
     for (set, values) in [1, 2, 4, 5].into_iter().enumerate() {
@@ -246,7 +246,7 @@ fn what_is_stored_gives_the_machine_back_with_and_without_what_was_set() {
 fn the_stored_format_of_the_cluster_is_frozen() {
     let bytes = codec::encode(&cluster(1));
     let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(hex, "020701400301010401000001000101");
+    assert_eq!(hex, "02080140030001010401000001000101");
     let mut machine = ClusterMachine::default();
     machine.restore(CLUSTER_KEY, &bytes).unwrap();
     assert!(machine.restore(b"policy", &bytes).is_err(), "a value of an older build");

@@ -12,7 +12,10 @@
 
 use crate::contract::Term;
 use crate::replicated::journal::Journal;
-use crate::replicated::raft::types::{Entry, LogId, Members, SnapshotMeta, Types, Vote};
+use crate::replicated::raft::format;
+use crate::replicated::raft::types::{
+    Entry, LogId, Members, Membership, SnapshotMeta, Types, Vote,
+};
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
 use crate::replicated::settings::{TooOld, known};
 use crate::replicated::state::snapshot_files::LoadedSnapshot;
@@ -24,7 +27,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use proto::machine::Level;
-use proto::{GroupId, NodeId, WallMs, codec};
+use proto::{GroupId, NodeId, WallMs};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
@@ -71,16 +74,16 @@ pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, 
                 let tail = tails.entry(GroupId(u16::from_be_bytes(*group))).or_default();
                 match kind {
                     ENTRY => {
-                        let entry: Entry = codec::decode(&value).map_err(undecoded)?;
+                        let entry: Entry = format::decode(&value).map_err(undecoded)?;
                         let index = entry.log_id().index;
                         if rest != index.to_be_bytes() {
                             return Err(corrupt());
                         }
                         tail.entries.insert(index, entry);
                     }
-                    VOTE => tail.vote = Some(codec::decode(&value).map_err(undecoded)?),
-                    GONE => tail.gone = Some(codec::decode(&value).map_err(undecoded)?),
-                    _ => tail.purged = Some(codec::decode(&value).map_err(undecoded)?),
+                    VOTE => tail.vote = Some(format::decode(&value).map_err(undecoded)?),
+                    GONE => tail.gone = Some(format::decode(&value).map_err(undecoded)?),
+                    _ => tail.purged = Some(format::decode(&value).map_err(undecoded)?),
                 }
             }
         }
@@ -117,9 +120,9 @@ impl StoredLog {
     /// of that snapshot.
     pub(crate) fn of_snapshot(index: u64, voter: NodeId) -> (Self, Vec<u8>) {
         let last = Some(LogId::new_term_index(1, index));
-        let alone = openraft::Membership::new_with_defaults(vec![[voter.0].into()], []);
+        let alone = Membership::new_with_defaults(vec![[voter.0].into()], []);
         let meta = SnapshotMeta { last_log_id: last, last_membership: Members::new(last, alone) };
-        (Self { purged: last, ..Self::default() }, codec::encode(&meta))
+        (Self { purged: last, ..Self::default() }, format::encode(&meta))
     }
 
     /// Returns the id of the last entry in this log.
@@ -196,16 +199,16 @@ impl StoredLog {
         let term = 1 + term.max(self.vote.map_or(0, |vote| vote.leader_id.term));
         let index = self.last().map_or(0, |id| id.index + 1);
         let id = |index| LogId::new_term_index(term, index);
-        let alone = openraft::Membership::new_with_defaults(vec![[me.0].into()], []);
+        let alone = Membership::new_with_defaults(vec![[me.0].into()], []);
         let mut entries = vec![Entry::new_membership(id(index), alone)];
         entries
             .extend((index + 1..).map(id).zip(commands).map(|(id, it)| Entry::new_normal(id, it)));
         let mut batch = Batch::default();
         for entry in entries {
-            batch.put(entry_key(group, entry.log_id().index), codec::encode(&entry));
+            batch.put(entry_key(group, entry.log_id().index), format::encode(&entry));
         }
-        batch.put(key(VOTE, group), codec::encode(&Vote::new(term, me.0)));
-        self.purged.iter().for_each(|id| batch.put(key(PURGED, group), codec::encode(id)));
+        batch.put(key(VOTE, group), format::encode(&Vote::new(term, me.0)));
+        self.purged.iter().for_each(|id| batch.put(key(PURGED, group), format::encode(id)));
         batch
     }
 }
@@ -289,7 +292,7 @@ impl GroupLog {
         };
         batch.delete(key(PURGED, self.group));
         if let Some(gone) = &left.gone {
-            batch.put(key(GONE, self.group), codec::encode(gone));
+            batch.put(key(GONE, self.group), format::encode(gone));
         }
         self.journal.write_through(batch).await.map_err(failed)?;
         Ok(left)
@@ -326,7 +329,7 @@ impl RaftLogStorage<Types> for GroupLog {
         if self.seeded_bugs.has(SeededBug::VoteNotWritten) {
             return Ok(());
         }
-        self.journal.put(key(VOTE, self.group), codec::encode(vote)).await.map_err(failed)
+        self.journal.put(key(VOTE, self.group), format::encode(vote)).await.map_err(failed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> Result<(), io::Error>
@@ -339,7 +342,7 @@ impl RaftLogStorage<Types> for GroupLog {
             let mut tail = self.tail.lock();
             for entry in entries {
                 let index = entry.log_id().index;
-                batch.put(entry_key(self.group, index), codec::encode(&entry));
+                batch.put(entry_key(self.group, index), format::encode(&entry));
                 tail.entries.insert(index, entry);
             }
         }
@@ -368,7 +371,7 @@ impl RaftLogStorage<Types> for GroupLog {
             }
             let purged = tail.purged.map_or(upto, |known| known.max(upto));
             tail.purged = Some(purged);
-            batch.put(key(PURGED, self.group), codec::encode(&purged));
+            batch.put(key(PURGED, self.group), format::encode(&purged));
         }
         self.journal.write_lazily(batch).await.map_err(failed)
     }
@@ -376,7 +379,7 @@ impl RaftLogStorage<Types> for GroupLog {
 
 /// Returns the voters that a snapshot lists.
 pub(crate) fn voters_in(kept: &LoadedSnapshot) -> Option<Vec<NodeId>> {
-    let meta: SnapshotMeta = codec::decode(&kept.meta).ok()?;
+    let meta: SnapshotMeta = format::decode(&kept.meta).ok()?;
     Some(meta.last_membership.voter_ids().map(NodeId).collect())
 }
 

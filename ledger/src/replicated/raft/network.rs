@@ -3,6 +3,7 @@
 
 use crate::peers::{FRAME_MAX, Lane, Peers};
 use crate::replicated::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
+use crate::replicated::raft::format::{self, Format};
 use crate::replicated::raft::types::{Entry, Snapshot, Types, Vote};
 use crate::replicated::rollback::{RollbackDetector, Stamp};
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
@@ -23,8 +24,6 @@ use openraft::raft::{
 use openraft::{EmptyNode, EntryPayload, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
 use proto::{GroupId, NodeId, codec};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::future::{Future, ready};
 use std::sync::Arc;
@@ -220,7 +219,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    async fn request<Q: Serialize, A: DeserializeOwned>(
+    async fn request<Q: Format, A: Format>(
         &self,
         kind: Kind,
         question: &Q,
@@ -228,7 +227,7 @@ impl Client {
     ) -> RpcResult<A> {
         let urgent = self.urgent || kind != Kind::Append;
         let request =
-            RaftRequest { group: self.group, kind, bytes: codec::encode(question).into() };
+            RaftRequest { group: self.group, kind, bytes: format::encode(question).into() };
         let within = option.soft_ttl();
         let replied =
             tokio::time::timeout(within, self.sender.send(self.to, urgent, request)).await;
@@ -244,7 +243,7 @@ impl Client {
         };
         let unreachable = |why: String| RPCError::Unreachable(Unreachable::from_string(why));
         let bytes = response.map_err(unreachable)?;
-        codec::decode(&bytes).map_err(|error| unreachable(error.to_string()))
+        format::decode(&bytes).map_err(|error| unreachable(error.to_string()))
     }
 
     async fn send_part(&self, part: Part) -> Result<Bytes, StreamingError<Types>> {
@@ -265,8 +264,8 @@ impl Client {
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let _turn = self.sender.snapshots.acquire().await;
         let transfer = self.sender.transfers.fetch_add(1, Ordering::Relaxed);
-        let vote = codec::encode(&vote).into();
-        let meta = codec::encode(&snapshot.meta).into();
+        let vote = format::encode(&vote).into();
+        let meta = format::encode(&snapshot.meta).into();
         let header = snapshot.snapshot.header();
         let segments = snapshot.snapshot.archive().segments();
         self.send_part(Part::Begin { transfer, vote, meta, header }).await?;
@@ -275,7 +274,7 @@ impl Client {
             self.send_segments(transfer, segments, &missing).await?;
         }
         let response = self.send_part(Part::End { transfer }).await?;
-        codec::decode(&response).map_err(|error| unreachable(error.to_string()))
+        format::decode(&response).map_err(|error| unreachable(error.to_string()))
     }
 
     /// Sends the segments that are missing, by the reply to the part that refers to them. The peer
@@ -307,7 +306,7 @@ impl RaftNetworkV2<Types> for Client {
     ) -> RpcResult<AppendEntriesResponse<Types>> {
         let cut = cut(&mut rpc);
         if self.seeded_bugs.has(SeededBug::AckBeforeQuorum) {
-            let bytes = codec::encode(&rpc).into();
+            let bytes = format::encode(&rpc).into();
             let request = RaftRequest { group: self.group, kind: Kind::Append, bytes };
             let sender = Arc::clone(&self.sender);
             let to = self.to;

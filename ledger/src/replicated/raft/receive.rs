@@ -1,6 +1,7 @@
 //! Responds to messages of other replicas, and collects the snapshots that they send.
 
 use crate::replicated::messages::{Kind, Part, RaftRequest};
+use crate::replicated::raft::format::{self, Format};
 use crate::replicated::raft::log::GroupLog;
 use crate::replicated::raft::replica::Replica;
 use crate::replicated::raft::types::{Snapshot, SnapshotMeta, Types, Vote};
@@ -12,8 +13,6 @@ use openraft::raft::{
 };
 use parking_lot::Mutex;
 use proto::{GroupId, NodeId, codec};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,13 +27,11 @@ pub(crate) async fn respond(
     first_commit: &OnceLock<u64>,
     request: &RaftRequest,
 ) -> Result<(Bytes, bool), String> {
-    fn encoded<T: Serialize, E: std::fmt::Display>(
-        response: Result<T, E>,
-    ) -> Result<Bytes, String> {
-        response.map(|response| codec::encode(&response).into()).map_err(|error| error.to_string())
+    fn encoded<T: Format, E: std::fmt::Display>(response: Result<T, E>) -> Result<Bytes, String> {
+        response.map(|response| format::encode(&response).into()).map_err(|error| error.to_string())
     }
-    fn decoded<T: DeserializeOwned>(request: &RaftRequest) -> Result<T, String> {
-        codec::decode(&request.bytes).map_err(|error| error.to_string())
+    fn decoded<T: Format>(request: &RaftRequest) -> Result<T, String> {
+        format::decode(&request.bytes).map_err(|error| error.to_string())
     }
     let raft = &replica.raft;
     // The last log entry of the leader that this message could create. A node that is handed a
@@ -93,8 +90,8 @@ impl IncomingSnapshots {
         let arrival = match part {
             Part::Begin { transfer, vote, meta, header } => {
                 let assembly = SnapshotAssembler::new(header).map_err(|error| text(&error))?;
-                let vote = codec::decode(&vote).map_err(|error| text(&error))?;
-                let meta = codec::decode(&meta).map_err(|error| text(&error))?;
+                let vote = format::decode(&vote).map_err(|error| text(&error))?;
+                let meta = format::decode(&meta).map_err(|error| text(&error))?;
                 let order = self.1.fetch_add(1, Ordering::Relaxed);
                 let arrival = Arrival { order, from, transfer, next: 0, vote, meta, assembly };
                 let mut arrivals = self.0.lock();
@@ -141,7 +138,7 @@ impl IncomingSnapshots {
         let contents = arrival.assembly.finish().map_err(|error| text(&error))?;
         let snapshot = Snapshot { meta: arrival.meta, snapshot: contents };
         let installed = replica.raft.install_full_snapshot(arrival.vote, snapshot).await;
-        installed.map(|response| codec::encode(&response).into()).map_err(|error| text(&error))
+        installed.map(|response| format::encode(&response).into()).map_err(|error| text(&error))
     }
 }
 

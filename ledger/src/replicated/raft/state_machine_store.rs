@@ -3,6 +3,7 @@
 
 use crate::contract::{Cursor, LiveRecords, LoggedPage};
 use crate::replicated::images::Images;
+use crate::replicated::raft::format;
 use crate::replicated::raft::types::{LogId, Members, SnapshotMeta};
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
 use crate::replicated::settings::{Retention, TooOld, known};
@@ -13,7 +14,7 @@ use crate::replicated::state::{EventsAt, Found, State, archive};
 use crate::store::Pair;
 use parking_lot::{Mutex, MutexGuard};
 use proto::machine::{Level, StateMachine};
-use proto::{GroupId, WallMs, codec};
+use proto::{GroupId, WallMs};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -72,7 +73,7 @@ impl StateMachineStore {
             state: State::new((deps.new_machine)(group), deps.retention),
         };
         if let Some(LoadedSnapshot { meta, snapshot: contents, .. }) = kept {
-            let meta: SnapshotMeta = codec::decode(&meta).map_err(|error| error.to_string())?;
+            let meta: SnapshotMeta = format::decode(&meta).map_err(|error| error.to_string())?;
             let machine = (deps.new_machine)(group);
             held.state.install(machine, &contents).map_err(|error| error.to_string())?;
             held.applied = meta.last_log_id;
@@ -309,7 +310,7 @@ impl StateMachineStore {
                 saved.map_err(io::Error::other)?;
             }
         }
-        let saved = snapshots.save(self.group, index, codec::encode(&meta), &snapshot).await;
+        let saved = snapshots.save(self.group, index, format::encode(&meta), &snapshot).await;
         saved.map_err(io::Error::other)?;
         {
             let mut held = self.held();

@@ -8,10 +8,9 @@ pub(crate) use openraft::entry::RaftEntry;
 use openraft::impls::leader_id_std;
 use openraft_rt::deterministic_rng::DeterministicRng;
 use openraft_rt_tokio::TokioRuntime;
-use serde::{Deserialize, Serialize};
 
 /// The result of an applied entry. `None` for entries that are not commands.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct EntryResult(pub(crate) Option<Committed>);
 
 openraft::declare_raft_types!(
@@ -29,6 +28,7 @@ openraft::declare_raft_types!(
 pub(crate) type LogId = openraft::alias::LogIdOf<Types>;
 pub(crate) type Vote = openraft::alias::VoteOf<Types>;
 pub(crate) type Entry = openraft::alias::EntryOf<Types>;
+pub(crate) type Membership = openraft::Membership<u64, EmptyNode>;
 pub(crate) type Members = openraft::alias::StoredMembershipOf<Types>;
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
 #[cfg(test)]

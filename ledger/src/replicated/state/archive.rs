@@ -32,10 +32,10 @@ pub(crate) struct Sealed {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     /// The number of the last segment so far, of records of both kinds and of events.
-    last: (u64, u64),
-    digest: u64,
+    pub(crate) last: (u64, u64),
+    pub(crate) digest: u64,
     /// Since when the oldest record of each class has waited for a segment.
-    waiting_since: BTreeMap<Class, WallMs>,
+    pub(crate) waiting_since: BTreeMap<Class, WallMs>,
 }
 
 /// The records of one class that are in no segment yet.

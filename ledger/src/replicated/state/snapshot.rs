@@ -46,14 +46,14 @@ pub(crate) struct StateSnapshot {
 /// The description of a snapshot, sent before its pieces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Header {
-    version: u16,
-    progress: Progress,
-    values: u64,
-    events: u64,
+    pub(crate) version: u16,
+    pub(crate) progress: Progress,
+    pub(crate) values: u64,
+    pub(crate) events: u64,
     /// Records that are in no segment yet.
-    records: usize,
+    pub(crate) records: usize,
     pub(crate) segments: usize,
-    archive: Manifest,
+    pub(crate) archive: Manifest,
 }
 
 /// Why a snapshot is refused.

@@ -35,8 +35,8 @@ pub(crate) struct Manifest {
     pub(crate) meta: Vec<u8>,
     /// The log index that it covers.
     pub(crate) index: u64,
-    header: Header,
-    chunks: u32,
+    pub(crate) header: Header,
+    pub(crate) chunks: u32,
 }
 
 /// A snapshot read from disk.

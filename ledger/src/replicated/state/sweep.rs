@@ -28,9 +28,9 @@ pub(crate) struct Swept {
     /// The leader's clock at the last sweep, or at the first command.
     pub(crate) at: WallMs,
     /// The time by which the state machine last removed what is old. It follows the clock slowly.
-    trusted: WallMs,
+    pub(crate) trusted: WallMs,
     /// Trails and rides from before these times are deleted.
-    limits: [WallMs; 2],
+    pub(crate) limits: [WallMs; 2],
     /// This replica's fingerprint at the last sweep.
     pub(crate) fingerprint: (u64, u64),
 }

@@ -1,5 +1,5 @@
 // A firm's first day, from an empty node and one operator's link to a driver's printed statement. The steps
-// are those of docs/first-day.md. All is done in browsers, and nothing through the API.
+// are those of docs/guides/office/first-day.md. All is done in browsers, and nothing through the API.
 
 import assert from 'node:assert/strict';
 import { PATIENT } from '../phones.mjs';

@@ -21,9 +21,12 @@ await scenario({ nodes: 3, payments: true, settings }, async (stage) => {
     await stage.api('PUT', '/v1/regions', {
         regions: { 1: { nodes: stage.nodes.map(({ http }) => http), phones } },
     });
-    await setPolicy(stage, { ...PATIENT, payment_methods: ['CARD', 'CASH'] });
+    await setPolicy(stage, { ...PATIENT, payment_methods: ['CARD', 'CASH', 'WALLET'] });
     const [ada, dee] = [await stage.rider(), await stage.driver()];
     const bookings = async () => (await stage.api('GET', `/v1/riders/${ada.id}/bookings`)).bookings;
+
+    const { currency } = (await stage.api('GET', '/v1/policy')).policy.tariff;
+    await stage.api('POST', `/v1/riders/${ada.id}/wallet`, { kind: 'CREDIT', amount_minor: 5_000, currency });
 
     const driver = await openPhone(stage, dee, PLACES.station);
     await driver.see('You are offline');
@@ -44,6 +47,8 @@ await scenario({ nodes: 3, payments: true, settings }, async (stage) => {
 
     // The draft survives the visit to the payment service.
     await rider.click('Cash');
+    await rider.see(/Wallet: .*50/);
+    await rider.audit('ride-methods');
     await rider.click('Card');
     await rider.click('Add a card');
     await rider.click('Save card');

@@ -58,14 +58,8 @@ const settings = (stage) => ({ web_origins: [stage.url] });
 
 await scenario({ secondRegion: true, settings }, async (stage) => {
     const { second } = stage;
-    for (const region of [second, stage]) {
-        await setPolicy(region, { ...PATIENT, payment_methods: ['CASH'] });
-        region.people = [
-            await region.rider({ external_id: 'ada' }),
-            await region.driver({ external_id: 'dee' }),
-        ];
-    }
-    const [ada, dee] = stage.people;
+    await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] });
+    const [ada, dee] = [await stage.rider(), await stage.driver()];
     const driver = await openPhone(stage, dee, PLACES.hotel);
 
     const { cases } = JSON.parse(readFileSync(SCRIPT, 'utf8'));
@@ -103,6 +97,8 @@ await scenario({ secondRegion: true, settings }, async (stage) => {
     await driver.see('Drop off Ada');
     await rider.see('On your way');
 
+    for (const copied of ['documents/policy', `riders/${ada.id}`, `drivers/${dee.id}`])
+        await stage.copied(`/v1/${copied}`);
     await stage.nodes[0].kill();
     await second.api('POST', '/v1/regions/cities/1/take');
     await driver.reload();

@@ -62,6 +62,7 @@ macro_rules! sale {
     };
 }
 
+#[expect(clippy::too_many_lines, reason = "one table")]
 const fn english(message: Message) -> [&'static str; 2] {
     match message {
         Message::Offer => {
@@ -140,6 +141,18 @@ const fn english(message: Message) -> [&'static str; 2] {
             "Your driver is delayed",
             "{driver} cannot come in time. We are looking for another driver.",
         ],
+        Message::SmsBooked => [
+            "Booked",
+            "We are looking for your car from {pickup} to {destination}, about {total} in cash. To cancel, \
+             reply CANCEL RIDE.",
+        ],
+        Message::SmsHelp => [
+            "How to book",
+            "We could not read that, or do not know the place. Write it like this: Station to Mill Road 4",
+        ],
+        Message::SmsPlaces => ["Which place?", "Please send it again with one of these: {places}"],
+        Message::SmsCancelled => ["Cancelled", "Your ride is cancelled."],
+        Message::SmsRefused => ["Not possible", "We cannot do that by SMS. Please call us."],
         Message::Invitation => ["Sign in", "Sign in with this link. Do not pass it on:"],
         Message::DeliveryCode => [
             "Delivery",
@@ -224,6 +237,16 @@ const fn hindi(message: Message) -> [&'static str; 2] {
         Message::DriverDelayed => {
             ["आपके ड्राइवर को देर हो रही है", "{driver} समय पर नहीं आ सकते। हम दूसरा ड्राइवर ढूँढ रहे हैं।"]
         }
+        Message::SmsBooked => [
+            "बुकिंग हो गई",
+            "हम {pickup} से {destination} के लिए गाड़ी ढूँढ रहे हैं, लगभग {total} नकद। रद्द करने के लिए CANCEL RIDE भेजें।",
+        ],
+        Message::SmsHelp => {
+            ["बुकिंग कैसे करें", "हमें संदेश या जगह समझ नहीं आई। ऐसे लिखें: Station to Mill Road 4"]
+        }
+        Message::SmsPlaces => ["कौन सी जगह?", "इनमें से एक जगह लिखकर फिर से भेजें: {places}"],
+        Message::SmsCancelled => ["रद्द", "आपकी राइड रद्द हो गई है।"],
+        Message::SmsRefused => ["संभव नहीं", "यह SMS से नहीं हो सकता। कृपया हमें फ़ोन करें।"],
         Message::Invitation => ["साइन इन करें", "इस लिंक से साइन इन करें। इसे किसी और को न भेजें:"],
         Message::DeliveryCode => {
             ["डिलीवरी", "{sender} की डिलीवरी रास्ते में है। सामान मिलने पर ड्राइवर को कोड {code} बताएँ।"]

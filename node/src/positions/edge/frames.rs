@@ -100,7 +100,7 @@ impl FrameHandler {
     /// Adds the pings of a frame to the group.
     async fn gather(&mut self, frame: &Frame<'_>, now: WallMs) -> Result<(), Refusal> {
         let more = frame.pings().map_err(refusal)?.len();
-        may_say(self.caller.identity, frame)?;
+        may_say(self.caller.identity, self.caller.scope, frame)?;
         if let Identity::Driver(driver) = self.caller.identity {
             self.app.rates.admit_pings(driver, more)?;
         }
@@ -136,10 +136,12 @@ impl FrameHandler {
         let Near { center, radius_m, max, free_only, kind, seats, capabilities, fresh_ms } = near;
         nearby::within_sight(radius_m, max).map_err(|problem| problem.refusal)?;
         let need = kind.map(|kind| Need { capabilities, seats, ..Need::seat(kind) });
-        let need = need.map(|need| nearby::need_at(&self.app, center, need));
+        let scope = self.caller.scope;
+        let need = need.map(|need| nearby::need_at(&self.app, scope, center, need));
         let fresh_ms = (fresh_ms > 0).then_some(fresh_ms);
         let seek = Seek::free_only(free_only);
-        let wanted = NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms: 0 };
+        let wanted =
+            NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms: 0, scope };
         let searched = timeout(NEAR_WITHIN, self.app.router.nearby(wanted)).await;
         let late = || Refusal::new(Code::Retry, "the search took too long");
         let NearbyResult { candidates, partial, .. } = searched.map_err(|_| late())??;

@@ -8,7 +8,7 @@ use proto::envelope::Subject;
 use proto::record::positions::cell::{Ping, PingFate, PingFates};
 use proto::record::positions::pings::PingBatch;
 use proto::rpc::Pings;
-use proto::{DriverId, NodeId};
+use proto::{DriverId, NodeId, Scope};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -184,7 +184,7 @@ impl Outbox {
         let pings: Vec<Ping> = batch.iter().map(|waiter| waiter.ping).collect();
         let request = Pings { node: self.node, pings: PingBatch::from_pings(&pings) };
         let subject = Subject::Anonymous;
-        let context = Context { trace: 0, subject, deadline_ms: CALL_WITHIN_MS };
+        let context = Context { trace: 0, subject, deadline_ms: CALL_WITHIN_MS, scope: Scope::All };
         let fates: Vec<PingFate> = match router.served(request, context).await.result {
             Ok(fates) => PingFates::iter(&fates).collect(),
             Err(refusal) => {

@@ -242,6 +242,8 @@ fn happened(
         }
         EventKind::Registered
         | EventKind::Erased
+        | EventKind::SupplyCounted
+        | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)
         | EventKind::OfferEnded { .. }
         | EventKind::OfferPut { .. }
@@ -286,6 +288,8 @@ const fn name(what: &EventKind) -> Option<EventName> {
         EventKind::SafetyCheck { .. } => EventName::SafetyCheck,
         EventKind::Registered
         | EventKind::Erased
+        | EventKind::SupplyCounted
+        | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)
         | EventKind::OfferPut { .. }
         | EventKind::OfferEnded { .. }

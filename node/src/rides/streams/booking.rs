@@ -3,7 +3,7 @@
 
 use crate::rides::streams::table::{Next, StreamState};
 use actors::sos::safety::{self, Sign};
-use proto::record::{Booking, Trip};
+use proto::record::{Booking, CityId, Trip};
 use proto::rpc::{Followed, Followee, Following, Happened, LastPosition, Mark, Now};
 use proto::units::Point;
 use proto::{BookingId, DriverId, RiderId, TripId};
@@ -83,11 +83,11 @@ impl BookingStream {
     }
 
     /// Returns the driver of the trip, and the place to which the driver is heading: the pickup or
-    /// the destination.
-    pub(super) fn way(&self) -> Option<(DriverId, Point)> {
-        let (_, trip) = self.now.as_ref()?;
+    /// the destination. The city is that of the booking.
+    pub(super) fn way(&self) -> Option<(DriverId, Point, CityId)> {
+        let (booking, trip) = self.now.as_ref()?;
         let trip = trip.as_ref()?;
-        Some((trip.driver, trip.heading()?))
+        Some((trip.driver, trip.heading()?, booking.need.city))
     }
 
     /// Returns a message with a position; `None` before the stream has begun.

@@ -359,6 +359,8 @@ None => Followee::Booking { booking, trip },
             }
             EventKind::Registered
             | EventKind::Erased
+            | EventKind::SupplyCounted
+            | EventKind::TrailExtended { .. }
             | EventKind::BookingCreated
             | EventKind::OfferMade { .. }
             | EventKind::BookingAssigned { .. }

@@ -2,7 +2,7 @@
 
 use super::place;
 use crate::payments::views::{seller, zone_name};
-use crate::people::views::{initiator, vehicle};
+use crate::people::views::{initiator, mean, vehicle};
 use crate::pricing::views::fare_lines;
 use actors::payments::payment::is_charged;
 use actors::policy::city::Cities;
@@ -29,7 +29,7 @@ pub(crate) const fn trip_status(state: TripState) -> api::TripStatus {
 }
 
 fn transition(transition: Transition) -> api::Transition {
-    let Transition { sequence, from, to, by, reason, at, region } = transition;
+    let Transition { sequence, from, to, by, reason, at, region, .. } = transition;
     api::Transition {
         sequence,
         from: from.map(trip_status),
@@ -38,6 +38,7 @@ fn transition(transition: Transition) -> api::Transition {
         reason,
         at_ms: at.0,
         region: region.get(),
+        staff: None,
     }
 }
 
@@ -123,8 +124,8 @@ pub(crate) fn first_payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentI
     if trip.bill.map_or(0, |bill| bill.total_minor()) == 0 {
         return (api::PaymentStatus::NothingToPay, None);
     }
-    let status = match (is_charged(trip), matches!(trip.method, Method::CashPaid | Method::Account))
-    {
+    let is_paid = matches!(trip.method, Method::CashPaid | Method::Account | Method::Wallet);
+    let status = match (is_charged(trip), is_paid) {
         (false, _) => return (api::PaymentStatus::Pending, None),
         (true, true) => api::PaymentStatus::Paid,
         (true, false) => api::PaymentStatus::Processing,
@@ -139,7 +140,7 @@ fn payment_method(method: Method) -> Option<String> {
 
 /// Shows a trip without its start code and the driver's position.
 pub(crate) fn trip(trip: Trip) -> api::Trip {
-    let DriverCard { name, phone, vehicle: car } = trip.driver_card.clone();
+    let DriverCard { name, phone, vehicle: car, rating } = trip.driver_card.clone();
     let summary = trip.bill.as_ref().and_then(summary);
     let fare = fare(&trip);
     let called_off = trip.state == TripState::Cancelled;
@@ -176,12 +177,14 @@ pub(crate) fn trip(trip: Trip) -> api::Trip {
             name: trip.rider_card.name,
             phone: trip.rider_card.phone.map(|Phone(number)| number),
             quiet_ride: trip.rider_card.quiet_ride,
+            rating: mean(trip.rider_card.rating),
         },
         driver: api::DriverCard {
             driver_id: trip.driver,
             name,
             phone: phone.map(|Phone(number)| number),
             vehicle: vehicle(car),
+            rating: mean(rating),
         },
         otp_required: trip.code.is_some(),
         otp: None,
@@ -315,18 +318,21 @@ pub(crate) fn past_trip(driven: PastTrip) -> api::PastTrip {
     }
 }
 
+pub(crate) fn trail_point(at: TrailPoint) -> api::TrailPoint {
+    api::TrailPoint {
+        at: at.point.into(),
+        accuracy_m: at.accuracy_m,
+        recorded_at_ms: at.recorded_at.0,
+    }
+}
+
 /// Makes a page of a trail from `pieces`, newest first. A page with `max` pieces has a next one.
 pub(crate) fn trail(pieces: &[(WallMs, TrailPiece)], max: u16) -> api::Trail {
     let mut points: Vec<TrailPoint> = pieces.iter().flat_map(|(_, piece)| piece.points()).collect();
     points.sort_by_key(|point| point.recorded_at);
     let last = pieces.last().filter(|_| pieces.len() == usize::from(max));
-    let view = |at: TrailPoint| api::TrailPoint {
-        at: at.point.into(),
-        accuracy_m: at.accuracy_m,
-        recorded_at_ms: at.recorded_at.0,
-    };
     api::Trail {
-        points: points.into_iter().map(view).collect(),
+        points: points.into_iter().map(trail_point).collect(),
         next_cursor: last.map(|(at, _)| at.0.to_string()),
     }
 }

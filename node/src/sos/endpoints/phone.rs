@@ -13,6 +13,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use connectors::limiter::Limiter;
 use governor::Quota;
+use proto::Scope;
 use proto::record::people::party::Party;
 use proto::units::Clock;
 use std::num::NonZeroU32;
@@ -85,10 +86,10 @@ pub(crate) async fn raise(
 ) -> Reply {
     let headers = request.headers();
     let identity = identity(&app, headers);
-    let caller = identity.and_then(|identity| caller(identity, headers));
+    let caller = identity.and_then(|(identity, scope)| caller(identity, scope, headers));
     let address = Source::of(request.extensions(), headers, &app.proxies);
     match identity.filter(|_| caller.is_some()) {
-        Some(identity) => {
+        Some((identity, _)) => {
             prove(request.extensions(), identity);
             identity
                 .party()
@@ -104,15 +105,15 @@ pub(crate) async fn raise(
 }
 
 /// Returns the holder of the token of a request. `None` without one that counts in an emergency.
-fn identity(app: &SosApp, headers: &HeaderMap) -> Option<Identity> {
+fn identity(app: &SosApp, headers: &HeaderMap) -> Option<(Identity, Scope)> {
     match &app.verifier {
         Some(verifier) => verifier.identify_in_emergency(bearer(headers)?),
-        None => Some(Identity::Believed),
+        None => Some((Identity::Believed, Scope::All)),
     }
 }
 
 /// Returns who is behind a phone. `None` if the token is not one that raises emergencies.
-fn caller(identity: Identity, headers: &HeaderMap) -> Option<SosCaller> {
+fn caller(identity: Identity, scope: Scope, headers: &HeaderMap) -> Option<SosCaller> {
     let party = match identity {
         Identity::Rider(_) | Identity::Driver(_) => identity.party(),
         // Staff must not write in a caller's name. What they raise, they can confirm as agents.
@@ -122,7 +123,8 @@ fn caller(identity: Identity, headers: &HeaderMap) -> Option<SosCaller> {
             named(headers, "x-driver-id").map(Party::Driver).or_else(rider)
         }
     };
-    Some(SosCaller { party })
+    // The incident would get the name, the ride and the contacts of another tenant's person.
+    Some(SosCaller { party: party.filter(|party| scope.owns(party.slot())) })
 }
 
 fn named<T: FromStr>(headers: &HeaderMap, name: &str) -> Option<T> {

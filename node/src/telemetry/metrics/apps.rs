@@ -54,7 +54,7 @@ pub struct AppRequests {
 impl AppRequests {
     pub(super) fn register(&self, r: &mut Registry) {
         r.register("app_requests", "Requests by version of the app", self.requests.clone());
-        r.register("backup_checked", "Copies of trips on drivers' phones", self.checks.clone());
+        r.register("phone_copy_checked", "Copies of trips on drivers' phones", self.checks.clone());
     }
 
     /// Counts a request. `outcome` is `OK` or the code of the refusal.

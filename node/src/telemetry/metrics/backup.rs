@@ -32,9 +32,9 @@ impl Default for BackupMetrics {
 impl BackupMetrics {
     pub(super) fn register(&self, r: &mut Registry) {
         let bytes = self.value_bytes.clone();
-        r.register("backup_value_bytes", "Sizes of copies of trips that phones store", bytes);
+        r.register("phone_copy_value_bytes", "Sizes of copies of trips that phones store", bytes);
         let restored = self.restored.clone();
-        r.register("backup_restored", "Trips that phones brought back, by result", restored);
+        r.register("phone_copy_restored", "Trips that phones brought back, by result", restored);
     }
 
     /// Counts a restoration: `restored`, `refused` or `unreadable`.

@@ -2,6 +2,7 @@
 
 use super::gauge;
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use proto::units::Clock;
@@ -28,6 +29,10 @@ pub struct ProcessMetrics {
 
 impl ProcessMetrics {
     pub(super) fn register(&self, r: &mut Registry) {
+        // A gauge, because the text format of Prometheus lacks the type `info` of OpenMetrics.
+        let build = Family::<[(&str, &str); 2], Gauge>::default();
+        build.get_or_create(&[("version", crate::VERSION), ("commit", crate::COMMIT)]).set(1);
+        r.register("hansom_build_info", "Always 1; its labels name the build", build);
         r.register("process_cpu_seconds", "CPU time of the process", self.cpu_seconds.clone());
         let resident = self.resident_bytes.clone();
         r.register("process_resident_memory_bytes", "Memory in use", resident);

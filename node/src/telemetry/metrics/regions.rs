@@ -5,7 +5,9 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use proto::RegionId;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 /// What a drill finds out about a trip:
 /// * `restored`: another region could restore it, or has it already.
@@ -20,14 +22,25 @@ const RESULTS: [&str; 7] =
 pub(crate) const REGIONS_PATH: &str = "/v1/regions";
 /// The path at which a region responds about trips in a drill.
 pub(crate) const TRIPS_PATH: &str = "/v1/regions/trips";
+/// The path at which a region takes people, and gives documents.
+pub(crate) const COPIES_PATH: &str = "/v1/regions/copies";
 
 /// The labels of bytes between regions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct BytesLabels {
-    /// [`REGIONS_PATH`] or [`TRIPS_PATH`].
+    /// [`REGIONS_PATH`], [`TRIPS_PATH`] or [`COPIES_PATH`].
     path: &'static str,
     /// `sent` or `received`.
     direction: &'static str,
+}
+
+/// The labels of a lag.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct LagLabels {
+    /// The other region. Prometheus may add a label `region` for this one.
+    other: u16,
+    /// `people`, which go there, or `documents`, which come from there.
+    of: &'static str,
 }
 
 /// The label of a result.
@@ -43,6 +56,7 @@ pub struct RegionMetrics {
     pub(crate) seconds: Gauge<f64, AtomicU64>,
     trips: Family<ResultLabels, Counter>,
     bytes: Family<BytesLabels, Counter>,
+    lags: Family<LagLabels, Gauge<f64, AtomicU64>>,
 }
 
 impl Default for RegionMetrics {
@@ -59,7 +73,7 @@ impl Default for RegionMetrics {
         {
             drop(bytes.get_or_create(&BytesLabels { path, direction }));
         }
-        Self { seconds: Gauge::default(), trips, bytes }
+        Self { seconds: Gauge::default(), trips, bytes, lags: Family::default() }
     }
 }
 
@@ -70,6 +84,19 @@ impl RegionMetrics {
         r.register("drill_trips", "Trips in drills with other regions", self.trips.clone());
         let bytes = self.bytes.clone();
         r.register("region_bytes", "Bodies of requests and responses between regions", bytes);
+        let lags = self.lags.clone();
+        r.register("region_lag_seconds", "How far the copying between regions is behind", lags);
+    }
+
+    /// Sets the lag of the people that go to a region, or of the documents that come from it.
+    pub(crate) fn set_lag(&self, other: RegionId, of: &'static str, lag_ms: u64) {
+        let lag_s = Duration::from_millis(lag_ms).as_secs_f64();
+        self.lags.get_or_create(&LagLabels { other: other.get(), of }).set(lag_s);
+    }
+
+    /// Removes the lags of all regions.
+    pub(crate) fn forget_lags(&self) {
+        self.lags.clear();
     }
 
     /// Counts a trip by its result, one of [`RESULTS`].

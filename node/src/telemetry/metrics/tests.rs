@@ -37,6 +37,7 @@ fn filled() -> Metrics {
     metrics.apps.count_check(b"driver/1.0", None, "current", proto::MonoMs(0));
     metrics.sos.count_delivery("inform_centre", "sent");
     metrics.backup.count_restoration("restored");
+    metrics.regions.set_lag(proto::RegionId::FIRST, "people", 0);
     let sink = || "bus".to_owned();
     drop(metrics.sink_lag_seconds.get_or_create(&SinkLabel { sink: sink() }));
     let labels = SinkLabels { sink: sink(), outcome: "acknowledged" };
@@ -99,8 +100,9 @@ fn names_follow_the_rules_of_prometheus() {
     for Listed { name, kind, help, .. } in listed(&filled().text()) {
         assert!(name.starts_with("hansom_") || name.starts_with("process_"), "{name}");
         assert!(!help.is_empty(), "{name} has no help text");
-        let reserved = ["_count", "_sum", "_bucket", "_info"];
+        let reserved = ["_count", "_sum", "_bucket"];
         assert!(!reserved.iter().any(|end| name.ends_with(end)), "{name} ends like a histogram");
+        assert_eq!(name.ends_with("_info"), name == "hansom_build_info", "{name}");
         assert_eq!(name.ends_with("_total"), kind == "counter", "{name} {kind}");
         let has_unit = name.ends_with("_seconds") || name.ends_with("_bytes");
         assert!(kind != "histogram" || has_unit, "{name} has no unit");

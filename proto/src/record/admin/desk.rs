@@ -3,6 +3,7 @@
 use crate::record::payments::PaymentState;
 use crate::record::{Booking, CityId, Phone, Trip};
 use crate::slot::Slot;
+use crate::tenant::Scope;
 use serde::{Deserialize, Serialize};
 
 /// Which jobs of a partition to list.
@@ -10,6 +11,8 @@ use serde::{Deserialize, Serialize};
 pub struct JobQuery {
     /// A slot of the partition.
     pub slot: Slot,
+    /// Only records of this scope.
+    pub scope: Scope,
     /// Only bookings of this city.
     pub city: Option<CityId>,
     /// The most jobs to return.

@@ -5,6 +5,7 @@ use crate::ids::{BookingId, DriverId, OfferId, RiderId, TripId};
 use crate::record::payments::{Hold, Payment};
 use crate::record::{BookingState, CityId, DriverStatus, Place, TripState, VehicleType};
 use crate::slot::Slot;
+use crate::tenant::Scope;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
@@ -58,6 +59,8 @@ pub enum Listed {
 pub struct ListQuery {
     /// A slot of the partition.
     pub slot: Slot,
+    /// Only records of this scope.
+    pub scope: Scope,
     /// Kind and state.
     pub of: Listed,
     /// Only records of this city.

@@ -162,6 +162,16 @@ pub enum EventKind {
     },
     /// A rider or driver was erased.
     Erased,
+    /// The subject is a surge table that will stay in the archive.
+    SupplyCounted,
+    /// The subject, a piece of a trail, has new points. They are personal data, and the event log is
+    /// not sealed, so the event only says where they are.
+    TrailExtended {
+        /// The number of points that the piece had before.
+        skip: u32,
+        /// The number of new points.
+        count: u32,
+    },
 }
 
 /// Why an offer ended without a trip.

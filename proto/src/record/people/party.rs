@@ -70,6 +70,21 @@ pub struct Rating {
     pub count: u32,
 }
 
+impl Rating {
+    /// So many ratings say more about a person than about those who gave them.
+    const COUNTS_FROM: u32 = 5;
+
+    /// Returns how far the mean is below five stars, in tenths of a star: 0 to 40. It is 0 with fewer
+    /// than five ratings, so that a new driver has no disadvantage.
+    pub fn gap(self) -> u8 {
+        if self.count < Self::COUNTS_FROM {
+            return 0;
+        }
+        let missing = (5 * self.count).saturating_sub(self.sum);
+        u8::try_from(missing * 10 / self.count).unwrap_or(u8::MAX)
+    }
+}
+
 /// A secret code of four digits. Logs never show it.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pin(pub u16);
@@ -113,7 +128,7 @@ pub struct Ban {
 
 /// What remains of a person who was erased. It keeps a phone or an older backup from bringing them
 /// back.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Tombstone {
     pub erased_at: WallMs,
     /// The end of their ban. It also applies if they register again.

@@ -165,6 +165,8 @@ pub struct Candidate {
     pub version: u64,
     /// How many of the driver's capabilities the search does not need; 0 if it stated no need.
     pub spare: u8,
+    /// [`Rating::gap`](crate::record::people::party::Rating::gap) of the driver.
+    pub rating_gap: u8,
     /// When the driver began to wait for a ride. Valid only if they have none.
     pub idle_since: WallMs,
 }

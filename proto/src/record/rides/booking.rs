@@ -9,11 +9,15 @@ use crate::record::pricing::fare::Quote;
 use crate::record::{Attempt, CityId, Initiator, Phone, Place, VehicleType};
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The most offers of one booking. A booking that needs more expires.
 pub const OFFERS_MAX: usize = 64;
 /// The most scheduled rides of one rider that have not opened yet.
 pub const SCHEDULED_MAX: usize = 10;
+
+/// The variants that shares of flags have given to a booking, by the key of the flag.
+pub type Variants = BTreeMap<String, String>;
 
 /// What a booking requires of a vehicle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,6 +105,7 @@ pub struct Terms {
     pub payment: PaymentTerms,
     /// The times of a booking for later.
     pub schedule: Option<Schedule>,
+    pub variants: Variants,
 }
 
 /// An offer of a booking to one driver.
@@ -258,6 +263,10 @@ pub struct Booking {
     pub desk: Option<Box<DeskDetails>>,
     /// How often its tracking links were revoked; `None` for never. A replacement inherits it.
     pub link_generation: Option<u32>,
+    /// What the rider's wallet sets aside for it; 0 if it is paid otherwise.
+    pub reserve_minor: u64,
+    /// The experiments that it takes part in. A replacement inherits them.
+    pub variants: Variants,
 }
 
 impl Booking {
@@ -270,7 +279,7 @@ impl Booking {
         at: WallMs,
     ) -> Self {
         let BookingDetails { pickup, destination, payment_method, stops, delivery, desk } = details;
-        let Terms { need, quote, tier, payment, schedule } = terms;
+        let Terms { need, quote, tier, payment, schedule, variants } = terms;
         Self {
             id,
             rider,
@@ -299,6 +308,8 @@ impl Booking {
             opened_at: at,
             desk,
             link_generation: None,
+            variants,
+            reserve_minor: payment.reserve_minor,
         }
     }
 

@@ -195,6 +195,8 @@ pub struct DriverAvailability {
     pub version: u64,
     /// [`Driver::acceptance_bp`] in whole percent; 100 if the driver has answered no offer yet.
     pub accepts_pct: u8,
+    /// [`Rating::gap`] of the driver.
+    pub rating_gap: u8,
     pub idle_since: WallMs,
     /// Where the driver is going. `None` if they have no ride. If bookings may count on the driver
     /// there, `seats_free` counts the seats that are free there. The driver's record does not say
@@ -245,6 +247,7 @@ impl Driver {
                 .acceptance_bp()
                 .and_then(|bp| u8::try_from(bp / 100).ok())
                 .unwrap_or(100),
+            rating_gap: self.rating.gap(),
             idle_since: self.idle_since,
             next_stop,
             itinerary: None,
@@ -265,7 +268,7 @@ impl Driver {
         let Self { name, profile, vehicle, .. } = self;
         let name = name.clone();
         let phone = profile.phone.clone();
-        DriverCard { name, phone, vehicle: vehicle.clone() }
+        DriverCard { name, phone, vehicle: vehicle.clone(), rating: self.rating }
     }
     /// Returns the jobs that the driver has accepted.
     pub fn accepted(&self) -> impl Iterator<Item = &Job> {

@@ -3,6 +3,7 @@
 use crate::ids::{BookingId, DriverId, RiderId, TripId};
 use crate::record::payments::{Card, Unpaid};
 use crate::record::people::party::{Ban, Profile, Rating};
+use crate::record::wallet::Wallet;
 use serde::{Deserialize, Serialize};
 
 /// A rider as stored.
@@ -43,6 +44,7 @@ pub struct Rider {
     /// The deliveries that have not ended, and all such bookings of an account. They are at most
     /// [`DELIVERIES_MAX`](super::delivery::DELIVERIES_MAX).
     pub beside: Vec<BookingId>,
+    pub wallet: Wallet,
 }
 
 impl Rider {

@@ -5,7 +5,7 @@ use super::itinerary::{Company, JobSpec, Progress, Stage};
 use super::trail::Meter;
 use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
 use crate::record::payments::Method;
-use crate::record::people::party::{Phone, Pin};
+use crate::record::people::party::{Phone, Pin, Rating};
 use crate::record::people::vehicle::Vehicle;
 use crate::record::pricing::fare::{Bill, Currency, Doubt, Extra, Quote};
 use crate::record::{Initiator, Place};
@@ -62,6 +62,8 @@ pub struct Transition {
     pub at: WallMs,
     /// The region that changed it.
     pub region: RegionId,
+    /// The subject of the member of staff who sent the step, in their own name or for a party.
+    pub staff: Option<String>,
 }
 
 /// A past trip in the history of its driver, stored in the driver's partition.
@@ -127,6 +129,7 @@ pub struct DriverCard {
     /// The driver's phone number.
     pub phone: Option<Phone>,
     pub vehicle: Vehicle,
+    pub rating: Rating,
 }
 
 /// The person whom the driver meets: the passenger of the booking, or else its rider. All but the
@@ -140,6 +143,8 @@ pub struct RiderCard {
     pub quiet_ride: bool,
     /// The booking's note for the driver.
     pub note: Option<String>,
+    /// Empty for a passenger.
+    pub rating: Rating,
 }
 
 /// A trip as stored.

@@ -12,6 +12,7 @@ pub mod phone;
 pub mod position_probe;
 pub mod prices;
 pub mod rush;
+pub mod wallets;
 pub mod write_probe;
 
 use crate::clients::incidents::Emergencies;
@@ -126,6 +127,8 @@ pub struct City {
     pub opened: Cell<bool>,
     /// The riders of a rush hour.
     pub hails: RefCell<Vec<Hail>>,
+    /// The splits that were confirmed, each with the friends whose payment was.
+    splits: RefCell<Vec<(proto::TripId, Vec<proto::RiderId>)>>,
     at_end: RefCell<AtEnd>,
     /// Riders make no new bookings.
     closing: Cell<bool>,
@@ -188,6 +191,7 @@ impl City {
             looks: RefCell::default(),
             opened: Cell::default(),
             hails: RefCell::default(),
+            splits: RefCell::default(),
             at_end: RefCell::default(),
             closing: Cell::default(),
             closed: Cell::default(),
@@ -212,7 +216,8 @@ impl City {
         self.closed.get()
     }
 
-    /// Registers a user in each region. They have the same id everywhere.
+    /// Registers a user in each region, with the same id. Real regions copy their people, but only
+    /// through real sockets, which the simulation does not have.
     pub async fn register(&self, phone: &mut Phone, path: &str, body: Value) -> Value {
         let next = self.cluster.next_region();
         if !next.is_empty() {
@@ -343,6 +348,7 @@ impl City {
         if let Some(payments) = self.people.settle_payments(&self.drivers()).await {
             let found = check_payments(&self.history.read(), &payments);
             self.accuse(found.iter().map(|one| Violation::new(one.invariant(), one.to_string())));
+            self.accuse(wallets::audit(&self, &payments).await);
         }
         self.accuse(events::check(&self).await);
         if let Some(notes) = notes {

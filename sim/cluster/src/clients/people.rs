@@ -4,10 +4,12 @@
 use super::network::ClientNetwork;
 use super::office::home_of;
 use super::phone::{Lines, Party, get_once};
+use super::wallets;
 use super::{CORNER, City, Workload, id, settled};
 use crate::plan::schedule::Schedule;
 use crate::world::clock::TrueClock;
 use crate::world::nodes::Cluster;
+use proto::record::payments::{ON_ACCOUNT, WALLET};
 use proto::{DriverId, Point, RiderId};
 use serde_json::json;
 use sim_harness::city::Request;
@@ -105,11 +107,11 @@ fn point(rng: &mut SeededRng) -> Point {
     Point::from_degrees(near(CORNER.0), near(CORNER.1)).expect("a place on earth")
 }
 
-/// Lets riders pay by card and in cash, and waits until all nodes know it.
+/// Lets riders pay by card, in cash and from wallets, and waits until all nodes know it.
 pub(super) async fn accept_payments(city: &City) {
     let mut phone = city.phone("treasurer");
     let policy = settled("reading the policy", phone.get("/v1/policy").await);
-    let set = json!({ "payment_methods": ["CARD", "CASH"], "extras": [{ "name": TOLL, "max_minor": 400 }] });
+    let set = json!({ "payment_methods": ["CARD", "CASH", "WALLET"], "extras": [{ "name": TOLL, "max_minor": 400 }] });
     let change = json!({ "version": policy["version"], "set": set });
     settled("accepting cards", phone.send("PATCH", "/v1/policy", change).await);
     for node in city.cluster.running() {
@@ -160,8 +162,17 @@ pub(super) async fn ride(city: Rc<City>, n: usize) {
     let mut rng = SeededRng::of(city.seed, &name);
     city.people.save_card(me, &mut rng).await.expect("a card is saved");
     if account {
-        city.people.use_account(me);
+        city.people.use_method(me, ON_ACCOUNT);
     }
+    let has_wallet = wallets::are_used(&city);
+    if has_wallet {
+        wallets::fund(&city, me).await;
+    }
+    if has_wallet && n % 4 == 1 {
+        city.people.use_method(me, WALLET);
+    }
+    let mut phone = city.phone(&format!("{name} splits"));
+    phone.sign_in(Party::Rider(me.to_string()));
     for rides in 0.. {
         let is_over = match city.workload {
             Workload::Quiet => rides == RIDES,
@@ -173,5 +184,8 @@ pub(super) async fn ride(city: Rc<City>, n: usize) {
         sleep(rng.ms(200..2_500)).await;
         let request = Request { at: CityMs(0), pickup: point(&mut rng), dropoff: point(&mut rng) };
         city.people.ride(me, request, rng.fork()).await;
+        if has_wallet && n % 4 <= 1 {
+            wallets::split_last_fare(&city, &mut phone, n).await;
+        }
     }
 }

@@ -32,7 +32,7 @@ pub struct SeededBug {
 }
 
 /// All bugs.
-pub const ALL: [SeededBug; 33] = [
+pub const ALL: [SeededBug; 34] = [
     bug("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
     bug("ack-before-sync", "a write counts as durable before the sync", POWER),
     bug("vote-not-written", "a vote is sent but not written to disk", POWER),
@@ -50,6 +50,7 @@ pub const ALL: [SeededBug; 33] = [
     bug("hash-order", "a booking's offers are stored in hash order", &[]),
     paid("confirm-before-commit", "a payment intent is confirmed before it is committed"),
     paid("refund-without-look-up", "a refund is repeated without a look at the provider"),
+    paid("share-paid-again", "a friend who pays their share twice is debited twice"),
     paid("release-posts-again", "a repeated release posts the driver's earnings again"),
     paid(
         "cursor-without-response",

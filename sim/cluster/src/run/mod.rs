@@ -39,6 +39,8 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 const EXCERPT_LINES: usize = 120;
 /// Node flags of ordinary runs: short timeouts, so that many of them pass within a minute.
 const SHORT_TIMEOUTS: &[&str] = &[
+    // A run is shorter than the window of the cap, so a capped driver would never return.
+    "--set=policy.offers_per_minute_max=0",
     "--set=policy.offer_ttl_ms=2500",
     "--set=policy.offer_shown_ms=2000",
     "--set=policy.booking_ttl_ms=5000",

@@ -54,7 +54,7 @@ impl SimulatedSink {
     /// Returns the sink as nodes use it.
     pub fn target(self: Arc<Self>) -> Target {
         let topics = BTreeSet::new();
-        Target { name: "simulated".into(), topics, start: Start::Oldest, sink: self }
+        Target { name: "simulated".into(), topics, start: Start::Oldest, tenant: None, sink: self }
     }
 
     /// Compares what the consumer has with the records at the end.

@@ -12,7 +12,15 @@ const SECRET: &[u8] = b"known to all who read this file!";
 /// Returns a token that is valid for the first hour of a run.
 pub fn token(role: Role, subject: &str) -> String {
     let (aud, sub) = ("hansom".to_owned(), Some(subject.to_owned()));
-    let claims = Claims { aud, role, sub, exp: EPOCH.as_secs() + 3_600, nbf: None };
+    let claims = Claims {
+        aud,
+        role,
+        sub,
+        tenant: None,
+        iat: EPOCH.as_secs_f64(),
+        exp: EPOCH.as_secs() + 3_600,
+        nbf: None,
+    };
     let header = Header { kid: Some("one".to_owned()), ..Header::new(Algorithm::HS256) };
     jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(SECRET)).expect("a valid key")
 }

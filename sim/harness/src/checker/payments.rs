@@ -171,11 +171,11 @@ fn cluster_and_provider_agree(
             }
         };
         let paid = payment.status == PaymentStatus::Paid;
-        if at_end.invoiced.contains(&id.trip()) {
+        if at_end.invoiced.contains(&id.trip()) || at_end.prepaid.contains(&id.trip()) {
             if !paid || charged.contains(id) {
                 found.add(
                     PaymentInvariant::Agreed,
-                    format!("{id} is on account, but unpaid or charged"),
+                    format!("{id} is on account or prepaid, but unpaid or charged"),
                 );
             }
         } else if payment.status == PaymentStatus::Processing {
@@ -276,7 +276,8 @@ fn accounts_are_balanced(observations: &[Observation], at_end: &PaymentsAtEnd, f
     };
     let on_the_way = total(accounts, "transfers");
     if !on_the_way.is_zero() {
-        let what = format!("{on_the_way} have left the trips, but reached no driver");
+        let what =
+            format!("{on_the_way} have left trips or wallets, but reached no driver or booker");
         found.add(PaymentInvariant::Balanced, what);
     }
     let mut billed = Sums::default();

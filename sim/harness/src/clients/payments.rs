@@ -15,10 +15,9 @@ use api::{BookingStatus, CardSetup, NewBooking, NewRefund, Payment, PaymentStatu
 use futures_util::stream::{self, StreamExt};
 use parking_lot::Mutex;
 use proto::code::Code;
-use proto::record::payments::ON_ACCOUNT;
 use proto::units::Clock;
 use proto::{DriverId, PaymentId, RiderId, TripId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -76,8 +75,8 @@ pub(crate) struct Payments {
     one_in: usize,
     /// Payments that were not final when their rider last looked.
     open: Mutex<BTreeMap<PaymentId, RiderId>>,
-    /// The riders who pay by invoice.
-    pub(crate) on_account: Mutex<BTreeSet<RiderId>>,
+    /// The riders who pay all rides in one way: by invoice, or from their wallet.
+    pub(crate) methods: Mutex<BTreeMap<RiderId, &'static str>>,
 }
 
 impl Payments {
@@ -96,7 +95,7 @@ impl Payments {
             provider,
             one_in,
             open: Mutex::default(),
-            on_account: Mutex::default(),
+            methods: Mutex::default(),
         })
     }
 
@@ -124,7 +123,7 @@ impl Payments {
     /// Chooses how a rider pays for the next ride. `None` means by card.
     pub(crate) fn method(&self, rider: RiderId, rng: &mut SeededRng) -> Option<String> {
         let in_cash = (rng.below(CASH_ONE_IN) == 0).then_some(CASH);
-        self.on_account.lock().contains(&rider).then_some(ON_ACCOUNT).or(in_cash).map(str::to_owned)
+        self.methods.lock().get(&rider).copied().or(in_cash).map(str::to_owned)
     }
 
     /// Lets a driver collect the fare of a trip that has ended, and report it. Without the report,

@@ -110,12 +110,11 @@ impl Population {
         register::save_card(&self.context.client, payments, rider, rng).await
     }
 
-    /// Lets a rider who has an account pay all rides by invoice.
-    pub fn use_account(&self, rider: RiderId) {
-        self.context
-            .payments
-            .iter()
-            .for_each(|payments| payments.on_account.lock().extend([rider]));
+    /// Lets a rider pay all rides in one way, such as `ACCOUNT` or `WALLET`.
+    pub fn use_method(&self, rider: RiderId, method: &'static str) {
+        if let Some(payments) = &self.context.payments {
+            payments.methods.lock().insert(rider, method);
+        }
     }
 
     /// Lets a rider book, follow the booking until it has ended, and pay.

@@ -77,8 +77,6 @@ pub struct Workload {
     backs_up: bool,
     /// Whether users can get pushes, and riders SMS.
     is_notified: bool,
-    /// Whether drivers go on duty when they are registered.
-    on_duty: bool,
     seed: u64,
 }
 
@@ -128,7 +126,6 @@ impl Workload {
             region: Arc::new(RegionInUse::new(0)),
             backs_up: false,
             is_notified: false,
-            on_duty: true,
             seed,
         })
     }
@@ -147,11 +144,6 @@ impl Workload {
     /// Lets all clients follow this region to the next one.
     pub(crate) fn in_region(self, region: Arc<RegionInUse>) -> Self {
         Self { region, ..self }
-    }
-
-    /// Registers drivers without setting them on duty.
-    pub(crate) fn off_duty(self) -> Self {
-        Self { on_duty: false, ..self }
     }
 
     /// Lets riders pay by card at this provider, if one is given.
@@ -230,9 +222,7 @@ impl Workload {
         driver.vehicle.call_sign = Some((number + 1).to_string());
         let call = self.client.api.register_driver(&driver);
         let id = must(&self.client, call, &mut rng).await?.driver_id;
-        if self.on_duty {
-            let _on_duty = must(&self.client, self.client.api.go_online(id), &mut rng).await?;
-        }
+        let _on_duty = must(&self.client, self.client.api.go_online(id), &mut rng).await?;
         if self.is_notified {
             register_device(&self.client, Party::Driver(id), &mut rng).await?;
         }

@@ -138,7 +138,7 @@ pub struct Args {
     #[arg(long, help_heading = "What is done to the nodes")]
     pub kill_all: bool,
 
-    /// Run two regions: clusters of their own, in which the same people are registered. After half
+    /// Run two regions: clusters of their own, of which the first copies its people to the second. After half
     /// of the bookings, the first one loses all nodes and disks. The second one gets the trips from
     /// the drivers' phones, and the rides go on.
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=2), help_heading = "What is done to the nodes")]

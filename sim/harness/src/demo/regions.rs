@@ -1,10 +1,10 @@
-//! `--regions 2`: two clusters of their own, in which the same people are registered. In the middle
+//! `--regions 2`: two clusters of their own. People register in region 1, which copies them. In the middle
 //! of the run, region 1 loses all nodes and disks. An operator lets region 2 serve the city. The
 //! phones of drivers and riders move there, drivers' phones bring the trips back, and the rides go
 //! on.
 //!
 //! ```text
-//! nodes of both -> regions file -> people registered in both -> WebSockets to region 1
+//! nodes of both -> regions file -> people registered in region 1 -> WebSockets to region 1
 //!      -> [ riders and drivers | region 1 lost, region 2 takes the city, phones move ]
 //!      -> read back from region 2 -> what may be lost -> check -> report
 //! ```
@@ -203,15 +203,6 @@ async fn play(
     )?
     .backing_up(true)
     .in_region(Arc::clone(&region));
-    let elsewhere = Workload::new(
-        regions.second.addresses(),
-        Arc::new(History::of_nothing(Arc::clone(clock))),
-        Arc::new(ClientCounters::new(nodes)),
-        Arc::clone(clock),
-        habits,
-        seed,
-    )?
-    .off_duty();
     let client = workload.client().clone();
     let names = [Regions::names(1, &regions.first), Regions::names(2, &regions.second)];
     let text = format!(
@@ -219,13 +210,16 @@ async fn play(
         run.city, run.fleet,
     );
     timeline.start(run.speed, &names, &text);
-    say("the nodes of both regions are ready; registering drivers and riders in both");
+    say("the nodes of both regions are ready; registering drivers and riders in region 1");
     let mut office = Office::new(seed)?;
     let (known, people) = tokio::select! {
         both = async {
             let known = office.connect([&regions.addresses, &regions.second.addresses()]).await?;
             let people = workload.register(&city).await?;
-            elsewhere.register(&city).await?;
+            if !regions.keys.differ() {
+                office.until_copied(&regions.second.addresses(), &people).await?;
+                say("region 2 has got all of them from region 1");
+            }
             Ok::<_, Failure>((known, people))
         } => both?,
         died = regions.watch() => return Err(died.into()),
@@ -248,7 +242,7 @@ async fn play(
         history: &history,
         voice: &voice,
         timeline,
-        driver: people.drivers[0],
+        people: &people,
         demand,
         crowd,
     };

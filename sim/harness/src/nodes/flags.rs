@@ -30,6 +30,8 @@ const SOON_MS: u64 = 5_000;
 const SOON_MARGIN_MS: u64 = 30_000;
 /// Backup requests that each driver's phone may send in a minute of city time: the nodes' default.
 const BACKUPS_PER_MINUTE: f64 = 6.0;
+/// The default of `offers_per_minute_max`, per minute of the city.
+const OFFERS_PER_MINUTE: f64 = 6.0;
 /// The highest speed that nodes believe, in km/h of city time: their default.
 const TOP_SPEED_KMH: f64 = 150.0;
 /// Priority of a booking that no free driver could reach in time, in city milliseconds.
@@ -144,6 +146,10 @@ fn usual(habits: &Habits, roads: Assumption) -> Pairs {
         ("speed_cms", saturating_u32(f64::from(roads.speed_cms) * habits.speed).max(1).to_string()),
         ("top_speed_kmh", saturating_u32(TOP_SPEED_KMH * habits.speed).max(1).to_string()),
         ("detour_pct", roads.detour_pct.max(100).to_string()),
+        (
+            "offers_per_minute_max",
+            saturating_u32(OFFERS_PER_MINUTE * habits.speed).max(1).to_string(),
+        ),
     ])
 }
 
@@ -170,7 +176,8 @@ mod tests {
         assert_eq!(
             text.replace("--set=policy.", ""),
             "attempt_ms=667 booking_ttl_ms=10000 claim_window_ms=10 detour_max_ms=10000 \
-             detour_pct=140 offer_shown_ms=3333 offer_ttl_ms=3500 pickup_cap_ms=10000 \
+             detour_pct=140 offer_shown_ms=3333 offer_ttl_ms=3500 offers_per_minute_max=180 \
+             pickup_cap_ms=10000 \
              pickup_slack_ms=4000 soon_margin_ms=1000 soon_ms=167 speed_cms=13500 stop_ms=1000 \
              stranded_ms=10000 top_speed_kmh=4500 --backups-per-minute=180"
         );

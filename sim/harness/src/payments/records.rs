@@ -128,6 +128,8 @@ pub struct PaymentsAtEnd {
     pub bills: BTreeMap<TripId, Money>,
     /// The trips among these that are paid by invoice.
     pub invoiced: BTreeSet<TripId>,
+    /// Those that are paid from a wallet.
+    pub prepaid: BTreeSet<TripId>,
     /// The payment of each bill and of each charge.
     pub payments: BTreeMap<PaymentId, Read<Payment>>,
     /// The money of each driver.

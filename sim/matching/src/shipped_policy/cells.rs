@@ -145,6 +145,7 @@ impl Cells {
             itinerary: itinerary.map(Box::new),
             version: self.pings,
             accepts_pct: 100,
+            rating_gap: 0,
             idle_since: WallMs(0), // `Fleet` has it
             next_stop: ends.map(|at| NextStop::Dropoff { at, counts: true }),
         };

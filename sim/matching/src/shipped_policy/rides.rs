@@ -65,7 +65,16 @@ impl Run<'_, '_> {
         let need = Some(need());
         let seek = Seek::Free;
         let fresh_ms = u32::MAX;
-        let query = Query { center, radius_m, need, seek, fresh_ms, max, ending_m };
+        let query = Query {
+            center,
+            radius_m,
+            need,
+            seek,
+            fresh_ms,
+            max,
+            ending_m,
+            scope: proto::Scope::All,
+        };
         self.cells.near(&query, MonoMs(now_ms))
     }
 

@@ -69,8 +69,17 @@ impl Oracle {
             let DriverAvailability { status, version, idle_since, .. } = *availability;
             let distance_m = 0;
             let spare = 0;
-            let freed =
-                Candidate { driver, point, at, distance_m, status, version, spare, idle_since };
+            let freed = Candidate {
+                driver,
+                point,
+                at,
+                distance_m,
+                status,
+                version,
+                spare,
+                rating_gap: 0,
+                idle_since,
+            };
             return AvailabilityChange::Freed(freed);
         }
         AvailabilityChange::Noted
@@ -132,6 +141,7 @@ impl Oracle {
                     status,
                     version,
                     spare,
+                    rating_gap: 0,
                     idle_since,
                 });
             }
@@ -220,6 +230,7 @@ fn any_availability() -> impl Strategy<Value = DriverAvailability> {
                 seats_free: seats,
                 version,
                 accepts_pct,
+                rating_gap: 0,
                 idle_since: WallMs((version * 200 + u64::from(accepts_pct)) * 1_000),
                 next_stop,
                 boxes_free: 0,
@@ -245,6 +256,7 @@ fn any_query() -> impl Strategy<Value = Query> {
     let ending_m = prop_oneof![Just(0), 0..2_000_u32];
     (any_point(), 0..9_000_u32, need, seek, 0..20_000_u32, 0..12_u16, ending_m).prop_map(
         |(center, radius_m, need, seek, fresh_ms, max, ending_m)| Query {
+            scope: proto::Scope::All,
             center,
             radius_m,
             need,

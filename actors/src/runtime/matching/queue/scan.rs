@@ -2,6 +2,7 @@
 
 use crate::matching::queue::tracker::{DriverRecord, SeenDriver};
 use crate::policy::Policy;
+use crate::policy::zone::QueueZone;
 use crate::runtime::{NearbyQuery, Runtime};
 use futures_util::future::join_all;
 use proto::record::matching::queue::QUEUE_MAX;
@@ -26,7 +27,10 @@ impl Runtime {
         zone: ZoneId,
     ) -> (Vec<SeenDriver>, bool) {
         let zones = &policy.queue_zones;
-        let Some((center, radius_m)) = zones.circle(zone) else { return (Vec::new(), true) };
+        let scope = zones.get(zone).map(QueueZone::scope);
+        let Some(((center, radius_m), scope)) = zones.circle(zone).zip(scope) else {
+            return (Vec::new(), true);
+        };
         let wanted = NearbyQuery {
             center,
             radius_m: radius_m.saturating_add(OUTSKIRTS_M),
@@ -35,10 +39,11 @@ impl Runtime {
             max: u16::try_from(SIGHTS_MAX).unwrap_or(u16::MAX),
             fresh_ms: None,
             within_ms: 0,
+            scope,
         };
         let nearby = self.nearby(wanted).await;
         let seen = |Candidate { driver, point, at, status, version, .. }| {
-            let inside = zones.at(point).is_some_and(|around| around.id() == zone);
+            let inside = zones.at(scope, point).is_some_and(|around| around.id() == zone);
             SeenDriver { driver, point, at, inside, status, version }
         };
         (nearby.candidates.into_iter().map(seen).collect(), !nearby.partial)

@@ -11,7 +11,7 @@ use proto::record::matching::queue::QUEUE_MAX;
 use proto::record::positions::cell::{Candidate, Demand};
 use proto::record::rides::driver::DriverStatus;
 use proto::rpc::{NextInQueue, Turn};
-use proto::{DriverId, MonoMs, WallMs};
+use proto::{DriverId, MonoMs, Scope, WallMs};
 use std::collections::BTreeSet;
 
 /// Maximum number of records that one response may read. Drivers who are known to have an offer are
@@ -89,7 +89,17 @@ impl QueueActor {
         // Cost credits do not apply here, because only the order counts.
         let spare = 0;
         let idle_since = WallMs(u64::MAX);
-        Candidate { driver, point, at, distance_m, status, version, spare, idle_since }
+        Candidate {
+            driver,
+            point,
+            at,
+            distance_m,
+            status,
+            version,
+            spare,
+            rating_gap: 0,
+            idle_since,
+        }
     }
 }
 
@@ -102,7 +112,7 @@ impl Runtime {
         passed_over: Vec<DriverId>,
     ) -> Option<Turn> {
         let Demand { booking, pickup, need, .. } = *demand;
-        let zone = policy.queue_zones.at(pickup)?.id();
+        let zone = policy.queue_zones.at(self.scope_of(booking.slot()), pickup)?.id();
         let max = policy.max_offers_per_attempt;
         let request = NextInQueue { zone, booking, pickup, need, passed_over, max };
         let context = self.background().within_ms(TURN_MS);
@@ -114,19 +124,24 @@ impl Runtime {
 
 /// Returns how many drivers a search requests, so that enough remain without those who wait in
 /// queues.
-pub(crate) fn more_than_wait(policy: &Policy, demand: &Demand, max: u16) -> u16 {
-    let near = policy.queue_zones.near(demand.pickup, demand.radius_m);
+pub(crate) fn more_than_wait(policy: &Policy, scope: Scope, demand: &Demand, max: u16) -> u16 {
+    let near = policy.queue_zones.near(scope, demand.pickup, demand.radius_m);
     let waiting = if near.is_empty() { 0 } else { QUEUE_MAX };
     max.saturating_add(u16::try_from(waiting).unwrap_or(u16::MAX))
 }
 
 /// Removes the drivers who wait in queues from a search's result. If the queue of the pickup's zone
 /// decides, all other drivers are removed too. Returns true in that case.
-pub(crate) fn keep_order(policy: &Policy, turn: Option<Turn>, nearby: &mut NearbyResult) -> bool {
+pub(crate) fn keep_order(
+    policy: &Policy,
+    scope: Scope,
+    turn: Option<Turn>,
+    nearby: &mut NearbyResult,
+) -> bool {
     let zones = &policy.queue_zones;
     let found = std::mem::take(&mut nearby.candidates);
     let by_turn = matches!(turn, Some(Turn::Next(_) | Turn::Wait));
-    let kept = |car: &Candidate| !by_turn && zones.at(car.point).is_none();
+    let kept = |car: &Candidate| !by_turn && zones.at(scope, car.point).is_none();
     let (kept, left): (Vec<Candidate>, Vec<Candidate>) = found.into_iter().partition(kept);
     nearby.candidates = match turn {
         Some(Turn::Next(next)) => next,

@@ -24,7 +24,7 @@ impl Runtime {
     ) -> (Vec<Prospect>, bool) {
         let deps = self.deps();
         let policy = deps.policy.load_full();
-        let NearbyQuery { center, radius_m, need, fresh_ms, .. } = wanted;
+        let NearbyQuery { center, radius_m, need, fresh_ms, scope, .. } = wanted;
         // The drivers may still be outside the circle, by as far as they drive in that time.
         let ending_m = cost::drives_m(&policy, within_ms);
         let widened_m = radius_m.saturating_add(ending_m).min(SEARCH_RADIUS_MAX_M);
@@ -40,11 +40,12 @@ impl Runtime {
             post: None,
             ring_keys: Vec::new(),
             copies: false,
+            scope,
         };
         let owners = deps.membership.view().owners_within(center, widened_m);
         let responses = self.query_owners(request, owners).await;
         let found = self.merged(responses.into_iter().map(|(.., response)| response), FREE_MAX);
-        let mut soon = self.riding(&policy, found.ending, center);
+        let mut soon = self.riding(&policy, need.map(|need| need.city), found.ending, center);
         soon.retain(|it| it.free_in_ms <= within_ms.into() && it.candidate.distance_m <= radius_m);
         (soon, found.partial)
     }

@@ -47,6 +47,7 @@ impl Runtime {
         }
         best_first(&mut cars);
         let limits = Limits::of(policy, wait_max_ms);
+        let eta = eta.of(need.city);
         let times = |places: &[Point], pairs: &[(usize, usize)]| eta.between(policy, places, pairs);
         let fits =
             insertion::cheapest_of_each(clock.wall(), (pickup, dropoff), &cars, limits, times);

@@ -24,10 +24,10 @@ impl Runtime {
     ) -> Findings {
         let began_us = self.stage_begins();
         let deps = self.deps();
-        let me = deps.node;
+        let (me, scope) = (deps.node, self.scope_of(demand.booking.slot()));
         let max = dispatch::candidates_max(policy, demand.radius_m);
         // The drivers who wait in a queue nearby are removed from the result.
-        let requested_max = queue::more_than_wait(policy, &demand, max);
+        let requested_max = queue::more_than_wait(policy, scope, &demand, max);
         let Demand { booking, pickup, radius_m, need, age_ms, .. } = demand;
         let request = Search {
             node: me,
@@ -41,6 +41,7 @@ impl Runtime {
             post: Some(demand),
             ring_keys: Vec::new(),
             copies: false,
+            scope,
         };
         let owners = deps.membership.view().owners_within(pickup, radius_m);
         let turn = self.turn(policy, &demand, passed_over);
@@ -54,21 +55,21 @@ impl Runtime {
         let requested = requested.collect();
         let mut nearby =
             self.merged(responses.into_iter().map(|(.., response)| response), requested_max);
-        let queued = queue::keep_order(policy, turn, &mut nearby);
+        let queued = queue::keep_order(policy, scope, turn, &mut nearby);
         let NearbyResult { mut candidates, mut ending, waiting, partial, dropped, crowd, .. } =
             nearby;
         candidates.truncate(max.into());
         let places: Vec<Point> = candidates.iter().map(|candidate| candidate.point).collect();
         let estimates_us = self.stage_begins();
-        let etas_ms = deps.eta.to_one(policy, &places, pickup);
+        let etas_ms = deps.eta.of(demand.need.city).to_one(policy, &places, pickup);
         let now = deps.clock.wall();
         let prospects = candidates.into_iter().zip(etas_ms);
         let mut candidates: Vec<Prospect> =
             prospects.map(|(car, eta_ms)| Prospect::free(car, eta_ms, now)).collect();
         if !queued {
             // Drivers who will then be in a queue zone are offered in queue order.
-            ending.retain(|it| policy.queue_zones.at(it.ends).is_none());
-            candidates.extend(self.riding(policy, ending, pickup));
+            ending.retain(|it| policy.queue_zones.at(scope, it.ends).is_none());
+            candidates.extend(self.riding(policy, Some(demand.need.city), ending, pickup));
         }
         self.stage_ended(booking, Part::Estimate { age_ms }, estimates_us, "OK");
         let outcome = if partial { "PARTIAL" } else { "OK" };

@@ -91,6 +91,9 @@ impl Runtime {
         driver: DriverId,
         now: WallMs,
     ) -> Result<Ranked, Refusal> {
+        if !self.scope_of(booking.id.slot()).owns(driver.slot()) {
+            return Err(Code::DriverNotFound.into());
+        }
         if booking.offers.iter().any(|(offer, _)| offer.driver == driver) {
             let detail = "the driver was offered this booking before";
             return Err(Refusal::new(Code::OfferExpired, detail));
@@ -108,7 +111,7 @@ impl Runtime {
         let seen = self.seen_at(driver).await;
         let LastPosition { point, .. } = seen.ok_or(Code::DriverNotSeen)?;
         let pickup = booking.pickup.point;
-        let eta_ms = eta.to_one(&policy.load(), &[point], pickup)[0];
+        let eta_ms = eta.of(booking.need.city).to_one(&policy.load(), &[point], pickup)[0];
         Ok(Ranked {
             driver,
             rank: 0,

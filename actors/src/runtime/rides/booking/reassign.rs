@@ -348,7 +348,9 @@ impl Runtime {
         let policy = policy.load().of(booking);
         let pickup = booking.pickup.point;
         let LastPosition { point, .. } = self.seen_at(driver).await?;
+        let eta = eta.of(booking.need.city);
         let left_ms = eta.to_one(&policy, &[point], pickup)[0];
+        let scope = self.scope_of(booking.id.slot());
         let wanted = NearbyQuery {
             center: pickup,
             radius_m: if yields { WIDEST_M } else { distance_m(pickup, point).clamp(1, WIDEST_M) },
@@ -357,10 +359,11 @@ impl Runtime {
             max: if yields { CANDIDATES_MAX } else { NEAR_MAX },
             fresh_ms: None,
             within_ms: 0,
+            scope,
         };
         let mut near = self.nearby(wanted).await.candidates;
         // Drivers in a queue zone are offered in queue order.
-        near.retain(|car| policy.queue_zones.at(car.point).is_none());
+        near.retain(|car| policy.queue_zones.at(scope, car.point).is_none());
         let places: Vec<Point> = near.iter().map(|car| car.point).collect();
         let etas_ms = eta.to_one(&policy, &places, pickup);
         let now = clock.wall();

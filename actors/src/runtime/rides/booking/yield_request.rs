@@ -62,8 +62,9 @@ impl Runtime {
         let RuntimeDeps { policy, eta, .. } = self.deps();
         let policy = policy.load_full();
         let pickup = booking.pickup.point;
-        let near = self.around(&policy, pickup, (Seek::Fetching, NAMED_MAX, None)).await;
+        let near = self.around(&policy, booking, (Seek::Fetching, NAMED_MAX, None)).await;
         let places: Vec<Point> = near.iter().map(|car| car.point).collect();
+        let eta = eta.of(booking.need.city);
         let etas_ms = eta.to_one(&policy, &places, pickup);
         let in_time = near.into_iter().zip(etas_ms).filter(|(_, eta_ms)| *eta_ms <= within_ms);
         let mut in_time: Vec<(Candidate, u64)> = in_time.collect();
@@ -77,7 +78,7 @@ impl Runtime {
         let read = in_time.iter().map(|(car, _)| self.on_the_way_to(car.driver, booking.need));
         let riders = join_all(read).await;
         let seek = (Seek::Free, CANDIDATES_MAX, Some(booking.need));
-        let free = self.around(&policy, pickup, seek).await;
+        let free = self.around(&policy, booking, seek).await;
         let free: Vec<Point> = free.into_iter().map(|car| car.point).collect();
         let losses = in_time.into_iter().zip(riders).filter_map(|((car, way_ms), rider)| {
             let (of, theirs) = rider?;
@@ -89,25 +90,27 @@ impl Runtime {
         losses.min().map(|(_, driver, booking)| YieldDriver { booking, driver })
     }
 
-    /// Returns the drivers around a place, within the widest search radius.
+    /// Returns the drivers around a booking's pickup, within the widest search radius.
     async fn around(
         &self,
         policy: &Policy,
-        center: Point,
+        booking: &Booking,
         (seek, max, need): (Seek, u16, Option<Need>),
     ) -> Vec<Candidate> {
+        let scope = self.scope_of(booking.id.slot());
         let wanted = NearbyQuery {
-            center,
+            center: booking.pickup.point,
             radius_m: WIDEST_M,
             need,
             seek,
             max,
             fresh_ms: None,
             within_ms: 0,
+            scope,
         };
         let mut near = self.nearby(wanted).await.candidates;
         // Drivers in a queue zone are offered in queue order.
-        near.retain(|car| policy.queue_zones.at(car.point).is_none());
+        near.retain(|car| policy.queue_zones.at(scope, car.point).is_none());
         near
     }
 

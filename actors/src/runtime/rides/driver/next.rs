@@ -16,7 +16,8 @@ impl DriverActor {
         {
             let runtime = self.runtime.clone();
             tokio::spawn(async move {
-                let request = OperatorStep { trip, step: TripStep::Replace, idempotency: None };
+                let request =
+                    OperatorStep { trip, step: TripStep::Replace, staff: None, idempotency: None };
                 let _next_scan = runtime.deps().router.request(request, runtime.background()).await;
             });
         }

@@ -134,7 +134,6 @@ impl Runtime {
         let Ok(_place) = self.0.trips.trail_places.try_acquire() else {
             return Err(Code::Overloaded.into());
         };
-        self.deps().eta.driven(&piece);
         let (reply, stored) = oneshot::channel();
         let group = self.deps().partitions.group(trip.slot());
         let message = Message::Add { trip, driver, piece, reply };

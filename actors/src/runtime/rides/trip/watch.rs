@@ -90,7 +90,7 @@ impl TripActor {
                 let car = Whereabouts::default();
                 let mover = Mover { by: Initiator::System, driver: None, rider: None, car };
                 if let Err(refusal) =
-                    runtime.step_trip(trip.id, TripStep::Replace, mover, None).await
+                    runtime.step_trip(trip.id, TripStep::Replace, mover, None, None).await
                 {
                     debug!(trip = %trip.id, %refusal, "failed to replace a next ride");
                 }

@@ -11,7 +11,7 @@ use crate::tests::toy::Toy;
 use openraft::StorageError;
 use openraft::storage::RaftStateMachine;
 use openraft::testing::log::{StoreBuilder, Suite};
-use proto::WallMs;
+use proto::{WallMs, codec};
 use std::time::Duration;
 
 struct OnMemory;
@@ -138,7 +138,7 @@ async fn a_replica_that_was_removed_and_comes_back_in_the_same_term_has_its_vote
 
 #[test]
 fn a_log_in_another_builds_format_is_refused_as_that() {
-    let mut entry = codec::encode(&Entry::new_blank(LogId::new_term_index(1, 0)));
+    let mut entry = format::encode(&Entry::new_blank(LogId::new_term_index(1, 0)));
     for (version, text) in [(codec::VERSION + 1, "newer build"), (codec::VERSION, "")] {
         entry[0] = version;
         let mut store = MemoryDisk::default().open();

@@ -4,6 +4,7 @@ use super::OpenSocket;
 use crate::auth::Identity;
 use crate::positions::frames;
 use futures_util::future::BoxFuture;
+use proto::Scope;
 use proto::WallMs;
 use proto::code::{Code, Refusal};
 use proto::edge::{Frame, Pinged};
@@ -39,7 +40,7 @@ impl OpenSocket {
     /// Returns the positions of a frame, and the number of unusable ones.
     fn read(&self, frame: &Frame<'_>, now: WallMs) -> Result<(Vec<Ping>, u32), Refusal> {
         let count = frame.pings().map_err(frames::refusal)?.len();
-        frames::may_say(Identity::Driver(self.driver), frame)?;
+        frames::may_say(Identity::Driver(self.driver), Scope::All, frame)?;
         self.app.rates.admit_pings(self.driver, count)?;
         let mut pings = Vec::new();
         let bad = frames::decode(frame, now, &mut pings)?;

@@ -230,6 +230,7 @@ impl World {
 fn trip(n: u64, steps: u32, over: bool) -> Trip {
     let mut trip = samples::trip(&offer(n));
     let step = |sequence| Transition {
+        staff: None,
         sequence,
         from: None,
         to: TripState::InProgress,

@@ -6,12 +6,12 @@ use crate::clients::client::Client;
 use crate::clients::context::WorkloadError;
 use crate::clients::counters::ClientCounters;
 use crate::clients::region::{RegionInUse, left_by_phone};
+use crate::clients::workload::People;
 use crate::demo::Failure;
 use crate::demo::page::timeline::{FaultKind, Timeline};
 use crate::history::History;
 use crate::report::progress::Voice;
 use api::Drill;
-use proto::DriverId;
 use proto::units::MonoMs;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,8 +30,8 @@ pub(super) struct Stage<'a> {
     pub(super) history: &'a History,
     pub(super) voice: &'a Voice,
     pub(super) timeline: &'a Timeline,
-    /// The driver whose phone chooses the next region for all.
-    pub(super) driver: DriverId,
+    /// The phone of the first driver chooses the next region for all.
+    pub(super) people: &'a People,
     /// From the first planned request to the last.
     pub(super) demand: Duration,
     /// The number of trips that should be under way. 0 if the time decides.
@@ -61,6 +61,8 @@ impl Stage<'_> {
         self.until_due(&office).await;
         if keys.differ() {
             self.repair_keys().await;
+            office.until_copied(&second.addresses(), self.people).await?;
+            self.voice.say("region 2 has got all drivers and riders from region 1");
         }
         let drill = self.drilled().await;
         for node_index in 0..first.node_count() {
@@ -84,7 +86,7 @@ impl Stage<'_> {
             Ok::<_, Failure>(taken)
         };
         let leave = async {
-            let left = left_by_phone(self.driver, known, Arc::clone(&first.clock)).await;
+            let left = left_by_phone(self.people.drivers[0], known, Arc::clone(&first.clock)).await;
             left.map_err(WorkloadError::from)?;
             self.region.move_on((addresses, &next), self.history);
             self.voice.say("the phones of drivers and riders have moved to region 2");

@@ -2,6 +2,7 @@
 
 use crate::clients::addresses::NodeAddresses;
 use crate::clients::context::WorkloadError;
+use crate::clients::workload::People;
 use crate::random::SeededRng;
 use api::client::{BuildError, Reason, Refused, Seeds as _};
 use api::{RegionPlace, Regions, RegionsFile};
@@ -39,8 +40,10 @@ impl Office {
         &mut self,
         regions: [&NodeAddresses; 2],
     ) -> Result<Regions, WorkloadError> {
-        let place =
-            |nodes: &NodeAddresses| RegionPlace { nodes: nodes.addresses(), phones: Vec::new() };
+        let place = |nodes: &NodeAddresses| RegionPlace {
+            nodes: nodes.addresses(),
+            ..RegionPlace::default()
+        };
         let file = RegionsFile {
             regions: (1..).zip(regions.map(place)).collect(),
             cities: BTreeMap::from([(CITY, vec![1, 2])]),
@@ -52,6 +55,19 @@ impl Office {
         }
         let RegionsFile { regions, cities } = file;
         Ok(Regions { this: 1, regions, cities, ..Regions::default() })
+    }
+
+    /// Waits until a region has copied all people.
+    pub(super) async fn until_copied(
+        &mut self,
+        nodes: &NodeAddresses,
+        people: &People,
+    ) -> Result<(), WorkloadError> {
+        let drivers = people.drivers.iter().map(|id| format!("/v1/drivers/{id}"));
+        for path in drivers.chain(people.riders.iter().map(|id| format!("/v1/riders/{id}"))) {
+            self.order(nodes, Method::GET, &path, b"").await?;
+        }
+        Ok(())
     }
 
     /// Starts a drill: the next region tries to restore the trips under way. If that fails, the

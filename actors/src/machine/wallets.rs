@@ -1,0 +1,78 @@
+//! Wallets and split fares. A balance changes in one place, which also posts the amount and writes the
+//! statement. So the account `wallets` always equals the riders' balances.
+
+use super::{Effects, Machine};
+use crate::payments::accounts::Posting;
+use crate::payments::split;
+use crate::payments::wallet::{self, Movement};
+use crate::seeded_bugs::SeededBug;
+use proto::record::command::Outcome;
+use proto::record::payments::Account;
+use proto::record::people::party::Party;
+use proto::record::wallet::{Cause, Share, WalletEntry};
+use proto::record::{Key, Payment, Rider};
+use proto::{Code, RiderId, WallMs, codec};
+
+impl Machine {
+    /// Lets a core decide about a rider's wallet, and moves the money that it returns.
+    pub(super) fn on_wallet(
+        &mut self,
+        at: WallMs,
+        id: RiderId,
+        effects: &mut Effects,
+        decide: impl FnOnce(&mut Rider) -> Result<Option<Movement>, Code>,
+    ) -> Outcome {
+        let rider = self.riders.get_mut(&id).ok_or(Code::RiderNotFound)?;
+        if let Some(movement) = decide(rider)? {
+            self.move_money(at, movement, effects);
+        }
+        self.on_rider(id, effects, |_| Ok(()))
+    }
+
+    /// Changes a balance. A command calls this at most once, because its time is the key in the statement.
+    pub(super) fn move_money(&mut self, at: WallMs, movement: Movement, effects: &mut Effects) {
+        let other = movement.account();
+        let Movement { rider: id, cause, change_minor, currency } = movement;
+        let Some(rider) = self.riders.get_mut(&id) else { return };
+        let balance_minor = wallet::apply(rider, currency, change_minor);
+        if matches!(cause, Cause::WriteOff(_)) {
+            rider.wallet.written_off_at = Some(at);
+        }
+        effects.changed(Key::Rider(id), Vec::new());
+        let posting = Posting::signed(other, Account::Wallets, change_minor);
+        self.post(id.slot(), currency, posting, effects);
+        let entry = WalletEntry { at, cause, change_minor, currency, balance_minor };
+        effects.archive(Party::Rider(id), (Key::WalletEntry(id, at), codec::encode(&entry)));
+    }
+
+    pub(super) fn split_fare(
+        &mut self,
+        at: WallMs,
+        payment: &Payment,
+        friends: &[RiderId],
+        effects: &mut Effects,
+    ) -> Outcome {
+        let refunds = self.refunds.get(&payment.id).copied();
+        self.on_rider(payment.payer, effects, |rider| {
+            split::open(&mut rider.wallet, (payment, refunds.as_ref()), friends, at)
+        })
+    }
+
+    pub(super) fn pay_share(&mut self, at: WallMs, share: Share, effects: &mut Effects) -> Outcome {
+        let forgets = self.seeded_bugs.has(SeededBug::SharePaidAgain);
+        self.on_wallet(at, share.friend, effects, |friend| {
+            if forgets {
+                friend.wallet.shares.clear();
+            }
+            split::pay(friend, share, at)
+        })
+    }
+
+    /// Posts the balances of a rider who is erased to the losses.
+    pub(super) fn write_off_wallet(&mut self, rider: &Rider, effects: &mut Effects) {
+        for (currency, minor) in &rider.wallet.balances {
+            let posting = Posting::signed(Account::Wallets, Account::Losses, *minor);
+            self.post(rider.id.slot(), *currency, posting, effects);
+        }
+    }
+}

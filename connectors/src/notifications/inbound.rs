@@ -1,0 +1,74 @@
+//! An SMS that Twilio passes on with a webhook. Its header `X-Twilio-Signature` is the HMAC-SHA1, in
+//! base64, of the webhook's URL followed by each parameter's name and value, sorted by name
+//! (<https://www.twilio.com/docs/usage/security#validating-requests>).
+
+use crate::secret::Secret;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use proto::Point;
+use ring::hmac;
+use std::collections::BTreeSet;
+
+/// An SMS whose signature is right. It has no `Debug`, so that it enters no log.
+pub struct InboundSms {
+    /// Twilio's id of the message, which a repeated webhook has too.
+    pub id: String,
+    /// The sender's number in international form. The signature does not prove it: senders can forge it.
+    pub from: String,
+    /// What the sender has written.
+    pub text: String,
+    /// Where the search for its places begins.
+    pub near: Point,
+    /// The calling code of numbers that have none.
+    pub home: Option<u16>,
+    /// Whether the sender may get a reply. If so, it is counted in the budgets.
+    pub may_reply: bool,
+}
+
+/// The parameters of a webhook, sorted.
+pub(super) struct Form(BTreeSet<(String, String)>);
+
+impl Form {
+    pub(super) fn parse(body: &[u8]) -> Self {
+        Self(form_urlencoded::parse(body).into_owned().collect())
+    }
+
+    /// Returns a parameter. It is empty if the webhook has none.
+    pub(super) fn get(&self, name: &str) -> &str {
+        self.0.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value)
+    }
+
+    /// Returns true if the owner of the token has sent these parameters to the URL.
+    pub(super) fn is_signed(&self, url: &str, signature: &str, token: &Secret) -> bool {
+        let parameters = self.0.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]);
+        let signed: String = std::iter::once(url).chain(parameters).collect();
+        let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, token.0.as_bytes());
+        let tag = STANDARD.decode(signature);
+        tag.is_ok_and(|tag| hmac::verify(&key, signed.as_bytes(), &tag).is_ok())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The values are those of `tests/unit/test_request_validator.py` in `twilio/twilio-python`.
+    #[test]
+    fn the_examples_of_twilios_library_are_signed_and_nothing_else_is() {
+        let url = "https://mycompany.com/myapp.php?foo=1&bar=2";
+        let body = "To=%2B18005551212&CallSid=CA1234567890ABCDE&Digits=1234&From=%2B14158675309\
+                    &Caller=%2B14158675309";
+        let tag = "RSOYDt4T1cUTdK1PDd93/VVr8B8=";
+        let is_signed = |url, body: &str, tag, token: &str| {
+            Form::parse(body.as_bytes()).is_signed(url, tag, &Secret::new(token))
+        };
+        assert!(is_signed(url, body, tag, "12345"));
+        let repeated = "Sid=CA123&SidAccount=AC123&Digits=5678&Digits=1234";
+        assert!(is_signed(url, repeated, "IK+Dwps556ElfBT0I3Rgjkr1wJU=", "12345"));
+
+        assert!(!is_signed(url, body, tag, "12346"));
+        assert!(!is_signed(url, body, "", "12345"));
+        assert!(!is_signed("https://mycompany.com/myapp.php", body, tag, "12345"));
+        assert!(!is_signed(url, &format!("{body}&Body=CANCEL"), tag, "12345"));
+    }
+}

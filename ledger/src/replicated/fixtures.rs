@@ -1,0 +1,258 @@
+//! The frozen bytes of what the ledger stores and sends, apart from Raft's own values, which
+//! `raft::format` has. See [`samples::frozen`].
+
+use super::backup::Content;
+use super::bootstrap::{EmptyNode, InitialSet, Layout, MemberRecord, Objection, SeedStatus};
+use super::cluster::{Change, ClusterId};
+use super::images::{self, Object, ObjectId};
+use super::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
+use super::rollback::{Stamp, Synced, Witnessed};
+use super::state::snapshot::{Header, Progress};
+use super::state::sweep::{Sweep, Swept};
+use super::state::values::{Piece, Position, Segment, SegmentId, Track};
+use super::state::{Stamped, Upkeep, archive, snapshot_files};
+use super::{
+    ChangeRejected, Cluster, Document, Join, Keep, LastAddresses, NewDocument, NodeEntry,
+    NodeStatus, Origin, Recovery, SplitCell, Splits, StoredVersion, Strength,
+};
+use crate::store::{DiskId, KeyId, KeysInUse};
+use bytes::Bytes;
+use membership::Address;
+use proto::machine::{Class, Level};
+use proto::{GroupId, NodeId, Tenancy, WallMs};
+use samples::frozen::{check, check_one, each_variant};
+use std::net::SocketAddr;
+
+const AT: WallMs = WallMs(1_700_000_000_000);
+const LEVEL: Level = Level(1);
+const NODE: NodeId = NodeId(2);
+const GROUP: GroupId = GroupId(3);
+const DISK: DiskId = DiskId(0xd15c << 64);
+const CLUSTER: ClusterId = ClusterId(0xc1_0573);
+const BYTES: Bytes = Bytes::from_static(b"bytes");
+const RECOVERY: Recovery = Recovery { at: AT, replaces: CLUSTER };
+const CELL: SplitCell = SplitCell { cell: 0x0862_8308_2fff_ffff, load: 900, limit: 800 };
+const LAYOUT: Layout = Layout { partitions: 64, replicas: 3, tenancy: Tenancy::Single };
+const SEGMENT_ID: SegmentId = SegmentId { track: Track::Records(Class::Ride), number: 7 };
+const SEGMENT: Segment = Segment { bytes: 300, digest: 1 << 60, upto: (400, 1), at: AT };
+const SYNCED: Synced = Synced { run: 70_000, writes: 500 };
+const STAMP: Stamp =
+    Stamp { sender: SYNCED, sender_began: 450, receiver: Synced { run: 9, writes: 20 } };
+
+fn cluster() -> Cluster {
+    let entry = NodeEntry { disk: DISK, zone: "a".into(), status: NodeStatus::Dead, level: LEVEL };
+    Cluster {
+        version: 12,
+        partitions: 64,
+        replicas: 3,
+        tenancy: Tenancy::Multi,
+        nodes: [(NODE, entry)].into(),
+        lossy: 4,
+        level: LEVEL,
+        last_id: 5,
+        recovery: Some(RECOVERY),
+        backed_up_at: Some(AT.plus_ms(1)),
+    }
+}
+
+fn new_document() -> NewDocument {
+    NewDocument {
+        name: "policy".into(),
+        expected: Some(3),
+        most: 1,
+        by: "ann".into(),
+        why: "rain".into(),
+        body: b"{}".into(),
+        at: Some(AT),
+    }
+}
+
+fn header() -> Header {
+    let swept = Swept {
+        born: WallMs(1),
+        at: WallMs(2),
+        trusted: WallMs(3),
+        limits: [WallMs(4), WallMs(5)],
+        fingerprint: (6, 7),
+    };
+    let progress = Progress {
+        index: 300,
+        at: AT,
+        level: LEVEL,
+        digest: 1 << 50,
+        lost_upto: (8, 9),
+        offset: 1 << 40,
+        swept,
+    };
+    let waiting_since = [(Class::Trail, AT)].into();
+    let archive = archive::Manifest { last: (10, 11), digest: 1 << 55, waiting_since };
+    Header { version: 5, progress, values: 12, events: 13, records: 14, segments: 15, archive }
+}
+
+fn pieces() -> Vec<Piece> {
+    vec![
+        Piece::Value(b"key".into(), b"value".into()),
+        Piece::Event(300, 1, AT, b"event".into()),
+        Piece::Record(Class::Day, b"key".into(), b"record".into()),
+        Piece::Segment(SEGMENT_ID, SEGMENT),
+    ]
+}
+
+fn object_id() -> ObjectId {
+    ObjectId { cut: 77, node: NODE, group: GROUP, part: images::Part::Chunk(1, Position::Start) }
+}
+
+#[test]
+fn the_state_of_group_0_keeps_its_bytes() {
+    check_one("ledger/cluster.hex", cluster());
+    check_one("ledger/splits.hex", Splits { version: 4, cells: vec![CELL] });
+    let NewDocument { by, why, body, .. } = new_document();
+    check_one("ledger/document.hex", Document { version: 4, at: AT, by, why, body });
+    let statuses = vec![NodeStatus::Active, NodeStatus::Draining, NodeStatus::Dead];
+    check("ledger/node_status.hex", each_variant(statuses));
+    check("ledger/tenancy.hex", each_variant(vec![Tenancy::Single, Tenancy::Multi]));
+    let changes = vec![
+        Change::Bootstrap(cluster()),
+        Change::Join(Join { disk: DISK, zone: "a".into(), level: LEVEL }),
+        Change::Stand(NODE, NodeStatus::Draining),
+        Change::Recover(NODE, DISK, RECOVERY),
+        Change::Know(NODE, LEVEL),
+        Change::Raise(LEVEL),
+        Change::SetSplits(4, vec![CELL]),
+        Change::SetDocument(new_document()),
+        Change::SetZone(NODE, "b".into()),
+        Change::Remove(NODE),
+        Change::AcknowledgeLoss,
+        Change::BackedUp(AT),
+    ];
+    check("ledger/change.hex", each_variant(changes));
+    let rejections = vec![
+        ChangeRejected::NotBootstrapped,
+        ChangeRejected::TooManyNodes,
+        ChangeRejected::Unknown,
+        ChangeRejected::TooFew,
+        ChangeRejected::TooOld { agreed: LEVEL },
+        ChangeRejected::NotEverybody,
+        ChangeRejected::Stale { version: 4 },
+        ChangeRejected::TooManySplits,
+        ChangeRejected::DocumentTooLarge,
+        ChangeRejected::DocumentsTooLarge,
+        ChangeRejected::TooManyDocuments { most: 64 },
+    ];
+    check("ledger/change_rejected.hex", each_variant(rejections));
+}
+
+#[test]
+fn what_a_node_knows_of_itself_keeps_its_bytes() {
+    let socket = SocketAddr::from(([10, 0, 0, 2], 7_100));
+    let name = Address::Name { host: "two.example".into(), port: 7_100 };
+    let addresses = vec![Address::Ip(socket), name.clone()];
+    check("ledger/address.hex", each_variant(addresses.clone()));
+    check_one("ledger/last_addresses.hex", LastAddresses::from([(NODE, (name.clone(), socket))]));
+    check_one("ledger/witnessed.hex", Witnessed::from([(NODE, SYNCED)]));
+    check_one("ledger/keys_in_use.hex", KeysInUse::from([None, Some(KeyId(70_000))]));
+
+    let initial = InitialSet { disks: vec![DISK], layout: LAYOUT };
+    let stored = Some(initial.clone());
+    let member = MemberRecord {
+        cluster_id: CLUSTER,
+        node: NODE,
+        initial: initial.clone(),
+        cluster: cluster(),
+    };
+    let member = Some(("hansom".into(), member));
+    check_one("ledger/origin.hex", Origin { disk: DISK, stored: stored.clone(), member });
+
+    let objection = Some(Objection::Listening);
+    let empty = EmptyNode { disk: DISK, seeds: addresses, layout: LAYOUT, stored, objection };
+    let seeds = vec![SeedStatus::Empty(empty), SeedStatus::Member { cluster_id: CLUSTER, initial }];
+    check("ledger/seed_status.hex", each_variant(seeds));
+    let objections =
+        vec![Objection::NoBootstrap, Objection::Listening, Objection::KnowsMember(name)];
+    check("ledger/objection.hex", each_variant(objections));
+}
+
+#[test]
+fn snapshots_segments_and_backups_keep_their_bytes() {
+    let keep = Keep { trails_ms: 30_000, rides_ms: 400_000, confirmed: AT };
+    let upkeeps = vec![Upkeep::Sweep(Sweep { keep, fingerprint: (6, 7) }), Upkeep::Recovery];
+    let stamped = |(name, upkeep)| {
+        (name, Stamped { at: AT, level: LEVEL, command: BYTES, upkeep: Some(upkeep) })
+    };
+    check("ledger/stamped.hex", each_variant(upkeeps).into_iter().map(stamped).collect());
+
+    let manifest =
+        snapshot_files::Manifest { meta: b"meta".into(), index: 300, header: header(), chunks: 2 };
+    check_one("ledger/snapshot_manifest.hex", manifest);
+    // A chunk of a snapshot, and a segment, are lists of pieces.
+    check("ledger/piece.hex", each_variant(pieces()));
+    check(
+        "ledger/class.hex",
+        each_variant(vec![Class::Day, Class::Trail, Class::Ride, Class::Permanent]),
+    );
+    check("ledger/track.hex", each_variant(vec![Track::Events, Track::Records(Class::Trail)]));
+
+    let contents = vec![
+        Content::Chunk(GROUP, Some(Box::new(header())), pieces()),
+        Content::Segment(GROUP, SEGMENT_ID, BYTES),
+    ];
+    check("ledger/backup_object.hex", each_variant(contents));
+    let positions = vec![
+        Position::Start,
+        Position::Segment(SEGMENT_ID),
+        Position::Value(b"key".into()),
+        Position::Record(Class::Ride, b"key".into()),
+        Position::Event((300, 1)),
+    ];
+    check("ledger/position.hex", each_variant(positions));
+    let parts = vec![object_id().part, images::Part::Segment(SEGMENT_ID, SEGMENT)];
+    check("ledger/backup_part.hex", each_variant(parts));
+}
+
+#[test]
+fn frames_between_ledgers_keep_their_bytes() {
+    let kinds = vec![Kind::Append, Kind::Vote, Kind::PreVote, Kind::HandOver];
+    check("ledger/raft_kind.hex", each_variant(kinds));
+    let strengths = vec![Strength::NoQuorum, Strength::Quorum, Strength::Whole];
+    check("ledger/strength.hex", each_variant(strengths));
+    let parts = vec![
+        Part::Begin { transfer: 1, vote: "vote".into(), meta: "meta".into(), header: header() },
+        Part::Segment { transfer: 1, id: SEGMENT_ID, bytes: BYTES },
+        Part::Pieces { transfer: 1, number: 2, pieces: pieces() },
+        Part::End { transfer: 1 },
+    ];
+    check("ledger/snapshot_part.hex", each_variant(parts));
+
+    let bodies = vec![
+        Body::RaftRequest(vec![RaftRequest { group: GROUP, kind: Kind::Vote, bytes: BYTES }]),
+        Body::Snapshot(GROUP, Part::End { transfer: 1 }),
+        Body::Change(Change::Remove(NODE)),
+        Body::SetDocument(new_document()),
+        Body::IsMember(GROUP),
+        Body::GetTime,
+        Body::GetSegment((GROUP, SEGMENT_ID), SEGMENT),
+        Body::Leads(GROUP),
+        Body::Hold(77, GROUP),
+        Body::Release(GROUP),
+        Body::GetObject(object_id()),
+    ];
+    let frame = |(name, body)| (name, Frame { from: NODE, disk: DISK, stamp: STAMP, body });
+    check("ledger/frame.hex", each_variant(bodies).into_iter().map(frame).collect());
+
+    let replies = vec![
+        Reply::Responses(vec![Ok(BYTES), Err("why".into())]),
+        Reply::Snapshot(Ok(BYTES)),
+        Reply::Changed(Ok(cluster())),
+        Reply::Busy,
+        Reply::UnknownNode,
+        Reply::Malformed,
+        Reply::IsMember(true),
+        Reply::DocumentSet(Ok(StoredVersion { version: 4, at: AT })),
+        Reply::Time(AT),
+        Reply::Segment(BYTES),
+        Reply::Leads(Strength::Quorum),
+        Reply::LastCommand(300),
+        Reply::Object(Some(Object { bytes: BYTES, more: vec![object_id()] })),
+    ];
+    check("ledger/reply.hex", each_variant(replies));
+}

@@ -1,0 +1,109 @@
+//! Wallets: their statements, and credits and debits.
+
+use crate::App;
+use crate::auth::Identity;
+use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use crate::http::openapi;
+use crate::http::paging::PageIn;
+use crate::http::problem::Problem;
+use crate::http::response::{Reply, show};
+use crate::payments::charges::required;
+use crate::payments::{validate, views};
+use crate::people::views::{self as people, wallet_balances};
+use actors::payments::wallet;
+use api::{Rider, Wallet, WalletChange};
+use axum::extract::State;
+use axum::http::StatusCode;
+use proto::code::{Code, Refusal};
+use proto::record::command::Command;
+use proto::record::payments::Signature;
+use proto::record::pricing::fare::{Currency, money};
+use proto::record::wallet::{WalletChange as Change, WalletEntry};
+use proto::rpc::{GetRider, WalletEntries};
+use proto::{RiderId, WallMs};
+
+/// Returns the balances of a rider's wallet, and its statement.
+#[utoipa::path(
+    get,
+    path = "/v1/riders/{id}/wallet",
+    operation_id = "read_wallet",
+    tag = "payments",
+    params(("id" = RiderId, Path), PageIn, openapi::ByRider),
+    responses((status = 200, description = "The wallet", body = Wallet), openapi::ReadRider),
+)]
+pub(crate) async fn read(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    QueryParams(page): QueryParams<PageIn>,
+) -> Reply {
+    call.acts_as().owns_rider(rider)?;
+    let max = page.limit()?;
+    let request = WalletEntries { rider, before: page.cursor()?.map(WallMs), max };
+    let record = app.router.served(GetRider { rider }, call.context()).await.value()?;
+    let for_staff = call.acts_as() != Identity::Rider(rider);
+    let view = |found: Vec<WalletEntry>| {
+        let last = found.last().filter(|_| found.len() == usize::from(max));
+        Wallet {
+            balances: wallet_balances(&record.wallet),
+            next_cursor: last.map(|entry| entry.at.0.to_string()),
+            entries: found.into_iter().map(|entry| views::wallet_entry(entry, for_staff)).collect(),
+        }
+    };
+    show(StatusCode::OK, app.router.served(request, call.context()).await, view)
+}
+
+/// Credits or debits a rider's wallet, or writes off its debt.
+///
+/// For gateways, accountants and operators, in requests that name no rider or driver. You collect the money
+/// of a `CREDIT` yourself, and pay out that of a `DEBIT`. A debit cannot take what is set aside for open
+/// bookings. The `Idempotency-Key` is required: use the reference of your own transfer.
+#[utoipa::path(
+    post,
+    path = "/v1/riders/{id}/wallet",
+    operation_id = "change_wallet",
+    tag = "payments",
+    params(("id" = RiderId, Path), openapi::Keyed),
+    request_body = WalletChange,
+    responses((status = 201, description = "The rider after it", body = Rider), openapi::ChangeWallet),
+)]
+pub(crate) async fn change(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(rider): Id<RiderId>,
+    sent: JsonBody<WalletChange>,
+) -> Reply {
+    // What a gateway forwards for a phone has the permissions of that phone.
+    if call.acts_as() != Identity::Gateway {
+        call.acts_as().settles()?;
+    }
+    let idempotency = required(call.idempotency(&sent))?;
+    let (change, currency, reason) = validate::wallet_change(sent.value)?;
+    let signature = Signature { by: call.author().to_owned(), reason };
+    let key = idempotency.key ^ idempotency.body;
+    let command = Command::FundWallet { rider, change, currency, key, signature };
+    let served = app.router.submit(command, Some(idempotency), call.context()).await;
+    let reply = show(StatusCode::CREATED, served, people::rider);
+    let Change::Debit(minor) = change else { return reply };
+    with_missing(&app, &call, (rider, currency, minor), reply).await
+}
+
+/// Adds the missing amount to a reply that is `WALLET_TOO_LOW`. The log stores only the code, so the wallet
+/// is read again, and may have enough by now.
+pub(crate) async fn with_missing(
+    app: &App,
+    call: &RequestContext,
+    (rider, currency, minor): (RiderId, Currency, u64),
+    reply: Reply,
+) -> Reply {
+    let problem = match reply {
+        Err(problem) if problem.refusal.code == Code::WalletTooLow => problem,
+        other => return other,
+    };
+    let rider = app.router.served(GetRider { rider }, call.context()).await.value()?;
+    let missing_minor = wallet::missing(&rider.wallet, currency, minor);
+    let missing = money(missing_minor, currency.decimals());
+    let detail = format!("the wallet lacks {missing} {currency}; try again with a new key");
+    let refusal = Refusal::new(Code::WalletTooLow, detail);
+    Err(Problem { refusal, missing_minor: Some(missing_minor), ..problem })
+}

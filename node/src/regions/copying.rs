@@ -1,0 +1,349 @@
+//! Keeps other regions up to date. The leader of each partition sends its change feed, and the leader of
+//! group 0 fetches newer documents. No request of a client waits for any of it.
+//!
+//! A feed has each person once, at the time of their last change. So a region that is down costs neither
+//! memory nor disk, and a new one gets all people by reading the feed from its beginning.
+
+use super::RegionService;
+use super::neighbours::NoResponse;
+use super::sealed::{
+    AHEAD_MAX_MS, Copies, CopiesRequest, CopiesResponse, Message as _, PEOPLE_MAX, SentPerson,
+};
+use crate::telemetry::metrics::regions::COPIES_PATH;
+use actors::machine::{Machine, system};
+use actors::people::erasure::TOMBSTONE_MS;
+use actors::runtime::deps::RandomSource as _;
+use futures_util::future::{join, join_all, pending};
+use futures_util::{StreamExt as _, stream};
+use ledger::{Ledger as _, LiveRecords, Refused};
+use proto::code::Refusal;
+use proto::codec::{self, CodecError};
+use proto::record::Key;
+use proto::record::command::Command;
+use proto::record::logins::Person;
+use proto::record::regions::{CopyCursor, CopyCursors, PersonCopy};
+use proto::slot::frozen_hash;
+use proto::{GroupId, RegionId, WallMs};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// The pause between two reads of the feeds.
+const PEOPLE_EVERY: Duration = Duration::from_secs(2);
+/// The pause between two requests for documents, and between two tries of a copy that waits.
+const OTHERS_EVERY: Duration = Duration::from_secs(4);
+/// How many partitions of a node send to a region at once.
+const PARTITIONS_AT_ONCE: usize = 4;
+/// A request is full with so many bytes of people. That is a quarter of the usual limit of bodies.
+const REQUEST_BYTES: usize = 64 << 10;
+/// The most requests with changes that a partition sends before the others have their turn.
+const REQUESTS_MAX: usize = 16;
+/// How far the stored cursor may be behind, in milliseconds. The next leader sends those changes again.
+const STORE_AFTER_MS: u64 = 30_000;
+/// The time between two resends of all people, in milliseconds. They repair what a region has lost
+/// without a new cluster id, as after `hansom recover`.
+const RESEND_EVERY_MS: u64 = 24 * 60 * 60 * 1_000;
+
+/// Why another region is not up to date.
+#[derive(Debug, thiserror::Error)]
+enum Behind {
+    #[error(transparent)]
+    NoResponse(#[from] NoResponse),
+    #[error("this node has no --seal-keys")]
+    NoKeys,
+    #[error("it was bootstrapped again a moment ago")]
+    Replaced,
+    #[error(
+        "the two regions were apart for longer than erasures are remembered, so one could bring erased \
+         people back; bootstrap the one again that was away"
+    )]
+    ApartTooLong,
+    #[error("its document {0} is from the future; check the clocks")]
+    Ahead(String),
+    #[error("its document {0} is refused here: {1}")]
+    Document(String, Refusal),
+    #[error("{0}")]
+    Own(Refusal),
+    #[error(transparent)]
+    Ledger(#[from] Refused),
+    #[error(transparent)]
+    Codec(#[from] CodecError),
+}
+
+/// How far a region has one partition, as its leader knows it.
+#[derive(Debug, Clone, Copy, Default)]
+struct Progress {
+    cursor: CopyCursor,
+    stored: CopyCursor,
+    /// The position of the daily resend in the feed.
+    resent: WallMs,
+    /// How long the oldest change has waited that the region lacks.
+    lag_ms: u64,
+}
+
+/// Returns the people of a feed after a position, with their own positions.
+fn changes(live: &LiveRecords, after: WallMs) -> impl Iterator<Item = (WallMs, Person)> {
+    live.starting_at(Key::of_changes_from(after.plus_ms(1))).map_while(|(key, _)| {
+        let Ok(Key::Change(at, person)) = Key::from_bytes(key) else { return None };
+        Some((at, person))
+    })
+}
+
+/// Returns the cursor for a cluster and a filter: the known one, or one at the beginning of the feed.
+fn cursor_for(
+    known: CopyCursor,
+    cluster: u64,
+    filter: u64,
+    now: WallMs,
+) -> Result<CopyCursor, Behind> {
+    match known.cluster == cluster {
+        true if now.since(known.all_at) > TOMBSTONE_MS => Err(Behind::ApartTooLong),
+        true if known.filter == filter => Ok(known),
+        true | false => Ok(CopyCursor { cluster, filter, position: WallMs(0), all_at: now }),
+    }
+}
+
+/// Logs a fault when it begins, changes or ends.
+fn note(last: &mut Option<String>, region: RegionId, of: &str, fault: Option<Behind>) {
+    let fault = fault.map(|fault| fault.to_string());
+    match &fault {
+        _ if fault == *last => {}
+        Some(error) => tracing::warn!(%region, of, error, "cannot copy between regions"),
+        None => tracing::info!(%region, of, "copying between regions again"),
+    }
+    *last = fault;
+}
+
+impl RegionService {
+    /// Copies people and documents as long as the node runs. Each region has its own loops, so one that
+    /// is down delays no other.
+    pub(crate) async fn copy(self: Arc<Self>) {
+        let others = || -> Vec<RegionId> {
+            self.store.table().others(self.region).map(|(region, _)| region).collect()
+        };
+        loop {
+            let regions = others();
+            let copying = async {
+                let both = |region| join(self.send_people(region), self.fetch_documents(region));
+                join_all(regions.iter().copied().map(both)).await;
+                pending::<()>().await;
+            };
+            let waiting = async {
+                while others() == regions {
+                    if !regions.is_empty() {
+                        self.merge_waiting().await;
+                    }
+                    sleep(if regions.is_empty() { PEOPLE_EVERY } else { OTHERS_EVERY }).await;
+                }
+            };
+            tokio::select! { biased; () = waiting => {}, () = copying => {} }
+            // Otherwise an alert about a removed region would never end.
+            self.metrics.regions.forget_lags();
+        }
+    }
+
+    /// Returns the partitions that this node leads.
+    fn led_partitions(&self) -> Vec<GroupId> {
+        let led = self.ledger.leadership().borrow().clone();
+        self.ledger.partitions().groups().filter(|group| led.contains_key(group)).collect()
+    }
+
+    /// Sends a sealed request to a region, and opens the response.
+    async fn exchange(&self, to: RegionId, copies: Copies) -> Result<CopiesResponse, Behind> {
+        let (number, at) = (self.rng.random(), self.clock.wall());
+        let request = CopiesRequest { number, at, from: self.region, to, copies };
+        let sealed = request.seal(&self.vault).ok_or(Behind::NoKeys)?;
+        let place = self.store.table().place(to).cloned().unwrap_or_default();
+        let response = self.neighbours.post(&place, COPIES_PATH, &sealed).await?;
+        let response = CopiesResponse::open(&self.vault, &response);
+        Ok(response.filter(|response| response.number == number).ok_or(NoResponse::OtherKeys)?)
+    }
+
+    async fn fetch_documents(&self, from: RegionId) {
+        let (mut complete_at, mut last) = (self.clock.wall(), None);
+        loop {
+            let began = self.clock.wall();
+            let fault = if self.leads() { self.take_documents(from).await.err() } else { None };
+            if fault.is_none() {
+                complete_at = began;
+            }
+            self.metrics.regions.set_lag(from, "documents", began.since(complete_at));
+            note(&mut last, from, "documents", fault);
+            sleep(OTHERS_EVERY).await;
+        }
+    }
+
+    /// Takes the newer documents of a region. One that is refused does not hold up the others.
+    async fn take_documents(&self, from: RegionId) -> Result<(), Behind> {
+        let documents = self.store.documents();
+        let known = documents.stamps().map_err(Behind::Own)?;
+        let mut result = Ok(());
+        for (name, document) in self.exchange(from, Copies::Documents(known)).await?.documents {
+            let now = self.clock.wall();
+            result = result.and(if document.at.since(now) > AHEAD_MAX_MS {
+                Err(Behind::Ahead(name))
+            } else {
+                let taken = documents.take_copy(&name, document, now).await;
+                taken.map_err(|refusal| Behind::Document(name, refusal))
+            });
+        }
+        result
+    }
+
+    async fn send_people(&self, to: RegionId) {
+        let (mut known, mut last) = (BTreeMap::<GroupId, Progress>::new(), None);
+        loop {
+            // An empty request finds out which cluster the region is now.
+            let greeted = self.exchange(to, Copies::People(Vec::new())).await;
+            let cluster = greeted.as_ref().ok().map(|response| response.cluster);
+            let led = self.led_partitions().into_iter().map(|it| (it, known.remove(&it)));
+            let sending =
+                stream::iter(led.collect::<Vec<_>>()).map(|(group, mut progress)| async move {
+                    let sent = self.send_partition(to, cluster, group, &mut progress).await;
+                    (group, progress, sent.err())
+                });
+            let sent: Vec<_> = sending.buffered(PARTITIONS_AT_ONCE).collect().await;
+            known = sent.iter().filter_map(|(group, it, _)| Some((*group, (*it)?))).collect();
+            let lag_ms = known.values().map(|progress| progress.lag_ms).max().unwrap_or(0);
+            self.metrics.regions.set_lag(to, "people", lag_ms);
+            let fault = greeted.err().or_else(|| sent.into_iter().find_map(|(.., fault)| fault));
+            note(&mut last, to, "people", fault);
+            sleep(PEOPLE_EVERY).await;
+        }
+    }
+
+    /// Sends what a region lacks of a partition, and measures what remains. `cluster` is `None` if the
+    /// region does not respond.
+    async fn send_partition(
+        &self,
+        to: RegionId,
+        cluster: Option<u64>,
+        group: GroupId,
+        progress: &mut Option<Progress>,
+    ) -> Result<(), Behind> {
+        let live = self.ledger.live(group).await?;
+        let slot = self.ledger.partitions().first_slot(group);
+        let stored = live.get(&Key::CopyCursors(slot).to_bytes()).map(codec::decode::<CopyCursors>);
+        let stored = stored.transpose()?.and_then(|all| all.get(&to).copied()).unwrap_or_default();
+        let progress =
+            progress.get_or_insert(Progress { cursor: stored, stored, ..Progress::default() });
+        let sent = match cluster {
+            Some(cluster) => self.send_feed(to, cluster, &live, progress).await,
+            None => Ok(()),
+        };
+        let (cursor, stored, now) = (progress.cursor, progress.stored, self.clock.wall());
+        let oldest = match sent {
+            Err(Behind::ApartTooLong) => Some(cursor.all_at),
+            Ok(()) | Err(_) => changes(&live, cursor.position).next().map(|(at, _)| at),
+        };
+        progress.lag_ms = oldest.map_or(0, |at| now.since(at));
+        let is_due = cursor.all_at != stored.all_at || now.since(stored.position) > STORE_AFTER_MS;
+        if cursor != stored && is_due {
+            let command = system(Command::SetCopyCursor { slot, region: to, cursor });
+            self.ledger.propose(group, command).await?;
+            progress.stored = cursor;
+        }
+        sent
+    }
+
+    /// Sends new changes, and then one request of the daily resend, which so delays none of them.
+    async fn send_feed(
+        &self,
+        to: RegionId,
+        cluster: u64,
+        live: &LiveRecords,
+        progress: &mut Progress,
+    ) -> Result<(), Behind> {
+        let now = self.clock.wall();
+        let filter = frozen_hash(&codec::encode(&self.store.table().closed_to(to)));
+        progress.cursor = cursor_for(progress.cursor, cluster, filter, now)?;
+        for _ in 0..REQUESTS_MAX {
+            let sent = self.send_page(to, cluster, live, progress.cursor.position).await?;
+            let Some(position) = sent else { break };
+            progress.cursor.position = position;
+        }
+        if now.since(progress.cursor.all_at) > RESEND_EVERY_MS {
+            match self.send_page(to, cluster, live, progress.resent).await? {
+                Some(position) => progress.resent = position,
+                None => (progress.resent, progress.cursor.all_at) = (WallMs(0), now),
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the next people after a position. Returns that of the last one, or `None` at the end.
+    async fn send_page(
+        &self,
+        to: RegionId,
+        cluster: u64,
+        live: &LiveRecords,
+        after: WallMs,
+    ) -> Result<Option<WallMs>, Behind> {
+        let (mut people, mut bytes, mut last) = (Vec::new(), 0, None);
+        for (at, person) in changes(live, after).take(PEOPLE_MAX) {
+            let copy = Machine::read_copy(person, |key| live.get(key).map(<[u8]>::to_vec))?;
+            let sent = copy.and_then(|copy| self.as_sent(copy, to));
+            bytes += codec::encode(&sent).len();
+            people.extend(sent);
+            last = Some(at);
+            if bytes >= REQUEST_BYTES {
+                break;
+            }
+        }
+        if !people.is_empty() && self.exchange(to, Copies::People(people)).await?.cluster != cluster
+        {
+            return Err(Behind::Replaced);
+        }
+        Ok(last)
+    }
+
+    /// Returns what a region may get of a person. Each one gets erasures, because it may have the person
+    /// from a driver's phone, or from a time before `copies_to` excluded it.
+    fn as_sent(&self, mut copy: PersonCopy, to: RegionId) -> Option<SentPerson> {
+        let home = *copy.home.get_or_insert(self.region);
+        let table = self.store.table();
+        // The people of a region that has left the file count as those of this one.
+        let owner = if table.place(home).is_some() { home } else { self.region };
+        if !table.copies(owner, to) {
+            copy.parts.clear();
+        }
+        let tenant = self.tenant_of(copy.person);
+        (copy.erasure.is_some() || !copy.parts.is_empty()).then_some(SentPerson { tenant, copy })
+    }
+
+    /// Proposes the copies again that wait for the end of a ride.
+    async fn merge_waiting(&self) {
+        let prefix = &Key::of_waiting();
+        let merging = self.led_partitions().into_iter().map(|group| async move {
+            let Ok(live) = self.ledger.live(group).await else { return };
+            let waiting = live.starting_at(prefix.clone());
+            let waiting = waiting.take_while(|(key, _)| key.starts_with(prefix));
+            let waiting: Vec<_> =
+                waiting.filter_map(|(_, copy)| codec::decode(copy).ok()).collect();
+            for copy in waiting {
+                let _tried_again_soon = self.merge(copy).await;
+            }
+        });
+        join_all(merging).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_cluster_or_filter_gets_all_people_unless_erasures_were_forgotten_meanwhile() {
+        let known = CopyCursor { cluster: 1, filter: 1, position: WallMs(9), all_at: WallMs(5) };
+        let position = |cluster, filter, after_ms| {
+            let cursor = cursor_for(known, cluster, filter, known.all_at.plus_ms(after_ms));
+            cursor.ok().map(|cursor| cursor.position.0)
+        };
+        assert_eq!(position(1, 1, TOMBSTONE_MS), Some(9));
+        assert_eq!([position(2, 1, 0), position(1, 2, 0)], [Some(0); 2]);
+        let late = TOMBSTONE_MS + 1;
+        assert_eq!([position(1, 1, late), position(1, 2, late)], [None; 2]);
+        assert_eq!(position(2, 1, late), Some(0), "the region was bootstrapped again");
+    }
+}

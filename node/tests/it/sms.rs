@@ -1,0 +1,105 @@
+//! Bookings by SMS, and what a forged sender gains.
+
+use crate::firm::{Firm, PUBLIC_URL};
+use crate::support::{TIMEOUT, new_booking, request, text};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures_util::future::join_all;
+use ring::hmac;
+use serde_json::{Value, json};
+
+const ADA: &str = "+12025550142";
+
+async fn firm() -> Firm {
+    let firm = Firm::open(r#"--set=policy.payment_methods=["CARD","CASH"]"#).await;
+    let place = |name, lat| json!({ "name": name, "lat": lat, "lng": -73.98 });
+    let places = [place("Station", 40.75), place("Station Hotel", 40.76), place("B&B Iris", 40.77)];
+    firm.operate("PUT /v1/documents/places", json!({ "version": 0, "body": { "places": places } }))
+        .await;
+    firm
+}
+
+/// Sends a webhook that this token has signed, and again while it is unavailable, as Twilio can.
+async fn signed(firm: &Firm, token: &str, (id, from, body): (&str, &str, &str)) -> (u16, String) {
+    let pairs = [("Body", body), ("From", from), ("MessageSid", id)];
+    let url = reqwest::Url::parse_with_params(PUBLIC_URL, pairs).unwrap();
+    let covered = format!("{PUBLIC_URL}/v1/smsBody{body}From{from}MessageSid{id}");
+    let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, token.as_bytes());
+    let tag = STANDARD.encode(hmac::sign(&key, covered.as_bytes()));
+    let sending = async {
+        loop {
+            let (headers, form) = ([("x-twilio-signature", &*tag)], url.query().unwrap());
+            let response = request(firm.node.http(), "POST", "/v1/sms", &headers, form).await;
+            let status = response.status().as_u16();
+            if status != 503 && status != 429 {
+                return (status, response.text().await.unwrap());
+            }
+        }
+    };
+    tokio::time::timeout(TIMEOUT, sending).await.unwrap()
+}
+
+async fn reply(firm: &Firm, id: &str, body: &str) -> String {
+    let (status, reply) = signed(firm, "stub", (id, ADA, body)).await;
+    assert_eq!(status, 200, "{reply}");
+    reply
+}
+
+/// Returns the bookings of all riders with ada's number.
+async fn bookings(firm: &Firm) -> Vec<Value> {
+    let mut all = Vec::new();
+    let found = firm.operate("POST /v1/search", json!({ "text": ADA })).await;
+    for rider in found["results"].as_array().unwrap() {
+        let what = format!("GET /v1/riders/{}/bookings", text(&rider["id"]));
+        all.extend(firm.operate(&what, Value::Null).await["bookings"].as_array().unwrap().clone());
+    }
+    all
+}
+
+#[tokio::test]
+async fn a_webhook_that_arrives_three_times_books_one_ride() {
+    let firm = firm().await;
+    assert!(reply(&firm, "SM1", "hello").await.contains("Station to Mill Road 4"));
+    assert!(reply(&firm, "SM2", "stat to iris").await.contains("Station Hotel"));
+    assert_eq!(signed(&firm, "guess", ("SM3", ADA, "station to iris")).await.0, 401);
+    assert_eq!(bookings(&firm).await, [] as [Value; 0]);
+
+    for reply in join_all([(); 3].map(|()| reply(&firm, "SM4", "Station to iris"))).await {
+        assert!(reply.contains("from Station to B&amp;B Iris, about "), "{reply}");
+    }
+    assert!(reply(&firm, "SM5", "CANCEL").await.contains("is cancelled"));
+    reply(&firm, "SM4", "Station to iris").await;
+    let booked = bookings(&firm).await;
+    assert_eq!(booked.len(), 1, "{booked:?}");
+    assert_eq!([&booked[0]["payment_method"], &booked[0]["status"]], ["CASH", "CANCELLED"]);
+
+    // A late repeat of the cancellation leaves the next ride alone.
+    reply(&firm, "SM6", "iris to station").await;
+    reply(&firm, "SM5", "CANCEL").await;
+    assert_ne!(bookings(&firm).await[0]["status"], "CANCELLED");
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_forged_sender_reaches_no_app_user_and_cancels_no_call() {
+    let firm = firm().await;
+    let (user, caller) = (firm.customer("ada", ADA).await, firm.rider("Ada", ADA).await);
+    let mut by_phone = new_booking(40.75, -73.98);
+    (by_phone["by_staff"], by_phone["payment_method"]) = (true.into(), "CASH".into());
+    let (token, party) = (firm.token("dispatcher", "pat"), [("x-user-id", &*caller)]);
+    let (_, booking) = firm.send_with(&token, &party, "POST /v1/bookings", by_phone).await;
+    assert!(reply(&firm, "SM1", "cancel ride").await.contains("Please call us"));
+    assert!(reply(&firm, "SM2", "station to iris").await.contains("Please call us"));
+    let cancel = format!("POST /v1/bookings/{}/cancel", text(&booking["booking_id"]));
+    firm.operate(&cancel, json!({})).await;
+    assert!(reply(&firm, "SM3", "station to iris").await.contains("in cash"));
+    let riders: Vec<_> = bookings(&firm).await.iter().map(|it| text(&it["rider_id"])).collect();
+    assert_eq!(riders, [&*caller; 2], "{user} has none");
+
+    // Replies use up the budget of the number.
+    for n in 0..12 {
+        reply(&firm, &format!("SM1{n}"), "hello").await;
+    }
+    assert_eq!(reply(&firm, "SM20", "hello").await, "<Response/>");
+    firm.node.stop().await;
+}

@@ -1,0 +1,46 @@
+# Three nodes on one machine, without TLS. docs/guides/operators/install.md has the commands.
+name: hansom
+
+x-container: &container
+  image: hansom:@VERSION@
+  pull_policy: never
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+x-node: &node
+  <<: *container
+  # A node repairs some damage by exiting.
+  restart: unless-stopped
+  ulimits: { nofile: 65536 }
+
+services:
+  a:
+    <<: *node
+    environment: { HANSOM_PEER: "a:7101", HANSOM_HTTP_ADVERTISED: "a:8001" }
+    ports: ["127.0.0.1:8001:8001"]
+    volumes: ["config:/etc/hansom:ro", "a:/var/lib/hansom"]
+  b:
+    <<: *node
+    environment: { HANSOM_PEER: "b:7101", HANSOM_HTTP_ADVERTISED: "b:8001" }
+    ports: ["127.0.0.1:8002:8001"]
+    volumes: ["config:/etc/hansom:ro", "b:/var/lib/hansom"]
+  c:
+    <<: *node
+    environment: { HANSOM_PEER: "c:7101", HANSOM_HTTP_ADVERTISED: "c:8001" }
+    ports: ["127.0.0.1:8003:8001"]
+    volumes: ["config:/etc/hansom:ro", "c:/var/lib/hansom"]
+
+  # The command line, as in `docker compose run --rm hansom ring`. The profile keeps `up` from starting it.
+  hansom:
+    <<: *container
+    profiles: [commands]
+    environment: { HANSOM_NODE: "http://a:8001", HANSOM_TOKEN: "${HANSOM_TOKEN:-}" }
+    volumes: ["config:/etc/hansom", "backups:/var/backups/hansom"]
+
+volumes:
+  config:
+  backups:
+  a:
+  b:
+  c:

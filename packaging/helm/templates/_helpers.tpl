@@ -1,0 +1,35 @@
+{{/* The labels that select the nodes. */}}
+{{- define "hansom.nodes" -}}
+app.kubernetes.io/name: hansom
+app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/component: node
+{{- end }}
+
+{{/* What follows the name of a pod in its host name. */}}
+{{- define "hansom.domain" -}}
+{{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{/* What the pods of nodes and of backups share. */}}
+{{- define "hansom.pod" -}}
+automountServiceAccountToken: false
+# Kubernetes would set variables such as HANSOM_PORT for the services.
+enableServiceLinks: false
+imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+securityContext:
+  runAsNonRoot: true
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+{{- end }}
+
+{{/* What their containers share. */}}
+{{- define "hansom.container" -}}
+image: {{ required "set image.repository to where you have pushed the image" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+{{- end }}

@@ -1,0 +1,101 @@
+//! A rider's prepaid money, and fares that riders split. Amounts are in minor units of their currency.
+
+use super::payments::Signature;
+use super::pricing::fare::Currency;
+use crate::ids::{BookingId, DriverId, RiderId, TripId};
+use crate::units::WallMs;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+
+/// The most riders whom a split names beside its booker.
+pub const FRIENDS_MAX: usize = 3;
+/// The most splits that a wallet keeps, and the most paid shares. Together they take about 9 KB.
+pub const SPLITS_MAX: usize = 64;
+
+/// The wallet in a rider's record. It belongs to one region, and is in no copy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Wallet {
+    /// What the rider has. A negative balance is a debt, and one of 0 is left out.
+    pub balances: BTreeMap<Currency, i64>,
+    /// What is set aside for each wallet booking that has not ended.
+    pub reserved: Vec<(BookingId, Currency, u64)>,
+    /// The trips that have overdrawn the wallet. Their drivers' earnings are held until the debt is paid.
+    pub overdrawn: Vec<(TripId, DriverId, Currency)>,
+    /// The hashed idempotency keys of the newest changes by staff and gateways, oldest first.
+    pub funded: VecDeque<u64>,
+    /// The fares that the rider has split lately, oldest first.
+    pub splits: Vec<Split>,
+    /// The shares that the rider has paid lately, and whether the booker's partition has responded. Those
+    /// without a response are an outbox.
+    pub shares: Vec<(Share, bool)>,
+    /// When a debt was last written off. The trips that had ended by then can't be refunded, because the
+    /// rider has not paid all of them.
+    pub written_off_at: Option<WallMs>,
+}
+
+/// What staff or a gateway do to a wallet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WalletChange {
+    /// The firm has received this amount from the rider.
+    Credit(u64),
+    /// The firm gives this amount back to the rider.
+    Debit(u64),
+    /// The firm gives up the whole debt.
+    WriteOff,
+}
+
+/// A fare that its booker has paid, and of which other riders may pay them back a share.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Split {
+    pub trip: TripId,
+    /// What the booker has paid, less the refunds until the split.
+    pub total_minor: u64,
+    /// What each friend pays. The booker bears the rest.
+    pub share_minor: u64,
+    pub currency: Currency,
+    /// The friends, and whether their share has reached the booker's wallet.
+    pub friends: Vec<(RiderId, bool)>,
+    /// Until when a share can be paid.
+    pub until: WallMs,
+}
+
+/// The part of a split that one friend pays.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Share {
+    pub trip: TripId,
+    pub booker: RiderId,
+    pub friend: RiderId,
+    pub minor: u64,
+    pub currency: Currency,
+    /// Until when it can be paid.
+    pub until: WallMs,
+}
+
+/// Why the balance of a wallet has changed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Cause {
+    Credit(Signature),
+    Debit(Signature),
+    WriteOff(Signature),
+    /// The fare of a trip, or its fee.
+    Bill(TripId),
+    Refund(TripId),
+    /// The rider has paid their share of another rider's trip.
+    SharePaid(TripId),
+    /// A friend has paid their share of the rider's trip.
+    ShareReceived(TripId),
+    /// A share has come back, because its booker was erased.
+    ShareReturned(TripId),
+}
+
+/// A line of a wallet's statement, in the archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WalletEntry {
+    pub at: WallMs,
+    pub cause: Cause,
+    /// Negative if money has left the wallet.
+    pub change_minor: i64,
+    pub currency: Currency,
+    /// The balance after it.
+    pub balance_minor: i64,
+}

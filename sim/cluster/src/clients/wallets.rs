@@ -1,0 +1,100 @@
+//! Riders with wallets, who split their fares. Each friend pays their share from two phones at once.
+//!
+//! At the end, the riders have together what they paid in less their wallet rides, and the account
+//! `wallets` says the same. The shares of each split sum to its fare, and each confirmed one has arrived.
+
+use crate::clients::phone::{Party, Phone};
+use crate::clients::{City, settled};
+use crate::invariants::Violation;
+use api::{Rider, Split};
+use futures_util::future::join_all;
+use proto::{RiderId, TripId};
+use serde_json::{from_value, json};
+use sim_harness::money::Sums;
+use sim_harness::payments::records::{PaymentsAtEnd, total};
+
+/// The name of the invariant.
+const INVARIANT: &str = "wallets have what was paid in and not spent";
+/// What each rider pays in, in minor units. It is enough for all their rides.
+const FUNDED_MINOR: i64 = 10_000_000;
+
+/// Returns true if the riders of a run have wallets. A balance does not follow them to another region.
+pub(super) fn are_used(city: &City) -> bool {
+    city.plan.pays && city.plan.regions == 1
+}
+
+fn rider(n: usize) -> RiderId {
+    RiderId::of_name(&format!("rider {n}"))
+}
+
+/// Credits the wallet of a new rider.
+pub(super) async fn fund(city: &City, rider: RiderId) {
+    let mut phone = city.phone(&format!("cashier of {rider}"));
+    let policy = settled("reading the policy", phone.get("/v1/policy").await);
+    let currency = &policy["policy"]["tariff"]["currency"];
+    let credit = json!({ "kind": "CREDIT", "amount_minor": FUNDED_MINOR, "currency": currency });
+    settled("crediting a wallet", phone.post(&format!("/v1/riders/{rider}/wallet"), credit).await);
+}
+
+/// Lets the rider with the number `n` split their last fare with the next two riders, if it is paid.
+pub(super) async fn split_last_fare(city: &City, phone: &mut Phone, n: usize) {
+    let Ok(page) = phone.get(&format!("/v1/riders/{}/bookings?limit=1", rider(n))).await else {
+        return;
+    };
+    let trip = page["bookings"][0]["trip_id"].as_str().and_then(|id| id.parse::<TripId>().ok());
+    let Some(trip) = trip else { return };
+    let riders = city.plan.riders;
+    let friends: Vec<RiderId> = (1..riders.min(3)).map(|next| rider((n + next) % riders)).collect();
+    let new = json!({ "rider_ids": friends.iter().map(ToString::to_string).collect::<Vec<_>>() });
+    if phone.post(&format!("/v1/trips/{trip}/split"), new).await.is_err() {
+        return;
+    }
+    let pay = async |(friend, device): (RiderId, u8)| {
+        let mut phone = city.phone(&format!("phone {device} of {friend} for {trip}"));
+        phone.sign_in(Party::Rider(friend.to_string()));
+        phone.post(&format!("/v1/trips/{trip}/split/pay"), json!({})).await.ok().map(|_| friend)
+    };
+    let phones = friends.iter().flat_map(|friend| [(*friend, 1), (*friend, 2)]);
+    let paid: Vec<RiderId> = join_all(phones.map(pay)).await.into_iter().flatten().collect();
+    tracing::info!(%trip, payments = paid.len(), "a fare is split");
+    city.splits.borrow_mut().push((trip, paid));
+}
+
+/// Returns what is wrong with wallets and splits, once no money is on its way.
+pub(super) async fn audit(city: &City, payments: &PaymentsAtEnd) -> Vec<Violation> {
+    let Some(accounts) = payments.accounts.as_ref().filter(|_| are_used(city)) else {
+        return Vec::new();
+    };
+    let mut phone = city.phone("auditor of wallets");
+    let mut found = Vec::new();
+    // Each of these two is 0 once the balances are added.
+    let (mut books, mut spent) = (total(accounts, "wallets"), Sums::default());
+    let bills = payments.prepaid.iter().filter_map(|trip| payments.bills.get(trip));
+    bills.for_each(|bill| spent.credit(bill));
+    for n in 0..city.plan.riders {
+        let read = settled("reading a rider", phone.get(&format!("/v1/riders/{}", rider(n))).await);
+        for balance in from_value::<Rider>(read).expect("a rider").balances {
+            books.add(&balance.currency, balance.balance_minor);
+            spent.add(&balance.currency, balance.balance_minor - FUNDED_MINOR);
+        }
+    }
+    for (what, sums) in [("the account `wallets`", books), ("credits less bills", spent)] {
+        found.extend(
+            (!sums.is_zero()).then(|| format!("the balances differ from {what} by {sums}")),
+        );
+    }
+    for (trip, paid) in city.splits.take() {
+        let read = settled("reading a split", phone.get(&format!("/v1/trips/{trip}/split")).await);
+        let Split { total_minor, shares, .. } = from_value(read).expect("a split");
+        let sum: u64 = shares.iter().map(|share| share.amount_minor).sum();
+        let bill = payments.bills.get(&trip).map_or(0, |bill| bill.minor);
+        // Only cards get refunds here, and one before the split lowers the fare.
+        let may_be_less = !payments.prepaid.contains(&trip);
+        if sum != total_minor || sum > bill || (sum < bill && !may_be_less) {
+            found.push(format!("the shares of {trip} sum to {sum}, and its bill is {bill}"));
+        }
+        let lost = shares.iter().filter(|share| paid.contains(&share.rider_id) && !share.paid);
+        found.extend(lost.map(|it| format!("the share of {} in {trip} is lost", it.rider_id)));
+    }
+    found.into_iter().map(|what| Violation::new(INVARIANT, what)).collect()
+}

@@ -1,0 +1,60 @@
+//! The errors of wallets and split fares.
+
+use super::Contract;
+use crate::client::Request;
+use crate::nodes::eventually;
+use crate::people::{By, booking_body, unknown};
+use serde_json::json;
+
+impl Contract {
+    /// The errors at a cluster that accepts wallets from here on.
+    pub(super) async fn wallets(&mut self) {
+        let methods = json!(["WALLET"]);
+        let version = self.cluster.get(1, "/v1/policy").await.json["version"].clone();
+        let set = json!({ "version": version, "set": { "payment_methods": methods } });
+        self.cluster.request(1, "PATCH /v1/policy").json(&set).send().await.expect(200);
+        for node in self.cluster.running() {
+            eventually("a node accepts wallets", async || {
+                let policy = self.cluster.get(node, "/v1/policy").await.json;
+                (policy["policy"]["payment_methods"] == methods).then_some(())
+            })
+            .await;
+        }
+        let (driver, rider, at) = self.pair(22).await;
+        let (nobody, book) = (unknown(7), booking_body(at));
+        let currency =
+            &self.cluster.get(1, "/v1/policy").await.json["policy"]["tariff"]["currency"];
+        let change = |kind| json!({ "kind": kind, "amount_minor": 90_000, "currency": currency });
+        let (credit, debit) = (change("CREDIT"), change("DEBIT"));
+        let lost = format!("POST /v1/riders/{}/wallet", nobody.rider);
+        self.refuses(&lost, "RIDER_NOT_FOUND", |it| it.key("lost").json(&credit)).await;
+        self.refuses(&lost.replace("POST", "GET"), "RIDER_NOT_FOUND", |it| it).await;
+        let wallet = format!("POST /v1/riders/{rider}/wallet");
+        self.refuses(&wallet, "WALLET_TOO_LOW", |it| it.key("debit").json(&debit)).await;
+        self.refuses("POST /v1/bookings", "WALLET_TOO_LOW", |it| it.rider(&rider).json(&book))
+            .await;
+        self.refuses_reuse(&wallet, credit, json!({ "amount_minor": 1 }), |it| it).await;
+
+        self.cluster.post("/v1/bookings", By::Rider(&rider), &book).await.expect(201);
+        let trip = self.cluster.accept(&driver).await;
+        let friend = self.cluster.rider_at(1, "friend 22").await;
+        let new = json!({ "rider_ids": [friend, nobody.rider] });
+        let by_booker = |request: Request| request.rider(&rider).json(&new);
+        let by_friend = |request: Request| request.rider(&friend);
+        let (split, lost) =
+            (format!("/v1/trips/{trip}/split"), format!("/v1/trips/{}/split", nobody.trip));
+        for (path, code) in [(&lost, "TRIP_NOT_FOUND"), (&split, "SPLIT_NOT_FOUND")] {
+            self.refuses(&format!("GET {path}"), code, by_friend).await;
+            self.refuses(&format!("POST {path}/pay"), code, by_friend).await;
+        }
+        self.refuses(&format!("POST {lost}"), "TRIP_NOT_FOUND", by_booker).await;
+        let (create, pay) = (format!("POST {split}"), format!("POST {split}/pay"));
+        self.refuses(&create, "SPLIT_CLOSED", by_booker).await;
+        self.cluster.step(&driver, &trip, &["start", "end"]).await;
+        let fewer = json!({ "rider_ids": [nobody.rider] });
+        self.refuses(&create, "UNAUTHORIZED", |it| by_friend(it).json(&fewer)).await;
+        self.refuses_reuse(&create, new.clone(), fewer, |it| it.rider(&rider)).await;
+        self.refuses(&pay, "WALLET_TOO_LOW", by_friend).await;
+        self.refuses(&pay, "RIDER_NOT_FOUND", |it| it.rider(&nobody.rider)).await;
+    }
+}
