@@ -118,8 +118,10 @@ fn check_user(dir: &Path, me: u32) -> Result<(), String> {
 }
 
 fn inspect(dir: &Path, keys: &StorageKeys) -> Result<OnDisk, OfflineError> {
-    let machine =
-        |_| Box::new(Machine::with_seeded_bugs(SeededBugs::default())) as Box<dyn StateMachine>;
+    let machine = |tenancy| {
+        Box::new(Machine::with_seeded_bugs(SeededBugs::default()).with_tenancy(tenancy))
+            as Box<dyn StateMachine>
+    };
     offline::inspect(dir, keys, machine)
 }
 

@@ -275,3 +275,27 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
     let booking = cities.post(&other, "/v1/bookings", &new_booking).await.expect(201).json;
     assert_eq!(booking["estimated_fare_minor"], 1_500);
 }
+
+#[tokio::test]
+async fn a_closed_city_does_not_deny_a_booking_that_it_cannot_look_up() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    let set = async |name: &str, body: Value| {
+        let request = cluster.request(1, &format!("PUT /v1/documents/{name}"));
+        request.json(&json!({ "version": 0, "body": body })).send().await.expect(200);
+    };
+    set("city.1", city("Sampletown", "USD", SQUARE)).await;
+    cluster.spread().await;
+    let ada = cluster.rider_at(1, "ada").await;
+    let book = |cluster: &Cluster, key| {
+        cluster.request(1, "POST /v1/bookings").rider(&ada).key(key).json(&ride(SQUARE, 2_000.0))
+    };
+    book(&cluster, "first").send().await.expect(201);
+    set("off.bookings.1", json!(true)).await;
+    book(&cluster, "second").send().await.problem(422, "CITY_CLOSED");
+    book(&cluster, "first").send().await.expect(201);
+
+    cluster.kill(2);
+    cluster.kill(3);
+    let repeated = book(&cluster, "first").send_once().await;
+    assert!(repeated.says_again(), "{}", repeated.text);
+}

@@ -173,9 +173,12 @@ impl Machine {
         }
         // A party that does not exist has no table. The refusal of an unauthorized caller is not
         // stored in another party's table, so that only the party itself can fill it. After
-        // `RETRY`, the same key is executed again.
+        // `RETRY`, the same key is executed again. So it is when a closed city has opened, or an app
+        // is updated.
         let stranger = matches!(outcome, Err(Code::Unauthorized | Code::UnauthorizedDriver));
-        let is_final = !stranger && outcome != Err(Code::Retry);
+        let is_temporary =
+            matches!(outcome, Err(Code::Retry | Code::CityClosed | Code::UpdateRequired));
+        let is_final = !stranger && !is_temporary;
         let keeps = |party: Party| self.exists(party) && is_final;
         if let Some((requested, party)) = requested.filter(|(_, party)| keeps(*party)) {
             effects.changed.extend(self.responses.keep(party, requested, at, &outcome));

@@ -80,7 +80,7 @@ pub struct Unreadable {
     pub detail: String,
 }
 
-/// The timeout of the client passed before the response was definite. Unless nodes
+/// The timeout of the client passed, or its token expired, before the response was definite. Unless nodes
 /// [refused](Self::refused) all tries or [received](Self::not_received) none, a change may have
 /// been made, or may still be made. To find out, repeat the same call under the same key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -128,6 +128,7 @@ use error::Effect;
 use http_transport::{HttpResponse, HttpTransport};
 use node_selector::{Node, NodeSelector};
 use parking_lot::Mutex;
+use proto::code::Code;
 use proto::slot::frozen_hash;
 use proto::units::{Clock, MonoMs};
 use regions::{Heard, Next, RegionSelector, Turn};
@@ -321,6 +322,22 @@ impl Client {
             let (verdict, heard) = self.classify(&fleet, request, at, &mut came, &read, tell);
             let next = regions.tried(&mut turn, heard, now);
             let (first_ms, sent_ms, why, effect) = match verdict {
+                // A node checks the token before the idempotency key. So this refusal does not say what
+                // an earlier try has done.
+                Verdict::Settled(Err(failure))
+                    if may_have_run
+                        && !request.method.is_safe()
+                        && failure.is(Code::Unauthenticated) =>
+                {
+                    return Err(Failure::OutcomeUnknown(OutcomeUnknown {
+                        key: request.key,
+                        tries,
+                        last: failure.to_string(),
+                        retry_after_ms: None,
+                        refused: None,
+                        not_received: false,
+                    }));
+                }
                 Verdict::Settled(result) => {
                     if tries > 1 {
                         self.0.budget.lock().settled(now);

@@ -8,7 +8,6 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use proto::code::Code;
 use proto::ids::{DriverId, RiderId};
 use proto::units::{MonoMs, WallMs};
 use serde_json::{Value, json};
@@ -517,6 +516,22 @@ async fn a_call_has_changed_nothing_only_if_no_node_received_any_try() {
     let unknown = given_up(&addresses[..]).await;
     assert!(!unknown.not_received, "{unknown}");
     assert!(unknown.to_string().starts_with("outcome unknown after 2 tries"), "{unknown}");
+}
+
+#[tokio::test]
+async fn a_token_that_expires_between_two_tries_leaves_the_outcome_unknown() {
+    for (first, is_refused) in [("RETRY", false), ("OVERLOADED", true)] {
+        let tries = AtomicU64::new(0);
+        let nodes = Nodes::start(1, move |_, _| match tries.fetch_add(1, Ordering::Relaxed) {
+            0 => problem(503, json!({ "code": first, "retry_after_ms": 1 })),
+            _ => problem(401, json!({ "code": "UNAUTHENTICATED" })),
+        })
+        .await;
+        let config = Config { way: Routing::AnySeed, ..Config::new(nodes.addresses.clone(), 7) };
+        let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
+        let failure = client.register_rider("ada").await.unwrap_err();
+        assert_eq!(failure.is(Code::Unauthenticated), is_refused, "{failure}");
+    }
 }
 
 #[tokio::test]

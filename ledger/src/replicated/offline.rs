@@ -11,7 +11,7 @@ use crate::replicated::settings::TooOld;
 use crate::replicated::state::{Stamped, Upkeep, segment_files, snapshot_files};
 use crate::store::{Batch, DirectoryError, DiskId, Encrypted, LogStore, StorageKeys, Store};
 use proto::machine::{Level, StateMachine};
-use proto::{GroupId, NodeId, WallMs, codec};
+use proto::{GroupId, NodeId, Tenancy, WallMs, codec};
 use std::path::Path;
 
 /// Why a directory cannot be read.
@@ -114,17 +114,18 @@ fn open(data_dir: &Path, keys: &StorageKeys) -> Result<Open, OfflineError> {
 pub fn inspect(
     data_dir: &Path,
     keys: &StorageKeys,
-    new_machine: impl Fn(GroupId) -> Box<dyn StateMachine>,
+    new_machine: impl Fn(Tenancy) -> Box<dyn StateMachine>,
 ) -> Result<OnDisk, OfflineError> {
+    let Open { disk, log, snapshots: shelf } = open(data_dir, keys)?;
+    let member = Origin::load(&log).map_err(failed(LOG))?.and_then(|origin| origin.member);
+    let tenancy = member.as_ref().map_or(Tenancy::Single, |(_, member)| member.cluster.tenancy);
     let machine = |group: GroupId| -> Box<dyn StateMachine> {
         if group == CLUSTER_GROUP {
             Box::new(ClusterMachine::default())
         } else {
-            new_machine(group)
+            new_machine(tenancy)
         }
     };
-    let Open { disk, log, snapshots: shelf } = open(data_dir, keys)?;
-    let member = Origin::load(&log).map_err(failed(LOG))?.and_then(|origin| origin.member);
     let damaged = |why: String| OfflineError::Damaged { store: SNAPSHOTS, why };
     let (mut kept, _) = snapshot_files::load(&shelf).map_err(|error| damaged(error.to_string()))?;
     let mut tails = log::load(&log).map_err(failed(LOG))?;

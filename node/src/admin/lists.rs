@@ -39,7 +39,7 @@ const PARTITION_WITHIN_MS: u32 = 400;
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ListIn {
-    /// Only entries of this city.
+    /// Only entries of this city. Payments have no city, so their list refuses it.
     city: Option<u16>,
     /// Only entries that have had their status for at least this time, in seconds.
     older_than_s: Option<u32>,

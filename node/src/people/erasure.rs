@@ -16,7 +16,7 @@ use proto::{Code, DriverId, RiderId};
 /// What remains of every person.
 const REMAINS: [&str; 5] = [
     "Sinks and consumers of events have their own copies. They get the message person.erased.",
-    "Other regions have their own records. Erase the person in each one.",
+    "Other regions erase their copies when they are reached, and after any ride under way there.",
     "Emergencies stay for the keep_days of the emergency settings.",
     "Logs, snapshots and events on the nodes lose the person within three days.",
     "Backups have the person until they expire. A restore erases them again, once a backup has been made \

@@ -87,25 +87,22 @@ pub(crate) async fn create(
     let agreed = terms(&app, rider, tier, &mut valid).await;
     let agreed = agreed.and_then(|it| version.check(&app, Some(it.0.need.city)).map(|()| it));
     let details = valid.details;
-    // The partition stores the code of a refusal, so that a repeated request gets its first
-    // response. It does not store `RETRY`, because the city can open again, or come back to this
-    // region, and the app can be updated.
-    let is_temporary = |problem: &Problem| {
-        matches!(problem.refusal.code, Code::WrongRegion | Code::CityClosed | Code::UpdateRequired)
-    };
-    let terms = agreed
-        .as_ref()
-        .map(|(terms, _)| terms.clone())
-        .map_err(|problem| if is_temporary(problem) { Code::Retry } else { problem.refusal.code });
+    // A refusal goes to the partition too, because only it knows whether an earlier try has made the
+    // booking. A redirect goes as `RETRY`, which is not stored: the city can come back to this region.
+    let terms = agreed.as_ref().map(|(terms, _)| terms.clone());
+    let terms = terms.map_err(|problem| match problem.refusal.code {
+        Code::WrongRegion => Code::Retry,
+        code => code,
+    });
     let request = CreateBooking { rider, details, terms, idempotency };
     let served = app.router.book(request, call.context()).await;
     let view = |booking| views::zoned(&app, views::booking(booking));
     let reserve = |terms: &Terms| (rider, terms.quote.tariff.currency, terms.payment.reserve_minor);
     let reserve = agreed.as_ref().ok().map(|(terms, _)| reserve(terms));
     let reply = show(StatusCode::CREATED, served, view).map_err(|problem| match agreed {
-        // The partition has no earlier response, and maybe does not even know the rider.
+        // Clients must learn of the other region even if the partition is down, or lacks the rider.
         Err(own)
-            if is_temporary(&own)
+            if own.refusal.code == Code::WrongRegion
                 && matches!(problem.refusal.code, Code::Retry | Code::RiderNotFound) =>
         {
             own

@@ -23,8 +23,8 @@ Examples:
   An invented town, in a few seconds
     hansom compare
 
-  An hour of Manhattan, from data/nyc_hour_20131118
-    D=../shared/data/nyc_hour_20131118
+  An hour of Manhattan; docs/results/matching.md says where the files come from
+    D=./manhattan
     hansom compare --demand $D/requests_full_hour.csv.gz --fleet $D/taxis_full_hour.csv.gz \\
       --nodes $D/nodes.csv.gz --edges $D/edges_16h_17h.csv.gz \\
       --references $D/our_python_baselines.csv --cars 2500,3000,3500,4500 --seeds 20 --report ./compare
@@ -42,7 +42,7 @@ Examples:
       --try crowded_pct=10 --try \"crowded_pct=30 crowded_age_weight_pct=0\"
 
   The cities that judge a choice; look at them once per decision
-    hansom compare --cities holdout --seeds 20 --traces ../shared/data/porto_taxi_15min
+    hansom compare --cities holdout --seeds 20 --traces ./porto
 
   Surge, with riders who react to it: of 100 riders, 18 leave at 1.5 times the price
     hansom compare ... --cars 2500,3000 --seeds 20 --elasticity 0.5 \\

@@ -28,7 +28,7 @@ impl StorageMetrics {
             oldest: new(
                 r,
                 "history_oldest_timestamp_seconds",
-                "When its oldest segment was closed, or 0",
+                "When the oldest segment of a retention class was closed, or 0",
             ),
             overdue: new(
                 r,
@@ -65,11 +65,9 @@ impl StorageMetrics {
 
     /// Reads the current values.
     pub(crate) fn read(&self, ledger: &Replicated, keys: &StorageKeys, set_aside: usize) {
-        let seconds = |at: Option<WallMs>| gauge(at.map_or(0, |at| at.0 / 1_000));
         let Health { damaged_segments, differing, overdue_ms, extents } = ledger.health();
         for (kind, Extent { bytes, oldest }) in extents {
-            self.bytes.get_or_create(&KindLabels { kind }).set(gauge(bytes));
-            self.oldest.get_or_create(&KindLabels { kind }).set(seconds(oldest));
+            self.set_history(kind, bytes, oldest);
         }
         self.overdue.set(gauge(overdue_ms / 1_000));
         self.damaged.set(gauge(damaged_segments));
@@ -78,4 +76,14 @@ impl StorageMetrics {
         self.old_keys.set(gauge(keys.in_use().iter().filter(|id| **id != keys.first()).count()));
         self.last_backup.set(seconds(ledger.known().borrow().cluster.backed_up_at));
     }
+
+    pub(super) fn set_history(&self, kind: &'static str, bytes: u64, oldest: Option<WallMs>) {
+        self.bytes.get_or_create(&KindLabels { kind }).set(gauge(bytes));
+        self.oldest.get_or_create(&KindLabels { kind }).set(seconds(oldest));
+    }
+}
+
+/// Returns a time in seconds since 1970, or 0.
+fn seconds(at: Option<WallMs>) -> i64 {
+    gauge(at.map_or(0, |at| at.0 / 1_000))
 }

@@ -38,6 +38,7 @@ fn filled() -> Metrics {
     metrics.sos.count_delivery("inform_centre", "sent");
     metrics.backup.count_restoration("restored");
     metrics.regions.set_lag(proto::RegionId::FIRST, "people", 0);
+    metrics.storage.set_history("ride", 0, None);
     let sink = || "bus".to_owned();
     drop(metrics.sink_lag_seconds.get_or_create(&SinkLabel { sink: sink() }));
     let labels = SinkLabels { sink: sink(), outcome: "acknowledged" };

@@ -57,6 +57,8 @@ pub fn of_honest_client(
         // The offer has ended, and the driver has accepted another: the one before a next ride, or a
         // newer one that their phone showed while they were still answering this one.
         "accept" if code == "DRIVER_BUSY" => true,
+        // The start was lost with the region before the phone had its copy. The driver repeats it.
+        "end" if moved && code == "TRIP_NOT_STARTED" => true,
         "arrive" if next_rides && code == "EARLIER_TRIP_OPEN" => true,
         "accept" | "decline" | "arrive" | "start" | "end" | "cancel" | "online" => {
             LATE.contains(&code)

@@ -347,87 +347,87 @@ fn race_d_of_two_drivers_who_accept_one_has_the_ride() {
     only(&seen, &[("ok", "OFFER_TAKEN"), ("OFFER_TAKEN", "ok")]);
 }
 
+/// Flags for races in which one driver lets an offer expire every few seconds.
+const EXPIRING_OFFERS: &[&str] = &[
+    "--set=policy.offer_ttl_ms=1500",
+    "--set=policy.offer_shown_ms=1000",
+    "--set=policy.offers_per_minute_max=0",
+];
+
 #[test]
 fn race_e_a_driver_who_accepts_two_offers_has_the_one_that_stands() {
-    let seen = endings(
-        &["--set=policy.offer_ttl_ms=1500", "--set=policy.offer_shown_ms=1000"],
-        |mut town| async move {
-            town.work(1).await;
-            let lat = town.lat;
-            let gone_booking = Town::book(lat, &mut town.other).await;
-            let gone = town.offer(0, &gone_booking).await;
-            // The driver ignores this offer until it expires. Then another booking comes.
-            let booking = Town::book(lat, &mut town.rider).await;
-            let offer = town.offer(0, &booking).await;
-            let Party::Driver(id) = town.drivers[0].0.party().clone() else { panic!("a driver") };
-            let mut old = Phone::new(
-                Party::Driver(id),
-                SeededRng::of(town.rng.bits(), "old"),
-                Rc::clone(&town.lines),
-            );
-            let (first, second) = town.head_starts();
-            let new = &mut town.drivers[0].0;
-            let one = async {
-                sleep(first).await;
-                new.post("/v1/trips/accept", json!({ "offer_id": offer["offer_id"] })).await
-            };
-            let two = async {
-                sleep(second).await;
-                old.post("/v1/trips/accept", json!({ "offer_id": gone["offer_id"] })).await
-            };
-            let (one, two) = tokio::join!(one, two);
-            let known =
-                settled("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
-            assert_eq!(known["status"], "ASSIGNED");
-            let cancel = format!("/v1/trips/{}/cancel", text(&known, "trip_id"));
-            settled("cancelling", town.rider.post(&cancel, json!({})).await);
-            let cancel = format!("/v1/bookings/{gone_booking}/cancel");
-            settled("cancelling", town.other.post(&cancel, json!({})).await);
-            town.rest().await;
-            (town, (told(&one), told(&two)))
-        },
-    );
+    let seen = endings(EXPIRING_OFFERS, |mut town| async move {
+        town.work(1).await;
+        let lat = town.lat;
+        let gone_booking = Town::book(lat, &mut town.other).await;
+        let gone = town.offer(0, &gone_booking).await;
+        // The driver ignores this offer until it expires. Then another booking comes.
+        let booking = Town::book(lat, &mut town.rider).await;
+        let offer = town.offer(0, &booking).await;
+        let Party::Driver(id) = town.drivers[0].0.party().clone() else { panic!("a driver") };
+        let mut old = Phone::new(
+            Party::Driver(id),
+            SeededRng::of(town.rng.bits(), "old"),
+            Rc::clone(&town.lines),
+        );
+        let (first, second) = town.head_starts();
+        let new = &mut town.drivers[0].0;
+        let one = async {
+            sleep(first).await;
+            new.post("/v1/trips/accept", json!({ "offer_id": offer["offer_id"] })).await
+        };
+        let two = async {
+            sleep(second).await;
+            old.post("/v1/trips/accept", json!({ "offer_id": gone["offer_id"] })).await
+        };
+        let (one, two) = tokio::join!(one, two);
+        let known = settled("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
+        assert_eq!(known["status"], "ASSIGNED");
+        let cancel = format!("/v1/trips/{}/cancel", text(&known, "trip_id"));
+        settled("cancelling", town.rider.post(&cancel, json!({})).await);
+        let cancel = format!("/v1/bookings/{gone_booking}/cancel");
+        settled("cancelling", town.other.post(&cancel, json!({})).await);
+        town.rest().await;
+        (town, (told(&one), told(&two)))
+    });
     only(&seen, &[("ok", "DRIVER_BUSY"), ("ok", "OFFER_EXPIRED")]);
 }
 
 #[test]
 fn race_f_an_accept_beside_the_end_of_the_offers_time_is_in_time_or_not() {
-    let seen = endings(
-        &["--set=policy.offer_ttl_ms=1500", "--set=policy.offer_shown_ms=1000"],
-        |mut town| async move {
-            town.work(1).await;
-            let booking = Town::book(town.lat, &mut town.rider).await;
-            let offer = town.offer(0, &booking).await;
-            let left = offer["expires_in_ms"].as_u64().expect("a number").min(TTL_MS);
-            let early = town.rng.ms(0..300);
-            sleep((Duration::from_millis(left + 200)).saturating_sub(early)).await;
-            let yes = json!({ "offer_id": offer["offer_id"] });
-            let (driver, id) = &mut town.drivers[0];
-            let accepted = driver.post("/v1/trips/accept", yes).await;
-            let path = format!("/v1/drivers/{id}");
-            let known = settled("reading", driver.get(&path).await);
-            let now = settled("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
-            let end = match &accepted {
-                Ok(trip) => {
-                    assert_eq!(
-                        (&now["status"], &known["current_trip_id"]),
-                        (&json!("ASSIGNED"), &trip["trip_id"])
-                    );
-                    let cancel = format!("/v1/trips/{}/cancel", text(trip, "trip_id"));
-                    settled("cancelling", town.rider.post(&cancel, json!({})).await);
-                    "assigned"
-                }
-                Err(_) => {
-                    assert_eq!(
-                        (&now["status"], &known["current_trip_id"]),
-                        (&json!("PENDING"), &Value::Null)
-                    );
-                    "still looking"
-                }
-            };
-            town.rest().await;
-            (town, (told(&accepted), end.into()))
-        },
-    );
+    let seen = endings(EXPIRING_OFFERS, |mut town| async move {
+        town.work(1).await;
+        let booking = Town::book(town.lat, &mut town.rider).await;
+        let offer = town.offer(0, &booking).await;
+        let left = offer["expires_in_ms"].as_u64().expect("a number").min(TTL_MS);
+        let early = town.rng.ms(0..300);
+        sleep((Duration::from_millis(left + 200)).saturating_sub(early)).await;
+        let yes = json!({ "offer_id": offer["offer_id"] });
+        let (driver, id) = &mut town.drivers[0];
+        let accepted = driver.post("/v1/trips/accept", yes).await;
+        let path = format!("/v1/drivers/{id}");
+        let known = settled("reading", driver.get(&path).await);
+        let now = settled("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
+        let end = match &accepted {
+            Ok(trip) => {
+                assert_eq!(
+                    (&now["status"], &known["current_trip_id"]),
+                    (&json!("ASSIGNED"), &trip["trip_id"])
+                );
+                let cancel = format!("/v1/trips/{}/cancel", text(trip, "trip_id"));
+                settled("cancelling", town.rider.post(&cancel, json!({})).await);
+                "assigned"
+            }
+            Err(_) => {
+                assert_eq!(
+                    (&now["status"], &known["current_trip_id"]),
+                    (&json!("PENDING"), &Value::Null)
+                );
+                "still looking"
+            }
+        };
+        town.rest().await;
+        (town, (told(&accepted), end.into()))
+    });
     only(&seen, &[("ok", "assigned"), ("OFFER_EXPIRED", "still looking")]);
 }

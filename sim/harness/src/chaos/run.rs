@@ -26,6 +26,7 @@ use crate::clients::context::{Habits, WorkloadError};
 use crate::clients::counters::ClientCounters;
 use crate::clients::payments::read_payments;
 use crate::clients::readback::read_back;
+use crate::clients::register::use_wallet;
 use crate::clients::workload::{Ended, People, Workload};
 use crate::demo::nemesis::Nemesis;
 use crate::demo::{Failure, cities, millis, payments, secret};
@@ -35,6 +36,7 @@ use crate::nodes::flags;
 use crate::nodes::process::Plan;
 use crate::nodes::takeover::{By, Probes};
 use crate::payments::Faults;
+use crate::random::SeededRng;
 use crate::report::progress::say;
 use crate::report::{
     Harm, IncidentFigures, PaymentFigures, PhoneFigures, Report, Run, Sources as CitySources,
@@ -57,6 +59,8 @@ use tokio::sync::watch;
 const REPLACE_AFTER_MS: u64 = 15_000;
 /// Number of requests that riders use in turn.
 const REQUESTS: usize = 20_000;
+/// One rider in this many pays from a wallet.
+const WALLET_ONE_IN: usize = 8;
 /// How long the load continues after the last fault.
 const COOL_DOWN: Duration = Duration::from_secs(3);
 
@@ -75,6 +79,7 @@ impl Settings {
     pub(super) fn plan(&self, directory: &Path) -> Plan {
         let city = self.city();
         let mut flags = flags::flags(&self.habits(), city.roads.assumption(), &city.busy_cells());
+        flags.extend(flags::optional_dispatch(&self.habits()));
         let mut flag = |name: &str, value: String| flags.extend([name.to_owned(), value]);
         flag("--partitions", self.partitions.to_string());
         flag("--replace-after-ms", REPLACE_AFTER_MS.to_string());
@@ -373,6 +378,12 @@ impl Settings {
         let all = async {
             cities::open(nemesis, client, &[], self.seed).await?;
             let people = workload.register(city).await?;
+            if let Some(payments) = workload.payments() {
+                let mut rng = SeededRng::of(self.seed, "wallets");
+                for rider in people.riders.iter().step_by(WALLET_ONE_IN) {
+                    use_wallet(client, &payments, *rider, &cities::currencies(), &mut rng).await?;
+                }
+            }
             let mut groups = nemesis.partitions(client).await.groups();
             groups.remove(&0);
             let clock = Arc::clone(&nemesis.clock);

@@ -5,9 +5,13 @@ use crate::clients::context::WorkloadError;
 use crate::clients::payments::Payments;
 use crate::random::SeededRng;
 use api::client::{Call, Party};
-use api::{NewDevice, NewDriver, NewVehicle, PushService};
+use api::{NewDevice, NewDriver, NewVehicle, PushService, WalletChange, WalletChangeKind};
 use proto::RiderId;
 use proto::record::VehicleType;
+use proto::record::payments::WALLET;
+
+/// What a rider pays into their wallet, in minor units. It lasts for thousands of rides.
+const FUNDED_MINOR: u64 = 10_000_000;
 
 /// A driver with an ordinary car.
 pub(crate) fn sedan(name: &str) -> NewDriver {
@@ -25,6 +29,27 @@ pub(crate) async fn save_card(
     let setup = must(client, client.api.set_up_card(rider), rng).await?;
     payments.save_card(&setup, rng);
     let _saved = must(client, client.api.use_card(rider, &setup.setup), rng).await?;
+    Ok(())
+}
+
+/// Fills a rider's wallet, and lets them pay all rides from it.
+pub(crate) async fn use_wallet(
+    client: &Client,
+    payments: &Payments,
+    rider: RiderId,
+    currencies: &[&str],
+    rng: &mut SeededRng,
+) -> Result<(), WorkloadError> {
+    for currency in currencies {
+        let credit = WalletChange {
+            kind: WalletChangeKind::Credit,
+            amount_minor: Some(FUNDED_MINOR),
+            currency: (*currency).to_owned(),
+            reason: None,
+        };
+        let _credited = must(client, client.api.change_wallet(rider, &credit), rng).await?;
+    }
+    payments.methods.lock().insert(rider, WALLET);
     Ok(())
 }
 

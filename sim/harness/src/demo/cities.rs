@@ -56,9 +56,14 @@ fn documents(classes: &[&str]) -> Vec<(String, Value)> {
     documents
 }
 
-/// Returns a policy with these rules, under which riders pay by card or in cash.
+/// Returns a policy with these rules, under which riders pay by card, in cash or from a wallet.
 pub(crate) fn policy(rules: Vec<Value>) -> Value {
-    json!({ "base": { "payment_methods": ["CARD", "CASH"] }, "rules": rules })
+    json!({ "base": { "payment_methods": ["CARD", "CASH", "WALLET"] }, "rules": rules })
+}
+
+/// Returns the currency of each city.
+pub(crate) fn currencies() -> [&'static str; 2] {
+    TOWNS.map(|town| town.currency)
 }
 
 /// Returns the rules of the policy with the prices of each city.

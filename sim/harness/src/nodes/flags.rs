@@ -124,6 +124,24 @@ pub(crate) fn flags(habits: &Habits, roads: Assumption, split: &[CellIndex]) -> 
     line(usual(habits, roads), habits, split)
 }
 
+/// Returns further flags that turn on next rides and the change to a better driver, which are off by default.
+pub(crate) fn optional_dispatch(habits: &Habits) -> Vec<String> {
+    // The policy allows no shorter interval between searches.
+    const SHORTEST_MS: u32 = 100;
+    let in_city_ms = [
+        ("next_within_ms", 60_000.0),
+        ("next_patience_ms", 180_000.0),
+        ("reassign_gain_ms", 45_000.0),
+        ("reassign_left_ms", 20_000.0),
+        ("reassign_rest_ms", 30_000.0),
+        ("reassign_every_ms", 30_000.0),
+    ];
+    let scaled =
+        in_city_ms.map(|(name, ms)| (name, saturating_u32(ms / habits.speed).max(SHORTEST_MS)));
+    let all = scaled.into_iter().chain([("reassign_max", 1)]);
+    all.map(|(name, value)| format!("--set=policy.{name}={value}")).collect()
+}
+
 fn usual(habits: &Habits, roads: Assumption) -> Pairs {
     let wall_ms = |city_ms: u64| saturating_u32(city_ms as f64 / habits.speed).max(1);
     let scaled = |city_ms: u64| wall_ms(city_ms).to_string();

@@ -183,8 +183,11 @@ impl Proxies {
         };
         let write = async {
             while let Some((due, piece)) = waiting.recv().await {
-                let left_ms = due.since(self.0.clock.mono());
-                tokio::time::sleep(Duration::from_millis(left_ms)).await;
+                // Even a sleep of 0 ms waits for a tick of the timer. On a busy machine, pieces would
+                // then come faster than they leave, and a healthy link would seem dead.
+                if let left_ms @ 1.. = due.since(self.0.clock.mono()) {
+                    tokio::time::sleep(Duration::from_millis(left_ms)).await;
+                }
                 while self.0.states.of(link).cut == Some(Cut::Silent) {
                     tokio::time::sleep(STALL_LOOK).await;
                 }
