@@ -7,8 +7,9 @@
 //! | `keys.json` | one key for storage, seals, tokens and the cluster |
 //! | `expected.json` | the responses that this cluster gave, and its trip under way |
 //!
-//! Nodes run on the real clock, so the data is older in each run. It lasts, because a sweep lets it age by
-//! two hours at most, and because [`write`] leaves out of the responses what depends on the date.
+//! Nodes run on the real clock, so the data is older in each run. It has the longest retention, ten
+//! years, and [`write`] leaves out of the responses what depends on the date. To check new fixtures for
+//! that, run this test under `faketime -m -f +5y` with `FAKETIME_DONT_FAKE_MONOTONIC=1`.
 //!
 //! This writes the folder of the current version, unless git has its tag:
 //! `HANSOM_WRITE_RELEASE=1 cargo t --test processes stored_data`
@@ -39,8 +40,9 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const DATA: &str = "data.tar.gz";
 const KEYS: &str = "keys.json";
 const EXPECTED: &str = "expected.json";
-/// The most that a release adds to the repository.
-const RELEASE_BYTES_MAX: u64 = 2_000_000;
+/// The most that a release adds to the repository. A full segment and the log up to a snapshot do not
+/// compress when they are encrypted, so node 1 and the backup alone take 1.8 MB.
+const RELEASE_BYTES_MAX: u64 = 3_200_000;
 
 /// What the data of a release contains, as clients see it.
 #[derive(Default, Serialize, Deserialize)]

@@ -21,12 +21,12 @@ fn time(ms: u64) -> Timestamp {
     Timestamp::from_millisecond(ms.try_into().unwrap()).unwrap()
 }
 
-fn remove_passing(response: &mut Value) {
+fn remove(response: &mut Value, names: &[&str]) {
     if let Value::Object(fields) = response {
-        fields.retain(|name, _| !PASSING.contains(&name.as_str()));
-        fields.values_mut().for_each(remove_passing);
+        fields.retain(|name, _| !names.contains(&name.as_str()));
+        fields.values_mut().for_each(|value| remove(value, names));
     } else if let Value::Array(entries) = response {
-        entries.iter_mut().for_each(remove_passing);
+        entries.iter_mut().for_each(|value| remove(value, names));
     }
 }
 
@@ -113,7 +113,7 @@ impl Writer {
             ("policy", json!({ "base": { "payment_methods": methods, "fresh_ms": 60_000 } })),
             ("city.1", city),
             ("staff", staff),
-            ("retention", json!({ "rides_days": 500 })),
+            ("retention", json!({ "rides_days": 3_660, "trails_days": 3_660 })),
             ("off.surge", json!(true)),
         ] {
             // The first version goes to the history.
@@ -234,7 +234,7 @@ impl Writer {
         let later = self.book(&cal, at, later).await;
         // It opens or expires when its day has come.
         let later = format!("/v1/bookings/{}", later["booking_id"].as_str().unwrap());
-        self.paths.push((later, &["rider_id", "pickup", "destination", "pickup_at"]));
+        self.paths.push((later, &["rider_id", "pickup", "destination", "pickup_at_ms"]));
 
         let erased = format!("/v1/riders/{}", self.rider(&format!("gus {round}")).await);
         self.cluster.request(1, &format!("DELETE {erased}")).send().await.expect(200);
@@ -288,7 +288,11 @@ impl Writer {
             let response = self.cluster.get(1, path).await;
             let status = if *fields == ["code"] { 404 } else { 200 };
             let mut response = response.expect(status).json;
-            remove_passing(&mut response);
+            remove(&mut response, &PASSING);
+            if path.starts_with("/v1/drivers/") && path.ends_with("/bookings") {
+                // Drivers see the places of old rides only roughly.
+                remove(&mut response, &["pickup", "pickup_address", "destination"]);
+            }
             if !fields.is_empty() {
                 response = fields.iter().map(|name| (*name, response[name].clone())).collect();
             }
